@@ -18,8 +18,9 @@
  *    messages and timers; `Timer.position`; `isInOrder` of the order `gone`.
  * 3: `place` in messages, timers and the order `spawn`; `Task.deaths`, `Task.begunWith` and `begunWith` of the order `attempt`;
  *    `link` of a start and of a record; the order `cancel`; the task state `linked`; `ActorRecord.attributes`.
+ * 4: nothing yet.
  */
-export const CURRENT_FORMAT = 3
+export const CURRENT_FORMAT = 4
 
 export const FIRST_FORMAT = 1
 
