@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTestRuntime } from 'perdure/testing'
+import { callsTools, modelAt, says, startModelServer } from '../../examples/agents/model-server.js'
 import { refunds } from '../../examples/agents/refunds.js'
-import { callsTools, modelAt, says, startModelServer } from '../support/model-server.js'
 
 test('refunds: a person approves a large one', async () => {
   const find = callsTools(['findOrder', { id: 'o-1' }])

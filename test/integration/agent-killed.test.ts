@@ -1,9 +1,9 @@
 /** An agent whose process is killed while the model answers, and while a tool works. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { callsTools, hangs, says, startModelServer } from '../../examples/agents/model-server.js'
 import { ChildProgram } from '../support/child-program.js'
 import { temporaryDirectory } from '../support/journal-files.js'
-import { callsTools, hangs, says, startModelServer } from '../support/model-server.js'
 import { until } from '../support/until.js'
 
 test('what was recorded is not asked for again, and a tool call keeps its id', async t => {
@@ -26,7 +26,8 @@ test('what was recorded is not asked for again, and a tool call keeps its id', a
     await child.ended()
   }
   assert.equal(await program().ready(), 'Done 30')
+  const model = '/chat/completions'
   const paths = server.requests.map(one => one.path)
-  assert.deepEqual(paths, ['/model', '/model', '/refund', '/refund', '/model', '/model'])
+  assert.deepEqual(paths, [model, model, '/refund', '/refund', model, model])
   assert.deepEqual(server.requests[2]?.body, server.requests[3]?.body)
 })

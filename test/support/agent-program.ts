@@ -1,9 +1,9 @@
 /** A process with one agent whose tool works at the server of the test. Prints the agent's answer. */
 import { tool } from 'ai'
 import { z } from 'zod'
+import { modelAt } from '../../examples/agents/model-server.js'
 import { agent } from '../../machines/agent/index.js'
 import { createRuntime } from '../../runtime/index.js'
-import { modelAt } from './model-server.js'
 
 const [path = '', url = ''] = process.argv.slice(2)
 const clerk = agent({

@@ -3,18 +3,19 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Output, tool } from 'ai'
 import { z } from 'zod'
-import { agent } from '../../../machines/agent/index.js'
-import { workflow } from '../../../machines/index.js'
-import { createTestRuntime } from '../../../runtime/testing/index.js'
 import {
   type Answer,
   broken,
   callsTools,
   modelAt,
   says,
+  slow,
   startModelServer,
   status,
-} from '../../support/model-server.js'
+} from '../../../examples/agents/model-server.js'
+import { agent } from '../../../machines/agent/index.js'
+import { workflow } from '../../../machines/index.js'
+import { createTestRuntime } from '../../../runtime/testing/index.js'
 
 type Settings = Omit<Parameters<typeof agent>[0], 'type' | 'model'>
 
@@ -58,8 +59,7 @@ suite('an agent', () => {
     assert.deepEqual([text, output, usage.inputTokens, usage.outputTokens], ['7', '7', 30, 15])
     assert.equal(new Set(ids).size, 3)
     const told = world.server.prompts.at(-1)?.flatMap(one => (one.role === 'tool' ? one.content : []))
-    const outputs = told?.map(one => (one.type === 'tool-result' ? one.output : undefined))
-    assert.deepEqual(outputs?.map(one => one?.type).sort(), ['error-text', 'error-text', 'json', 'json'])
+    assert.match(told!.sort().join('|'), /^3\|7\|.*Invalid input.*\|no negative numbers$/s)
   })
 
   for (const [kind, headers] of Object.entries<Record<string, string>>({
@@ -67,7 +67,7 @@ suite('an agent', () => {
     'a date': { 'retry-after': 'Thu, 01 Jan 2026 00:00:30 GMT', date: 'Thu, 01 Jan 2026 00:00:00 GMT' },
   }))
     test(`waits as long as the provider asks, in ${kind}, and repeats a broken answer`, async () => {
-      await using world = await opened([status(429, headers), broken, says('Hi')])
+      await using world = await opened([status(429, headers), broken, slow(1, says('Hi'))])
       await world.runtime.advance(29_000)
       assert.equal(world.server.requests.length, 1)
       await world.runtime.advance(1_000)
@@ -103,7 +103,7 @@ suite('an agent', () => {
     assert.equal((await world.actor.output()).text, 'Done')
     assert.deepEqual(ids, [first])
     const results = JSON.stringify(world.server.prompts.at(-1))
-    for (const one of ['"value":3', 'too much', 'Because']) assert.ok(results.includes(one), results)
+    for (const one of ['"content":"3"', 'too much', 'Because']) assert.ok(results.includes(one), results)
   })
 
   test('takes no approval in time as a no', async () => {
@@ -145,7 +145,7 @@ suite('an agent', () => {
     const read = tool({ inputSchema: z.object({}), execute: () => 'x'.repeat(600_000) })
     await using world = await opened([callsTools(['read', {}]), says('Too long')], { tools: { read } })
     assert.equal((await world.actor.output()).text, 'Too long')
-    assert.match(JSON.stringify(world.server.prompts.at(-1)), /error-text/)
+    assert.match(JSON.stringify(world.server.prompts.at(-1)), /bytes/)
   })
 
   test('is called by a workflow', async () => {
