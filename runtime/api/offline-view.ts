@@ -34,7 +34,7 @@ export function offlineView(
   const last = stale?.seq ?? record.seq
   const seq = atSeq ?? last
   if (seq > last) throw new LaterEntryError(address, seq, last)
-  if (seq === last && stale === undefined) return plainView(record, indexOf(journal, address))
+  if (seq === last && stale === undefined) return plainView(record, listedActor(journal, address))
   if (bindings === undefined) return keptView(address, seq, stale?.reason, journal)
   const instance =
     seq === last
@@ -89,7 +89,7 @@ function viewOf(instance: ActorInstance): ActorView {
 }
 
 /** What the journal's index says about one actor: value and tags, which otherwise only the definition can tell. */
-function indexOf(journal: Journal, address: Address): ListedActor | undefined {
+export function listedActor(journal: Journal, address: Address): ListedActor | undefined {
   const [found] = journal.list({ after: justBefore(address), limit: 1 })
   return found?.address === address ? found : undefined
 }

@@ -1,16 +1,25 @@
 /**
- * Reads a journal without a running runtime. Loaded only when needed, since a command that reaches a runtime starts faster
+ * Opens a journal without a running runtime. Loaded only when needed, since a command that reaches a runtime starts faster
  * without it.
  */
 
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type Address, parentOf } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
+import type { OperatorOrder } from '../../actors/command.js'
 import type { Api } from '../../actors/contract.js'
-import { SetupError } from '../../actors/errors.js'
+import { InvalidEventError, SetupError, UnavailableError } from '../../actors/errors.js'
+import type { Journal } from '../../actors/journal.js'
 import { limits } from '../../actors/limits.js'
 import { openJournal } from '../../journal/index.js'
 import { livingHolder } from '../api/control/holder.js'
 import { offlineApi } from '../api/offline-api.js'
+import { admitReason } from '../client/admission.js'
 import { builtInDefinitions } from '../client/built-in.js'
+import { mintCommandId } from '../command-id.js'
+import { thisProcess } from '../compose.js'
+import { commitOrder } from '../embedded/orders-at-rest.js'
 import { Bindings } from '../engine/step/bindings.js'
 import { packageVersion } from '../package-version.js'
 import { definitionsOf } from './definitions.js'
@@ -30,9 +39,45 @@ export async function withJournal<Result>(
   try {
     const perdure = packageVersion()
     const holderPid = livingHolder(path)?.pid
-    return await use(offlineApi({ journal, path, clock, limits, perdure, bindings, holderPid }))
+    const reads = offlineApi({ journal, path, clock, limits, perdure, bindings, holderPid })
+    return await use(holderPid === undefined ? { ...reads, ...writesAtRest(path, clock) } : reads)
   } finally {
     journal.close()
+  }
+}
+
+/** The verbs that change a journal without a runtime. */
+function writesAtRest(path: string, clock: Clock): Partial<Api> {
+  const commit = async (target: Address, order: OperatorOrder) => {
+    if (parentOf(target) !== undefined)
+      throw new InvalidEventError(target, 'a root actor: its children are included', 'the address of a child')
+    const command = { kind: 'operator', commandId: mintCommandId(), target, order } as const
+    return withHeldJournal(path, clock, journal => commitOrder(command, { journal, clock, limits }))
+  }
+  return {
+    quarantine: async ({ address, reason }) =>
+      commit(address, { type: 'quarantine', reason: admitReason(address, reason, limits) }),
+    release: ({ address }) => commit(address, { type: 'release' }),
+  }
+}
+
+/** Returns the result of `use` for the journal opened for writing. @throws SetupError `DirectoryHeld` */
+async function withHeldJournal<Result>(
+  path: string,
+  clock: Clock,
+  use: (journal: Journal) => Promise<Result>,
+): Promise<Result> {
+  const holderFile = join(path, 'holder.json')
+  const killedHolder = existsSync(holderFile) ? readFileSync(holderFile) : undefined
+  const journal = openJournal({ path, holder: { ...thisProcess(), since: clock.now() } })
+  try {
+    if (journal.logPosition === undefined) return await use(journal)
+    const why = `${path} is a copy of a cluster's log and cannot be changed alone: ask the cluster, with --nats`
+    throw new UnavailableError(why, undefined, false)
+  } finally {
+    journal.close()
+    // The next runtime learns from this file that the last one was killed.
+    if (killedHolder !== undefined && !existsSync(holderFile)) writeFileSync(holderFile, killedHolder)
   }
 }
 

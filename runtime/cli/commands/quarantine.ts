@@ -18,7 +18,7 @@ export function quarantineCommand(): Command {
     .summary('suspend an actor')
     .description(
       'Suspend an actor and its children. Timers and activities wait. Commands whose sender waits for a reply are ' +
-        'refused, and all others are held until the release. Other actors are not affected.',
+        'refused, and all others are held until the release. Other actors are not affected. Works on a stopped runtime too.',
     )
     .argument('<actor>', 'TYPE/KEY', address)
     .argument('<reason>', 'kept in its history', someText)
@@ -32,7 +32,9 @@ export function quarantineCommand(): Command {
 export function releaseCommand(): Command {
   const command = new Command('release')
     .summary('resume a quarantined actor')
-    .description('Resume a quarantined actor from its current state. The held commands are applied first.')
+    .description(
+      'Resume a quarantined actor from its current state. The held commands are applied first. Works on a stopped runtime too.',
+    )
     .argument('<actor>', 'TYPE/KEY', address)
     .action(release)
   return withHelp(withSourceOptions(command), ['release order/o-1'])

@@ -29,6 +29,16 @@ const EVERYONE: Address = '\uffff'
 /** Less than any address. */
 const NOBODY: Address = ''
 
+/** The marks for a commit of so many entries that is made without a runtime: an orderly stop stays one. */
+export function lossesAfter(journal: LossesDeps['journal'], entries: number): readonly Loss[] {
+  const { position } = journal
+  return journal
+    .losses()
+    .map(loss =>
+      loss.to === NOBODY && loss.until === position ? { ...loss, until: position + entries } : loss,
+    )
+}
+
 export class LostAttempts {
   /** Everything up to this position was begun by an earlier process; 0 when nothing was lost with it. */
   readonly until: number
