@@ -1,4 +1,4 @@
-/** Limits for verifying actors in production, for quarantined actors, and for commands that may have killed a process; part of `Limits`. */
+/** Limits for verifying actors in production, for quarantined actors, dead letters, and commands that may have killed a process; part of `Limits`. */
 
 export interface CareLimits {
   /** Verification in production: the pause between two actors, its share of all time in percent, and entries of one actor. */
@@ -22,6 +22,10 @@ export interface CareLimits {
   readonly suspectAloneMsMax: number
   /** Dead letters that a shard searches for commands it gave up whose actors never existed. If there are more, it searches only after a kill. */
   readonly lettersReadMax: number
+  /** Dead letters of a shard: their number, encoded bytes and age. Beyond that the oldest are dropped. */
+  readonly deadLettersMax: number
+  readonly deadLetterBytesMax: number
+  readonly deadLetterAgeMsMax: number
 }
 
 export const careLimits: CareLimits = {
@@ -36,4 +40,7 @@ export const careLimits: CareLimits = {
   suspectAloneMs: 1_000,
   suspectAloneMsMax: 16_000,
   lettersReadMax: 10_000,
+  deadLettersMax: 10_000,
+  deadLetterBytesMax: 64 * 1024 * 1024,
+  deadLetterAgeMsMax: 30 * 24 * 3600_000,
 }

@@ -8,6 +8,8 @@ export interface Clock {
   elapsed(): number
   /** Runs `task` once, after at least `delayMs`. Returns a function that cancels it. */
   after(delayMs: number, task: () => void): () => void
+  /** As `after`, for maintenance: the process may end meanwhile, and a long delay may end early. Absent: use `after`. */
+  inBackground?(delayMs: number, task: () => void): () => void
   /** Runs `task` once the current turn and its microtasks are done. */
   soon(task: () => void): void
 }

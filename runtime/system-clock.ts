@@ -87,6 +87,11 @@ export class SystemClock implements Clock {
     }
   }
 
+  inBackground(delayMs: number, task: () => void): () => void {
+    const timer = setTimeout(task, Math.min(TIMER_STEP_MS_MAX, delayMs)).unref()
+    return () => clearTimeout(timer)
+  }
+
   soon(task: () => void): void {
     setImmediate(task)
   }

@@ -7,6 +7,7 @@ import { type Address, addressOf, encodeToken, parentOf } from '../../actors/add
 import { toErrorValue } from '../../actors/codec.js'
 import type { ActorEvent } from '../../actors/command.js'
 import type { InspectQuery } from '../console/options.js'
+import { SystemClock } from '../system-clock.js'
 import { jsonHelp, shellOf } from './json-help.js'
 
 const MS_OF_UNIT: Readonly<Record<string, number>> = {
@@ -23,6 +24,19 @@ export function duration(text: string): number {
   if (number === undefined || unit === undefined)
     throw new InvalidArgumentError('expected a duration: 500ms, 10s, 5m, 1h or 2d.')
   return Math.round(Number(number) * MS_OF_UNIT[unit]!)
+}
+
+/** Parses an ISO 8601 time, or a duration that means so long ago, to milliseconds since 1970. A time without a zone is UTC, as in tables. */
+export function pastTime(text: string): number {
+  if (/^[\d.]+[a-z]+$/.test(text)) return new SystemClock().now() - duration(text)
+  const [, day, time = '00:00', zone = 'Z'] =
+    /^(\d{4}-\d\d-\d\d)(?:[T ]([\d:.]+) ?(Z|[+-][\d:]+)?)?$/i.exec(text) ?? []
+  const parsed = day === undefined ? Number.NaN : Date.parse(`${day}T${time}${zone}`)
+  if (Number.isNaN(parsed))
+    throw new InvalidArgumentError(
+      'expected a time such as 2026-03-01 or 2026-03-01T12:00Z, or a duration such as 2h.',
+    )
+  return parsed
 }
 
 export function wholeNumber(text: string): number {

@@ -32,6 +32,7 @@ import {
 import type { BatchDeps } from './commit/batch-deps.js'
 import type { CommitSlot } from './commit/commit-scheduler.js'
 import { sortPending } from './commit/held-commands.js'
+import { LetterBounds } from './commit/letter-bounds.js'
 import { abandon, abandonSent, assertOurs, takeBack } from './commit/lost-batches.js'
 import { PoisonDetector } from './commit/poison-detector.js'
 import {
@@ -71,6 +72,7 @@ export class ShardHost {
   readonly #retention: Retention
   readonly #sampler: Sampler | undefined
   readonly #attributeWalk: AttributeWalk
+  readonly #letterBounds: LetterBounds
   readonly #lostAttempts: LostAttempts
   readonly #walk: PendingWorkScan
   readonly #commitSlot: CommitSlot | undefined
@@ -103,6 +105,7 @@ export class ShardHost {
     this.#poisonDetector = new PoisonDetector(wasKilled, pending, limits, journal, options.poisonLock)
     this.#sampler = samplerFor(options, command => this.submit(command))
     this.#attributeWalk = new AttributeWalk(options)
+    this.#letterBounds = new LetterBounds(options, command => this.submit(command))
     const { runner, dispatcher, walk } = createDispatch(options, this.#lostAttempts, this.#sources, this)
     this.runner = runner
     this.#dispatcher = dispatcher
@@ -202,6 +205,7 @@ export class ShardHost {
     this.#commitSlot?.close()
     this.#sampler?.stop()
     this.#attributeWalk.stop()
+    this.#letterBounds.stop()
     refuse(this.#sources.leftOutside(), 'the runtime ended before the command was taken')
     leaveUnknown(this.#poisonDetector.waiting, ENDED)
     this.#poisonDetector.end()
@@ -380,6 +384,7 @@ export class ShardHost {
   #letOut({ batch, commit }: InFlightCommit): void {
     this.#dispatcher.dispatch(batch, this.#options.clock.now())
     this.#sampler?.note(commit)
+    this.#letterBounds.committed(commit)
     this.#options.onCommitted?.(batch.instances.values())
   }
 

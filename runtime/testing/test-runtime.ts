@@ -65,7 +65,7 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly #real = new SystemClock()
   readonly clock: VirtualClock
   readonly engine: EmbeddedRuntime
-  readonly #directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
+  readonly directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
   readonly #calls: (TestCall & { readonly src: string })[] = []
   readonly #givenUp = new Set<string>()
   readonly #patienceMs: number
@@ -92,7 +92,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       mintId: sequentialIds('test'),
       openJournal: () =>
         openDataDirectory({
-          path: this.#directory,
+          path: this.directory,
           clock: this.clock,
           limits,
           logger,
@@ -137,7 +137,7 @@ export class VirtualTimeRuntime implements TestRuntime {
   async stop(): Promise<void> {
     this.engine.shard.host.runner.abort('the test ends')
     await this.engine.stop()
-    rmSync(this.#directory, { recursive: true, force: true })
+    rmSync(this.directory, { recursive: true, force: true })
   }
 
   close(): Promise<void> {

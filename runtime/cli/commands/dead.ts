@@ -1,12 +1,13 @@
 /**
- * `perdure dead`: lists, redrives or removes dead letters.
+ * `perdure dead`: lists, counts, redrives or removes dead letters.
  */
 import { Command } from 'commander'
+import { idOf } from '../../../actors/address.js'
 import type { Api } from '../../../actors/contract.js'
-import { LetterNotFoundError } from '../../../actors/errors.js'
+import { LetterNotFoundError, PerdureError } from '../../../actors/errors.js'
 import { explained } from '../../../actors/restored-error.js'
 import type { DeadLetterView, ReceiptReply, TellReply } from '../../../actors/views.js'
-import { wholeNumber } from '../arguments.js'
+import { pastTime, someText, wholeNumber } from '../arguments.js'
 import { exitCodes } from '../exit-codes.js'
 import { factsOf, printJson, printLine, printTable, printText } from '../output.js'
 import { pagesOf } from '../pages.js'
@@ -19,29 +20,90 @@ interface Flags extends SourceFlags {
   readonly json?: boolean
 }
 
+/** Times are in milliseconds since 1970. */
+interface Filter {
+  readonly type?: string
+  readonly event?: string
+  readonly error?: string
+  readonly since?: number
+  readonly before?: number
+}
+
+/** Letters in one answer. Each may have the size of a payload. */
+const PAGE_LETTERS = 100
+
 export function deadCommand(): Command {
   const command = new Command('dead')
-    .summary('dead letters: list, show, retry, drop')
-    .description('Dead letters: commands that failed for good, stored until you retry or drop them.')
+    .summary('dead letters: list, count, show, retry, drop')
+    .description(
+      'Dead letters: commands that failed for good. The newest are stored, by default for 30 days.',
+    )
     .addCommand(listing())
+    .addCommand(counting())
     .addCommand(showing())
     .addCommand(
-      settling(
-        'retry',
-        'Hand letters to their actors again. One that fails again comes back as a new letter.',
-        {
-          settle: (api, id) => api.retryDeadLetter({ id }),
-          done: 'was handed in again',
-        },
-      ),
+      settling('retry', 'Send letters to their actors again. One that fails again becomes a new letter.', {
+        settle: (api, id) => api.retryDeadLetter({ id }),
+        done: 'was handed in again',
+      }),
     )
     .addCommand(
-      settling('drop', 'Take letters away, for good. What they were stays in the journal.', {
-        settle: (api, id, reason) => api.dropDeadLetter({ id, ...(reason === undefined ? {} : { reason }) }),
+      settling('drop', "Delete letters. The failed entries stay in their actors' histories.", {
+        settle: (api, id, reason) => api.dropDeadLetter({ id, reason }),
         done: 'is dropped',
       }).option('--reason <text>', 'kept in the journal'),
     )
-  return withHelp(command, ['dead list', 'dead show <id>', 'dead retry <id>'])
+  return withHelp(command, ['dead count', 'dead list', 'dead show <id>', 'dead retry <id>'])
+}
+
+function withFilter(command: Command): Command {
+  return withSourceOptions(
+    command
+      .option('--type <type>', 'only letters for actors of this type', someText)
+      .option('--event <type>', 'only letters with this event', someText)
+      .option(
+        '--error <text>',
+        'only letters with this text in the name, code or message of their error',
+        someText,
+      )
+      .option(
+        '--since <time>',
+        'only letters from this time on: 2026-03-01T12:00Z, or 2h for two hours ago',
+        pastTime,
+      )
+      .option('--before <time>', 'only letters before this time', pastTime),
+  )
+}
+
+function errorText({ error }: DeadLetterView): string {
+  return `${error.name}: ${explained(error)}`
+}
+
+function fits(letter: DeadLetterView, { type, event, error, since, before }: Filter): boolean {
+  if (type !== undefined && idOf(letter.address).type !== type) return false
+  if (event !== undefined && letter.event !== event) return false
+  if ((since !== undefined && letter.at < since) || (before !== undefined && letter.at >= before))
+    return false
+  return (
+    error === undefined ||
+    `${letter.error.code ?? ''} ${errorText(letter)}`.toLowerCase().includes(error.toLowerCase())
+  )
+}
+
+async function* lettersOf(
+  api: Api,
+  filter: Filter,
+  limit = Number.POSITIVE_INFINITY,
+): AsyncGenerator<DeadLetterView> {
+  let left = limit
+  for await (const letter of pagesOf<DeadLetterView>(last =>
+    api.deadLetters({ after: last?.id, limit: PAGE_LETTERS }),
+  )) {
+    if (left === 0) return
+    if (!fits(letter, filter)) continue
+    left--
+    yield letter
+  }
 }
 
 function listing(): Command {
@@ -49,28 +111,48 @@ function listing(): Command {
     .description('List the letters, oldest first. Works on a stopped runtime too.')
     .option('--limit <n>', 'at most that many', wholeNumber)
     .action(list)
-  return withHelp(withSourceOptions(command), [
-    'dead list',
-    'dead list --json | jq -r .id | xargs perdure dead retry',
-  ])
+  return withHelp(withFilter(command), ['dead list', 'dead list --type order --since 2h'])
 }
 
-async function list(flags: Flags & { readonly limit?: number }): Promise<void> {
+async function list(flags: Flags & Filter & { readonly limit?: number }): Promise<void> {
   await withApi(flags, async api => {
-    const letters = pagesOf<DeadLetterView>(
-      last => api.deadLetters(last === undefined ? {} : { after: last.id }),
-      flags.limit,
-    )
+    const letters = lettersOf(api, flags, flags.limit)
     if (flags.json) {
       for await (const letter of letters) printJson(letter)
       return
     }
     const rows: string[][] = []
-    for await (const { id, at, address, event, error } of letters)
-      rows.push([id, shownTime(at), address, event, `${error.name}: ${explained(error)}`])
+    for await (const one of letters)
+      rows.push([one.id, shownTime(one.at), one.address, one.event, errorText(one)])
     if (rows.length === 0) printLine('no dead letters')
     else printTable(['id', 'time', 'actor', 'event', 'error'], rows)
   })
+}
+
+function counting(): Command {
+  const command = new Command('count')
+    .description('Count the letters by type of actor, event and error. Works on a stopped runtime too.')
+    .action(count)
+  return withHelp(withFilter(command), ['dead count', 'dead count --since 1d'])
+}
+
+async function count(flags: Flags & Filter): Promise<void> {
+  const causes = new Map<string, { count: number; type: string; event: string; error: string }>()
+  await withApi(flags, async api => {
+    for await (const { address, event, error } of lettersOf(api, flags)) {
+      const cause = { type: idOf(address).type, event, error: error.name }
+      const key = JSON.stringify(cause)
+      causes.set(key, { count: (causes.get(key)?.count ?? 0) + 1, ...cause })
+    }
+  })
+  const rows = [...causes.values()].sort((one, other) => other.count - one.count)
+  if (flags.json) for (const row of rows) printJson(row)
+  else if (rows.length === 0) printLine('no dead letters')
+  else
+    printTable(
+      ['letters', 'type', 'event', 'error'],
+      rows.map(row => Object.values(row).map(String)),
+    )
 }
 
 function showing(): Command {
@@ -93,7 +175,7 @@ async function show(id: string, flags: Flags): Promise<void> {
       ['time', shownTime(at)],
       ['position', position],
       ['event', event],
-      ['error', `${error.name}: ${explained(error)}`],
+      ['error', errorText(letter)],
       ['details', error.details === undefined ? undefined : shownValue(error.details)],
       ['command', shownValue(command)],
     ]),
@@ -105,23 +187,66 @@ interface Settling {
   settle(api: Api, id: string, reason: string | undefined): Promise<ReceiptReply | TellReply>
 }
 
-function settling(name: string, description: string, { settle, done }: Settling): Command {
-  const command = new Command(name)
+type SettlingFlags = Flags & Filter & { readonly reason?: string; readonly all?: boolean }
+
+function settling(name: string, description: string, how: Settling): Command {
+  const command: Command = new Command(name)
     .description(description)
-    .argument('<ids...>', 'as the list shows them')
-    .action(async (ids: readonly string[], flags: Flags & { readonly reason?: string }) => {
+    .argument('[ids...]', 'as the list shows them')
+    .option('--all', 'all letters')
+    .action(async (ids: readonly string[], flags: SettlingFlags) => {
+      const { all, type, event, error, since, before } = flags
+      const isFiltered = [all, type, event, error, since, before].some(one => one !== undefined)
+      if (isFiltered === ids.length > 0)
+        command.error(
+          'error: expected either ids of letters, or --all, --type, --event, --error, --since or --before',
+        )
       await withApi(flags, async api => {
-        for (const id of ids) {
-          const receipt = await settle(api, id, flags.reason)
-          const inVain = 'handled' in receipt && !receipt.handled
-          if (inVain) process.exitCode = exitCodes.no
-          if (flags.json) printJson({ letter: id, ...receipt })
-          else
-            printLine(
-              `${id} ${done}${inVain ? ', and its actor does nothing on it' : ''}: ${receiptText(receipt)}`,
-            )
-        }
+        if (isFiltered) await settleMatching(api, flags, how)
+        else for (const id of ids) await settleOne(api, id, flags, how)
       })
     })
-  return withHelp(withSourceOptions(command), [`dead ${name} <id>`])
+  return withHelp(withFilter(command), [
+    `dead ${name} <id>`,
+    `dead ${name} --type order --error TypeError --since 2h`,
+  ])
+}
+
+async function settleOne(
+  api: Api,
+  id: string,
+  flags: SettlingFlags,
+  { settle, done }: Settling,
+): Promise<void> {
+  const receipt = await settle(api, id, flags.reason)
+  const isUnhandled = 'handled' in receipt && !receipt.handled
+  if (isUnhandled) process.exitCode = exitCodes.no
+  if (flags.json) printJson({ letter: id, ...receipt })
+  else
+    printLine(
+      `${id} ${done}${isUnhandled ? ', and its actor does nothing on it' : ''}: ${receiptText(receipt)}`,
+    )
+}
+
+/** One letter after the other, so that an actor gets its commands in their first order. A letter that fails does not stop the rest. */
+async function settleMatching(api: Api, flags: SettlingFlags, how: Settling): Promise<void> {
+  // All ids are read first: a retry that fails makes a new letter, which would match again.
+  const ids: string[] = []
+  for await (const { id } of lettersOf(api, flags)) ids.push(id)
+  let failed = 0
+  for (const id of ids) {
+    try {
+      await settleOne(api, id, flags, how)
+    } catch (thrown) {
+      const isOfLetter =
+        thrown instanceof PerdureError && (thrown.code !== 'Unavailable' || thrown.actorId !== undefined)
+      if (!isOfLetter) throw thrown
+      failed++
+      process.exitCode = exitCodes.no
+      if (flags.json)
+        printJson({ letter: id, ok: false, error: { code: thrown.code, message: thrown.message } })
+      else printLine(`${id} failed: ${thrown.message}`)
+    }
+  }
+  if (!flags.json) printLine(`${ids.length} matched, ${failed} failed`)
 }

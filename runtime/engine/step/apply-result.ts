@@ -27,7 +27,10 @@ const RUNNING: ReadonlySet<Task['state']> = new Set([
 ])
 
 /** Whether the actor still waits for this result. */
-export function awaits(instance: ActorInstance, { token }: Pick<ResultCommand, 'token'>): boolean {
+export function awaits(
+  instance: Pick<ActorInstance, 'record'>,
+  { token }: Pick<ResultCommand, 'token'>,
+): boolean {
   const { record } = instance
   if (record.status !== 'active' || token.incarnation !== record.incarnation) return false
   if (record.children.some(one => one.id === token.id && one.epoch === token.epoch)) return true

@@ -28,12 +28,15 @@ export interface CommittedBatch {
 
 /** Label for types without a definition. Clients may send to any name, which would make any number of labels. */
 const UNKNOWN = '(unknown)'
+/** Names of errors that get a label of their own. User code can make any number of names. */
+const CAUSES_MAX = 50
 const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
 const LONG_SECONDS = [0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60, 300, 3600]
 
 export class EngineMetrics {
   readonly #registry = new Registry()
   readonly #types: ReadonlySet<string>
+  readonly #causes = new Set<string>()
   readonly #counters = countersIn(this.#registry)
   readonly #histograms = histogramsIn(this.#registry)
   readonly #gauges = gaugesIn(this.#registry)
@@ -50,7 +53,7 @@ export class EngineMetrics {
   }
 
   committed({ commit, counts, bytes, stepMs, commitMs }: CommittedBatch): void {
-    const { commands, deadLetters } = this.#counters
+    const { commands, deadLetters, deadLetterCauses } = this.#counters
     for (const { type, kind, outcome, count } of counts.commands)
       commands.inc({ type: this.#label(type), kind, outcome }, count)
     for (const lateMs of counts.lateMs) this.#histograms.timerLate.observe(lateMs / 1000)
@@ -59,8 +62,11 @@ export class EngineMetrics {
     this.#histograms.commit.observe(commitMs / 1000)
     this.#histograms.batchCommands.observe(counts.total)
     this.#histograms.batchBytes.observe(bytes)
-    for (const { command } of commit.deadLetters)
+    for (const { command, error } of commit.deadLetters) {
       deadLetters.inc({ type: this.#label(typeOf(command.target)) })
+      if (this.#causes.size < CAUSES_MAX) this.#causes.add(error.name)
+      deadLetterCauses.inc({ cause: this.#causes.has(error.name) ? error.name : '(other)' })
+    }
   }
 
   attemptEnded({ token, src }: AttemptOrder, outcome: Outcome | 'cancelled', ms: number): void {
@@ -115,6 +121,11 @@ function countersIn(registry: Registry) {
       'outcome',
     ),
     deadLetters: counter('perdure_dead_letters_total', 'Commands that became dead letters', 'type'),
+    deadLetterCauses: counter(
+      'perdure_dead_letter_causes_total',
+      'Commands that became dead letters, by the name of their error',
+      'cause',
+    ),
     attempts: counter(
       'perdure_activity_attempts_total',
       'Attempts of activities that ended in this process',

@@ -87,7 +87,7 @@ suite('a result on which the step throws', () => {
       assert.deepEqual([context.error?.name, context.error?.code], ['SyntaxError', 'StepFailed'])
       assert.match(context.error?.message ?? '', /JSON/)
       const failed = (await historyOf(one)).filter(entry => entry.outcome === 'failed')
-      assert.deepEqual([failed.length, deadLetters(rt).length, said.length], [1, 1, 1])
+      assert.deepEqual([failed.length, deadLetters(rt).length, failuresIn(said)], [1, 1, 1])
       assert.match(said[0] ?? '', /"actor":"reader\/r","entry":\d+,.*"invocation":.*asJson/)
       assertRefolds(rt)
       await crashFor(rt, 1_000)
@@ -116,7 +116,7 @@ suite('a result on which the step throws', () => {
       for (const wait of [one.output(), one.waitFor('read')])
         await assert.rejects(wait, { code: 'StepFailed', actorId: 'reader/r', message: /JSON|its state/ })
       assert.equal((await one.getSnapshot())?.status, 'error')
-      assert.ok(said.length >= 1 && deadLetters(rt).length === said.length)
+      assert.ok(failuresIn(said) >= 1 && deadLetters(rt).length === failuresIn(said))
       assertRefolds(rt)
       await rt.stop()
     })
@@ -171,3 +171,8 @@ test('an actor whose state has no room left for an error ends in it all the same
     assertRefolds(rt)
   }
 })
+
+/** Log lines about single failures, without the periodic count of dead letters. */
+function failuresIn(said: readonly string[]): number {
+  return said.filter(line => !line.includes('dead letters')).length
+}

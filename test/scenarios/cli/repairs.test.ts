@@ -1,0 +1,117 @@
+/** What an operator does after a faulty deploy: dead letters by filter, and quarantine while no runtime runs. */
+import assert from 'node:assert/strict'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { assign, createMachine } from 'xstate'
+import { limits } from '../../../actors/limits.js'
+import { openJournal } from '../../../journal/index.js'
+import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import { verifyJournal } from '../../../runtime/engine/verify.js'
+import { type AnyDefinition, activity, createRuntime, defineActor } from '../../../runtime/index.js'
+import { gate, listeningLogger } from '../../support/engine-world.js'
+import { until } from '../../support/until.js'
+import { perdure } from './terminal.js'
+
+function directory(t: TestContext, definition: AnyDefinition) {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-repairs-'))
+  t.after(() => rmSync(path, { recursive: true, maxRetries: 20 }))
+  const start = () =>
+    createRuntime({ actors: [definition], path, logger: listeningLogger(), limits: { stopMsMax: 500 } })
+  const json = async (...args: string[]) => {
+    const { stdout, stderr } = await perdure(path, ...args, '--json')
+    assert.equal(stderr, '')
+    return stdout
+      .split('\n')
+      .filter(Boolean)
+      .map(line => JSON.parse(line))
+  }
+  return { path, start, json }
+}
+
+test('dead letters are counted, retried and dropped by type, error and time', async t => {
+  let isFixed = false
+  const add = assign(({ context, event }) => {
+    if (event.n < 0) throw new RangeError('negative')
+    if (!isFixed) throw new TypeError('a bug')
+    return { seen: [...context.seen, event.n] }
+  })
+  const machine = createMachine({ context: { seen: [] as number[] }, on: { ADD: { actions: add as never } } })
+  const list = defineActor({ type: 'list', machine, create: () => undefined })
+  const { path, start, json } = directory(t, list)
+  await using runtime = await start()
+  const actor = runtime.actor(list, 'a')
+  for (const n of [1, -1, 2, 3]) await assert.rejects(actor.send({ type: 'ADD', n }))
+  assert.deepEqual(await json('dead', 'count'), [
+    { count: 3, type: 'list', event: 'ADD', error: 'TypeError' },
+    { count: 1, type: 'list', event: 'ADD', error: 'RangeError' },
+  ])
+  assert.equal((await perdure(path, 'dead', 'drop')).code, 2)
+  assert.equal((await perdure(path, 'dead', 'drop', '--before', '01/02/2026')).code, 2)
+  assert.deepEqual(await json('dead', 'drop', '--before', '1h'), [])
+  assert.deepEqual(await json('dead', 'drop', '--type', 'other'), [])
+  isFixed = true
+  const retried = await perdure(path, 'dead', 'retry', '--type', 'list', '--since', '2020-01-01')
+  assert.match(retried.stdout, /4 matched, 1 failed\n$/)
+  assert.equal(retried.code, 1)
+  assert.deepEqual((await actor.getSnapshot())?.context.seen, [1, 2, 3])
+  assert.equal((await json('dead', 'drop', '--error', 'rangeerror')).length, 1)
+  assert.deepEqual(await json('dead', 'list'), [])
+})
+
+test('an actor is quarantined and released while no runtime runs', async t => {
+  const attempts: number[] = []
+  let result = gate()
+  const work = activity(({ attempt }) => {
+    attempts.push(attempt)
+    return result.opened
+  })
+  const child = createMachine({
+    initial: 'working',
+    states: { working: { invoke: { src: work, onDone: 'done' } }, done: { type: 'final' } },
+  })
+  const machine = createMachine({
+    initial: 'busy',
+    states: {
+      busy: { tags: 'open', invoke: { id: 'c', src: child, onDone: 'done' } },
+      done: { type: 'final' },
+    },
+  })
+  const job = defineActor({ type: 'job', machine, attributes: () => ({ owner: 'ann' }) })
+  const { path, start, json } = directory(t, job)
+  {
+    await using runtime = await start()
+    await runtime.actor(job, 'a').start(undefined)
+    await until(() => attempts.length === 1)
+  }
+  result = gate()
+  assert.equal((await perdure(path, 'quarantine', 'job/none', 'why')).code, 1)
+  await json('quarantine', 'job/a', 'a bug')
+  assert.equal(
+    (await json('list', 'job', '--quarantined', '--tag', 'open', '--where', 'owner=ann')).length,
+    1,
+  )
+  {
+    await using runtime = await start()
+    await assert.rejects(runtime.actor(job, 'a').ask({ type: 'ANY' }), /a bug/)
+    assert.match(JSON.stringify(await json('get', 'job/a/c')), /a bug/)
+    assert.deepEqual(attempts, [1])
+    await json('release', 'job/a')
+    await until(() => attempts.length === 2)
+    await json('quarantine', 'job/a', 'again')
+    result.open()
+  }
+  writeFileSync(join(path, 'holder.json'), '{}')
+  await json('release', 'job/a')
+  assert.ok(existsSync(join(path, 'holder.json')), 'the next runtime still learns of a kill')
+  {
+    await using runtime = await start()
+    await runtime.actor(job, 'a').waitFor('done')
+  }
+  assert.deepEqual(attempts, [1, 1], 'the orderly stop used up no attempt, and the held result was applied')
+  const journal = openJournal({ path, readOnly: true })
+  const { differences } = verifyJournal(journal, new Bindings([job]), limits)
+  journal.close()
+  assert.deepEqual(differences, [])
+})
