@@ -30,7 +30,7 @@ interface Envelope {
   readonly redriven?: string
 }
 
-/** Starts an actor from outside. If the actor exists, nothing changes. */
+/** Starts an actor from outside. If the actor exists, nothing changes, unless it has ended and its definition has `reopen`. */
 export interface StartCommand extends Envelope {
   readonly kind: 'start'
   readonly input: unknown
@@ -118,6 +118,7 @@ export type OperatorOrder =
   /** A heartbeat of an attempt that is worked on outside, with details for the next attempt. */
   | { readonly type: 'beat'; readonly token: InvocationToken; readonly details?: unknown }
   | LetterOrder
+  | RevisionOrder
 
 /** A session of a cluster's member: it ends when the lease is lost. `life` names it. */
 export interface MemberSession {
@@ -141,6 +142,41 @@ export type LetterOrder =
    */
   | { readonly type: 'redrive'; readonly letter: string }
   | { readonly type: 'drop'; readonly letter: string; readonly reason?: string }
+
+/** See revision.ts. */
+export type RevisionOrder = ResetOrder | ForkOrder | UpgradeOrder
+
+interface Restoring {
+  /** The encoded `RestorePoint`, and its version. */
+  readonly point: Uint8Array
+  readonly version: string
+  /** Whether work that was in progress at the point may run again. */
+  readonly rerun: boolean
+}
+
+interface ResetOrder extends Restoring {
+  readonly type: 'reset'
+  readonly toSeq: number
+  readonly reason: string
+  /** The actor whose history was read: one that was started under its key since then is not reset. */
+  readonly incarnation: number
+}
+
+interface ForkOrder extends Restoring {
+  readonly type: 'fork'
+  readonly of: Address
+  /** As requested; absent: the last entry. */
+  readonly atSeq?: number
+}
+
+export interface UpgradeOrder {
+  readonly type: 'upgrade'
+  readonly version: string
+  /** What the actor was started with, for `migrate`; not in entries. */
+  readonly start?: { readonly input: unknown }
+  /** Only in entries: what `migrate` returned, so that a replay does not need that function. */
+  readonly migrated?: unknown
+}
 
 export type Command = StartCommand | MessageCommand | ResultCommand | TimerCommand | OperatorCommand
 

@@ -16,7 +16,9 @@
  * - Streams are server-sent events named `stream.event`; a client continues after the id of the last one (`Last-Event-ID`, or `?after=`). The
  *   event `failed` has the body of an error and is the last. With `?encoding=msgpack` the data are base64 of MessagePack.
  */
+
 import type { Where } from './attributes.js'
+import type { RestorePoint } from './revision.js'
 import {
   anything,
   array,
@@ -89,6 +91,10 @@ const message = {
   delayMs: ms('Milliseconds to keep the event before it is stepped.'),
 }
 const reason = text
+const rerun = described(
+  truth,
+  'Whether activities and children that were in progress at that entry may run again.',
+)
 
 const ACTOR = '/actors/:type/:key'
 const get = (path: string, rest: Partial<HttpForm> = {}): HttpForm => ({ method: 'GET', path, ...rest })
@@ -190,6 +196,48 @@ export const contract = {
     input: object({ address }),
     answer: RetryReply,
     http: post(`${ACTOR}/retry`, withChild),
+    answeredBy: 'owner',
+  },
+  reset: {
+    summary: 'Lets the actor continue from its state after entry `toSeq`. Its history stays.',
+    input: object({ address, toSeq: whole, reason }, { ...command, rerun }),
+    answer: AskReply,
+    http: post(`${ACTOR}/reset`, body('resetBody', ['toSeq', 'reason', 'rerun'])),
+    isCommand: true,
+    answeredBy: 'owner',
+  },
+  /** In a cluster the owner of the new actor answers. */
+  fork: {
+    summary: 'Starts the actor `key` with the state of this one, now or after entry `atSeq`.',
+    input: object({ address, key: text }, { ...command, atSeq: whole, rerun }),
+    answer: AskReply,
+    http: post(`${ACTOR}/fork`, { ...body('forkBody', ['key', 'atSeq', 'rerun']), gives201: true }),
+    isCommand: true,
+    answeredBy: 'owner',
+  },
+  restorePoint: {
+    summary: 'What a fork of the actor begins with.',
+    input: object({ address }, { atSeq: whole, rerun }),
+    answer: typed<RestorePoint>({ type: 'object' }),
+    http: get(`${ACTOR}/restore-point`, { reply: 'point', open: 'local' }),
+    answeredBy: 'owner',
+    isRead: true,
+  },
+  upgrade: {
+    summary: "Moves the actor to the newest version, by that version's `migrate`.",
+    input: object(
+      { address },
+      {
+        ...command,
+        version: described(text, 'A version that the runtime must have, or it refuses.'),
+        timeoutMs: ms(
+          'Milliseconds to wait for work that the new version cannot take over; at most 5,000 count.',
+        ),
+      },
+    ),
+    answer: AskReply,
+    http: post(`${ACTOR}/upgrade`),
+    isCommand: true,
     answeredBy: 'owner',
   },
   /** @throws LaterEntryError for an entry that does not exist yet */

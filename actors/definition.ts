@@ -1,6 +1,10 @@
 /** A definition as the engine sees it: a logic with a type, a version and policies. Made by `defineActor` and `workflow`. */
+
 import type { ActorEvent } from './command.js'
-import type { ActorLogic, ActorSnapshot } from './logic.js'
+import type { Effect } from './effect.js'
+import type { ActorLogic, ActorSnapshot, StepContext } from './logic.js'
+import type { ActorRecord } from './record.js'
+import type { StartInput } from './revision.js'
 
 /** The property of a public definition that holds its behaviour. */
 export const behaviour: unique symbol = Symbol.for('perdure.behaviour')
@@ -30,6 +34,9 @@ export interface Behaviour {
   readonly attributes?: SearchedBy
   /** Older versions, for actors that were started on them. */
   readonly previous: readonly Behaviour[]
+  readonly migration: Migration
+  /** Which ended actors a start replaces; absent: none. */
+  readonly reopen?: 'ended' | 'failed'
   readonly unhandled: 'ignore' | 'refuse'
   /** What asks it to come to an end. Absent: its logic is asked. */
   readonly cancelEvent?: ActorEvent
@@ -39,6 +46,26 @@ export interface Behaviour {
   /** Return what is wrong with an input or an event, or undefined. They run before a command is accepted, not in a step. */
   checkInput(input: unknown): Promise<string | undefined> | string | undefined
   checkEvent(event: ActorEvent): Promise<string | undefined> | string | undefined
+}
+
+/** How actors of older versions continue on this one. Both functions are pure, and throw to refuse the upgrade. */
+export interface Migration {
+  /** Whether the definition has a `migrate`. */
+  readonly isDefined: boolean
+  /** Calls `migrate`. */
+  run(old: OldActor, start: StartInput | undefined): unknown
+  /** @param migrated the result of `run`, live or from an entry */
+  resume(migrated: unknown, old: OldActor, context: StepContext): Resumed
+}
+
+export interface OldActor {
+  readonly behaviour: Behaviour
+  readonly record: ActorRecord
+}
+
+/** The new state, the invocations and timers that continue, and the effects to apply after that. */
+export interface Resumed extends Pick<ActorRecord, 'state' | 'invocations' | 'timers'> {
+  readonly effects: readonly Effect[]
 }
 
 export interface SearchedBy {

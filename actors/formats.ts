@@ -18,7 +18,7 @@
  *    messages and timers; `Timer.position`; `isInOrder` of the order `gone`.
  * 3: `place` in messages, timers and the order `spawn`; `Task.deaths`, `Task.begunWith` and `begunWith` of the order `attempt`;
  *    `link` of a start and of a record; the order `cancel`; the task state `linked`; `ActorRecord.attributes`.
- * 4: nothing yet.
+ * 4: the orders `reset`, `fork` and `upgrade`; a start at the address of a root that has ended.
  */
 export const CURRENT_FORMAT = 4
 

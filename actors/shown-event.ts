@@ -1,5 +1,7 @@
 /** Shows commands as events, in histories and lists of dead letters. */
+
 import type { ActorEvent, Command } from './command.js'
+import { requestOf } from './revision.js'
 
 /** Commands that are no event of the actor get a type that begins with `$`. */
 export function shownEvent(command: Command): ActorEvent {
@@ -13,6 +15,6 @@ export function shownEvent(command: Command): ActorEvent {
     case 'timer':
       return { type: '$timer', timer: command.timer }
     case 'operator':
-      return { ...command.order, type: `$${command.order.type}` }
+      return { ...requestOf(command.order), type: `$${command.order.type}` }
   }
 }

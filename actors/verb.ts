@@ -23,7 +23,7 @@ export interface HttpForm {
   readonly gives201?: true
   /** Whether `?child=` may name a child of the actor. */
   readonly takesChild?: true
-  /** `local`: only on the control socket, because it writes to a path that the caller gives. */
+  /** `local`: only on the control socket, because it writes to a path that the caller gives, or is internal. */
   readonly open?: 'local'
 }
 

@@ -2,6 +2,7 @@
  * Defines an actor type: a machine or a store with a name, a version and policies. Rejects everything that would fail
  * later.
  */
+
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type {
   AnyStore,
@@ -11,7 +12,14 @@ import type {
   Store,
   StoreContext,
 } from '@xstate/store'
-import type { AnyStateMachine, EventFromLogic, EventObject, InputFrom, SnapshotFrom } from 'xstate'
+import type {
+  AnyStateMachine,
+  ContextFrom,
+  EventFromLogic,
+  EventObject,
+  InputFrom,
+  SnapshotFrom,
+} from 'xstate'
 import type { AttributesSaid } from '../actors/attributes.js'
 import { normalise } from '../actors/codec.js'
 import type { ActorEvent } from '../actors/command.js'
@@ -24,18 +32,24 @@ import { checkStore } from './checks/store.js'
 import type { ActorDefinition, AnyDefinition, Selectors } from './definition-types.js'
 import { fingerprint, sourcesFingerprint } from './fingerprint.js'
 import { chosenLogic, referenceLogic } from './machine-logic.js'
+import { migrationOf, type OldSnapshot } from './migration/migration.js'
 import { checkAgainst } from './schemas.js'
 import { type EmittedBy, type StoreActorLogic, type StoreConfig, storeActorLogic } from './store-actor.js'
 import { type StoreShape, storeLogic } from './store-logic.js'
 
 /** Options that every definition has. */
-export interface DefinitionOptions<Input, Event extends EventObject> {
+export interface DefinitionOptions<Input, Event extends EventObject, Previous extends Versions = Versions> {
   /** The actor type, the first half of every id. Default: the machine's id. */
   readonly type?: string
   /** Required in production. Default: the fingerprint of the structure. */
   readonly version?: string
   /** Older versions that still have actors. */
-  readonly previous?: readonly AnyDefinition[]
+  readonly previous?: Previous
+  /**
+   * Lets a start under the key of an ended actor begin a new one: after any end, or only after an error or a
+   * termination. Default: a key is used once.
+   */
+  readonly reopen?: 'ended' | 'failed'
   /** Makes the input for an actor that gets an event before it is started. Without it, such an event is refused. */
   readonly create?: (key: string) => Input
   /** Schemas that an input or event must match before it is stored. */
@@ -57,10 +71,21 @@ export interface DefinitionOptions<Input, Event extends EventObject> {
 }
 
 type None = Record<never, never>
+type Versions = readonly AnyDefinition[]
 
-export interface MachineDefinition<Machine extends AnyStateMachine, Named, Found = None>
-  extends DefinitionOptions<InputFrom<Machine>, EventFromLogic<Machine>> {
+export interface MachineDefinition<
+  Machine extends AnyStateMachine,
+  Named,
+  Found = None,
+  Previous extends Versions = Versions,
+  Value = string,
+> extends DefinitionOptions<InputFrom<Machine>, EventFromLogic<Machine>, Previous> {
   readonly machine: Machine
+  /** The state in which `upgrade` lets an actor of an older version continue. Without `value` it keeps its own. */
+  readonly migrate?: (old: OldSnapshot<Previous>) => {
+    readonly value?: Value & SnapshotFrom<Machine>['value']
+    readonly context: ContextFrom<Machine>
+  }
   /** The attributes that `list` and `count` can search: texts, numbers, booleans, dates. */
   readonly attributes?: (snapshot: SnapshotFrom<Machine>) => Found
   /** Named functions of a state, for `select` and `asks`. */
@@ -76,8 +101,11 @@ export interface StoreDefinition<
   Input,
   Named,
   Found = None,
-> extends DefinitionOptions<Input, ExtractEvents<Events>> {
+  Previous extends Versions = Versions,
+> extends DefinitionOptions<Input, ExtractEvents<Events>, Previous> {
   readonly type: string
+  /** The context with which `upgrade` lets an actor of an older version continue. */
+  readonly migrate?: (old: OldSnapshot<Previous>) => { readonly context: NoInfer<Context> }
   /** The attributes that `list` and `count` can search: texts, numbers, booleans, dates. */
   readonly attributes?: (snapshot: SnapshotFrom<StoreActorLogic<Context, Events, Emitted, Input>>) => Found
   /** Named functions of a state, for `select` and `asks`. */
@@ -92,7 +120,11 @@ export function defineActor<
   Machine extends AnyStateMachine,
   const Named extends Selectors<Machine> = None,
   Found extends AttributesSaid = None,
->(definition: MachineDefinition<Machine, Named, Found>): ActorDefinition<Machine, Named, Found>
+  const Previous extends Versions = Versions,
+  const Value extends string | object = string,
+>(
+  definition: MachineDefinition<Machine, Named, Found, Previous, Value>,
+): ActorDefinition<Machine, Named, Found>
 export function defineActor<
   Context extends StoreContext,
   const Events extends EventPayloadMap,
@@ -100,8 +132,9 @@ export function defineActor<
   Input = undefined,
   const Named extends Selectors<StoreActorLogic<Context, Events, EmittedBy<EmittedSchemas>, Input>> = None,
   Found extends AttributesSaid = None,
+  const Previous extends Versions = Versions,
 >(
-  definition: StoreDefinition<Context, Events, EmittedBy<EmittedSchemas>, Input, Named, Found> & {
+  definition: StoreDefinition<Context, Events, EmittedBy<EmittedSchemas>, Input, Named, Found, Previous> & {
     readonly store: StoreConfig<Context, Events, EmittedSchemas, Input>
   },
 ): ActorDefinition<StoreActorLogic<Context, Events, EmittedBy<EmittedSchemas>, Input>, Named, Found>
@@ -111,8 +144,9 @@ export function defineActor<
   Emitted extends EventObject,
   const Named extends Selectors<StoreActorLogic<Context, Events, Emitted, undefined>> = None,
   Found extends AttributesSaid = None,
+  const Previous extends Versions = Versions,
 >(
-  definition: StoreDefinition<Context, Events, Emitted, undefined, Named, Found> & {
+  definition: StoreDefinition<Context, Events, Emitted, undefined, Named, Found, Previous> & {
     readonly store: Store<Context, Events, Emitted>
   },
 ): ActorDefinition<StoreActorLogic<Context, Events, Emitted, undefined>, Named, Found>
@@ -133,7 +167,7 @@ export function defineActor(given: object): unknown {
 }
 
 /** The logic of a machine and its executor, or the logic of a store and its event types. */
-type Executed = Pick<Behaviour, 'logic' | 'executor' | 'storeEvents'>
+type Executed = Pick<Behaviour, 'logic' | 'executor' | 'storeEvents'> & Partial<Pick<Behaviour, 'migration'>>
 
 function executed(machine: AnyStateMachine, executor: Loose['executor']): Executed {
   if (executor !== 'reference') return chosenLogic(machine)
@@ -144,6 +178,7 @@ function executed(machine: AnyStateMachine, executor: Loose['executor']): Execut
 /** A definition before it is checked. */
 interface Loose extends DefinitionOptions<never, EventObject> {
   readonly machine?: AnyStateMachine
+  readonly migrate?: (old: never) => unknown
   readonly store?: object
   readonly selectors?: AnyDefinition['selectors']
   readonly attributes?: AnyDefinition['attributes']
@@ -154,7 +189,7 @@ interface Loose extends DefinitionOptions<never, EventObject> {
 export function assembled(
   kind: Behaviour['kind'],
   type: string,
-  definition: DefinitionOptions<never, EventObject> & Pick<Loose, 'selectors' | 'attributes'>,
+  definition: DefinitionOptions<never, EventObject> & Pick<Loose, 'selectors' | 'attributes' | 'migrate'>,
   machine: AnyDefinition['machine'],
   executed: Executed,
   structure: unknown,
@@ -177,6 +212,8 @@ export function assembled(
       attributes: { of: attributes as SearchedBy['of'], fingerprint: sourcesFingerprint(attributes) },
     }),
     previous: previous.map(older => older[behaviour]),
+    migration: executed.migration ?? migrationOf(kind, executed.logic, definition.migrate),
+    ...(definition.reopen !== undefined && { reopen: definition.reopen }),
     unhandled,
     ...(definition.cancelEvent !== undefined && {
       cancelEvent: normalise(definition.cancelEvent as ActorEvent),

@@ -24,6 +24,7 @@ export { runDeterministically, type WindowContext } from './deterministic-window
 export { type EachOptions, each } from './each.js'
 export { frozenLogic } from './frozen-logic.js'
 export { machineLogic, referenceLogic } from './machine-logic.js'
+export { type Relocated, relocateMachine } from './migration/relocate.js'
 export { type ReadableState, readableState } from './readable-state.js'
 export { ref } from './ref.js'
 export { isReservedType } from './reserved-events.js'

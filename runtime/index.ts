@@ -23,6 +23,7 @@ export type {
   HistoryEntry,
   Listed,
   ListOptions,
+  PendingWork,
   Query,
   Receipt,
   Runtime,

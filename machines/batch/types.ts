@@ -25,6 +25,8 @@ export type BatchOrder =
   | { readonly terminate: string }
   /** Begin the next attempt of its failed activities now. */
   | { readonly retry: true }
+  /** Move it to the newest version. */
+  | { readonly upgrade: true }
 
 export interface BatchCounts {
   /** Actors that were found up to now. */

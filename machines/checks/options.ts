@@ -12,6 +12,8 @@ interface Options {
   readonly store?: unknown
   readonly version?: unknown
   readonly previous?: unknown
+  readonly migrate?: unknown
+  readonly reopen?: unknown
   readonly create?: unknown
   readonly selectors?: unknown
   readonly attributes?: unknown
@@ -39,6 +41,9 @@ export function checkOptions(type: string, options: Options, kind?: 'workflow'):
   if (options.version !== undefined && !isVersion(options.version))
     problems.add('version', `expected 1 to 64 visible ASCII characters, found ${shown(options.version)}`)
   checkPrevious(type, options, problems)
+  if (options.migrate !== undefined && typeof options.migrate !== 'function')
+    problems.add('migrate', `expected a function of the old state, found ${shown(options.migrate)}`)
+  checkChoice('reopen', options.reopen, ['ended', 'failed'], problems)
   if (options.create !== undefined && typeof options.create !== 'function')
     problems.add('create', `expected a function of the key, found ${shown(options.create)}`)
   checkFunctions('selectors', options.selectors, problems)

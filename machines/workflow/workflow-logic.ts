@@ -77,6 +77,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     return this.#begin(input, [], context)
   }
 
+  /** Begins with events that an older version has not received. */
+  restart(input: unknown, events: readonly ActorEvent[], context: StepContext): Step<WorkflowState> {
+    return this.#begin(input, events, context)
+  }
+
   step(state: WorkflowState, stimulus: Stimulus, context: StepContext): Step<WorkflowState> {
     const { seen } = state
     const event = eventIn(stimulus, seen)

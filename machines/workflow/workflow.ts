@@ -1,4 +1,5 @@
 /** Sequential code as an actor: `workflow({ type, actors, *run(steps, input) { … } })`. */
+
 import { type AnyActorLogic, createMachine, type EventObject, type MachineContext } from 'xstate'
 import type { AttributesSaid } from '../../actors/attributes.js'
 import { behaviour } from '../../actors/definition.js'
@@ -10,6 +11,7 @@ import { assembled, type DefinitionOptions } from '../define-actor.js'
 import type { ActorDefinition, AnyDefinition } from '../definition-types.js'
 import { machineLogic } from '../machine-logic.js'
 import { rememberMachine } from '../machine-of.js'
+import type { OldSnapshot } from '../migration/migration.js'
 import { tagged } from '../source-tag.js'
 import { sourceOf } from '../xstate/sources.js'
 import type {
@@ -48,8 +50,11 @@ export type WorkflowOptions<
   Emitted extends EventObject,
   Named,
   Found = None,
-> = DefinitionOptions<NoInfer<Input>, Event> & {
+  Previous extends readonly AnyDefinition[] = readonly AnyDefinition[],
+> = DefinitionOptions<NoInfer<Input>, Event, Previous> & {
   readonly type: string
+  /** The input with which `upgrade` begins an actor of an older version again, once it only waits for events and timers. */
+  readonly migrate?: (old: OldSnapshot<Previous>) => NoInfer<Input>
   /** Only types, as in XState's `setup`. */
   readonly types?: { readonly events?: Event; readonly context?: Context; readonly emitted?: Emitted }
   /** Activities, `asks`, `each`, machines and other workflows. For each, `run` gets a function that makes a step. */
@@ -80,8 +85,9 @@ export function workflow<
   Emitted extends EventObject = NoEvent,
   const Named = None,
   Found extends AttributesSaid = None,
+  const Previous extends readonly AnyDefinition[] = readonly AnyDefinition[],
 >(
-  options: WorkflowOptions<Actors, Input, Output, Event, Context, Emitted, Named, Found>,
+  options: WorkflowOptions<Actors, Input, Output, Event, Context, Emitted, Named, Found, Previous>,
 ): ActorDefinition<WorkflowLogic<Input, Output, Event, Context, Emitted>, Named, Found> {
   const { type, actors = {}, context = {}, run } = options as Loose
   checkOptions(type, options, 'workflow')

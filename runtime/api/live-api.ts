@@ -1,7 +1,8 @@
 /**
  * The verbs of the contract on a runtime in this process. Commands are checked and sent like those of handles (runtime/client/).
  */
-import { type Address, idOf, parentOf } from '../../actors/address.js'
+
+import { type Address, addressOf, idOf, parentOf } from '../../actors/address.js'
 import { readAttemptToken } from '../../actors/attempt-token.js'
 import { encode, normalise, toErrorValue } from '../../actors/codec.js'
 import type { ActorEvent, MessageCommand, StartCommand } from '../../actors/command.js'
@@ -10,6 +11,7 @@ import type { Api, Input } from '../../actors/contract.js'
 import type { Behaviour } from '../../actors/definition.js'
 import { InvalidEventError, NotBornError } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
+import type { RestorePoint } from '../../actors/revision.js'
 import type {
   ActorView,
   AskReply,
@@ -173,6 +175,26 @@ export class LiveApi implements Api {
     const attempts = earlyRetries(instance)
     await Promise.all(attempts.map(attempt => this.#deps.service.submit(attempt)))
     return { begun: attempts.length }
+  }
+
+  async reset(request: Input<'reset'>): Promise<AskReply> {
+    const applied = await this.#deps.service.revisions.reset(request)
+    return this.#askReply(request.address, applied, applied)
+  }
+
+  async fork(request: Input<'fork'>): Promise<AskReply> {
+    const applied = await this.#deps.service.revisions.fork(request)
+    const address = addressOf(idOf(request.address).type, request.key)
+    return { ...this.#askReply(address, applied, applied), created: true }
+  }
+
+  restorePoint(request: Input<'restorePoint'>): Promise<RestorePoint> {
+    return this.#deps.service.revisions.restorePoint(request)
+  }
+
+  async upgrade(request: Input<'upgrade'>): Promise<AskReply> {
+    const applied = await this.#deps.service.revisions.upgrade(request)
+    return this.#askReply(request.address, applied, applied)
   }
 
   async complete(request: Input<'complete'>): Promise<ReceiptReply> {

@@ -58,7 +58,7 @@ function detail(command: Command): string {
     case 'timer':
       return ` ${command.timer}`
     case 'operator': {
-      const { type: _, ...rest } = command.order
+      const { type: _, ...rest } = shownEvent(command)
       return Object.keys(rest).length === 0 ? '' : ` ${shownValue(rest)}`
     }
   }

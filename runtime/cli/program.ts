@@ -1,6 +1,7 @@
 /**
  * All commands of the command line, in the order of the help text.
  */
+
 import { Command } from 'commander'
 import { packageVersion } from '../package-version.js'
 import { beatCommand, doneCommand } from './commands/attempts.js'
@@ -19,6 +20,7 @@ import { historyCommand } from './commands/history.js'
 import { listCommand } from './commands/list.js'
 import { membersCommand } from './commands/members.js'
 import { quarantineCommand, releaseCommand } from './commands/quarantine.js'
+import { forkCommand, resetCommand, upgradeCommand } from './commands/revisions.js'
 import { scheduleCommand } from './commands/schedule.js'
 import { askCommand, sendCommand } from './commands/send.js'
 import { shardsCommand } from './commands/shards.js'
@@ -39,6 +41,9 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     doneCommand(),
     beatCommand(),
     terminateCommand(),
+    resetCommand(),
+    forkCommand(),
+    upgradeCommand(),
     batchCommand(),
     scheduleCommand(),
   ],

@@ -1,6 +1,7 @@
 /**
  * Replays a journal with the definitions of a module, or those of the demo.
  */
+
 import { fileURLToPath } from 'node:url'
 import { SetupError } from '../../actors/errors.js'
 import type { Journal } from '../../actors/journal.js'
@@ -8,8 +9,10 @@ import { limitsWith } from '../../actors/limits.js'
 import { builtInDefinitions } from '../client/built-in.js'
 import { eventTimeLimits } from '../embedded/event-time.js'
 import { Bindings } from '../engine/step/bindings.js'
+import { tryUpgrades, type UpgradeTrial } from '../engine/trial-upgrades.js'
 import { type VerifyReport, verifyJournal } from '../engine/verify.js'
 import { assertVersioned, editedVersions } from '../engine/versions.js'
+import { SystemClock } from '../system-clock.js'
 import { openAtRest } from './at-rest.js'
 import { definitionsOf } from './definitions.js'
 import { demoDefinitions } from './demo-program.js'
@@ -17,6 +20,8 @@ import { demoDefinitions } from './demo-program.js'
 export interface Verified extends VerifyReport {
   /** Versions, such as `order@1`, whose functions have changed since the journal's actors started. */
   readonly edited: readonly string[]
+  /** Absent when there is nothing to migrate. */
+  readonly upgrades?: readonly UpgradeTrial[]
 }
 
 /**
@@ -30,8 +35,10 @@ export async function verified(path: string, module: string | undefined): Promis
   try {
     if (module === undefined) assertOfDemo(path, journal, bindings)
     const edited = module === undefined ? [] : assertStartable(bindings, journal)
-    const report = verifyJournal(journal, bindings, limitsWith(module === undefined ? eventTimeLimits : {}))
-    return { ...report, edited }
+    const limits = limitsWith(module === undefined ? eventTimeLimits : {})
+    const report = verifyJournal(journal, bindings, limits)
+    const upgrades = tryUpgrades({ journal, bindings, limits, now: new SystemClock().now() })
+    return { ...report, edited, ...(upgrades.length > 0 && { upgrades }) }
   } finally {
     journal.close()
   }

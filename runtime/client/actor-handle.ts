@@ -1,14 +1,16 @@
 /** A handle on one actor: turns calls into commands and waits for their results. It holds no state of the actor. */
+
 import type { AnyActorLogic, EmittedFrom, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
 import { type Address, childAddress, parentOf } from '../../actors/address.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { MessageCommand, StartCommand } from '../../actors/command.js'
 import { type Behaviour, behaviour } from '../../actors/definition.js'
-import { InvalidEventError, StepFailedError } from '../../actors/errors.js'
+import { InvalidEventError, NotBornError, StepFailedError } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import type { ActorLogic } from '../../actors/logic.js'
 import { ownCopy } from '../../actors/own-copy.js'
 import { stepFailed } from '../../actors/restored-error.js'
+import { isWorkInProgress } from '../../actors/revision.js'
 import type { ActorDefinition } from '../../machines/index.js'
 import { assertKnownState, fitsUntil } from '../engine/until.js'
 import { changesOf } from './changes.js'
@@ -28,7 +30,16 @@ import {
   waitForState,
 } from './sending.js'
 import type { ActorService, SeenActor } from './service.js'
-import type { ActorHandle, Applied, DurableSnapshot, HistoryEntry, Receipt, Until, Wait } from './types.js'
+import type {
+  ActorHandle,
+  Applied,
+  DurableSnapshot,
+  HistoryEntry,
+  PendingWork,
+  Receipt,
+  Until,
+  Wait,
+} from './types.js'
 
 type Show<L extends AnyActorLogic> = (seen: SeenActor) => DurableSnapshot<L>
 type Predicate<L extends AnyActorLogic> = (snapshot: DurableSnapshot<L>) => boolean
@@ -194,6 +205,54 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   async terminate(reason: string): Promise<Receipt> {
     return receipt(await this.#service.submit(terminateCommand(this.#to, reason)))
+  }
+
+  async pending(): Promise<readonly PendingWork[]> {
+    const seen = await this.#service.see(this.id)
+    if (seen === undefined) throw new NotBornError(this.id)
+    const beats = new Map(seen.heartbeats?.map(({ id, task = 0, details }) => [`${task} ${id}`, details]))
+    return (seen.waiting?.().pending ?? []).map(({ id, src, state, attempt, task, error, dueAt }) => {
+      const heartbeat = beats.get(`${task ?? 0} ${id}`)
+      return {
+        ...{ id, src, state, attempt },
+        ...(task !== undefined && { task }),
+        ...(error !== undefined && { lastError: ownCopy(error) }),
+        ...(heartbeat !== undefined && { heartbeat: ownCopy(heartbeat) }),
+        ...(state === 'waiting' && { nextAt: new Date(dueAt!) }),
+      }
+    })
+  }
+
+  async reset(to: Parameters<ActorHandle<L, S>['reset']>[0]): Promise<Applied<L>> {
+    return this.#revised(await this.#service.revisions.reset({ ...to, address: this.#root }))
+  }
+
+  async fork(key: string, from?: Parameters<ActorHandle<L, S>['fork']>[1]): Promise<Applied<L>> {
+    return this.#revised(await this.#service.revisions.fork({ ...from, key, address: this.#root }))
+  }
+
+  async upgrade(options: { timeoutMs?: number; id?: string } = {}): Promise<Applied<L>> {
+    const { clock, revisions } = this.#service
+    const request = { ...options, address: this.#root, version: this.#to.behaviour.version }
+    const deadline = clock.elapsed() + waitForState(this.#to, options).timeoutMs
+    // The owner waits only a few seconds for each request.
+    for (;;) {
+      try {
+        const timeoutMs = Math.max(0, Math.ceil(deadline - clock.elapsed()))
+        return this.#revised(await revisions.upgrade({ ...request, timeoutMs }))
+      } catch (error) {
+        if (!isWorkInProgress(error) || clock.elapsed() >= deadline) throw error
+      }
+    }
+  }
+
+  get #root(): Address {
+    if (parentOf(this.id) === undefined) return this.id
+    throw new InvalidEventError(this.id, 'a root actor to reset, fork or upgrade', 'a child')
+  }
+
+  #revised(applied: AppliedCommand): Applied<L> {
+    return { handled: applied.handled, snapshot: this.#show(applied), ...receipt(applied) }
   }
 }
 

@@ -62,9 +62,13 @@ async function admitOrder(
   if ('send' in order) return { send: await admitEvent(batch, order.send, of, limits) }
   if ('terminate' in order) return { terminate: admitReason(batch, order.terminate, limits) }
   if ('retry' in order && order.retry === true) return { retry: true }
+  if ('upgrade' in order && order.upgrade === true) {
+    if (of.migration.isDefined) return { upgrade: true }
+    throw new InvalidEventError(batch, `a 'migrate' in the definition of ${of.type}@${of.version}`, 'none')
+  }
   throw new InvalidEventError(
     batch,
-    "an order: 'send', 'terminate' or 'retry: true'",
+    "an order: 'send', 'terminate', 'retry: true' or 'upgrade: true'",
     Object.keys(order).join(', ') || 'none',
   )
 }
@@ -116,6 +120,12 @@ async function failureOf(
   order: Exclude<BatchOrder, { retry: true }>,
   id: string,
 ): Promise<string | undefined> {
+  if ('upgrade' in order)
+    return void (await to.service.revisions.upgrade({
+      address: to.address,
+      version: to.behaviour.version,
+      id,
+    }))
   const command =
     'send' in order
       ? await messageCommand(to, order.send, { id })

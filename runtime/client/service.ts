@@ -2,10 +2,12 @@
  * What handles need of a runtime, in this process or another. Subscriptions push states and events; histories are read at the reader's pace.
  * Nobody who uses both misses a state.
  */
+
 import type { Address } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
 import type { ActorEvent, Command } from '../../actors/command.js'
 import type { JournalEntry } from '../../actors/commit.js'
+import type { Input } from '../../actors/contract.js'
 import type { ErrorValue, PerdureError } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import type { ListedActor, ListFilter, ListQuery } from '../../actors/journal.js'
@@ -44,10 +46,16 @@ export interface Watch {
   stop(): void
 }
 
+/** The verbs of these names. Each resolves once its commit is durable. @throws PerdureError */
+export type Revisions = {
+  readonly [Name in 'reset' | 'fork' | 'upgrade']: (request: Input<Name>) => Promise<AppliedCommand>
+}
+
 export interface ActorService {
   readonly clock: Clock
   readonly limits: Limits
   readonly types: readonly string[]
+  readonly revisions: Revisions
   /** A new, unique command id. */
   mintId(): string
   /**

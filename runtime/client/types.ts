@@ -2,6 +2,7 @@
  * The public types of clients and handles. They are inferred from the actor's logic, so that a wrong event, state or selector is a compile
  * error.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type {
   AnyActorLogic,
@@ -15,6 +16,8 @@ import type {
 } from 'xstate'
 import type { WhereOf } from '../../actors/attributes.js'
 import type { JournalEntry } from '../../actors/commit.js'
+import type { ErrorValue } from '../../actors/errors.js'
+import type { PendingView } from '../../actors/views.js'
 import type { ActorDefinition, AnyDefinition, BatchActor, Missed, Searchable } from '../../machines/index.js'
 
 export interface Schedule {
@@ -106,11 +109,20 @@ type Sendable<E> = E extends { type: `xstate.${string}` | `$${string}` } ? never
 /** One entry of an actor's history: a command and its outcome. */
 export type HistoryEntry = Omit<JournalEntry, 'address' | 'digest' | 'format'>
 
+/** An activity, an ask, or an item of an `each`, that has no result yet. */
+export interface PendingWork extends Pick<PendingView, 'id' | 'src' | 'state' | 'attempt' | 'task'> {
+  readonly lastError?: ErrorValue
+  /** Details of the last heartbeat that was stored. */
+  readonly heartbeat?: unknown
+  /** When the next attempt begins, if it waits for one. */
+  readonly nextAt?: Date
+}
+
 /** Refers to one actor by name. Making a handle does nothing, and the actor need not exist. */
 export interface ActorHandle<L extends AnyActorLogic, S> {
   readonly id: `${string}/${string}`
   /**
-   * Starts the actor. If it exists already, nothing changes and `created` is false. With `until` it resolves with the first state at or after
+   * Starts the actor. If it exists already, nothing changes and `created` is false (but see `reopen` of definitions). With `until` it resolves with the first state at or after
    * the start that fits.
    */
   start(
@@ -166,6 +178,25 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N>
   /** Ends the actor in its present state, with everything it runs. */
   terminate(reason: string): Promise<Receipt>
+  /** Its activities and asks that have no result yet. @throws PerdureError `NotFound` */
+  pending(): Promise<readonly PendingWork[]>
+  /**
+   * Continues from the state after entry `toSeq`, also if the actor has ended. Later entries stay in the history; what they started is stopped.
+   * @throws PerdureError `NotHandled` when work that was in progress at that entry would run a second time and `rerun` is not set;
+   * `NotFound` for an entry that does not exist or is not kept
+   */
+  reset(to: { toSeq: number; reason: string; rerun?: boolean; id?: string }): Promise<Applied<L>>
+  /**
+   * Starts another actor of this type with this one's state, now or after entry `atSeq`.
+   * @throws PerdureError as `reset`; `AlreadyExists` when the key is in use
+   */
+  fork(key: string, from?: { atSeq?: number; rerun?: boolean; id?: string }): Promise<Applied<L>>
+  /**
+   * Moves it to the newest version by that version's `migrate`; changes nothing if it has that version. Waits up to `timeoutMs` for the end of
+   * work that the new version cannot take over.
+   * @throws PerdureError `StepFailed` when `migrate` fails; `NotHandled` when the actor has ended, or that work has not
+   */
+  upgrade(options?: { timeoutMs?: number; id?: string }): Promise<Applied<L>>
 }
 
 export interface ListOptions {
@@ -188,11 +219,12 @@ export interface Query<Found = Record<never, never>> extends ListOptions {
   readonly where?: [keyof Found] extends [never] ? never : WhereOf<Found>
 }
 
-/** What a batch gives each actor: an event, its end with a reason, or the next attempt of its failed activities now. */
+/** What a batch gives each actor: an event, its end with a reason, the next attempt of its failed activities now, or the newest version. */
 export type BatchOrderFor<L extends AnyActorLogic> =
   | { readonly send: Sendable<EventFromLogic<L>> }
   | { readonly terminate: string }
   | { readonly retry: true }
+  | { readonly upgrade: true }
 
 /** `getSnapshot()` says in its context how far the batch is, `output()` how it ended: `{ matched, applied, failed }`. */
 export type BatchHandle = ActorHandle<BatchActor['machine'], Record<never, never>>

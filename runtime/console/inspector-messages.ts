@@ -2,10 +2,12 @@
  * Translates an entry of an actor's history into messages for an inspector, in XState's order: invocations that ended, the event with its
  * sender, the new state, invocations that began.
  */
+
 import { type Address, childAddress, parentOf, rootOf } from '../../actors/address.js'
 import type { ActorEvent, Command } from '../../actors/command.js'
 import type { JournalEntry } from '../../actors/commit.js'
 import type { Invocation } from '../../actors/record.js'
+import { requestOf } from '../../actors/revision.js'
 import { isBirth } from '../engine/commit/history.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import {
@@ -126,7 +128,10 @@ function orderEvent(order: Extract<Command, { kind: 'operator' }>['order']): Act
       return { type: 'xstate.stop' }
     case 'quarantine':
     case 'release':
-      return { ...order, type: `$${order.type}` }
+    case 'reset':
+    case 'fork':
+    case 'upgrade':
+      return { ...requestOf(order), type: `$${order.type}` }
     default:
       // Bookkeeping of attempts, of which the machine is not told.
       return undefined

@@ -1,4 +1,5 @@
 /** `ActorService` on a shard host in this process. */
+
 import type { Address } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
 import { encodedLength } from '../../actors/codec.js'
@@ -19,6 +20,7 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { isHeartbeat } from '../engine/step/elsewhere.js'
 import type { Load } from '../observe/load.js'
 import type { Tracing } from '../observe/tracing/tracing.js'
+import { OwnerRevisions } from './revisions.js'
 
 /** Rounds of the event loop between two shares of a search while there are commands to step. */
 const TURNS_BETWEEN_SHARES = 4
@@ -50,12 +52,19 @@ export interface EmbeddedDeps {
 }
 
 export class EmbeddedService implements ActorService {
+  readonly revisions: OwnerRevisions
   readonly #deps: EmbeddedDeps
   /** Resolves when all readers that wait for a turn have had it. */
   #turns = Promise.resolve()
 
   constructor(deps: EmbeddedDeps) {
     this.#deps = deps
+    this.revisions = new OwnerRevisions({
+      service: this,
+      bindings: deps.bindings,
+      instance: address => this.#open().host.cache.get(address, deps.clock.now()),
+      instanceAt: (address, seq) => this.#instanceAt(address, seq),
+    })
   }
 
   get clock(): Clock {

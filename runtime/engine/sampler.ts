@@ -120,7 +120,8 @@ export class Sampler {
     const newest = journal.recordAt(address, stored.record.seq - 1)
     const older = newest && journal.recordAt(address, newest.seq - 1)
     const isNear = stored.record.seq - (older?.seq ?? 0) <= limits.verifyEntriesMax
-    const base = isNear ? older : newest
+    const base = isNear && (older ?? stored.record).version === stored.record.version ? older : newest
+    if (base !== undefined && !bindings.hasVersion(idOf(address).type, base.version)) return undefined
     // Before it there is nothing that is kept, if not its birth.
     const instance: ActorInstance | undefined = base && revive(base, bindings.of(base))
     return new Refold(address, instance, { journal, bindings, limits })

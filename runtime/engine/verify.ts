@@ -2,7 +2,7 @@
  * Proof that a journal can be folded again: each actor is made anew from its entries by the code at hand,
  * and compared with what was committed. A difference names actor and entry. Writes nothing.
  */
-import type { Address } from '../../actors/address.js'
+import { type Address, typeOf } from '../../actors/address.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { JournalEntry } from '../../actors/commit.js'
 import { digest } from '../../actors/digest.js'
@@ -82,6 +82,8 @@ export class Refold {
   readonly #deps: { readonly journal: Journal; readonly bindings: Bindings; readonly limits: Limits }
   #instance: ActorInstance | undefined
   #agreedUntil = 0
+  /** The last entry taken, while entries of a retired version are skipped. */
+  #skippedTo: number | undefined
 
   /** @param base where it begins; undefined for the first entry that is kept. */
   constructor(
@@ -97,7 +99,7 @@ export class Refold {
 
   /** The entry it has come to. */
   get seq(): number {
-    return this.#instance?.record.seq ?? 0
+    return this.#skippedTo ?? this.#instance?.record.seq ?? 0
   }
 
   /** The next entry. Nothing more may be taken after a difference. */
@@ -105,6 +107,7 @@ export class Refold {
     const { journal, bindings, limits } = this.#deps
     this.entries++
     try {
+      if (this.#skips(entry)) return undefined
       if (this.#instance === undefined && !isBirth(entry))
         this.#instance = baseBefore(entry, journal, bindings)
       const application = replay(this.#instance, pinned(entry, journal), bindings, limits)
@@ -126,8 +129,30 @@ export class Refold {
     }
   }
 
+  /**
+   * An actor that was upgraded or started again has entries of a version that need not be registered any more. These are skipped, up to
+   * the next persisted snapshot of a registered version.
+   */
+  #skips(entry: JournalEntry): boolean {
+    const { journal, bindings } = this.#deps
+    const { address, seq } = entry
+    const isRetired = (version: string | undefined): boolean =>
+      version !== undefined &&
+      !bindings.hasVersion(typeOf(address), version) &&
+      journal.read(address)?.record.version !== version
+    let skips = isRetired(versionBegunBy(entry))
+    if (!skips && this.#instance === undefined && !isBirth(entry)) {
+      const base = journal.recordAt(address, seq - 1)
+      skips = isRetired(base?.version) || (this.#skippedTo !== undefined && base?.seq !== seq - 1)
+    } else if (this.#skippedTo !== undefined) skips = true
+    if (skips) this.#instance = undefined
+    this.#skippedTo = skips ? seq : undefined
+    return skips
+  }
+
   /** After the last entry: compares the record itself. */
   end(): Difference | undefined {
+    if (this.#skippedTo !== undefined) return undefined
     const what = recordDifference(this.#address, this.#deps.journal, this.#instance)
     return what === undefined ? undefined : this.#differs(this.seq, what)
   }
@@ -159,6 +184,12 @@ function recordDifference(
   } catch (error) {
     return toErrorValue(error).message
   }
+}
+
+/** The version that the actor has from this entry on, if the entry sets one. */
+function versionBegunBy({ command }: JournalEntry): string | undefined {
+  if (command.kind !== 'operator') return command.kind === 'start' ? command.version : undefined
+  return 'version' in command.order ? command.order.version : undefined
 }
 
 function baseBefore(entry: JournalEntry, journal: Journal, bindings: Bindings): ActorInstance | undefined {

@@ -5,7 +5,7 @@
  * Invariants: nothing is retried here except a command whose answer was lost, under the same id; a shard without an owner for longer
  * than `shardAwayMsMax` gives `Unavailable`, retryable.
  */
-import type { Address } from '../../actors/address.js'
+import { type Address, addressOf, typeOf } from '../../actors/address.js'
 import type { ActorEvent, Command } from '../../actors/command.js'
 import type { Api, Input } from '../../actors/contract.js'
 import { InvalidEventError, TimeoutError, UnavailableError } from '../../actors/errors.js'
@@ -48,6 +48,10 @@ export function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
     ...ofOwner,
     ...commandsThrough(wire, limits, requests),
     ...ofAllShards(requests, wire.shards, limits),
+    fork: async request => {
+      const shard = wire.shardOf(addressOf(typeOf(request.address), request.key))
+      return requests.of(shard, 'fork', { ...request, point: await ofOwner.restorePoint(request) })
+    },
     changes: request => changes(wire, limits, request),
     events: request => events(wire, limits, request),
     watch: (request, listener) =>

@@ -1,4 +1,4 @@
-/** `perdure batch`: an event for, or the end of, all actors that fit. */
+/** `perdure batch`: gives one order to all actors that fit. */
 import { Command } from 'commander'
 import { addressOf } from '../../../actors/address.js'
 import type { Api } from '../../../actors/contract.js'
@@ -25,13 +25,14 @@ const PROGRESS_MS = 1_000
 
 export function batchCommand(): Command {
   const command = new Command('batch')
-    .summary('an event for, or the end of, all actors that fit')
+    .summary('give one order to all actors that fit')
     .description(
       'Batches: each active actor that fits gets the order once. A batch goes on when this command is stopped.',
     )
     .addCommand(sending())
     .addCommand(terminating())
     .addCommand(retrying())
+    .addCommand(upgrading())
   return withHelp(command, [
     `batch send order CANCEL --where 'customer=ann'`,
     `batch terminate order 'made by mistake' --in approval --idle 30d`,
@@ -69,6 +70,14 @@ function retrying(): Command {
     .argument('<type>', 'of the actors')
     .action((type: string, flags: Flags) => run(type, { retry: true }, flags))
   return withHelp(withSourceOptions(named(filtering(command))), ['batch retry order --in charging'])
+}
+
+function upgrading(): Command {
+  const command = new Command('upgrade')
+    .description("Move each actor that fits to the newest version, by that version's 'migrate'.")
+    .argument('<type>', 'of the actors')
+    .action((type: string, flags: Flags) => run(type, { upgrade: true }, flags))
+  return withHelp(withSourceOptions(named(filtering(command))), ['batch upgrade order --version 1'])
 }
 
 function named(command: Command): Command {

@@ -19,7 +19,9 @@ interface Flags extends ClusterFlags {
 export function verifyCommand(): Command {
   const command = new Command('verify')
     .summary('replay a journal and compare')
-    .description('Replay a journal, entry by entry, and compare the states with the committed ones.')
+    .description(
+      "Replay a journal, entry by entry, and compare the states with the committed ones. Try 'migrate' on each active actor of an older version.",
+    )
     .argument('<dir>', "the data directory, or a demo's (--path)")
     .option(
       '--actors <module>',
@@ -43,14 +45,18 @@ export function verifyCommand(): Command {
 async function verify(directory: string, flags: Flags): Promise<void> {
   const { verified } = await import('../verified.js')
   const report = await verified(dataDirectory(directory), flags.actors)
-  const { actors, entries, digests, effects, edited, differences } = report
-  if (differences.length > 0) process.exitCode = exitCodes.no
+  const { actors, entries, digests, effects, edited, differences, upgrades = [] } = report
+  if (differences.length > 0 || upgrades.some(({ failed }) => failed > 0)) process.exitCode = exitCodes.no
   if (flags.quarantine === true) await quarantine(directory, flags, differences)
   if (flags.json) return printJson(report)
   for (const { actor, seq, agreedUntil, what } of differences)
     printLine(
       `${flags.quarantine ? 'quarantined: ' : ''}${actor} differs at entry ${seq} (agreed until ${agreedUntil}): ${what}`,
     )
+  for (const { type, from, to, ready, busy, failed, failures } of upgrades) {
+    for (const { what } of failures) printLine(what)
+    printLine(`migrate of ${type} from ${from} to ${to}: ${ready} ready, ${busy} busy, ${failed} failed`)
+  }
   for (const version of edited)
     printLine(
       `${version}: functions are not those it was first run with; actors in flight run them as they are now`,

@@ -15,10 +15,16 @@ import { OverloadedError, PerdureError, UnavailableError } from '../../../actors
 import type { ListedActor, ListFilter, ListQuery } from '../../../actors/journal.js'
 import type { Limits } from '../../../actors/limits.js'
 import { ListenerList } from '../../../actors/listener-list.js'
-import { type ActorView, hasFailedTimer, type ListedView, type ReceiptReply } from '../../../actors/views.js'
+import {
+  type ActorView,
+  type AskReply,
+  hasFailedTimer,
+  type ListedView,
+  type ReceiptReply,
+} from '../../../actors/views.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { HostLogger } from '../../observe/observer.js'
-import type { ActorService, SeenActor, Watch } from '../service.js'
+import type { ActorService, Revisions, SeenActor, Watch } from '../service.js'
 import { EventSubscription } from './event-subscription.js'
 import { PerActorLimiter, type Place } from './per-actor-limiter.js'
 import { isAway, Reconnecting, streamEnded } from './reconnecting.js'
@@ -41,6 +47,11 @@ export class RemoteService implements ActorService {
   readonly clock: Clock
   readonly limits: Limits
   readonly types: readonly string[]
+  readonly revisions: Revisions = {
+    reset: request => this.#revise(request, id => this.#deps.api.reset({ ...request, id })),
+    fork: request => this.#revise(request, id => this.#deps.api.fork({ ...request, id })),
+    upgrade: request => this.#revise(request, id => this.#deps.api.upgrade({ ...request, id })),
+  }
   readonly #deps: RemoteDeps
   readonly #reconnecting: Reconnecting
   /** Subscriptions and reads that have begun. The former delay reads and commands, the latter only commands. */
@@ -173,6 +184,20 @@ export class RemoteService implements ActorService {
     return appliedIn({ ...receipt, handled: true, snapshot }, this.#deps.bindings)
   }
 
+  /** Repeated under one id while the runtime is away, or has ended without knowing the outcome. */
+  async #revise(
+    { address, id = this.mintId() }: Input<'upgrade'>,
+    ask: (id: string) => Promise<AskReply>,
+  ): Promise<RemoteApplied> {
+    await this.#passed(address)
+    const request = () =>
+      ask(id).catch((error: unknown) => {
+        const isUnknown = error instanceof PerdureError && error.details?.outcome === 'unknown'
+        throw isUnknown ? new UnavailableError(error.message) : error
+      })
+    return appliedIn(await this.#reconnecting.retry(request), this.#deps.bindings)
+  }
+
   async select(address: Address, selector: string): Promise<unknown> {
     await this.#subscriptionBarrier.passed(address)
     return this.#reconnecting.retry(() => this.#deps.api.select({ address, selector }))
@@ -187,7 +212,7 @@ export class RemoteService implements ActorService {
   async #see(address: Address, atSeq: number | undefined): Promise<SeenActor | undefined> {
     await this.#subscriptionBarrier.passed(address)
     const view = await this.#get(address, atSeq)
-    return view && this.#seen(view)
+    return view && Object.assign(this.#seen(view), { heartbeats: view.heartbeats ?? [], waiting: () => view })
   }
 
   #get(address: Address, atSeq?: number): Promise<ActorView | undefined> {

@@ -112,7 +112,7 @@ export function flightOf(
   }
 }
 
-type Ground = Pick<BatchDeps, 'cache' | 'position' | 'pending' | 'letter'>
+type Ground = Pick<BatchDeps, 'cache' | 'position' | 'pending' | 'letter' | 'record'>
 
 /** What a batch is stepped on: what is durable, or what will be once the flight has arrived. */
 export function groundOf(
@@ -120,7 +120,13 @@ export function groundOf(
   durable: { readonly base: Base; readonly instances: ActorInstances; readonly journal: Journal },
 ): Ground {
   const { base, instances, journal } = durable
-  if (inFlightCommit === undefined) return { cache: instances, letter: id => journal.deadLetter(id), ...base }
+  if (inFlightCommit === undefined)
+    return {
+      cache: instances,
+      record: address => journal.read(address)?.record,
+      letter: id => journal.deadLetter(id),
+      ...base,
+    }
   return groundOn(inFlightCommit, instances, journal)
 }
 
@@ -129,6 +135,7 @@ function groundOn({ batch, base }: InFlightCommit, instances: ActorInstances, jo
   const { instances: flown, settled } = batch
   return {
     cache: { get: (address, now) => flown.get(address) ?? instances.get(address, now) },
+    record: address => journal.read(address)?.record,
     letter: id => (settled.has(id) ? undefined : journal.deadLetter(id)),
     ...base,
   }

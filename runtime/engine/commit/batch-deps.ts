@@ -1,10 +1,12 @@
 /**
  * What a batch is stepped on, and where.
  */
+
 import type { Address } from '../../../actors/address.js'
 import type { Command } from '../../../actors/command.js'
 import type { KeptLetter } from '../../../actors/journal.js'
 import type { Limits } from '../../../actors/limits.js'
+import type { ActorRecord } from '../../../actors/record.js'
 import type { BatchObserver } from '../../observe/observer.js'
 import type { LostAttempts } from '../recovery/lost-attempts.js'
 import type { ActorInstance } from '../step/actor-instance.js'
@@ -31,6 +33,8 @@ export interface BatchDeps {
   readonly pending: readonly Command[]
   /** A dead letter as committed; undefined when it is settled. */
   letter(id: string): KeptLetter | undefined
+  /** The committed record of an actor that `cache` cannot load. */
+  record?(address: Address): ActorRecord | undefined
   /** Whether an actor lives in this shard. Absent: all do. */
   readonly isHere?: ((address: Address) => boolean) | undefined
   /** What an actor has to count before it takes the command. Absent: none has. */

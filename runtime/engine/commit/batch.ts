@@ -2,6 +2,7 @@
  * A batch of steps on its way to becoming one commit. Nothing here is visible to anyone before the commit is
  * durable; a batch that could not be committed is thrown away and leaves no trace.
  */
+
 import { type Address, parentOf } from '../../../actors/address.js'
 import { toErrorValue, toTracedError } from '../../../actors/codec.js'
 import type { Command } from '../../../actors/command.js'
@@ -14,12 +15,14 @@ import {
 } from '../../../actors/errors.js'
 import type { Answer, AppliedCommand, Delivery } from '../../../actors/inbox.js'
 import { stepFailed } from '../../../actors/restored-error.js'
+import { isRevision } from '../../../actors/revision.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Application, Applied, StepDeps } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
 import { birthFor } from '../step/birth.js'
 import type { Act } from '../step/draft.js'
+import { replacedBy } from '../step/reopen.js'
 import { assertKnownState, versionedChild } from '../until.js'
 import type { BatchDeps } from './batch-deps.js'
 import { type FailureReport, failuresIn } from './failure-report.js'
@@ -285,9 +288,8 @@ export class Batch {
 
   /** `born`: the actor's birth, not taken yet. `failure`: let it fail with that. */
   #tryApply(command: Command, { born, failure }: { born?: Applied; failure?: ErrorValue } = {}): Application {
-    const { cache, now } = this.#deps
     try {
-      const before = born?.instance ?? this.instances.get(command.target) ?? cache.get(command.target, now)
+      const before = born?.instance ?? this.instances.get(command.target) ?? this.#committed(command)
       const known = before === undefined && failure === undefined && this.#deps.unborn?.refusal(command)
       if (known) return { kind: 'refused', error: known, isKept: true }
       const deps = this.#stepSite(born)
@@ -296,6 +298,16 @@ export class Batch {
         : failCommand(before, command, deps, failure)
     } catch (error) {
       return refusedBy(error, command.target)
+    }
+  }
+
+  #committed(command: Command): ActorInstance | undefined {
+    try {
+      return this.#deps.cache.get(command.target, this.#deps.now)
+    } catch (error) {
+      const replaced = replacedBy(command, this.#deps.record?.(command.target), this.#stepSite())
+      if (replaced === undefined) throw error
+      return replaced
     }
   }
 
@@ -308,6 +320,7 @@ export class Batch {
       limits,
       bindings,
       format,
+      isJustStarted: born !== undefined,
       sendsMax: limits.pendingCommandsMax - this.pending.size - (born?.sends.length ?? 0),
       sendsBytesMax: limits.pendingBytesMax - this.pending.bytes - (born?.leavingBytes ?? 0),
     }
@@ -377,7 +390,9 @@ export class Batch {
     for (const event of published) this.published.push(event)
     for (const act of acts) this.acts.push(act)
     if (deadLetter !== undefined) this.#letters.dead.push(deadLetter)
-    if (entry.seq % instance.binding.behaviour.snapshotEvery === 0) this.#snapshots.add(entry.address)
+    // From a snapshot after a revision, later states can be folded without the code of the version before it.
+    if (entry.seq % instance.binding.behaviour.snapshotEvery === 0 || isRevision(entry.command))
+      this.#snapshots.add(entry.address)
   }
 
   /** Tells whoever sent it; what an actor sent and nobody will apply is kept as a dead letter. */

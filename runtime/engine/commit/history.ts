@@ -138,5 +138,6 @@ export function pinned(entry: JournalEntry, journal: Pick<Journal, 'read'>): Jou
 
 export function isBirth(entry: JournalEntry): boolean {
   const { command } = entry
-  return command.kind === 'start' || (command.kind === 'operator' && command.order.type === 'spawn')
+  if (command.kind !== 'operator') return command.kind === 'start'
+  return command.order.type === 'spawn' || command.order.type === 'fork'
 }

@@ -25,6 +25,8 @@ export interface StepDeps {
   readonly sendsBytesMax: number
   /** Whether the entry gets a digest; when absent, sampling decides. */
   readonly digest?: boolean
+  /** Whether the actor was started for this very message. */
+  readonly isJustStarted?: boolean
   /** Whether a journal entry is replayed. Its command was accepted then, so it is not refused now. */
   readonly isReplay?: true
   /**

@@ -18,12 +18,14 @@ import {
 import { FIRST_FORMAT } from '../../../actors/formats.js'
 import { isInstance } from '../../../actors/instance.js'
 import type { Limits } from '../../../actors/limits.js'
+import { isRevision, type RevisionCommand } from '../../../actors/revision.js'
 import { isReservedType, runDeterministically } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, sendResult } from './apply-effects.js'
 import { applyOrder, concerns } from './apply-order.js'
 import { applyResult, awaits } from './apply-result.js'
+import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
 import { childBirth, rootBirth } from './birth.js'
 import { isSampled } from './digest-sample.js'
@@ -31,6 +33,7 @@ import { type Birth, Draft, type Writable } from './draft.js'
 import { failed } from './failed-step.js'
 import { duringQuarantine, hold } from './quarantine.js'
 import { remember, repetition, withoutId } from './recent-commands.js'
+import { mayReopen } from './reopen.js'
 import { isOwnTimer } from './timer-command.js'
 
 export function applyCommand(
@@ -40,27 +43,17 @@ export function applyCommand(
 ): Application {
   const repeated = before === undefined ? undefined : repetition(before, command)
   if (repeated !== undefined) return repeated
+  if (isRevision(command)) return applyRevision(before, command, deps)
   const of = subject(before, command, deps)
   if ('kind' in of) return of
   const at = stamp(of, command, deps)
   const { position, limits, format, patches } = deps
   const draft = new Draft(of, { position, at, limits, format, trace: command.trace, patches })
+  // The ids of an ended actor's commands stay known, so that a repeated start does not begin yet another one.
+  if (command.kind === 'start' && before !== undefined && draft.mayUse(4)) draft.recent = before.record.recent
   try {
     perform(draft, command)
-    draft.describe(deps.isReplay === true)
-    draft.assertFits()
-    if (draft.sends.length > deps.sendsMax)
-      throw new OverloadedError(
-        'the queue of commands sent by actors',
-        deps.limits.pendingCommandsMax,
-        draft.address,
-      )
-    if (draft.sends.length > 0 && draft.leavingBytes > deps.sendsBytesMax)
-      throw new OverloadedError(
-        'the queue of commands sent by actors (bytes)',
-        deps.limits.pendingBytesMax,
-        draft.address,
-      )
+    complete(draft, deps)
   } catch (error) {
     return failed(of, command, at, deps, toTracedError(error))
   }
@@ -75,6 +68,40 @@ export function applyCommand(
       ),
     }
   return applied('record' in of ? of : undefined, draft, command, deps.digest ?? needsDigest(draft))
+}
+
+/** Computes the attributes and checks the limits. @throws what fails the step */
+function complete(draft: Draft, deps: StepDeps): void {
+  draft.describe(deps.isReplay === true)
+  draft.assertFits()
+  if (draft.sends.length > deps.sendsMax)
+    throw new OverloadedError(
+      'the queue of commands sent by actors',
+      deps.limits.pendingCommandsMax,
+      draft.address,
+    )
+  if (draft.sends.length > 0 && draft.leavingBytes > deps.sendsBytesMax)
+    throw new OverloadedError(
+      'the queue of commands sent by actors (bytes)',
+      deps.limits.pendingBytesMax,
+      draft.address,
+    )
+}
+
+function applyRevision(
+  before: ActorInstance | undefined,
+  command: RevisionCommand,
+  deps: StepDeps,
+): Application {
+  try {
+    const revised = revise(before, command, deps)
+    if (revised === undefined) return { kind: 'existing' }
+    revised.draft.mayUse(4)
+    complete(revised.draft, deps)
+    return applied(before, revised.draft, revised.recorded, true)
+  } catch (error) {
+    return { kind: 'refused', error: refusalOf(command, error) }
+  }
 }
 
 /** Records a command as failed without running the actor's logic. */
@@ -179,7 +206,13 @@ function subject(
 ): ActorInstance | Birth | Application {
   if (command.kind === 'operator' && command.order.type === 'spawn') return childBirth(before, command, deps)
   if (before === undefined) return rootBirth(command, deps)
-  if (command.kind === 'start') return existing(before, command)
+  if (command.kind === 'start')
+    return deps.isReplay === true || mayReopen(before.record, deps)
+      ? rootBirth(command, deps, before)
+      : existing(before, command)
+  // Refused as if there were no actor, so that the batch starts one.
+  if (command.kind === 'message' && command.start !== undefined && deps.isReplay !== true)
+    if (deps.isJustStarted !== true && mayReopen(before.record, deps)) return rootBirth(command, deps)
   return isCurrent(before, command, deps)
     ? (duringQuarantine(before, command) ?? before)
     : { kind: 'dropped' }

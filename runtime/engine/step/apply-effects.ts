@@ -246,7 +246,7 @@ function sendOrder(draft: Draft, child: string, order: OperatorOrder): void {
   })
 }
 
-function stop(draft: Draft, id: string): void {
+export function stop(draft: Draft, id: string): void {
   if (draft.invocations.length > 0 && draft.invocations.some(one => one.id === id)) {
     askToEnd(draft, id)
     draft.invocations = draft.invocations.filter(one => one.id !== id)

@@ -71,7 +71,14 @@ function isSame(one: MemberSession | undefined, other: MemberSession): boolean {
   return one !== undefined && one.member === other.member && one.life === other.life
 }
 
-const FROM_OUTSIDE: ReadonlySet<OperatorOrder['type']> = new Set(['terminate', 'quarantine', 'release'])
+const FROM_OUTSIDE: ReadonlySet<OperatorOrder['type']> = new Set([
+  'reset',
+  'fork',
+  'upgrade',
+  'terminate',
+  'quarantine',
+  'release',
+])
 
 /** Whether the command is an order that an operator gives to an actor. */
 export function isOrderFromOutside(command: Command): boolean {

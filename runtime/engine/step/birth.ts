@@ -38,7 +38,8 @@ export function birthFor(command: Command, deps: Pick<StepDeps, 'bindings'>): St
   }
 }
 
-export function rootBirth(command: Command, deps: StepDeps): Birth | Application {
+/** @param before the ended actor that a start replaces */
+export function rootBirth(command: Command, deps: StepDeps, before?: ActorInstance): Birth | Application {
   if (command.kind === 'start') {
     const { type, key } = idOf(command.target)
     const version = command.version ?? deps.bindings.current(type).version
@@ -48,8 +49,8 @@ export function rootBirth(command: Command, deps: StepDeps): Birth | Application
       version,
       child: undefined,
       link: command.link,
-      seqBefore: 0,
-      atBefore: Number.NEGATIVE_INFINITY,
+      seqBefore: before?.record.seq ?? 0,
+      atBefore: before?.record.at ?? Number.NEGATIVE_INFINITY,
     }
   }
   // The message was for an earlier instance, and no sender waits for it.

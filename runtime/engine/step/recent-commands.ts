@@ -3,11 +3,13 @@
  * outside the engine are remembered, including results reported by external workers. Internal commands are identified
  * by their token or commit.
  */
+
 import type { ActorEvent, Command, MessageCommand } from '../../../actors/command.js'
 import { payloadHash } from '../../../actors/digest.js'
 import { type ErrorValue, IdConflictError } from '../../../actors/errors.js'
 import { limits } from '../../../actors/limits.js'
 import type { RecentCommand } from '../../../actors/record.js'
+import { requestOf } from '../../../actors/revision.js'
 import { BoundedMap } from '../../../machines/bounded-map.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application } from './application.js'
@@ -50,7 +52,7 @@ export function payloadOf(command: Command): string {
   if (command.kind === 'start') return payloadHash(['start', command.input])
   if (command.kind === 'message') return messageHash(command)
   if (command.kind === 'result') return payloadHash(['result', command.outcome])
-  return payloadHash(command.kind === 'operator' ? ['operator', command.order] : [command.kind])
+  return payloadHash(command.kind === 'operator' ? ['operator', requestOf(command.order)] : [command.kind])
 }
 
 /** Hashes of messages that have only a type. These are frequent and few, so they are cached. */

@@ -18,6 +18,7 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
     clock: service.clock,
     limits: service.limits,
     types: service.types,
+    revisions: service.revisions,
     mintId: () => service.mintId(),
     submit: command => service.submit(command),
     follow: (address, listener) => service.follow(address, listener),

@@ -1,0 +1,86 @@
+/** `perdure reset`, `perdure fork` and `perdure upgrade`. */
+import { Command } from 'commander'
+import type { Address } from '../../../actors/address.js'
+import type { Api } from '../../../actors/contract.js'
+import type { AskReply } from '../../../actors/views.js'
+import { address, someText, wholeNumberFrom1 } from '../arguments.js'
+import { printAnswer, printLine, printText } from '../output.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
+import { viewText } from '../view-text.js'
+import { withCommandId } from '../with-command-id.js'
+import { withHelp } from '../with-help.js'
+
+interface Flags extends SourceFlags {
+  readonly id?: string
+  readonly at?: number
+  readonly rerun?: boolean
+  readonly json?: boolean
+}
+
+const RERUN = ['--rerun', 'run again what was in progress at that entry'] as const
+const ID = ['--id <id>', 'idempotency key of the command; minted when absent'] as const
+
+export function resetCommand(): Command {
+  const command = new Command('reset')
+    .summary('take an actor back to an entry')
+    .description('Let an actor continue from its state after an earlier entry. Its history stays.')
+    .argument('<actor>', 'TYPE/KEY', address)
+    .argument('<seq>', "the number of the entry, as 'history' shows it", wholeNumberFrom1)
+    .argument('<reason>', 'kept in its history', someText)
+    .option(...RERUN)
+    .option(...ID)
+    .action((actor: Address, toSeq: number, reason: string, flags: Flags) =>
+      run(flags, `is reset to entry ${toSeq}`, (api, id) =>
+        api.reset({ address: actor, toSeq, reason, rerun: flags.rerun === true, id }),
+      ),
+    )
+  return withHelp(withSourceOptions(command), [`reset order/o-1 3 'cancelled by mistake'`])
+}
+
+export function forkCommand(): Command {
+  const command = new Command('fork')
+    .summary('copy an actor to a new key')
+    .description('Start another actor of the same type with the state of this one.')
+    .argument('<actor>', 'TYPE/KEY', address)
+    .argument('<key>', 'of the new actor', someText)
+    .option('--at <seq>', 'with the state after that entry', wholeNumberFrom1)
+    .option(...RERUN)
+    .option(...ID)
+    .action((actor: Address, key: string, { at, ...flags }: Flags) =>
+      run(flags, `is a fork of ${actor}`, (api, id) =>
+        api.fork({
+          address: actor,
+          key,
+          ...(at !== undefined && { atSeq: at }),
+          rerun: flags.rerun === true,
+          id,
+        }),
+      ),
+    )
+  return withHelp(withSourceOptions(command), ['fork order/o-1 o-1-copy --at 1'])
+}
+
+export function upgradeCommand(): Command {
+  const command = new Command('upgrade')
+    .summary('move an actor to the newest version')
+    .description(
+      "Move an active actor to the newest version, by that version's 'migrate'. For many: 'batch upgrade'.",
+    )
+    .argument('<actor>', 'TYPE/KEY', address)
+    .option(...ID)
+    .action((actor: Address, flags: Flags) =>
+      run(flags, 'has the newest version', (api, id) => api.upgrade({ address: actor, id })),
+    )
+  return withHelp(withSourceOptions(command), ['upgrade order/o-1'])
+}
+
+async function run(
+  flags: Flags,
+  outcome: string,
+  ask: (api: Api, id: string) => Promise<AskReply>,
+): Promise<void> {
+  const reply = await withCommandId(flags.id, id => withApi(flags, api => ask(api, id)))
+  if (flags.json) return printAnswer(reply)
+  printLine(`${reply.snapshot.id} ${outcome}`)
+  printText(viewText(reply.snapshot))
+}

@@ -1,0 +1,177 @@
+/** `reset`, `fork` and `upgrade` on the owner of an actor: checks the request, reads from the history what the order carries, and submits it. */
+
+import { type Address, addressOf, childAddress, parentOf, typeOf } from '../../actors/address.js'
+import { encode } from '../../actors/codec.js'
+import type { RevisionOrder } from '../../actors/command.js'
+import type { Input } from '../../actors/contract.js'
+import {
+  InvalidEventError,
+  LaterEntryError,
+  NotBornError,
+  PerdureError,
+  UnavailableError,
+} from '../../actors/errors.js'
+import type { AppliedCommand } from '../../actors/inbox.js'
+import type { Journal } from '../../actors/journal.js'
+import type { ActorRecord, Child } from '../../actors/record.js'
+import { isWorkInProgress, type RestorePoint } from '../../actors/revision.js'
+import { admitCommandId, admitReason, admitWait } from '../client/admission.js'
+import type { ActorService, Revisions } from '../client/service.js'
+import { startOf } from '../engine/commit/first-entry.js'
+import type { ActorInstance } from '../engine/step/actor-instance.js'
+import type { Bindings } from '../engine/step/bindings.js'
+
+interface RevisionDeps {
+  readonly service: ActorService & { readonly journal: Journal }
+  readonly bindings: Bindings
+  /** As last committed. */
+  instance(address: Address): ActorInstance | undefined
+  instanceAt(address: Address, seq: number): Promise<ActorInstance | undefined>
+}
+
+export class OwnerRevisions implements Revisions {
+  readonly #deps: RevisionDeps
+
+  constructor(deps: RevisionDeps) {
+    this.#deps = deps
+  }
+
+  async reset({ toSeq, rerun = false, ...request }: Input<'reset'>): Promise<AppliedCommand> {
+    const { address } = request
+    const reason = admitReason(address, request.reason, this.#deps.service.limits)
+    assertSeq(address, 'toSeq', toSeq)
+    const { incarnation } = this.#record(address)
+    const { start: _, ...point } = await this.restorePoint({ address, atSeq: toSeq, rerun })
+    return this.#submit(
+      address,
+      { type: 'reset', toSeq, reason, incarnation, rerun, ...carried(point) },
+      request,
+    )
+  }
+
+  /** @param request in a cluster with the point, which the owner of the original has read. */
+  async fork(request: Input<'fork'> & { readonly point?: RestorePoint }): Promise<AppliedCommand> {
+    const { address, key, atSeq, rerun = false } = request
+    const target = addressOf(typeOf(address), key)
+    const point = request.point ?? (await this.restorePoint(request))
+    return this.#submit(
+      target,
+      { type: 'fork', of: address, ...(atSeq !== undefined && { atSeq }), rerun, ...carried(point) },
+      request,
+    )
+  }
+
+  /** While work is in progress that the new version cannot take over, it is tried again after each step of the actor. */
+  async upgrade(request: Input<'upgrade'>): Promise<AppliedCommand> {
+    const { service, bindings } = this.#deps
+    const { clock, limits } = service
+    const { address, version: needed, timeoutMs = limits.askTimeoutMs } = request
+    const { type, version } = bindings.current(typeOf(address))
+    if (needed !== undefined && !bindings.hasVersion(type, needed))
+      throw new UnavailableError(
+        `its runtime does not have ${type}@${needed}: deploy that first`,
+        address,
+        false,
+      )
+    // The answer must come before a client in another process gives up on it.
+    const waitMs = Math.min(admitWait(address, 'a time-out', timeoutMs, limits), limits.remoteReplyMsMax / 2)
+    const deadline = clock.elapsed() + waitMs
+    for (;;) {
+      const record = this.#record(address)
+      const start = record.version === version ? undefined : startOf(record, service.journal)
+      try {
+        return await this.#submit(address, { type: 'upgrade', version, ...(start && { start }) }, request)
+      } catch (error) {
+        const leftMs = deadline - clock.elapsed()
+        if (!isWorkInProgress(error) || leftMs <= 0) throw error
+        if (this.#record(address).seq === record.seq) await this.#nextStep(address, leftMs)
+      }
+    }
+  }
+
+  #nextStep(address: Address, withinMs: number): Promise<void> {
+    const { service } = this.#deps
+    return new Promise(resolve => {
+      const end = (): void => {
+        for (const stop of stops) stop()
+        resolve()
+      }
+      const stops = [service.follow(address, end), service.onEnd(end), service.clock.after(withinMs, end)]
+    })
+  }
+
+  async restorePoint({ address, atSeq, rerun = false }: Input<'restorePoint'>): Promise<RestorePoint> {
+    if (atSeq !== undefined) assertSeq(address, 'atSeq', atSeq)
+    if (typeof rerun !== 'boolean')
+      throw new InvalidEventError(address, "true or false for 'rerun'", typeof rerun)
+    const now = this.#record(address)
+    const seq = atSeq ?? now.seq
+    if (seq > now.seq) throw new LaterEntryError(address, seq, now.seq)
+    const then = seq === now.seq ? now : (await this.#deps.instanceAt(address, seq))?.record
+    if (then?.seq !== seq) throw this.#notKept(now, seq)
+    const { incarnation, version, at, status, state, invocations, terminated } = then
+    const pending = new Set(now.incarnation === incarnation ? now.timers.map(({ number }) => number) : [])
+    const timers = then.timers.map(timer =>
+      pending.has(timer.number) ? timer : { ...timer, leftMs: Math.max(0, timer.dueAt - at) },
+    )
+    const children: RestorePoint['children'][number][] = []
+    for (const child of then.children) children.push(rerun ? await this.#withStart(then, child) : child)
+    const start = startOf(then, this.#deps.service.journal)
+    return {
+      ...{ address, incarnation, version, seq, at, status, state, invocations, timers, children },
+      ...(terminated !== undefined && { terminated }),
+      ...(start !== undefined && { start }),
+    }
+  }
+
+  #notKept({ address: actorId, seq: lastSeq }: ActorRecord, seq: number): PerdureError {
+    const firstSeq = this.#deps.service.journal.entries(actorId, 0, 1)[0]?.seq ?? lastSeq
+    const message = `${actorId}: its state after entry ${seq} is not kept here: the oldest is ${firstSeq}`
+    return new PerdureError('NotFound', message, { actorId, details: { firstSeq } })
+  }
+
+  async #withStart(parent: ActorRecord, child: Child): Promise<RestorePoint['children'][number]> {
+    for await (const { command } of this.#deps.service.entries(childAddress(parent.address, child.id), 0)) {
+      if (command.kind !== 'operator' || command.order.type !== 'spawn') continue
+      const { token, input, syncSnapshot } = command.order
+      if (token.incarnation === parent.incarnation && token.epoch === child.epoch)
+        return { ...child, start: { input, syncSnapshot } }
+    }
+    return child
+  }
+
+  #record(address: Address): ActorRecord {
+    if (parentOf(address) !== undefined)
+      throw new InvalidEventError(address, 'a root actor to reset, fork or upgrade', 'the address of a child')
+    this.#deps.bindings.current(typeOf(address))
+    const instance = this.#deps.instance(address)
+    if (instance === undefined) throw new NotBornError(address)
+    return instance.record
+  }
+
+  #submit(
+    target: Address,
+    order: RevisionOrder,
+    { id, trace }: Pick<Input<'upgrade'>, 'id' | 'trace'>,
+  ): Promise<AppliedCommand> {
+    const { service } = this.#deps
+    const commandId = id === undefined ? service.mintId() : admitCommandId(target, id, service.limits)
+    return service.submit({
+      kind: 'operator',
+      commandId,
+      target,
+      order,
+      ...(trace !== undefined && { trace }),
+    })
+  }
+}
+
+function carried(point: RestorePoint): { readonly point: Uint8Array; readonly version: string } {
+  return { point: encode(point), version: point.version }
+}
+
+function assertSeq(address: Address, name: string, seq: unknown): void {
+  if (Number.isSafeInteger(seq) && (seq as number) >= 1) return
+  const found = typeof seq === 'number' ? String(seq) : typeof seq
+  throw new InvalidEventError(address, `the number of an entry, from 1, for '${name}'`, found)
+}
