@@ -18,6 +18,7 @@
  */
 
 import type { Where } from './attributes.js'
+import { EventPage } from './event-log.js'
 import type { RestorePoint } from './revision.js'
 import {
   anything,
@@ -279,15 +280,27 @@ export const contract = {
     stream: { event: 'change', id: 'seq' },
   },
   /**
-   * Includes events that its running activities emit.
-   * @throws OverloadedError when the reader is more than `eventsWaitingMax` events behind, since they are stored nowhere.
+   * Includes events that its running activities emit; those are not stored and have no id.
+   * @throws OverloadedError when the reader is more than `eventsWaitingMax` events behind.
    */
   events: {
-    summary: 'Events that the actor emits from now on.',
-    input: object({ address }),
+    summary: 'Events that the actor emits after the one with that id (from now on, when absent).',
+    input: object(
+      { address },
+      { after: described(text, "The id of an event, '12.1', or the seq of an entry.") },
+    ),
     answer: Event,
     http: get(`${ACTOR}/events`, withChild),
     stream: { event: 'emitted' },
+  },
+  /** The first page has no events and says where reading begins. */
+  eventLog: {
+    summary:
+      'Pages of the events that all actors of a type publish after an offset (from now on, when absent).',
+    input: object({ type: text }, { after: described(text, "An offset; '0.0' is before all events.") }),
+    answer: EventPage,
+    http: get('/events/:type', { id: 'type' }),
+    stream: { event: 'page', id: 'offset' },
   },
   select: {
     summary: 'Runs a selector of the definition on the present state.',
@@ -394,6 +407,8 @@ interface Waiting {
 interface Following extends Waiting {
   /** Called once the stream is established: nothing is missed after it. */
   readonly onOpen?: (() => void) | undefined
+  /** Called before an item with its id, in a stream whose items do not contain it. */
+  readonly onId?: ((id: string) => void) | undefined
 }
 
 /** The input of a verb. */

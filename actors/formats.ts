@@ -19,6 +19,7 @@
  * 3: `place` in messages, timers and the order `spawn`; `Task.deaths`, `Task.begunWith` and `begunWith` of the order `attempt`;
  *    `link` of a start and of a record; the order `cancel`; the task state `linked`; `ActorRecord.attributes`.
  * 4: the orders `reset`, `fork` and `upgrade`; a start at the address of a root that has ended.
+ *    Actors of the built-in type `perdure:group`.
  */
 export const CURRENT_FORMAT = 4
 

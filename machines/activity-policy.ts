@@ -97,7 +97,7 @@ function queueName(found: string | undefined): string | undefined {
   return found
 }
 
-function refuseUnknown(what: string, options: object, names: readonly string[]): void {
+export function refuseUnknown(what: string, options: object, names: readonly string[]): void {
   const unknown = Object.keys(options).find(key => !names.includes(key))
   if (unknown !== undefined)
     throw new SetupError(

@@ -2,7 +2,13 @@
  * Exports of this folder: behaviours for the runtime, and the functions that machine files use.
  */
 export { type ActivityArguments, activity } from './activity.js'
-export type { ActivityOptions, RetryOptions } from './activity-policy.js'
+export {
+  type ActivityOptions,
+  activityPolicy,
+  integer,
+  type RetryOptions,
+  refuseUnknown,
+} from './activity-policy.js'
 export { type AskOptions, asks, type Question } from './asks.js'
 export { BATCH_TYPE, type BatchActor, batchActor } from './batch/batch-workflow.js'
 export type {
@@ -23,6 +29,19 @@ export type { ActorDefinition, AnyDefinition, Searchable, Selectors } from './de
 export { runDeterministically, type WindowContext } from './deterministic-window.js'
 export { type EachOptions, each } from './each.js'
 export { frozenLogic } from './frozen-logic.js'
+export { GROUP_TYPE, type GroupEvent, groupActor } from './group/group-actor.js'
+export {
+  available,
+  type EventResult,
+  type GroupSource,
+  type GroupState,
+  isWanted,
+  type LogRange,
+  leasesOf,
+  oldestPending,
+  PENDING_MAX,
+  type PendingEvent,
+} from './group/group-state.js'
 export { machineLogic, referenceLogic } from './machine-logic.js'
 export { type Relocated, relocateMachine } from './migration/relocate.js'
 export { type ReadableState, readableState } from './readable-state.js'

@@ -14,6 +14,14 @@ export type {
 } from '../machines/index.js'
 export { activity, asks, defineActor, each, ref, starts, workflow } from '../machines/index.js'
 export type {
+  Consumer,
+  ConsumerGroup,
+  ConsumerGroupOptions,
+  ConsumerGroupStatus,
+  ConsumerOptions,
+  EventDelivery,
+} from './client/groups/types.js'
+export type {
   ActorHandle,
   Applied,
   BatchHandle,

@@ -5,11 +5,13 @@
  * A command whose answer may have been lost is appended again under the same id until its time is over. An actor that knows
  * the id repeats its first answer. Nothing else is retried here.
  */
+
 import { DeliverPolicy, type StreamInfo } from '@nats-io/jetstream'
 import type { Address } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { ActorEvent, Command } from '../../actors/command.js'
+import type { Input } from '../../actors/contract.js'
 import {
   JournalFullError,
   OverloadedError,
@@ -18,6 +20,7 @@ import {
   TooLargeError,
   UnavailableError,
 } from '../../actors/errors.js'
+import type { EventPage } from '../../actors/event-log.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import type { Limits } from '../../actors/limits.js'
 import { onAbort } from '../../actors/on-abort.js'
@@ -37,6 +40,7 @@ import { type Outgoing, OutgoingCommands, type Unstored } from './outgoing-comma
 import { assertConnected, Owners } from './owners.js'
 import { OwnershipNotices } from './ownership-notices.js'
 import { PublishedEvents } from './published-events.js'
+import { streamEvents } from './stream-events.js'
 import type { StoreError } from './stream-reply.js'
 
 export interface ClusterClientDeps {
@@ -284,7 +288,11 @@ export class ClusterClient {
   }
 
   /** Calls the listener for each event that the actor publishes, from when this resolves until the signal aborts. */
-  async events(address: Address, listener: (event: ActorEvent) => void, signal: AbortSignal): Promise<void> {
+  async events(
+    address: Address,
+    listener: (event: ActorEvent, seq?: number) => void,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { connection, layout } = this.#deps
     const [type, key] = address.split('/')
     const consumer = await connection.js.consumers.get(layout.names.eventsStream, {
@@ -299,12 +307,16 @@ export class ClusterClient {
       callback: message => {
         if (message.headers?.get(HEADER.address) !== address) return
         const event = published.read(message.data, message.headers)
-        if (event !== undefined) listener(event)
+        if (event !== undefined) listener(event, Number(message.headers.get(HEADER.seq)))
       },
     })
     const end = () => void messages.close()
     if (signal.aborted) end()
     else onAbort(signal, end)
+  }
+
+  eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {
+    return streamEvents(request, this.#deps)
   }
 
   close(): void {

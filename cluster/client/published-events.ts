@@ -15,13 +15,12 @@ export class PublishedEvents {
 
   /** Undefined for an event that was read before. */
   read(body: Uint8Array, head: MsgHdrs): ActorEvent | undefined {
-    return this.#isNew(head.get(SOURCE)) ? eventIn(body, head) : undefined
+    return this.#isNew(head) ? eventIn(body, head) : undefined
   }
 
-  #isNew(source: string): boolean {
-    const [, sequence, , , subject] = source.split(' ')
-    const place = { incarnation: Number(subject?.split('.')[2]), sequence: Number(sequence) }
-    if (!Number.isInteger(place.incarnation) || !Number.isInteger(place.sequence)) return true
+  #isNew(head: MsgHdrs): boolean {
+    const place = sourceOf(head)
+    if (place === undefined) return true
     const last = this.#last
     if (place.incarnation < last.incarnation) return false
     if (place.incarnation === last.incarnation && place.sequence <= last.sequence) return false
@@ -30,7 +29,14 @@ export class PublishedEvents {
   }
 }
 
-function eventIn(body: Uint8Array, head: MsgHdrs): ActorEvent {
+/** Where in the log a message was copied from. */
+export function sourceOf(head: MsgHdrs): { incarnation: number; sequence: number } | undefined {
+  const [, sequence, , , subject] = head.get(SOURCE).split(' ')
+  const place = { incarnation: Number(subject?.split('.')[2]), sequence: Number(sequence) }
+  return Number.isInteger(place.incarnation) && Number.isInteger(place.sequence) ? place : undefined
+}
+
+export function eventIn(body: Uint8Array, head: MsgHdrs): ActorEvent {
   const isPacked = head.get(HEADER.contentType) === 'application/msgpack'
   return (isPacked ? decode(body) : JSON.parse(Buffer.from(body).toString('utf8'))) as ActorEvent
 }

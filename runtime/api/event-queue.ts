@@ -1,16 +1,18 @@
 /**
- * Queues an actor's events for a reader that asks for one after the other. The queue is bounded; since the events are stored nowhere
- * else, a reader that falls too far behind gets an error instead of a silent gap.
+ * Queues an actor's events for a reader that asks for one after the other. The queue is bounded:
+ * a reader that falls too far behind gets an error instead of a silent gap.
  */
+
 import type { ActorEvent } from '../../actors/command.js'
 import { OverloadedError } from '../../actors/errors.js'
 import { onAbort } from '../../actors/on-abort.js'
 import { Queue } from '../engine/inbox/queue.js'
+import type { EmittedEvent } from './resumed-events.js'
 
 /** Where events come from. Each function returns one that stops the listener. */
 export interface EventSource {
   readonly address: string
-  follow(listener: (event: ActorEvent) => void): () => void
+  follow(listener: (event: ActorEvent, seq?: number) => void): () => void
   onEnd(listener: (error: Error) => void): () => void
 }
 
@@ -19,8 +21,8 @@ export function queuedEvents(
   source: EventSource,
   waitingMax: number,
   signal: AbortSignal | undefined,
-): AsyncIterable<ActorEvent> {
-  const waiting = new Queue<ActorEvent>()
+): AsyncIterable<EmittedEvent> {
+  const waiting = new Queue<EmittedEvent>()
   let failure: Error | undefined
   let wake = () => {}
   const stop = () => {
@@ -32,10 +34,10 @@ export function queuedEvents(
     stop()
   }
   const ends = [
-    source.follow(event => {
+    source.follow((event, seq) => {
       if (waiting.size >= waitingMax)
         return fail(new OverloadedError('the queue of events for a reader', waitingMax, source.address))
-      waiting.push(event)
+      waiting.push({ event, seq })
       wake()
     }),
     source.onEnd(fail),
@@ -44,7 +46,7 @@ export function queuedEvents(
   if (signal?.aborted === true) stop()
   return read()
 
-  async function* read(): AsyncGenerator<ActorEvent> {
+  async function* read(): AsyncGenerator<EmittedEvent> {
     try {
       for (;;) {
         if (signal?.aborted === true) return

@@ -10,6 +10,7 @@ import type { JournalEntry } from '../../actors/commit.js'
 import type { Api, Input } from '../../actors/contract.js'
 import type { Behaviour } from '../../actors/definition.js'
 import { InvalidEventError, NotBornError } from '../../actors/errors.js'
+import type { EventPage } from '../../actors/event-log.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import type { RestorePoint } from '../../actors/revision.js'
 import type {
@@ -46,9 +47,7 @@ import type { EmbeddedService, Shard } from '../embedded/embedded-service.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { assertKnownState, fitsUntil, type Versioned, versionedChild } from '../engine/until.js'
-import { queuedEvents } from './event-queue.js'
 import { counted, type ListingDeps, listed } from './listing.js'
-import { publishedPage } from './published-page.js'
 import { actorView, letterView, typeView } from './views.js'
 
 export interface LiveDeps {
@@ -239,9 +238,7 @@ export class LiveApi implements Api {
 
   async published(request: Input<'published'>): Promise<PublishedPage> {
     this.#assertKnown(request.address)
-    const { service, bindings } = this.#deps
-    const { clock, limits } = service
-    return publishedPage(request, { journal: () => service.journal, bindings, clock, limits })
+    return this.#deps.service.published(request)
   }
 
   changes({ address, after, signal }: Input<'changes'>): AsyncIterable<ActorView> {
@@ -253,15 +250,14 @@ export class LiveApi implements Api {
     return views(address, changesOf(address, this.#deps.service, options))
   }
 
-  events({ address, signal }: { address: Address; signal?: AbortSignal }): AsyncIterable<ActorEvent> {
-    this.#assertFollowable(address)
-    const { service } = this.#deps
-    const source = {
-      address,
-      follow: (listener: (event: ActorEvent) => void) => service.followEvents(address, listener),
-      onEnd: (listener: (error: Error) => void) => service.onEnd(listener),
-    }
-    return queuedEvents(source, service.limits.eventsWaitingMax, signal)
+  events(request: Input<'events'>): AsyncIterable<ActorEvent> {
+    this.#assertFollowable(request.address)
+    return this.#deps.service.events(request)
+  }
+
+  eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {
+    this.#deps.bindings.current(request.type)
+    return this.#deps.service.eventLog(request)
   }
 
   async list(request: Input<'list'> = {}): Promise<readonly ListedView[]> {

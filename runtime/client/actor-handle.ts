@@ -13,6 +13,7 @@ import { stepFailed } from '../../actors/restored-error.js'
 import { isWorkInProgress } from '../../actors/revision.js'
 import type { ActorDefinition } from '../../machines/index.js'
 import { assertKnownState, fitsUntil } from '../engine/until.js'
+import { eventsOf } from './actor-events.js'
 import { changesOf } from './changes.js'
 import { durableSnapshot } from './durable-snapshot.js'
 import { firstFromNow, neverFor, type Sought } from './first-state.js'
@@ -186,6 +187,10 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   changes(options: { afterSeq?: number; signal?: AbortSignal } = {}): AsyncIterable<DurableSnapshot<L>> {
     return shown(changesOf(this.id, this.#service, options), this.#show)
+  }
+
+  events(options: { after?: string; signal?: AbortSignal } = {}): ReturnType<ActorHandle<L, S>['events']> {
+    return eventsOf(this.id, this.#service, options) as ReturnType<ActorHandle<L, S>['events']>
   }
 
   on<T extends EmittedFrom<L>['type']>(

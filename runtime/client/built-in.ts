@@ -1,7 +1,7 @@
-/** Definitions that every runtime and client has besides the user's: schedules and batches. */
+/** Definitions that every runtime and client has besides the user's: schedules, batches and consumer groups. */
 import { type Behaviour, behaviour } from '../../actors/definition.js'
 import { UnavailableError } from '../../actors/errors.js'
-import { type AnyDefinition, batchActor, scheduleActor } from '../../machines/index.js'
+import { type AnyDefinition, batchActor, groupActor, scheduleActor } from '../../machines/index.js'
 import { batchReach, type OwnClient } from './batches.js'
 import { scheduleReach } from './schedules.js'
 
@@ -9,7 +9,7 @@ import { scheduleReach } from './schedules.js'
 export function builtInDefinitions(own: () => OwnClient = nowhere): readonly AnyDefinition[] {
   const schedule = scheduleActor(() => scheduleReach(own().service, own().bindings))
   const batch = batchActor(() => batchReach(own()))
-  return [carried(schedule), carried(batch)]
+  return [carried(schedule), carried(batch), carried(groupActor())]
 }
 
 function nowhere(): never {

@@ -1,4 +1,5 @@
 /** A client on an `ActorService`: gives handles, and lists actors. */
+
 import type { AnyActorLogic } from 'xstate'
 import { type Address, addressOf, idOf } from '../../actors/address.js'
 import type { Where } from '../../actors/attributes.js'
@@ -12,8 +13,11 @@ import type {
   BatchQuery,
   Searchable,
 } from '../../machines/index.js'
+import type { HostLogger } from '../observe/observer.js'
 import { LocalActorHandle } from './actor-handle.js'
 import { batchOf } from './batches.js'
+import { ConsumerGroups } from './groups/consumer-groups.js'
+import type { ConsumerGroup, ConsumerGroupOptions } from './groups/types.js'
 import { scheduleOf } from './schedules.js'
 import type { ActorService } from './service.js'
 import type {
@@ -29,8 +33,10 @@ import type {
 
 export class LocalClient {
   readonly #service: ActorService
+  readonly groups: ConsumerGroups
 
-  constructor(service: ActorService) {
+  constructor(service: ActorService, logger?: HostLogger) {
+    this.groups = new ConsumerGroups(service, logger)
     this.#service = service
   }
 
@@ -51,6 +57,15 @@ export class LocalClient {
   ): Promise<BatchHandle> {
     this.#assertKnown(definition)
     return batchOf(this.#service, id, definition, query as Omit<BatchQuery, 'type'>, order as BatchOrder)
+  }
+
+  async consumerGroup<Event>(
+    name: string,
+    definition: Definition,
+    options: ConsumerGroupOptions = {},
+  ): Promise<ConsumerGroup<Event>> {
+    this.#assertKnown(definition)
+    return (await this.groups.open(name, definition.type, options)) as ConsumerGroup<Event>
   }
 
   async *list<Found = Record<never, never>>(

@@ -7,7 +7,7 @@ import type { Address } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
 import type { ActorEvent, Command } from '../../actors/command.js'
 import type { JournalEntry } from '../../actors/commit.js'
-import type { Input } from '../../actors/contract.js'
+import type { Api, Input } from '../../actors/contract.js'
 import type { ErrorValue, PerdureError } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import type { ListedActor, ListFilter, ListQuery } from '../../actors/journal.js'
@@ -51,7 +51,7 @@ export type Revisions = {
   readonly [Name in 'reset' | 'fork' | 'upgrade']: (request: Input<Name>) => Promise<AppliedCommand>
 }
 
-export interface ActorService {
+export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   readonly clock: Clock
   readonly limits: Limits
   readonly types: readonly string[]

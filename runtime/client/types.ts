@@ -19,6 +19,7 @@ import type { JournalEntry } from '../../actors/commit.js'
 import type { ErrorValue } from '../../actors/errors.js'
 import type { PendingView } from '../../actors/views.js'
 import type { ActorDefinition, AnyDefinition, BatchActor, Missed, Searchable } from '../../machines/index.js'
+import type { ConsumerGroup, ConsumerGroupOptions } from './groups/types.js'
 
 export interface Schedule {
   readonly id: string
@@ -169,6 +170,11 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
     type: T,
     listener: (event: Extract<EmittedFrom<L>, { type: T }>) => void,
   ): Subscription
+  /** Each event that the actor publishes after the one with that id (default: from now on; `'0'`: all), none left out, until the signal aborts. */
+  events(options?: {
+    after?: string
+    signal?: AbortSignal
+  }): AsyncIterable<{ readonly id: string; readonly event: EmittedFrom<L> }>
   /** Its entries after `afterSeq`, oldest first. */
   history(options?: { afterSeq?: number }): AsyncIterable<HistoryEntry>
   /**
@@ -270,6 +276,16 @@ export interface Client extends AsyncDisposable {
     query: Omit<Query<NoInfer<Found>>, 'limit'>,
     order: BatchOrderFor<L>,
   ): Promise<BatchHandle>
+  /**
+   * The consumer group of that name on the events that actors of a type publish; it is created if necessary. Each event goes to one of its
+   * consumers, at least once.
+   * @throws PerdureError `IdConflict` when the group of that name reads other events
+   */
+  consumerGroup<L extends AnyActorLogic, const Type extends EmittedFrom<L>['type'] = EmittedFrom<L>['type']>(
+    name: string,
+    definition: ActorDefinition<L, unknown>,
+    options?: ConsumerGroupOptions<Type>,
+  ): Promise<ConsumerGroup<EmittedFrom<L> & { type: Type }>>
   /**
    * Closes the client, as the end of an `await using` block does. Waits and subscriptions fail with `Unavailable`. The runtime it is connected
    * to keeps running; a `Runtime` itself is stopped.

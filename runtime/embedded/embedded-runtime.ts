@@ -98,7 +98,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       shard: () => this.#shard,
       tracing: options.tracing,
     })
-    super(service)
+    super(service, options.logger)
     this.service = service
     this.bindings = bindings
     this.#options = options
@@ -212,6 +212,8 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   }
 
   async #stop(): Promise<void> {
+    const consumers = this.groups.stop()
+    if (consumers !== undefined) await consumers
     for (const endpoint of this.#endpoints) endpoint.retire()
     await this.#shard.host.stop(this.#options.limits.stopMsMax)
     try {

@@ -5,11 +5,17 @@ import type { Clock } from '../../actors/clock.js'
 import { encodedLength } from '../../actors/codec.js'
 import type { ActorEvent, Command, LetterOrder } from '../../actors/command.js'
 import type { JournalEntry } from '../../actors/commit.js'
+import type { Input } from '../../actors/contract.js'
 import { LaterEntryError, LetterNotFoundError, type PerdureError } from '../../actors/errors.js'
+import type { EventPage } from '../../actors/event-log.js'
 import type { Answer, AppliedCommand, Delivery, LetterReceipt } from '../../actors/inbox.js'
 import type { Journal, ListedActor, ListFilter, ListQuery, Shares } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
+import type { PublishedPage } from '../../actors/views.js'
+import { type EventSource, queuedEvents } from '../api/event-queue.js'
 import { assertNoneElsewhere } from '../api/history-here.js'
+import { publishedPage } from '../api/published-page.js'
+import { resumedEvents } from '../api/resumed-events.js'
 import { heartbeatsIn, quarantineIn } from '../api/views.js'
 import { waitingView } from '../api/waiting-view.js'
 import type { ActorService, SeenActor, Watch } from '../client/service.js'
@@ -20,6 +26,7 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { isHeartbeat } from '../engine/step/elsewhere.js'
 import type { Load } from '../observe/load.js'
 import type { Tracing } from '../observe/tracing/tracing.js'
+import { journalEvents } from './journal-events.js'
 import { OwnerRevisions } from './revisions.js'
 
 /** Rounds of the event loop between two shares of a search while there are commands to step. */
@@ -171,15 +178,35 @@ export class EmbeddedService implements ActorService {
     return { now: this.see(address), stop }
   }
 
-  followEvents(address: Address, listener: (event: ActorEvent) => void): () => void {
+  followEvents(address: Address, listener: (event: ActorEvent, seq?: number) => void): () => void {
     const { followers } = this.#deps.shard().host
     const ends = [
-      followers.onPublished(address, published => listener(published.event)),
+      followers.onPublished(address, published => listener(published.event, published.seq)),
       followers.onLive(address, listener),
     ]
     return () => {
       for (const end of ends) end()
     }
+  }
+
+  events(request: Input<'events'>): AsyncIterable<ActorEvent> {
+    const { address, signal } = request
+    const source: EventSource = {
+      address,
+      follow: listener => this.followEvents(address, listener),
+      onEnd: listener => this.onEnd(listener),
+    }
+    const live = queuedEvents(source, this.limits.eventsWaitingMax, signal)
+    return resumedEvents(request, live, page => this.published(page))
+  }
+
+  published(request: Input<'published'>): Promise<PublishedPage> {
+    return publishedPage(request, { ...this.#deps, journal: () => this.journal })
+  }
+
+  eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {
+    const { followers } = this.#open().host
+    return journalEvents(request, { journal: () => this.journal, followers, turn: () => this.#turn() })
   }
 
   onEnd(listener: (error: PerdureError) => void): () => void {

@@ -43,6 +43,7 @@ export function apiOf(
         return tracing.sending(command, traced => client.command(traced, wish))
       },
       events: (address, listener, signal) => client.events(address, listener, signal),
+      eventLog: request => client.eventLog(request),
       mintId,
       clock: client.clock,
     },

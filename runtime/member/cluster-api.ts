@@ -5,6 +5,7 @@
  * Invariants: nothing is retried here except a command whose answer was lost, under the same id; a shard without an owner for longer
  * than `shardAwayMsMax` gives `Unavailable`, retryable.
  */
+
 import { type Address, addressOf, typeOf } from '../../actors/address.js'
 import type { ActorEvent, Command } from '../../actors/command.js'
 import type { Api, Input } from '../../actors/contract.js'
@@ -16,6 +17,7 @@ import type { ActorView, DeadLetterView, ListedView, StartReply, Stats } from '.
 import type { CommandOptions, OwnersFeed, OwnersFeedListener } from '../../cluster/index.js'
 import { answeredBy } from '../api/answered-by.js'
 import { queuedEvents } from '../api/event-queue.js'
+import { resumedEvents } from '../api/resumed-events.js'
 import { actorView } from '../api/views.js'
 import type { RemoteApi } from '../client/remote/watching.js'
 import { fitsUntil, neverAfter } from '../engine/until.js'
@@ -33,7 +35,12 @@ export interface ClusterWire extends ShardWire {
    */
   command(command: Command, options: CommandOptions): Promise<AppliedCommand>
   /** Calls the listener for each event that the actor publishes, from when this resolves until the signal aborts. */
-  events(address: Address, listener: (event: ActorEvent) => void, signal: AbortSignal): Promise<void>
+  events(
+    address: Address,
+    listener: (event: ActorEvent, seq?: number) => void,
+    signal: AbortSignal,
+  ): Promise<void>
+  readonly eventLog: Api['eventLog']
   mintId(): string
 }
 
@@ -53,7 +60,8 @@ export function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
       return requests.of(shard, 'fork', { ...request, point: await ofOwner.restorePoint(request) })
     },
     changes: request => changes(wire, limits, request),
-    events: request => events(wire, limits, request),
+    events: request => events(wire, limits, request, ofOwner.published),
+    eventLog: wire.eventLog,
     watch: (request, listener) =>
       hearStates({ ...request, isBare: true }, feedsOf(wire, limits, request.address), listener),
   }
@@ -168,22 +176,29 @@ function feedsOf(wire: ClusterWire, { changesWaitMs, remoteReplyMsMax }: Limits,
 async function* events(
   wire: ClusterWire,
   { eventsWaitingMax }: Limits,
-  { address, signal, onOpen }: Input<'events'>,
+  request: Input<'events'>,
+  published: Api['published'],
 ): AsyncGenerator<ActorEvent> {
+  const { address, signal, onOpen } = request
   const ending = new AbortController()
-  let tell: (event: ActorEvent) => void = () => {}
+  let tell: (event: ActorEvent, seq?: number) => void = () => {}
   const source = {
     address,
-    follow: (listener: (event: ActorEvent) => void) => {
+    follow: (listener: typeof tell) => {
       tell = listener
       return () => ending.abort()
     },
     onEnd: () => () => {},
   }
   const queued = queuedEvents(source, eventsWaitingMax, signal)
-  await wire.events(address, event => tell(event), ending.signal)
-  onOpen?.()
-  yield* queued
+  await wire.events(address, tell, ending.signal)
+  // A stream that begins in the history is established once the owner has answered.
+  if (request.after === undefined) onOpen?.()
+  yield* resumedEvents(request, queued, async input => {
+    const page = await published(input)
+    onOpen?.()
+    return page
+  })
 }
 
 /** Verbs about the actors or dead letters of all shards, and those that a cluster does not have. */

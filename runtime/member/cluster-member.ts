@@ -366,6 +366,8 @@ export class ClusterMember extends RemoteClient implements Runtime {
   }
 
   async #stop(): Promise<void> {
+    const consumers = this.groups.stop()
+    if (consumers !== undefined) await consumers
     const { limits, service, logger, disconnect, close } = this.#deps
     const outage = this.#deps.watchDisconnect(limits.stopAwayMsMax)
     // After this, nothing waits for the servers any more.

@@ -73,6 +73,7 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly list: Runtime['list']
   readonly batch: Runtime['batch']
   readonly schedule: Runtime['schedule']
+  readonly consumerGroup: Runtime['consumerGroup']
   readonly count: Runtime['count']
 
   constructor(options: VirtualTimeOptions) {
@@ -104,6 +105,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     this.list = this.engine.list.bind(this.engine)
     this.batch = this.engine.batch.bind(this.engine)
     this.schedule = this.engine.schedule.bind(this.engine)
+    this.consumerGroup = this.engine.consumerGroup.bind(this.engine)
     this.count = this.engine.count.bind(this.engine)
   }
 
@@ -135,6 +137,7 @@ export class VirtualTimeRuntime implements TestRuntime {
   }
 
   async stop(): Promise<void> {
+    await this.engine.groups.stop(0)
     this.engine.shard.host.runner.abort('the test ends')
     await this.engine.stop()
     rmSync(this.directory, { recursive: true, force: true })
@@ -162,7 +165,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     for (;;) {
       await host.whenIdle()
       await new Promise<void>(resolve => this.#real.soon(resolve))
-      if (!host.isIdle) continue
+      if (!host.isIdle || !this.engine.groups.isIdle) continue
       const running = host.runner.runningKeys().filter(key => !this.#givenUp.has(key))
       if (running.length === 0) return
       if (this.#real.elapsed() - since < this.#patienceMs) {

@@ -86,7 +86,7 @@ async function* stream(
   input: Input,
 ): AsyncGenerator<unknown> {
   const { method, target } = writeRequest(verb, input)
-  const { signal, onOpen } = input as Input & { onOpen?: () => void }
+  const { signal } = input
   try {
     const opened = await connection.stream({
       method,
@@ -94,7 +94,7 @@ async function* stream(
       headers: { accept: 'text/event-stream' },
       ...(signal !== undefined && { signal }),
     })
-    yield* received(connection, limits, opened, verb.stream!.event, onOpen)
+    yield* received(connection, limits, opened, verb.stream!.event, input)
   } catch (error) {
     // After an abort the stream just ends.
     if (signal?.aborted !== true) throw error
@@ -106,16 +106,17 @@ async function* received(
   limits: Limits,
   opened: WireStream,
   name: string,
-  onOpen: (() => void) | undefined,
+  { onOpen, onId }: Input & { onOpen?(): void; onId?(id: string): void },
 ): AsyncGenerator<unknown> {
   try {
     if (opened.status !== 200) answered({ ...opened, body: await connection.whole(opened.chunks) })
     onOpen?.()
     // The data are base64.
     const charsMax = 2 * limits.remoteReplyBytesMax
-    for await (const { event, data } of serverEvents(opened.chunks, charsMax)) {
+    for await (const { event, data, id } of serverEvents(opened.chunks, charsMax)) {
       const value = decode(Buffer.from(data, 'base64'))
       if (event === 'failed') throw errorIn(value)
+      if (id !== undefined) onId?.(id)
       if (event === name) yield value
     }
   } finally {

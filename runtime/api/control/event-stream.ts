@@ -8,6 +8,7 @@ export interface ServerEvent {
   /** `message` when the sender names none. */
   readonly event: string
   readonly data: string
+  readonly id?: string
 }
 
 /** @throws TooLargeError when an event has more than `charsMax` characters; what the stream throws. */
@@ -34,11 +35,13 @@ export async function* serverEvents(
 
 function parsed(block: string): ServerEvent | undefined {
   let event = 'message'
+  let id: string | undefined
   const data: string[] = []
   for (const line of block.split(/\r?\n/)) {
     const [, field, value = ''] = /^([^:]*):? ?(.*)$/.exec(line) ?? []
     if (field === 'event') event = value
+    if (field === 'id') id = value
     if (field === 'data') data.push(value)
   }
-  return data.length === 0 ? undefined : { event, data: data.join('\n') }
+  return data.length === 0 ? undefined : { event, data: data.join('\n'), ...(id !== undefined && { id }) }
 }

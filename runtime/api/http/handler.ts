@@ -2,6 +2,7 @@
  * The HTTP handler: all verbs of the contract for any Node server, as one function. It reads `request.url` as given, so it can be mounted
  * under any prefix. It has no authentication; that is the task of the server it is mounted in.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Clock } from '../../../actors/clock.js'
 import { toErrorValue } from '../../../actors/codec.js'
@@ -15,6 +16,7 @@ import {
 } from '../../../actors/errors.js'
 import type { Limits } from '../../../actors/limits.js'
 import type { Verb } from '../../../actors/verb.js'
+import { parseEventId } from '../resumed-events.js'
 import { bodyOf } from './body.js'
 import { placeOf } from './matching.js'
 import { openApiDocument } from './openapi.js'
@@ -97,13 +99,17 @@ async function answer(
   const body = verb.http.body === undefined ? undefined : await bodyOf(request, deps.limits)
   const input = readInput(verb, { params, search: query, headers: request.headers, body })
   if (verb.waits || verb.stream !== undefined) input.signal = gone.signal
-  if (verb.stream?.id !== undefined && input.after !== undefined)
-    await assertReached(api, String(input.address), Number(input.after))
+  if (verb.stream !== undefined && input.address !== undefined && input.after !== undefined)
+    await assertReached(api, String(input.address), String(input.after))
+  const ids: string[] = []
+  if (verb.stream !== undefined) input.onId = (id: string) => ids.push(id)
   const call = api[what] as (input: object) => unknown
   const result = call.call(api, input)
   if (verb.stream !== undefined) {
     const isPacked = oneOf("'encoding'", one(query, 'encoding') ?? 'json', ['json', 'msgpack']) === 'msgpack'
-    return stream(request, response, result as AsyncIterable<object>, { ...verb.stream, isPacked }, deps)
+    const { event, id } = verb.stream
+    const idOf = (item: object) => (id === undefined ? ids.pop() : String(Reflect.get(item, id)))
+    return stream(request, response, result as AsyncIterable<object>, { event, idOf, isPacked }, deps)
   }
   return answerOnce(request, response, verb, input, await result)
 }
@@ -142,7 +148,8 @@ function metricsOf(deps: HandlerContext): Promise<string> {
  * Checked before the stream begins, since a browser would reconnect again and again after an error within it.
  * @throws LaterEntryError when the actor has not reached that entry yet.
  */
-async function assertReached(api: Api, address: string, after: number): Promise<void> {
+async function assertReached(api: Api, address: string, id: string): Promise<void> {
+  const after = parseEventId(address, id).seq
   const seq = (await api.get({ address }))?.seq ?? 0
   if (after > seq) throw new LaterEntryError(address, after, seq)
 }

@@ -53,7 +53,7 @@ function operation(name: keyof typeof contract, verb: Verb, types: Types): Json 
       ...asked,
       ...(isCommand ? [COMMAND_ID, IDEMPOTENCY_KEY, TRACEPARENT] : []),
       ...(stream === undefined ? [] : [ENCODING]),
-      ...(stream?.id === undefined ? [] : [LAST_EVENT_ID]),
+      ...(stream === undefined ? [] : [LAST_EVENT_ID]),
     ],
     ...(http.body && {
       requestBody: { required: !http.body.isOptional, content: contentOf(http.body.name) },

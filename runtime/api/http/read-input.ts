@@ -22,13 +22,13 @@ export function readInput(verb: Verb, { params, search, headers, body }: Asked):
   const { type, key } = params
   if (type !== undefined && key !== undefined)
     input.address = addressIn(type, key, http.takesChild && one(search, 'child'))
-  if (http.id !== undefined) input[http.id] = params.id ?? params.selector
+  if (http.id !== undefined) input[http.id] = params.id ?? params[http.id]
   for (const name of queryFields(verb)) {
     const given = one(search, name)
     if (given !== undefined) input[name] = readText(`'${name}'`, given, verb.input.properties[name]!)
   }
   if (verb.isCommand) Object.assign(input, commandNames(headers, one(search, 'commandId')))
-  if (verb.stream?.id !== undefined) resume(input, headers)
+  if (verb.stream !== undefined) resume(verb, input, headers)
   if (http.body !== undefined) Object.assign(input, readBody(verb, body))
   return input
 }
@@ -96,9 +96,10 @@ function commandNames(headers: IncomingHttpHeaders, commandId: string | undefine
 }
 
 /** After a reconnection a browser sends the id of the last event it has, which is newer than `after` in the URL. */
-function resume(input: Record<string, unknown>, headers: IncomingHttpHeaders): void {
+function resume(verb: Verb, input: Record<string, unknown>, headers: IncomingHttpHeaders): void {
   const seen = headers['last-event-id']
-  if (typeof seen === 'string' && seen !== '') input.after = wholeNumber("'Last-Event-ID'", seen, 0)
+  if (typeof seen === 'string' && seen !== '')
+    input.after = readText("'Last-Event-ID'", seen, verb.input.properties.after!)
 }
 
 function readBody({ http, input }: Verb, given: unknown): Record<string, unknown> {

@@ -20,8 +20,8 @@ export interface StreamDeps {
 export interface Streamed {
   /** Name of the events. */
   readonly event: string
-  /** The field of an item that becomes the event's id, after which a client can continue; absent if it cannot. */
-  readonly id?: string
+  /** The id after which a client can continue; undefined if it cannot. */
+  idOf(item: object): string | undefined
   readonly isPacked: boolean
 }
 
@@ -32,7 +32,7 @@ export async function stream<Item extends object>(
   request: IncomingMessage,
   response: ServerResponse,
   items: AsyncIterable<Item>,
-  { event, id, isPacked }: Streamed,
+  { event, idOf, isPacked }: Streamed,
   deps: StreamDeps,
 ): Promise<void> {
   response.writeHead(200, {
@@ -49,7 +49,8 @@ export async function stream<Item extends object>(
   try {
     await writer.write(`retry: ${RETRY_MS}\n\n`)
     for await (const item of items) {
-      const named = id === undefined ? '' : `id: ${(item as Record<string, unknown>)[id]}\n`
+      const id = idOf(item)
+      const named = id === undefined ? '' : `id: ${id}\n`
       if (!(await writer.write(`event: ${event}\n${named}data: ${written(item, isPacked)}\n\n`))) return
     }
   } catch (thrown) {

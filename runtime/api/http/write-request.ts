@@ -20,7 +20,7 @@ export function writeRequest(verb: Verb, input: Input): WrittenRequest {
   const root = address === undefined ? '' : rootOf(address)
   const path = http.path
     .replace(':type/:key', () => root)
-    .replace(/:(id|selector)/, () => encodeURIComponent(String(input[http.id!])))
+    .replace(/:(id|type|selector)/, () => encodeURIComponent(String(input[http.id!])))
   const search = new URLSearchParams()
   if (address !== undefined && root !== address) search.set('child', address.slice(root.length + 1))
   if (isCommand && input.id !== undefined) search.set('commandId', String(input.id))

@@ -3,9 +3,11 @@
  *
  * Invariants: a wait ends when that time is over, or at once when the client is closed; an error from the runtime itself is never retried.
  */
+
 import type { Clock } from '../../../actors/clock.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors.js'
 import type { Limits } from '../../../actors/limits.js'
+import { onAbort } from '../../../actors/on-abort.js'
 
 /** One period without an answer, for one request or stream. */
 export interface Outage {
@@ -49,6 +51,32 @@ export class Reconnecting {
         outage ??= this.outage()
         await outage.waitOut(error)
       }
+    }
+  }
+
+  /** Opens the stream again whenever it ends, until the signal aborts. @throws as `waitOut` */
+  async *stream<Item>(
+    open: (opening: { readonly signal: AbortSignal; onOpen(): void }) => AsyncIterable<Item>,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<Item> {
+    const outage = this.outage()
+    const isAborted = () => signal?.aborted === true
+    while (!isAborted()) {
+      const closing = new AbortController()
+      const close = () => closing.abort()
+      const removeAbortListener = signal && onAbort(signal, close)
+      this.#sleeping.add(close)
+      let lost: unknown = streamEnded()
+      try {
+        yield* open({ signal: closing.signal, onOpen: outage.answered })
+      } catch (error) {
+        lost = error
+      } finally {
+        this.#sleeping.delete(close)
+        removeAbortListener?.()
+        close()
+      }
+      if (!isAborted()) await outage.waitOut(lost)
     }
   }
 

@@ -13,7 +13,7 @@ export class RemoteClient extends LocalClient implements Client {
 
   /** @param close closes the connection that the service uses. */
   constructor(service: RemoteService, close: () => void | Promise<void>) {
-    super(service)
+    super(service, service.logger)
     this.#service = service
     this.#close = error => {
       this.#service.end(error)
@@ -22,6 +22,8 @@ export class RemoteClient extends LocalClient implements Client {
   }
 
   async close(): Promise<void> {
+    const consumers = this.groups.stop()
+    if (consumers !== undefined) await consumers
     await this.#close(new UnavailableError('this client was closed', undefined, false))
   }
 

@@ -6,12 +6,14 @@
  *
  * Invariant: a subscription that is begun before a read or a command shows everything that these do not show yet.
  */
+
 import type { Address } from '../../../actors/address.js'
 import type { Clock } from '../../../actors/clock.js'
 import type { ActorEvent, Command } from '../../../actors/command.js'
 import type { JournalEntry } from '../../../actors/commit.js'
 import type { Input } from '../../../actors/contract.js'
 import { OverloadedError, PerdureError, UnavailableError } from '../../../actors/errors.js'
+import type { EventPage } from '../../../actors/event-log.js'
 import type { ListedActor, ListFilter, ListQuery } from '../../../actors/journal.js'
 import type { Limits } from '../../../actors/limits.js'
 import { ListenerList } from '../../../actors/listener-list.js'
@@ -27,7 +29,7 @@ import type { HostLogger } from '../../observe/observer.js'
 import type { ActorService, Revisions, SeenActor, Watch } from '../service.js'
 import { EventSubscription } from './event-subscription.js'
 import { PerActorLimiter, type Place } from './per-actor-limiter.js'
-import { isAway, Reconnecting, streamEnded } from './reconnecting.js'
+import { isAway, Reconnecting } from './reconnecting.js'
 import { appliedIn, RemoteApplied, type StateView, seenIn } from './remote-seen.js'
 import { SharedSubscription, type WatchListener } from './shared-subscription.js'
 import { SubscriptionBarrier } from './subscription-barrier.js'
@@ -47,6 +49,7 @@ export class RemoteService implements ActorService {
   readonly clock: Clock
   readonly limits: Limits
   readonly types: readonly string[]
+  readonly logger: HostLogger
   readonly revisions: Revisions = {
     reset: request => this.#revise(request, id => this.#deps.api.reset({ ...request, id })),
     fork: request => this.#revise(request, id => this.#deps.api.fork({ ...request, id })),
@@ -67,6 +70,7 @@ export class RemoteService implements ActorService {
     this.#deps = deps
     this.clock = deps.clock
     this.limits = deps.limits
+    this.logger = deps.logger
     this.types = deps.bindings.types
     this.#perActorLimiter = new PerActorLimiter(deps.limits)
     this.#reconnecting = new Reconnecting(deps.clock, deps.limits)
@@ -270,6 +274,27 @@ export class RemoteService implements ActorService {
     }
   }
 
+  events(request: Input<'events'>): AsyncIterable<ActorEvent> {
+    let { after } = request
+    const onId = (id: string) => {
+      after = id
+      request.onId?.(id)
+    }
+    return this.#reconnecting.stream(
+      opening => this.#deps.api.events({ ...request, ...opening, ...(after && { after }), onId }),
+      request.signal,
+    )
+  }
+
+  /** A reader with an offset gets the error of a lost connection, and decides where to continue. */
+  eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {
+    if (request.after !== undefined) return this.#deps.api.eventLog(request)
+    return this.#reconnecting.stream(
+      ({ signal }) => this.#deps.api.eventLog({ ...request, signal }),
+      request.signal,
+    )
+  }
+
   #assertRoom(): void {
     const { remoteStreamsMax } = this.limits
     if (this.#subscriptions.size + this.#eventFollowings.size >= remoteStreamsMax)
@@ -309,20 +334,14 @@ export class RemoteService implements ActorService {
 
   /** Each state after an entry, none left out, over restarts of the runtime. */
   async *#statesFrom(address: Address, after: number, signal: AbortSignal): AsyncGenerator<SeenActor> {
-    const outage = this.#reconnecting.outage()
-    const onOpen = () => outage.answered()
-    for (let cursor = after; ; ) {
-      let lost: unknown = streamEnded()
-      try {
-        for await (const view of this.#deps.api.changes({ address, after: cursor, signal, onOpen })) {
-          cursor = view.seq
-          yield this.#seen(view)
-        }
-      } catch (error) {
-        lost = error
-      }
-      if (signal.aborted) return
-      await outage.waitOut(lost)
+    let cursor = after
+    const views = this.#reconnecting.stream(
+      opening => this.#deps.api.changes({ address, after: cursor, ...opening }),
+      signal,
+    )
+    for await (const view of views) {
+      cursor = view.seq
+      yield this.#seen(view)
     }
   }
 

@@ -1,9 +1,8 @@
 /** Follows an actor's states in a runtime that may be restarted meanwhile. */
 import type { Address } from '../../../actors/address.js'
-import type { ActorEvent, Command } from '../../../actors/command.js'
-import type { Api, Input } from '../../../actors/contract.js'
+import type { Command } from '../../../actors/command.js'
+import type { Api } from '../../../actors/contract.js'
 import type { AppliedCommand } from '../../../actors/inbox.js'
-import type { ActorView } from '../../../actors/views.js'
 import { type Outage, streamEnded } from './reconnecting.js'
 import type { StateView } from './remote-seen.js'
 
@@ -27,7 +26,6 @@ export interface RemoteApi extends Api {
    * first state at or after the command that fits. Absent: commands are sent by their verbs.
    */
   submit?(command: Command, until?: string): Promise<AppliedCommand>
-  changes(request: Input<'changes'> & { readonly onOpen?: () => void }): AsyncIterable<ActorView>
   /**
    * Delivers the present state, undefined if the actor does not exist, and then each one after it; with `after`, only states after that
    * entry. Returns a function that ends it. Absent: the state is read with `get` and followed with `changes`.
@@ -36,11 +34,6 @@ export interface RemoteApi extends Api {
     request: { readonly address: Address; readonly after?: number },
     listener: StatesListener,
   ): () => void
-  events(request: {
-    readonly address: Address
-    readonly signal?: AbortSignal
-    readonly onOpen?: () => void
-  }): AsyncIterable<ActorEvent>
 }
 
 /** Delivers the states after an entry; without one, first the present state. Returns a function that ends it. @throws an error when the runtime cannot be asked now */

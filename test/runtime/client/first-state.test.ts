@@ -27,6 +27,8 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
       return { now: held().then(() => now), stop }
     },
     followEvents: (address, listener) => service.followEvents(address, listener),
+    events: request => service.events(request),
+    eventLog: request => service.eventLog(request),
     onEnd: listener => service.onEnd(listener),
     entries: (address, after) => service.entries(address, after),
     list: query => service.list(query),

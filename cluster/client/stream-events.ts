@@ -1,0 +1,147 @@
+/**
+ * The event log of a cluster, read from the stream `EVENTS`. An offset has four parts. Incarnation and sequence in the commit log give the order, and
+ * identify an event that the servers copied twice. The sequence in `EVENTS` says where to read on; it is valid for the stream that was created in the
+ * second named last. Another stream is read from its beginning.
+ */
+import { DeliverPolicy, type JsMsg, type StreamInfo } from '@nats-io/jetstream'
+import { encodeToken, parentOf } from '../../actors/address.js'
+import type { Clock } from '../../actors/clock.js'
+import type { Input } from '../../actors/contract.js'
+import { PerdureError, UnavailableError } from '../../actors/errors.js'
+import { type EventPage, eventIdOf, isAfter, type LoggedEvent, parseOffset } from '../../actors/event-log.js'
+import { onAbort } from '../../actors/on-abort.js'
+import { Wakeup } from '../../actors/wakeup.js'
+import { HEADER } from '../log/log-message.js'
+import type { LogDeps } from '../log/stream-reads.js'
+import { messageOf } from '../message-of.js'
+import { messagesAtOnce } from '../messages-at-once.js'
+import { streamGone, streamInfo } from '../streams/check-streams.js'
+import { eventIn, sourceOf } from './published-events.js'
+
+/** What may wait for a slow reader. Beyond it the subscription is closed, and opened again when the reader has caught up. */
+const WAITING_MESSAGES_MAX = 2_000
+const WAITING_BYTES_MAX = 4 * 1024 * 1024
+const MESSAGES_AT_ONCE = 100
+/** A subscription that was lost with its server is noticed within about this time. */
+const PULL_MS = 4_000
+
+type Deps = LogDeps & { readonly clock: Clock }
+
+/** @throws InvalidEventError at once for a malformed offset */
+export function streamEvents(request: Input<'eventLog'>, deps: Deps): AsyncIterable<EventPage> {
+  if (request.after !== undefined) parseOffset(request.after)
+  return pages(request, deps)
+}
+
+async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<EventPage> {
+  const stream = deps.layout.names.eventsStream
+  try {
+    let offset = request.after ?? (await endOffset(deps))
+    yield { events: [], offset }
+    while (request.signal?.aborted !== true) {
+      const info = await infoOf(deps, stream)
+      const created = createdOf(info)
+      const [incarnation, , stored = 0, of] = parseOffset(offset)
+      const sequence = of === created && stored <= info.state.last_seq ? stored : 0
+      if (incarnation > 0 && info.state.first_seq > sequence + 1) yield { events: [], offset, gap: true }
+      for await (const messages of messagesAfter(sequence, request, deps)) {
+        const page = pageOf(messages, offset, created)
+        offset = page.offset
+        yield page
+      }
+    }
+  } catch (error) {
+    throw error instanceof PerdureError
+      ? error
+      : new UnavailableError(`stream ${stream}: ${messageOf(error)}`)
+  }
+}
+
+/** `EVENTS` lags behind the commit log, so the log says which events are old. */
+async function endOffset(deps: Deps): Promise<string> {
+  const { names, incarnation } = deps.layout
+  const events = await infoOf(deps, names.eventsStream)
+  const log = await infoOf(deps, names.journalStream)
+  return `${incarnation}.${log.state.last_seq}.${events.state.last_seq}.${createdOf(events)}`
+}
+
+/** Ends when the signal aborts or too many messages wait. */
+async function* messagesAfter(
+  sequence: number,
+  { type, signal }: Input<'eventLog'>,
+  { connection, layout: { names }, clock }: Deps,
+): AsyncGenerator<readonly JsMsg[]> {
+  const consumer = await connection.js.consumers.get(names.eventsStream, {
+    filter_subjects: [`${names.name}.event.${encodeToken(type)}.>`],
+    deliver_policy: DeliverPolicy.StartSequence,
+    opt_start_seq: sequence + 1,
+  })
+  const wakeup = new Wakeup()
+  const waiting: JsMsg[] = []
+  let bytes = 0
+  let end: 'full' | 'closed' | undefined
+  const subscription = await consumer.consume({
+    max_messages: await messagesAtOnce(consumer, MESSAGES_AT_ONCE),
+    expires: PULL_MS,
+    abort_on_missing_resource: true,
+    callback: message => {
+      if (end !== undefined) return
+      if (waiting.push(message) === 1) clock.soon(wakeup.notify)
+      bytes += message.data.length
+      if (waiting.length < WAITING_MESSAGES_MAX && bytes < WAITING_BYTES_MAX) return
+      end = 'full'
+      void subscription.close()
+    },
+  })
+  void subscription.closed().then(() => {
+    end ??= 'closed'
+    wakeup.notify()
+  })
+  const removeAbortListener = signal && onAbort(signal, wakeup.notify)
+  try {
+    while (signal?.aborted !== true) {
+      if (waiting.length > 0) {
+        bytes = 0
+        yield waiting.splice(0)
+      } else if (end === 'full') return
+      else if (end === 'closed') throw new Error('the subscription has ended')
+      else await wakeup.wait()
+    }
+  } finally {
+    removeAbortListener?.()
+    void subscription.close()
+    // If this fails, the servers remove it once it is inactive.
+    consumer.delete().catch(() => {})
+  }
+}
+
+function pageOf(messages: readonly JsMsg[], after: string, created: number): EventPage {
+  const events: LoggedEvent[] = []
+  let last = eventIdOf(after)
+  for (const { headers, data, seq } of messages) {
+    const source = headers && sourceOf(headers)
+    const place = source && `${source.incarnation}.${source.sequence}`
+    if (headers === undefined || place === undefined || !isAfter(place, last)) continue
+    last = place
+    const address = headers.get(HEADER.address)
+    if (parentOf(address) !== undefined) continue
+    events.push({
+      offset: `${place}.${seq}.${created}`,
+      address,
+      seq: Number(headers.get(HEADER.seq)),
+      at: Number(headers.get(HEADER.at)),
+      event: eventIn(data, headers),
+    })
+  }
+  return { events, offset: `${last}.${messages.at(-1)!.seq}.${created}` }
+}
+
+async function infoOf({ connection }: Deps, stream: string): Promise<StreamInfo> {
+  const info = await streamInfo(connection, stream)
+  if (info === 'gone') throw new UnavailableError(streamGone(stream))
+  return info
+}
+
+function createdOf({ created }: StreamInfo): number {
+  return Math.floor(Date.parse(created) / 1_000)
+}

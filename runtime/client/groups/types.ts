@@ -1,0 +1,64 @@
+/** The public types of consumer groups. */
+import type { RetryOptions } from '../../../machines/index.js'
+
+export interface ConsumerGroupOptions<Type extends string = string> {
+  /** The event types that the group handles; all when absent. */
+  readonly events?: readonly Type[]
+  /** Where a new group begins: with events published from `now` on (the default), or at the `start` of those that are kept. */
+  readonly from?: 'now' | 'start'
+}
+
+export interface ConsumerGroup<Event> {
+  readonly name: string
+  /**
+   * Starts a consumer in this process. An event is acknowledged when the handler returns or its promise resolves, and retried when it throws.
+   * @throws SetupError `InvalidDefinition` for an invalid option
+   */
+  consume(handler: (delivery: EventDelivery<Event>) => unknown, options?: ConsumerOptions): Consumer
+  /** @throws PerdureError `NotFound` once the group is removed */
+  status(): Promise<ConsumerGroupStatus>
+  /** Drops the group's position and pending events, and ends its consumers in all processes. */
+  remove(): Promise<void>
+}
+
+export interface ConsumerOptions {
+  /** How many events this consumer handles at once, each of another actor; 16 when absent. */
+  readonly concurrency?: number
+  /** As for an activity. After the last attempt the event becomes a dead letter. */
+  readonly retry?: RetryOptions
+  /** How long one attempt may take; `limits.attemptMs` when absent. */
+  readonly attemptMs?: number
+  /** How long after this consumer's death its events go to others; 10 s when absent. It renews its leases by itself. */
+  readonly leaseMs?: number
+}
+
+export interface EventDelivery<Event> {
+  readonly event: Event
+  /** Key of the actor that published it. */
+  readonly key: string
+  /** Number of the entry that published it, and its time in ms since 1970. */
+  readonly seq: number
+  readonly at: number
+  /** From 1. An attempt whose consumer died counts. */
+  readonly attempt: number
+  /** The same for every delivery of this event to this group, and unique to it. Valid as the id of a command. */
+  readonly idempotencyKey: string
+  /** Aborted when the attempt has timed out, the lease is lost, or a stop waits no longer. */
+  readonly signal: AbortSignal
+}
+
+export interface Consumer extends AsyncDisposable {
+  /** Waits for running handlers, at most `limits.stopMsMax`, and returns all other events to the group. */
+  stop(): Promise<void>
+  /** Resolves once it has ended: with the cause, unless it was stopped. */
+  readonly closed: Promise<Error | undefined>
+}
+
+export interface ConsumerGroupStatus {
+  readonly handled: number
+  readonly deadLettered: number
+  /** Events that were read and are not acknowledged. Those that no consumer has read yet are not counted. */
+  readonly pending: number
+  /** Pending events that have failed before. */
+  readonly retrying: number
+}

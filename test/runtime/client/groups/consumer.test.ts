@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { firstUnread } from '../../../../runtime/engine/commit/unread-events.js'
+import { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
+import { newsroom, publish } from '../../../support/newsroom.js'
+import { until } from '../../../support/until.js'
+
+async function open() {
+  const runtime = new VirtualTimeRuntime({ actors: [newsroom], logger: { warn() {}, error() {} } })
+  const group = await runtime.consumerGroup('readers', newsroom, { events: ['story'] })
+  const reaches = (field: 'handled' | 'retrying', count: number) =>
+    until(async () => (await group.status())[field] === count || undefined)
+  return { runtime, group, reaches, [Symbol.asyncDispose]: () => runtime.stop() }
+}
+
+test('a retry waits as long as the error asks, over a crash, and other actors go on', async () => {
+  await using w = await open()
+  const got: string[] = []
+  w.group.consume(({ key, event, attempt }) => {
+    got.push(`${key}${event.n}`)
+    if (event.n === 1 && attempt === 1) throw Object.assign(new Error('busy'), { retryAfterMs: 3_600_000 })
+  })
+  await publish(w.runtime, 'a', 1, 2)
+  await w.reaches('retrying', 1)
+  await w.runtime.crash()
+  await w.runtime.advance(3_599_999)
+  await publish(w.runtime, 'b', 3)
+  await w.reaches('handled', 1)
+  await w.runtime.advance(1)
+  await w.reaches('handled', 3)
+  assert.deepEqual(got, ['a1', 'b3', 'a1', 'a2'])
+})
+
+test('a slow handler keeps its lease, and is aborted after attemptMs', async () => {
+  await using w = await open()
+  const signals: AbortSignal[] = []
+  for (const _ of [1, 2]) w.group.consume(({ signal }) => new Promise(() => signals.push(signal)))
+  await publish(w.runtime, 'a', 1)
+  await until(() => signals[0])
+  await w.runtime.advance(59_999)
+  assert.deepEqual(
+    signals.map(signal => signal.aborted),
+    [false],
+  )
+  await w.runtime.advance(1)
+  assert.equal(signals[0]!.reason.code, 'Timeout')
+  await w.reaches('retrying', 1)
+})
+
+test('an idle consumer writes nothing', async () => {
+  await using w = await open()
+  w.group.consume(() => {})
+  await publish(w.runtime, 'a', 1)
+  await w.reaches('handled', 1)
+  const { position } = w.runtime.engine.shard.journal
+  await w.runtime.advance(86_400_000)
+  assert.equal(w.runtime.engine.shard.journal.position, position)
+})
+
+test('retention is told the first event that a group has not handled', async () => {
+  await using w = await open()
+  const {
+    shard: { journal },
+    bindings,
+  } = w.runtime.engine
+  const first = () => firstUnread({ journal, bindings }).get('newsroom')
+  await publish(w.runtime, 'a', { type: 'rumour' })
+  await publish(w.runtime, 'a', 1)
+  assert.equal(first(), journal.position)
+  w.group.consume(() => {})
+  await w.reaches('handled', 1)
+  assert.equal(first(), journal.position + 1)
+})
+
+test('invalid options are refused by name', async () => {
+  await using w = await open()
+  await assert.rejects(w.runtime.consumerGroup('x', newsroom, { events: [] }), /'events'/)
+  await assert.rejects(w.runtime.consumerGroup('x', newsroom, { from: 'end' as never }), /'from'/)
+  assert.throws(() => w.group.consume(() => {}, { concurrency: 0 }), /concurrency/)
+  assert.throws(() => w.group.consume(() => {}, { attempts: 3 } as never), /no option 'attempts'/)
+})
