@@ -2,6 +2,7 @@
  * `npm run bench`: all benches, or those named, a table each; `npm run -s bench -- order --json`: a line of
  * JSON a measurement. Progress goes to stderr.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { availableParallelism, cpus, loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,6 +13,8 @@ import { clusterBench } from './cluster/cluster.js'
 import { coldBench } from './cluster/cold.js'
 import { decisionBench } from './decision.js'
 import { executorBench } from './executor.js'
+import { goalsBench } from './goals.js'
+import { groupsBench } from './groups.js'
 import { growthBench } from './growth.js'
 import { historyBench } from './history.js'
 import { idleBench } from './idle.js'
@@ -34,6 +37,8 @@ const benches: readonly Bench[] = [
   workflowBench,
   journalBench,
   searchBench,
+  groupsBench,
+  goalsBench,
   clusterBench,
   coldBench,
 ]
@@ -49,7 +54,7 @@ await new Command('bench')
   .option('--seconds <n>', 'length of a steady run', positive, 60)
   .option(
     '--orders <n>',
-    'orders in flight at once (order, growth: 256; cluster: 2048; recovery: 100000)',
+    'orders in flight at once (order, growth: 256; cluster: 2048; recovery: 100000; goals: 2000)',
     positive,
   )
   .option(

@@ -1,0 +1,167 @@
+/** The programs of `examples/agents`, each killed with SIGKILL in the middle and started again. Calls are counted at the model server. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { hangs, startModelServer, status } from '../../examples/agents/model-server.js'
+import { roleOf, scriptedAnswer } from '../../examples/agents/scripted-answers.js'
+import { ChildProgram } from '../support/child-program.js'
+import { GoalService } from '../support/goal-service.js'
+import { until } from '../support/until.js'
+
+const root = mkdtempSync(join(tmpdir(), 'perdure-examples-'))
+after(() => rmSync(root, { recursive: true, force: true, maxRetries: 20 }))
+
+/**
+ * @param at the call of the model, `<role> <number>`, or the line of output at which the first run is killed. The second run answers that line with yes.
+ * @returns the output of the second run, and the calls of both by role.
+ */
+async function killed(name: string, at: string): Promise<{ lines: string[]; calls: Record<string, number> }> {
+  const calls: Record<string, number> = {}
+  await using server = await startModelServer(request => {
+    const role = roleOf(request)
+    calls[role] = (calls[role] ?? 0) + 1
+    if (`${role} ${calls[role]}` !== at) return scriptedAnswer(request)
+    void first.end()
+    return hangs
+  })
+  const program = new URL(`../../examples/agents/${name}.js`, import.meta.url)
+  const start = () => new ChildProgram(program, ['--data', join(root, name), '--model-url', server.url])
+  const first: ChildProgram = start()
+  first.output.on('line', line => line === at && first.end())
+  assert.equal(await first.ended(), 'SIGKILL')
+  const second = start()
+  const lines: string[] = []
+  second.output.on('line', line => (line === at ? second.process.stdin!.write('y\n') : lines.push(line)))
+  await once(second.output, 'close')
+  assert.equal(await second.ended(), 0)
+  return { lines, calls }
+}
+
+test('retrieval answers from the best section, and saves the answer', async () => {
+  const { lines, calls } = await killed('retrieval', 'librarian 1')
+  assert.match(lines[0]!, /^See schedules\.md/)
+  assert.equal(readFileSync(join(root, 'retrieval', 'q-1.txt'), 'utf8'), lines[0])
+  assert.deepEqual(calls, { librarian: 2 })
+})
+
+test('a risky change still waits for its approval after a kill', async () => {
+  assert.deepEqual(await killed('human-in-the-loop', 'Delete the old backups: approve? [y/N]'), {
+    lines: ['Runbook for: Restart the cache', 'Runbook for: Delete the old backups'],
+    calls: { 'risk assessor': 2, operator: 2 },
+  })
+})
+
+test('the members of a team are not asked again', async () => {
+  assert.deepEqual(await killed('team', 'coordinator 1'), {
+    lines: ['Three competitors sell tea online. Shipping is the largest cost. Start in one city.'],
+    calls: { researcher: 1, analyst: 1, planner: 1, coordinator: 2 },
+  })
+})
+
+test('the router keeps its choice', async () => {
+  assert.deepEqual(await killed('router', 'billing desk 1'), {
+    lines: ['billing: The second charge will be refunded.', 'technical: Please update the app.'],
+    calls: { router: 2, 'billing desk': 2, 'technical desk': 1 },
+  })
+})
+
+test('the adaptive loop continues in its round', async () => {
+  assert.deepEqual(await killed('adaptive-loop', 'copywriter 3'), {
+    lines: ['Accepted after 3 rounds: Good tea, every day.'],
+    calls: { copywriter: 4 },
+  })
+})
+
+test('trading buys once, and only at a low risk and with enough cash', async () => {
+  const { lines, calls } = await killed('trading', 'risk manager 2')
+  assert.deepEqual(
+    lines.filter(line => !line.includes('best price')),
+    [
+      'trade/ACME-10 bought 10',
+      'trade/MOON-10 skipped: risk 1',
+      'trade/ACME-500 failed: insufficient funds',
+      'Cash: 9000',
+    ],
+  )
+  assert.deepEqual(calls, { 'risk manager': 4 })
+})
+
+test('the event bus loses and doubles no event', async () => {
+  const { lines } = await killed('event-bus', 'reviewer 3')
+  assert.deepEqual(
+    lines,
+    ['black tea', 'green tea', 'oolong'].map(topic => `Approved: Summary of ${topic}`),
+  )
+})
+
+const GOALS = [
+  ['research', {}, /schedules\.md/],
+  ['code', { code: 'let = = 1' }, /Unexpected token/],
+  ['analysis', { values: [1, 2, 6] }, /"mean":3/],
+  ['document', { markdown: '# Tea\nis good' }, /\["# Tea"\]/],
+] as const
+
+test('the goal service', async t => {
+  const calls = { first: 0, second: 0, endless: 0, aborted: 0 }
+  await using server = await startModelServer(request => {
+    const prompt = request.messages[1]!.content!
+    if (prompt.startsWith('refused')) return status(401, {}, 'wrong key')
+    if (prompt.startsWith('endless'))
+      return response => response.on('close', () => calls.aborted++) && calls.endless++
+    if (request.messages.length === 2) calls.first++
+    else if (++calls.second <= GOALS.length) return hangs
+    return scriptedAnswer(request)
+  })
+  await using service = new GoalService(join(root, 'service'), server.url)
+  const execute = (id: string, more: object = {}) =>
+    service.request('execute-goal', { goal_id: id, description: id, agent_type: 'code', ...more })
+  const result = (id: string) =>
+    until(() => service.request(`goals/${id}/result`).then(reply => (reply.code === 200 ? reply : undefined)))
+
+  await t.test('completes goals of each type after a kill, without repeating recorded calls', async () => {
+    for (const [type, parameters] of GOALS)
+      assert.deepEqual(await execute(type, { agent_type: type, description: 'cron backfill', parameters }), {
+        code: 202,
+        workflow_id: type,
+        status: 'running',
+      })
+    await until(() => calls.second === GOALS.length || undefined)
+    assert.deepEqual((await service.request('goals/code')).progress, {
+      stage: 'executing',
+      step: 'model',
+      tokens: 15,
+    })
+    await service.crash()
+    for (const [type, , expected] of GOALS) {
+      assert.match((await result(type)).result!, expected)
+      assert.match(
+        JSON.parse(readFileSync(join(root, 'service/goals', type, 'result.json'), 'utf8')).result,
+        expected,
+      )
+    }
+    assert.deepEqual([calls.first, calls.second], [4, 8])
+    const steps = (await service.request('goals/code/history')).history!.map(({ step }) => step)
+    assert.deepEqual([steps[0], steps.at(-2)], ['prepare', 'store'])
+  })
+
+  await t.test('cancels a running goal with its model call, and leaves a finished one', async () => {
+    await execute('endless')
+    await until(() => calls.endless || undefined)
+    assert.equal((await service.request('goals/endless/cancel', {})).status, 'cancelled')
+    await until(() => calls.aborted || undefined)
+    assert.equal((await service.request('goals/code/cancel', {})).status, 'completed')
+  })
+
+  await t.test('reports failures, repetitions and bad requests', async () => {
+    await execute('refused')
+    assert.match((await result('refused')).error!, /wrong key/)
+    assert.equal((await execute('refused')).status, 'failed')
+    assert.equal((await execute('refused', { description: 'another' })).code, 409)
+    assert.equal((await execute('a/b')).code, 400)
+    assert.match((await execute('x', { agent_type: 'poet' })).error!, /agent_type/)
+    assert.equal((await service.request('goals/unknown')).code, 404)
+  })
+})
