@@ -139,6 +139,8 @@ export interface ActivityCall {
   readonly token: string
   /** Leaves the completion of the attempt to whoever has its token. Never resolves. */
   elsewhere(): Promise<never>
+  /** The committed state of an actor in the same shard, for Perdure's own activities. Valid only before their first `await`. */
+  storedState?(address: Address): Uint8Array | undefined
 }
 
 /** How often and how long an activity is attempted. All fields are set; defaults are in `limits`. */

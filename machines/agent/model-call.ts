@@ -1,185 +1,197 @@
 /**
- * One call of the model as an activity. Its tools are not run here: each is an activity of its own.
- *
- * Invariant: the ids of tool calls come from the activity's idempotency key. Providers repeat theirs.
+ * The activity `model`: checks `stopWhen`, then generates the next step. The SDK sees each step as a call of its own, so the
+ * settings that concern a whole answer get the recorded steps from here.
  */
-import { createHash } from 'node:crypto'
 import {
-  type AssistantModelMessage,
-  type FinishReason,
-  gateway,
-  generateText,
-  type LanguageModel,
+  getChunkTimeoutMs,
+  getFirstChunkTimeoutMs,
+  isStepCount,
   type LanguageModelUsage,
   type ModelMessage,
   NoObjectGeneratedError,
-  type OutputInterface,
-  type ToolResultPart,
-  type ToolSet,
-  wrapLanguageModel,
 } from 'ai'
-import { activity } from '../activity.js'
+import type { ActivityCall } from '../../actors/logic.js'
+import { withOwnIds } from './call-ids.js'
+import { offeredTools } from './event-tools.js'
+import { generateStep, misfitOf } from './generate-step.js'
+import { type History, modelMessages, readHistory } from './history.js'
+import { sizeProblem } from './inputs.js'
+import { LiveText } from './live-text.js'
 import { ModelCallError, REJECTED } from './model-error.js'
-import type { AgentSettings, WaitingCall } from './types.js'
+import { notify, type Settings } from './settings.js'
+import { actorOf, type ModelResult, type Prepared, stepIdOf } from './state.js'
+import { recordStep, restoreStep, type SdkStep } from './step-parts.js'
+import { addUsage, noUsage } from './usage.js'
 
-export interface ToolCall extends Omit<WaitingCall, 'for'> {
-  readonly needsApproval: boolean
-  /** Whether its result comes as an event. */
-  readonly isAnsweredOutside: boolean
+const STEPS_MAX = 20
+/** The lists that `onEnd` gets for all steps together. */
+const LISTS = [
+  'content',
+  'toolCalls',
+  'staticToolCalls',
+  'dynamicToolCalls',
+  'toolResults',
+  'staticToolResults',
+  'dynamicToolResults',
+  'files',
+  'sources',
+] as const
+
+export function callModel(settings: Settings, call: ActivityCall): Promise<ModelResult> {
+  return new ModelCall(settings, call).run()
 }
 
-export interface ModelAnswer {
-  readonly usage: LanguageModelUsage
-  readonly finishReason: FinishReason
-  readonly text: string
-  /** The assistant's message; none when it said nothing. */
-  readonly messages: readonly AssistantModelMessage[]
-  readonly calls: readonly ToolCall[]
-  /** Of calls that are not made: they were denied, or their input is invalid. */
-  readonly refused: readonly ToolResultPart[]
-  readonly output?: unknown
-  /** Why the answer does not fit the setting `output`. */
-  readonly misfit?: string
-}
+class ModelCall {
+  readonly #settings: Settings
+  readonly #call: ActivityCall
+  readonly #history: History
+  readonly #steps: SdkStep[]
+  #initialMessages: ModelMessage[] = []
+  #responseMessages: ModelMessage[] = []
+  #prepared: Prepared | undefined
+  /** Includes earlier attempts, which pass theirs on as heartbeat details. */
+  #usage: LanguageModelUsage
 
-type Settings = AgentSettings<ToolSet, OutputInterface>
-
-const DEFAULT_RETRIES = 9
-export const ATTEMPT_MS = 600_000
-
-export function modelCall(settings: Settings) {
-  const { maxRetries = DEFAULT_RETRIES, timeout } = settings
-  return activity(
-    async ({ input, signal, idempotencyKey }: CallArguments): Promise<ModelAnswer> => {
-      try {
-        return await answerOf(settings, input.messages, signal, idempotencyKey)
-      } catch (error) {
-        if (signal.aborted) throw error
-        if (NoObjectGeneratedError.isInstance(error)) return misfit(error)
-        throw new ModelCallError(error)
-      }
-    },
-    {
-      retry: { attempts: maxRetries + 1, initialMs: 1_000, nonRetryable: [REJECTED] },
-      attemptMs: timeout?.stepMs ?? ATTEMPT_MS,
-    },
-  )
-}
-
-interface CallArguments {
-  readonly input: { readonly messages: readonly ModelMessage[] }
-  readonly signal: AbortSignal
-  readonly idempotencyKey: string
-}
-
-async function answerOf(
-  settings: Settings,
-  messages: readonly ModelMessage[],
-  abortSignal: AbortSignal,
-  idempotencyKey: string,
-): Promise<ModelAnswer> {
-  const { model, tools = {}, stopWhen: _, timeout: __, ...others } = settings
-  const result = await generateText({
-    ...others,
-    model: withOwnIds(model, idempotencyKey),
-    tools: withoutWork(tools),
-    messages: [...messages],
-    maxRetries: 0,
-    abortSignal,
-  })
-  const { finishReason, text, finalStep } = result
-  const { raw: _raw, ...usage } = finalStep.usage
-  const said = finalStep.response.messages
-  const refused = said.flatMap(one => (one.role === 'tool' ? one.content : [])).filter(isResult)
-  const asked = new Map(
-    finalStep.content.flatMap(part =>
-      part.type === 'tool-approval-request' && part.isAutomatic !== true
-        ? [[part.toolCall.toolCallId, part.reason] as const]
-        : [],
-    ),
-  )
-  const calls = finalStep.toolCalls
-    .filter(one => one.providerExecuted !== true)
-    .filter(one => !refused.some(({ toolCallId }) => toolCallId === one.toolCallId))
-    .map(({ toolCallId, toolName, input }) => {
-      const reason = asked.get(toolCallId)
-      return {
-        toolCallId,
-        toolName,
-        input,
-        needsApproval: asked.has(toolCallId),
-        isAnsweredOutside: tools[toolName]?.execute === undefined,
-        ...(reason !== undefined && { reason }),
-      }
-    })
-  const isEnd = calls.length === 0 && refused.length === 0
-  const hasOutput = isEnd && (finishReason === 'stop' || text !== '')
-  return {
-    usage,
-    finishReason,
-    text,
-    messages: said.flatMap(one => (one.role === 'assistant' ? [withoutApprovals(one)] : [])),
-    calls,
-    refused,
-    ...(hasOutput && { output: result.output }),
+  constructor(settings: Settings, call: ActivityCall) {
+    this.#settings = settings
+    this.#call = call
+    this.#history = readHistory(call, settings.historyTokens)
+    const { answer, steps } = this.#history
+    const omitted = answer.steps.length - steps.length
+    this.#steps = answer.steps.map((tokens, index) =>
+      restoreStep(steps[index - omitted]?.parts ?? [], tokens, index),
+    )
+    this.#prepared = answer.prepared
+    this.#usage = (call.lastHeartbeat as LanguageModelUsage | undefined) ?? noUsage()
   }
-}
 
-function isResult(part: { readonly type: string }): part is ToolResultPart {
-  return part.type === 'tool-result'
-}
+  async run(): Promise<ModelResult> {
+    const live = this.#isStreamed ? new LiveText(this.#call, stepIdOf(this.#history.answer)) : undefined
+    try {
+      return await this.#nextStep(live)
+    } catch (error) {
+      if (this.#call.signal.aborted) throw error
+      await notify(this.#settings.onError, { error })
+      return this.#failed(error)
+    } finally {
+      live?.close()
+    }
+  }
 
-/** Approvals are events of the actor: the model is told only what came of them. */
-function withoutApprovals(message: AssistantModelMessage): AssistantModelMessage {
-  const { content } = message
-  if (typeof content === 'string') return message
-  return { ...message, content: content.filter(part => part.type !== 'tool-approval-request') }
-}
+  get #isStreamed(): boolean {
+    const { stream, timeout } = this.#settings
+    const timesChunks = (getFirstChunkTimeoutMs(timeout) ?? getChunkTimeoutMs(timeout)) !== undefined
+    return stream ?? (this.#history.isConversation || timesChunks)
+  }
 
-function withoutWork(tools: ToolSet): ToolSet {
-  return Object.fromEntries(
-    Object.entries(tools).map(([name, tool]) => [name, { ...tool, execute: undefined } as ToolSet[string]]),
-  )
-}
+  get #isFirstAttempt(): boolean {
+    return this.#call.attempt === 1 && this.#history.answer.misfits === 0
+  }
 
-function withOwnIds(model: LanguageModel, idempotencyKey: string): LanguageModel {
-  const resolved =
-    typeof model === 'string' ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(model) : model
-  return wrapLanguageModel({
-    model: resolved,
-    middleware: {
-      wrapGenerate: async ({ doGenerate }) => {
-        const result = await doGenerate()
-        const content = result.content.map((part, index) =>
-          part.type === 'tool-call' && part.providerExecuted !== true
-            ? { ...part, toolCallId: callId(idempotencyKey, index) }
-            : part,
-        )
-        return { ...result, content }
+  async #nextStep(live: LiveText | undefined): Promise<ModelResult> {
+    const { tools, onStepEnd, stopWhen = isStepCount(STEPS_MAX), messageBytesMax } = this.#settings
+    const steps = this.#steps
+    this.#initialMessages = await modelMessages(this.#history.initial, tools)
+    this.#responseMessages = await modelMessages(this.#history.steps, tools)
+    if (steps.length > 0) {
+      // A step ends when its tool results are recorded.
+      if (this.#isFirstAttempt) await notify(onStepEnd, steps.at(-1)!)
+      if ((await Promise.all([stopWhen].flat().map(isMet => isMet({ steps })))).some(Boolean)) {
+        await this.#notifyEnd(steps, 'stop-condition')
+        return { usage: this.#usage, end: 'tool-calls' }
+      }
+    }
+    const messages = [...this.#initialMessages, ...this.#responseMessages]
+    const { step, isLast, output } = await generateStep(
+      await this.#stepSettings(),
+      messages,
+      this.#call,
+      live,
+    )
+    const usage = this.#usage
+    const recorded = recordStep(step, this.#settings)
+    const message = sizeProblem("the model's answer", recorded.parts, messageBytesMax)
+    if (message !== undefined) return { usage, error: { name: 'TooLarge', code: 'TooLarge', message } }
+    if (!isLast) return { usage, step: recorded, ...(this.#prepared && { prepared: this.#prepared }) }
+    Object.assign(step, { stepNumber: steps.length })
+    await notify(onStepEnd, step)
+    await this.#notifyEnd([...steps, step], 'model')
+    return { usage, step: recorded, end: step.finishReason, ...(output !== undefined && { output }) }
+  }
+
+  async #stepSettings(): Promise<Settings> {
+    const {
+      tools = {},
+      onStart,
+      onStepStart,
+      onStepError,
+      onAbort,
+      onLanguageModelCallEnd,
+      prepareStep,
+    } = this.#settings
+    const position = { steps: this.#steps, stepNumber: this.#steps.length }
+    const positioned = (callback: Parameters<typeof notify>[0]) =>
+      callback && ((event: object) => notify(callback, { ...event, ...position }))
+    return {
+      ...this.#settings,
+      ...this.#prepared,
+      tools: await offeredTools(tools, actorOf(this.#call)),
+      prepareStep: prepareStep && (options => this.#prepare({ ...options, ...position })),
+      onStart: position.stepNumber === 0 && this.#isFirstAttempt ? onStart : undefined,
+      onStepStart: positioned(onStepStart),
+      onStepError: positioned(onStepError),
+      onAbort: positioned(onAbort),
+      onLanguageModelCallEnd: event => {
+        this.#usage = addUsage(this.#usage, event.usage)
+        return onLanguageModelCallEnd?.(event)
       },
-    },
-  })
-}
+    }
+  }
 
-/** Of 37 characters, letters and digits: some providers take at most 40. */
-function callId(idempotencyKey: string, index: number): string {
-  const hash = createHash('sha256').update(`${idempotencyKey}/${index}`).digest('hex')
-  return `call_${hash.slice(0, 32)}`
-}
+  readonly #prepare: NonNullable<Settings['prepareStep']> = async options => {
+    const result = await this.#settings.prepareStep!({
+      ...options,
+      initialInstructions: this.#settings.instructions,
+      initialMessages: this.#initialMessages,
+      responseMessages: this.#responseMessages as typeof options.responseMessages,
+    })
+    const { model, system, instructions = system, runtimeContext, toolsContext } = result ?? {}
+    for (const [name, value] of Object.entries({ instructions, runtimeContext, toolsContext }))
+      if (value !== undefined && value !== options[name as keyof Prepared])
+        this.#prepared = { ...this.#prepared, [name]: value }
+    return model === undefined ? result : { ...result, model: withOwnIds(model, this.#call.idempotencyKey) }
+  }
 
-/** An answer all the same: its tokens are used. */
-function misfit({ message, cause, usage, text = '' }: NoObjectGeneratedError): ModelAnswer {
-  const { raw: _, ...used } = usage ?? noUsage()
-  const why = cause instanceof Error ? `${message} ${cause.message}` : message
-  return { usage: used, finishReason: 'stop', text, messages: [], calls: [], refused: [], misfit: why }
-}
+  async #notifyEnd(steps: readonly SdkStep[], stoppedBy: string): Promise<void> {
+    if (this.#settings.onEnd === undefined) return
+    const finalStep = steps.at(-1)!
+    const { text, reasoning = [], reasoningText, response } = finalStep
+    const usage = steps.map(one => one.usage).reduce(addUsage)
+    await notify(this.#settings.onEnd, {
+      ...finalStep,
+      ...Object.fromEntries(LISTS.map(name => [name, steps.flatMap((one): unknown[] => one[name] ?? [])])),
+      text,
+      reasoning,
+      reasoningText,
+      usage,
+      totalUsage: usage,
+      steps,
+      finalStep,
+      stoppedBy,
+      responseMessages: [...this.#responseMessages, ...(response?.messages ?? [])],
+    })
+  }
 
-export function noUsage(): LanguageModelUsage {
-  return {
-    inputTokens: 0,
-    inputTokenDetails: { noCacheTokens: 0, cacheReadTokens: 0, cacheWriteTokens: 0 },
-    outputTokens: 0,
-    outputTokenDetails: { textTokens: 0, reasoningTokens: 0 },
-    totalTokens: 0,
+  /** @throws ModelCallError except for a final failure that has used tokens: only a result can report them */
+  #failed(thrown: unknown): ModelResult {
+    const usage = this.#usage
+    if (NoObjectGeneratedError.isInstance(thrown)) return { usage, misfit: misfitOf(thrown) }
+    const error = new ModelCallError(thrown)
+    if (usage.totalTokens === 0) throw error
+    const { name, message, code } = error
+    if (code === REJECTED || this.#call.attempt > this.#settings.maxRetries)
+      return { usage, error: { name, message, code } }
+    this.#call.heartbeat(usage)
+    throw error
   }
 }

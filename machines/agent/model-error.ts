@@ -6,6 +6,9 @@ import {
   InvalidResponseDataError,
   JSONParseError,
   NoContentGeneratedError,
+  NoOutputGeneratedError,
+  StreamProviderError,
+  ToolChoiceViolationError,
   TypeValidationError,
 } from 'ai'
 
@@ -18,6 +21,8 @@ const BROKEN_ANSWERS = [
   InvalidResponseDataError,
   JSONParseError,
   NoContentGeneratedError,
+  NoOutputGeneratedError,
+  ToolChoiceViolationError,
   TypeValidationError,
 ]
 
@@ -32,25 +37,26 @@ export class ModelCallError extends Error {
     const call = callIn(thrown)
     const message = thrown instanceof Error ? thrown.message : String(thrown)
     super(call?.statusCode === undefined ? message : `${message} (status ${call.statusCode})`)
-    this.code = mayPass(thrown, call) ? 'ModelCallFailed' : REJECTED
+    this.code = isTransient(thrown, call) ? 'ModelCallFailed' : REJECTED
     const waitMs = retryAfterMs(call?.responseHeaders)
     if (waitMs !== undefined) this.retryAfterMs = waitMs
   }
 }
 
-/** The failed request, also where the gateway's error stands around it. */
+/** The failed request, also where the gateway's error wraps it. */
 function callIn(thrown: unknown): APICallError | undefined {
   if (APICallError.isInstance(thrown)) return thrown
   const cause = thrown instanceof Error ? thrown.cause : undefined
   return APICallError.isInstance(cause) ? cause : undefined
 }
 
-function mayPass(thrown: unknown, call: APICallError | undefined): boolean {
+function isTransient(thrown: unknown, call: APICallError | undefined): boolean {
   if (call !== undefined) {
     const { isRetryable, statusCode } = call
     // A good status with an answer that could not be read: it was cut off or garbled.
     return isRetryable || (statusCode !== undefined && statusCode < 300)
   }
+  if (StreamProviderError.isInstance(thrown)) return thrown.isRetryable || thrown.statusCode === undefined
   return !AISDKError.isInstance(thrown) || BROKEN_ANSWERS.some(one => one.isInstance(thrown))
 }
 

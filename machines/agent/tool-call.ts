@@ -1,45 +1,85 @@
-/** One call of a tool as an activity. What a tool throws is a result: the model is told, as by the SDK. */
-import type { JSONValue, ToolResultPart, ToolSet } from 'ai'
-import { activity } from '../activity.js'
-import { ATTEMPT_MS, type ToolCall } from './model-call.js'
+/** One tool call as an activity. It is repeated only after a crash: as in the SDK, the model is told of errors and time-outs. */
+import { asSchema, getToolTimeoutMs, type ModelMessage, type ToolSet } from 'ai'
+import { normalise, toErrorValue } from '../../actors/codec.js'
+import type { ActivityCall, ActivitySource } from '../../actors/logic.js'
+import { activityPolicy } from '../activity-policy.js'
+import { modelMessages, readHistory } from './history.js'
+import { asJson } from './messages.js'
+import { notify, type Settings } from './settings.js'
+import { actorOf, type ToolInput } from './state.js'
 
-export type ToolOutput = ToolResultPart['output']
+/** Default time for one attempt of a model call or a tool call. */
+export const ATTEMPT_MS = 600_000
+export const TOOL_ATTEMPTS = 5
 
-/** A tool that ends its process each time is given up after so many. */
-const ATTEMPTS = 5
-
-export function toolCall(tools: ToolSet, toolMs = ATTEMPT_MS) {
-  return activity(
-    async ({ input: call, signal }: { input: ToolCall; signal: AbortSignal }): Promise<ToolOutput> => {
-      const { toolName, toolCallId, input } = call
-      const tool = tools[toolName]
-      if (tool?.execute === undefined) return failed(`there is no tool '${toolName}' any more`)
-      try {
-        const options = { toolCallId, messages: [], abortSignal: signal, context: undefined as never }
-        const output = await lastOf(tool.execute(input, options))
-        return (await tool.toModelOutput?.({ toolCallId, input, output })) ?? modelOutput(output)
-      } catch (error) {
-        if (signal.aborted) throw error
-        return failed(error)
-      }
-    },
-    { retry: { attempts: ATTEMPTS }, attemptMs: toolMs },
-  )
+export function toolSource(settings: Settings, name: string): ActivitySource {
+  const policy = activityPolicy({
+    retry: { attempts: TOOL_ATTEMPTS, nonRetryable: ['ToolFailed', 'Timeout'] },
+    attemptMs: getToolTimeoutMs(settings.timeout, name) ?? ATTEMPT_MS,
+  })
+  return { kind: 'activity', run: call => callTool(settings, call), policy }
 }
 
-export function failed(error: unknown): ToolOutput {
-  return { type: 'error-text', value: error instanceof Error ? error.message : String(error) }
+async function callTool(given: Settings, call: ActivityCall): Promise<unknown> {
+  const { answer, initial, steps } = readHistory(call, given.historyTokens)
+  const settings = { ...given, ...answer.prepared }
+  const { toolCallId, toolName, input } = call.input as ToolInput
+  const messages = await modelMessages([...initial, ...steps.slice(0, -1)], settings.tools)
+  const toolCall = { type: 'tool-call', toolCallId, toolName, input }
+  const event = { callId: answer.id, toolCall, messages, toolContext: settings.toolsContext?.[toolName] }
+  await notify(settings.onToolExecutionStart, event)
+  const began = performance.now()
+  const notifyEnd = (result: object) =>
+    notify(settings.onToolExecutionEnd, {
+      ...event,
+      toolOutput: { ...toolCall, ...result },
+      toolExecutionMs: performance.now() - began,
+    })
+  try {
+    const output = await executeTool(settings, call, messages)
+    const tool = settings.tools![toolName]!
+    const stored = tool.toModelOutput === undefined ? asJson(output) : storable(output)
+    // It runs before every later model call, so an output that it throws on must not be recorded.
+    await tool.toModelOutput?.({ toolCallId, input, output: stored })
+    await notifyEnd({ type: 'tool-result', output })
+    return stored
+  } catch (error) {
+    await notifyEnd({ type: 'tool-error', error })
+    // Interrupted by a stop of the runtime, it is repeated after the next start.
+    if (call.signal.aborted) throw error
+    throw Object.assign(new Error(toErrorValue(error).message), { name: 'ToolFailed' })
+  }
 }
 
-export function modelOutput(output: unknown): ToolOutput {
-  if (typeof output === 'string') return { type: 'text', value: output }
-  return { type: 'json', value: JSON.parse(JSON.stringify(output) ?? 'null') as JSONValue }
+/** Keeps bytes and dates if the codec can store the whole value. */
+function storable(output: unknown): unknown {
+  try {
+    return normalise(output) ?? null
+  } catch {
+    return asJson(output)
+  }
 }
 
-/** A tool may give preliminary results: the last one counts. */
-async function lastOf(output: unknown): Promise<unknown> {
+export async function executeTool(
+  { tools, toolsContext }: Settings,
+  call: ActivityCall,
+  messages: ModelMessage[],
+): Promise<unknown> {
+  const { toolCallId, toolName, input } = call.input as ToolInput
+  const tool = tools?.[toolName]
+  if (tool?.execute === undefined) throw new Error(`there is no tool '${toolName}' any more`)
+  const context = await checkedContext(tool, toolsContext?.[toolName])
+  const options = { toolCallId, messages, abortSignal: call.signal, context, actor: actorOf(call) }
+  const output: unknown = tool.execute(input, options)
   if (typeof output !== 'object' || output === null || !(Symbol.asyncIterator in output)) return output
+  // All but the last are preliminary results.
   let last: unknown
   for await (const one of output as AsyncIterable<unknown>) last = one
   return last
+}
+
+async function checkedContext({ contextSchema }: ToolSet[string], context: unknown): Promise<unknown> {
+  const checked = contextSchema && (await asSchema(contextSchema).validate?.(context))
+  if (checked?.success === false) throw checked.error
+  return checked ? checked.value : context
 }

@@ -1,14 +1,15 @@
-/** What an agent is made of, and what others see of it. */
+/** The public types of an agent: settings, input, events, context and output. */
 import type {
-  InferGenerateOutput,
-  LanguageModel,
-  LanguageModelCallOptions,
+  InferUITools,
   LanguageModelUsage,
   ModelMessage,
   OutputInterface,
   ToolLoopAgentSettings,
   ToolSet,
+  UIDataTypes,
+  UIMessage,
 } from 'ai'
+import type { DefinitionOptions } from '../define-actor.js'
 import type { AnyDefinition } from '../definition-types.js'
 import type { WorkflowLogic } from '../workflow/types.js'
 
@@ -17,24 +18,33 @@ export interface AgentInput {
 }
 
 export type AgentEvent =
+  /** A person's message: a text, or what `useChat` posts. Only its text and files are used. */
+  | { type: 'MESSAGE'; message: string | UIMessage }
   | { type: 'TOOL_APPROVAL'; toolCallId: string; approved: boolean; by?: string; reason?: string }
-  /** The result of a tool that has no `execute`. */
+  /** The result of a tool that has neither `execute` nor an actor. */
   | { type: 'TOOL_OUTPUT'; toolCallId: string; output: unknown }
+  /** Ends the answer in progress. A conversation continues with the next message. */
+  | { type: 'STOP' }
 
-/** A tool call that somebody has to approve, or to answer. */
-export interface WaitingCall {
+/** A tool call that somebody has to approve or answer. */
+export interface WaitingCall<Name extends string = string> {
   toolCallId: string
-  toolName: string
+  toolName: Name
   input: unknown
   for: 'approval' | 'output'
   /** Why it needs approval, as `toolApproval` says. */
   reason?: string
 }
 
-export type AgentContext = {
-  waiting: WaitingCall[]
-  /** Of all model calls whose answer arrived, those that did not fit `output` included. */
+export type AgentContext<Tools extends ToolSet = ToolSet> = {
+  /** The newest messages, as `useChat` takes them: all up to 64 KiB. `chatMessages` reads older ones too. */
+  messages: UIMessage<unknown, UIDataTypes, InferUITools<Tools>>[]
+  /** Includes those of sub-agents. While there are any, the agent has the tag `waiting`. */
+  waiting: WaitingCall<keyof Tools & string>[]
+  /** All tokens that providers have reported, for failed attempts and sub-agents too. */
   usage: LanguageModelUsage
+  /** Why the last answer failed. */
+  error?: { name: string; message: string; code?: string }
 }
 
 export interface AgentOutput<Output> {
@@ -43,42 +53,42 @@ export interface AgentOutput<Output> {
   usage: LanguageModelUsage
 }
 
-export type AgentLogic<Output> = WorkflowLogic<AgentInput, AgentOutput<Output>, AgentEvent, AgentContext>
+export type AgentLogic<Tools extends ToolSet, Output> = WorkflowLogic<
+  AgentInput | undefined,
+  AgentOutput<Output>,
+  AgentEvent,
+  AgentContext<Tools>
+>
 
-type Sdk<Tools extends ToolSet> = ToolLoopAgentSettings<never, Tools, Record<string, unknown>, never>
-
-/** The settings of `ToolLoopAgent` that hold for a single call of the model or a tool, and what outlives a process. */
-export interface AgentSettings<Tools extends ToolSet, Output extends OutputInterface>
-  extends LanguageModelCallOptions {
+/** The settings that Perdure adds to those of `ToolLoopAgent`. */
+export interface OwnSettings<Tools extends ToolSet>
+  extends Pick<
+    DefinitionOptions<never, AgentEvent>,
+    'version' | 'previous' | 'retainMs' | 'snapshotEvery' | 'unhandled'
+  > {
   type: string
-  /** Required in production. */
-  version?: string
-  previous?: readonly AnyDefinition[]
-  model: LanguageModel
-  instructions?: Sdk<Tools>['instructions']
-  tools?: Tools
-  toolChoice?: Sdk<Tools>['toolChoice']
-  activeTools?: Sdk<Tools>['activeTools']
-  toolOrder?: Sdk<Tools>['toolOrder']
-  toolCallConcurrency?: number
-  toolApproval?: Sdk<Tools>['toolApproval']
-  /** Must answer at once. A step has `text`, `content`, `toolCalls`, `toolResults`, `finishReason` and `usage`. 20 steps when left out. */
-  stopWhen?: Sdk<Tools>['stopWhen']
-  output?: Output
-  headers?: Record<string, string | undefined>
-  providerOptions?: Sdk<Tools>['providerOptions']
-  telemetry?: Sdk<Tools>['telemetry']
-  repairToolCall?: Sdk<Tools>['repairToolCall']
-  /** How often a model call is repeated after a failure that may pass; 9 when left out. */
-  maxRetries?: number
-  /** How long one attempt may take, in milliseconds; ten minutes each when left out. */
-  timeout?: { stepMs?: number; toolMs?: number }
-  /** Once so many tokens are used, the model is not called again: the agent fails with `BudgetSpent`. */
+  /** For tools without `execute`: the agent, workflow or machine that is started with the tool's input. */
+  actors?: { readonly [Name in keyof Tools]?: AnyDefinition }
+  /** Tokens over the agent's whole life, sub-agents included. Once they are used, it fails with `BudgetSpent`. */
   tokenBudget?: number
-  /** About how many tokens of messages the model is sent; 100,000 when left out. The oldest steps are left out first. */
+  /** About how many tokens of the newest messages the model is sent. Default: 100,000. */
   historyTokens?: number
-  /** How long it waits for an approval before that is a no; for good when left out. */
+  /** How long an approval may take before the call is denied. Default: no limit. */
   approvalMs?: number
+  /** Calls to this model at once, by all agents with this setting in all processes. */
+  modelCallConcurrency?: number
+  /** Whether the model's text is streamed. Default: in conversations. */
+  stream?: boolean
+  /** A conversation ends when no message has come for that long after an answer. Default: never. */
+  idleMs?: number
+  /** Size of a message, and of one step with its tool results. Must be below `limits.payloadBytesMax`. Default: 480 KiB. */
+  messageBytesMax?: number
 }
 
-export type OutputOf<Output extends OutputInterface> = InferGenerateOutput<Output>
+export type AgentSettings<Tools extends ToolSet, Output extends OutputInterface> = ToolLoopAgentSettings<
+  never,
+  Tools,
+  Record<string, unknown>,
+  Output
+> &
+  OwnSettings<NoInfer<Tools>>

@@ -19,7 +19,7 @@ test('refunds: a person approves a large one', async () => {
   await using runtime = await createTestRuntime({ actors: [definition] })
   const actor = runtime.actor(definition, 'a')
   await actor.start({ prompt: 'My tea never came' })
-  await runtime.advance(0)
+  await actor.waitFor('#waiting')
   assert.deepEqual(refunded, [20])
   const [call] = (await actor.getSnapshot())!.context.waiting
   await actor.send({ type: 'TOOL_APPROVAL', toolCallId: call!.toolCallId, approved: true, by: 'ann' })

@@ -1,28 +1,32 @@
-/** A process with one agent whose tool works at the server of the test. Prints the agent's answer. */
-import { tool } from 'ai'
+/** A support conversation, and a coder with a sub-agent. Their models and tools are paths of the test's server. */
+import { isLoopFinished, tool } from 'ai'
 import { z } from 'zod'
 import { modelAt } from '../../examples/agents/model-server.js'
+import { refunds } from '../../examples/agents/refunds.js'
 import { agent } from '../../machines/agent/index.js'
 import { createRuntime } from '../../runtime/index.js'
 
-const [path = '', url = ''] = process.argv.slice(2)
-const clerk = agent({
-  type: 'clerk',
-  version: '1',
-  model: modelAt(url),
-  tools: {
-    refund: tool({
-      inputSchema: z.object({ cents: z.number() }),
-      execute: async ({ cents }, { toolCallId }) => {
-        const body = JSON.stringify({ cents, toolCallId })
-        return (await fetch(`${url}/refund`, { method: 'POST', body })).text()
-      },
-    }),
-  },
-})
-const runtime = await createRuntime({ actors: [clerk], path })
-const actor = runtime.actor(clerk, 'c')
-await actor.start({ prompt: 'Refund 5' }, { id: 'start' })
-const { text, usage } = await actor.output()
-process.stdout.write(`${text} ${usage.totalTokens}\n`)
-await runtime.stop()
+export function agentsAt(url: string) {
+  const post = async (path: string, key: string) =>
+    (await fetch(url + path, { method: 'POST', body: JSON.stringify(key) })).text()
+  const support = refunds(modelAt(`${url}/support`), {
+    find: async () => ({ total: 80 }),
+    refund: (_, __, key) => post('/refund', key),
+  })
+  const run = tool({ inputSchema: z.object({}), execute: (_, { toolCallId }) => post('/run', toolCallId) })
+  const coder = agent({
+    type: 'coder',
+    version: '1',
+    model: modelAt(`${url}/coder`),
+    stopWhen: isLoopFinished(),
+    tools: { research: tool({ inputSchema: z.object({ prompt: z.string() }) }) },
+    actors: { research: agent({ type: 'researcher', model: modelAt(`${url}/researcher`), tools: { run } }) },
+  })
+  return [support, coder] as const
+}
+
+if (process.argv[1] === import.meta.filename) {
+  const [path = '', url = ''] = process.argv.slice(2)
+  await createRuntime({ actors: agentsAt(url), path })
+  console.log('ready')
+}

@@ -106,9 +106,14 @@ const allowed: readonly Allowed[] = [
     because: 'it replaces them while a step runs, so it has to name them',
   },
   {
-    path: /^machines\/(schedule\/schedule-(machine|setup)|batch\/batch-workflow|agent\/tool-answers)\.ts$/,
+    path: /^machines\/(schedule\/schedule-(machine|setup)|batch\/batch-workflow|agent\/format-3\/tool-answers)\.ts$/,
     kinds: ['clock'],
     because: "within a step `Date.now()` is the command's own time",
+  },
+  {
+    path: /^machines\/agent\/(live-text|tool-call)\.ts$/,
+    kinds: ['clock', 'timers'],
+    because: 'activities run in real time, and nothing that is stored depends on these times',
   },
   {
     path: /^cluster\/members\/(lease-cell|heartbeat-worker)\.ts$/,

@@ -95,6 +95,7 @@ export class ActivityRunner {
       clock: deps.clock,
       limits: deps.limits,
       emit: (attempt, event) => deps.live(attempt.order.token.actor, event),
+      storedState: address => deps.read(address)?.record.state,
       ended: (attempt, outcome) => this.#ended(attempt, outcome),
       beat: ({ order: { token, trace } }, details) =>
         this.#submitOrder({ type: 'beat', token, details }, trace),

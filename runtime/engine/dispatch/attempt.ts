@@ -2,6 +2,7 @@
  * One running attempt of an activity: its deadline, heartbeat, cancellation, and its outcome as it is recorded. It ends
  * exactly once, whatever the user's function does.
  */
+import type { Address } from '../../../actors/address.js'
 import { attemptToken } from '../../../actors/attempt-token.js'
 import type { Clock } from '../../../actors/clock.js'
 import { copyKnown, takePayload, toErrorValue } from '../../../actors/codec.js'
@@ -27,6 +28,7 @@ export interface AttemptDeps {
   beat(attempt: Attempt, details: unknown): void
   /** The attempt continues on an external worker. */
   handedOff(attempt: Attempt): void
+  storedState?: ActivityCall['storedState']
 }
 
 const nothing = () => {}
@@ -129,6 +131,10 @@ export class Attempt {
   handOff(): Promise<never> {
     if (!this.#ended) this.#deps.handedOff(this)
     return new Promise(() => {})
+  }
+
+  storedState(address: Address): Uint8Array | undefined {
+    return this.#deps.storedState?.(address)
   }
 
   get signal(): AbortSignal {
@@ -249,6 +255,10 @@ class Call implements ActivityCall {
   /** Computed on each use, since most functions do not need it. */
   get token(): string {
     return attemptToken(this.#of.order.token)
+  }
+
+  storedState(address: Address): Uint8Array | undefined {
+    return this.#of.storedState(address)
   }
 
   get elsewhere(): ActivityCall['elsewhere'] {

@@ -16,25 +16,13 @@ import {
 import { agent } from '../../../machines/agent/index.js'
 import { workflow } from '../../../machines/index.js'
 import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { agentWorld, type TestSettings } from '../../support/agent-world.js'
 
-type Settings = Omit<Parameters<typeof agent>[0], 'type' | 'model'>
-
-async function opened(answers: readonly Answer[], settings: Settings = {}) {
-  const server = await startModelServer(answers)
-  const definition = agent({ type: 'clerk', version: '1', model: modelAt(server.url), ...settings })
-  const runtime = await createTestRuntime({ actors: [definition] })
-  const actor = runtime.actor(definition, 'c')
-  await actor.start({ prompt: 'Hello' })
-  await runtime.advance(0)
-  return {
-    server,
-    runtime,
-    actor,
-    async [Symbol.asyncDispose]() {
-      await runtime.stop()
-      await server[Symbol.asyncDispose]()
-    },
-  }
+async function opened(answers: readonly Answer[], settings: TestSettings = {}) {
+  const world = await agentWorld(answers, () => settings)
+  await world.actor.start({ prompt: 'Hello' })
+  await world.runtime.advance(0)
+  return world
 }
 
 const ids: string[] = []
@@ -168,8 +156,15 @@ suite('an agent', () => {
     assert.equal(await actor.output(), 'PlanRisks')
   })
 
-  test('refuses a setting that it does not know', () => {
-    const settings = { type: 'clerk', model: modelAt(''), prepareStep: () => ({}) }
-    assert.throws(() => agent(settings), /prepareStep.*no such setting/)
+  test('refuses by name the settings that it does not know or support', () => {
+    const settings = {
+      type: 'clerk',
+      model: modelAt(''),
+      temprature: 1,
+      prepareCall: Object,
+      tokenBudget: -1,
+    }
+    for (const problem of [/temprature.*'temperature'/, /prepareCall.*not supported/, /tokenBudget.*-1/])
+      assert.throws(() => agent(settings), problem)
   })
 })

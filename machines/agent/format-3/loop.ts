@@ -1,10 +1,14 @@
-/** The loop of an agent as the body of a workflow: the model answers, its tools are called, until it calls none. */
+/**
+ * Agents that were started before format 4 are workflows with this body. They finish on it, and their histories are replayed
+ * by it, so its steps must not change.
+ */
 import { isStepCount, type LanguageModelUsage, type StopCondition, type ToolSet } from 'ai'
-import type { Step } from '../workflow/types.js'
+import type { Step } from '../../workflow/types.js'
+import type { AgentInput, AgentOutput } from '../types.js'
+import { addUsage } from '../usage.js'
+import type { ModelAnswer } from './activities.js'
 import { History } from './history.js'
-import type { ModelAnswer } from './model-call.js'
 import { type AgentSteps, answerTools, type ToolRules } from './tool-answers.js'
-import type { AgentInput, AgentOutput } from './types.js'
 
 export interface LoopRules extends ToolRules {
   readonly stopWhen?: StopCondition<ToolSet> | StopCondition<ToolSet>[]
@@ -61,7 +65,7 @@ function* askModel(
     if (tokenBudget !== undefined && used >= tokenBudget)
       throw new AgentError('BudgetSpent', `${used} tokens are used, of ${tokenBudget}`)
     const answer = yield* model({ messages: history.messages })
-    context.usage = sum(context.usage, answer.usage)
+    context.usage = addUsage(context.usage, answer.usage)
     if (answer.misfit === undefined) return answer
     if (misfits === MISFITS_MAX) throw new AgentError('NoOutput', answer.misfit)
   }
@@ -85,30 +89,4 @@ function isStopped(
       throw new AgentError('InvalidSetting', 'stopWhen must answer at once, with true or false')
     return isMet
   })
-}
-
-function sum(one: LanguageModelUsage, other: LanguageModelUsage): LanguageModelUsage {
-  const [a, b] = [one.inputTokenDetails, other.inputTokenDetails]
-  const [c, d] = [one.outputTokenDetails, other.outputTokenDetails]
-  const inputTokens = plus(one.inputTokens, other.inputTokens)
-  const outputTokens = plus(one.outputTokens, other.outputTokens)
-  return {
-    inputTokens,
-    inputTokenDetails: {
-      noCacheTokens: plus(a.noCacheTokens, b.noCacheTokens),
-      cacheReadTokens: plus(a.cacheReadTokens, b.cacheReadTokens),
-      cacheWriteTokens: plus(a.cacheWriteTokens, b.cacheWriteTokens),
-    },
-    outputTokens,
-    outputTokenDetails: {
-      textTokens: plus(c.textTokens, d.textTokens),
-      reasoningTokens: plus(c.reasoningTokens, d.reasoningTokens),
-    },
-    totalTokens: inputTokens + outputTokens,
-  }
-}
-
-/** Providers leave out what they do not count. */
-function plus(one: number | undefined, other: number | undefined): number {
-  return (one ?? 0) + (other ?? 0)
 }

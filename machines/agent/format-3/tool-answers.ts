@@ -1,15 +1,15 @@
 /** The results of one step's tool calls: of those that run at once, and of those that wait for somebody. */
 import type { ToolResultPart } from 'ai'
-import type { NoEvent, Step, WorkflowSteps } from '../workflow/types.js'
-import type { ModelAnswer, modelCall, ToolCall } from './model-call.js'
-import { failed, modelOutput, type ToolOutput, type toolCall } from './tool-call.js'
-import type { AgentContext, AgentEvent, AgentInput, WaitingCall } from './types.js'
+import type { PromiseActorLogic } from 'xstate'
+import type { NoEvent, Step, WorkflowSteps } from '../../workflow/types.js'
+import type { AgentContext, AgentEvent, AgentInput, WaitingCall } from '../types.js'
+import { failed, type ModelAnswer, modelOutput, type ToolCall, type ToolOutput } from './activities.js'
 
 export type AgentSteps = WorkflowSteps<
-  { model: ReturnType<typeof modelCall>; tool: ReturnType<typeof toolCall> },
+  { model: PromiseActorLogic<ModelAnswer, object>; tool: PromiseActorLogic<ToolOutput, ToolCall> },
   AgentInput,
   AgentEvent,
-  AgentContext,
+  Pick<AgentContext, 'waiting' | 'usage'>,
   NoEvent
 >
 
@@ -92,7 +92,7 @@ function* nextAnswer(
   { receive }: AgentSteps,
   calls: readonly ToolCall[],
   deadline: number | undefined,
-): Step<AgentEvent | undefined> {
+): Step<Extract<AgentEvent, { toolCallId: string }> | undefined> {
   if (deadline === undefined || !calls.some(one => one.needsApproval)) return yield* receive(ANSWERS)
   return yield* receive(ANSWERS, { timeoutMs: Math.max(0, deadline - Date.now()) })
 }

@@ -1,0 +1,61 @@
+/**
+ * Ids of tool calls. Providers repeat theirs, so they are replaced by ids derived from the model call's idempotency key.
+ * An actor that works on a tool call is a child with the call's id.
+ */
+import { createHash } from 'node:crypto'
+import { gateway, type LanguageModel, wrapLanguageModel } from 'ai'
+import { type Address, childIdOf, parentOf } from '../../actors/address.js'
+
+export function withOwnIds(model: LanguageModel, idempotencyKey: string): LanguageModel {
+  let count = 0
+  // 37 characters: some providers take at most 40.
+  const nextId = () =>
+    `call_${createHash('sha256').update(`${idempotencyKey}/${count++}`).digest('hex').slice(0, 32)}`
+  /** Own ids of the calls whose input is being streamed, by the provider's. */
+  const streaming = new Map<string, string>()
+  const replaced = <Part extends { type: string }>(part: Part): Part => {
+    const {
+      id = '',
+      toolCallId = '',
+      providerExecuted,
+    } = part as { id?: string; toolCallId?: string; providerExecuted?: boolean }
+    if (providerExecuted === true) return part
+    if (part.type === 'tool-input-start') streaming.set(id, nextId())
+    if (part.type.startsWith('tool-input-')) return { ...part, id: streaming.get(id) ?? id }
+    if (part.type !== 'tool-call') return part
+    const own = streaming.get(toolCallId) ?? nextId()
+    streaming.delete(toolCallId)
+    return { ...part, toolCallId: own }
+  }
+  return wrapLanguageModel({
+    model:
+      typeof model === 'string'
+        ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(model)
+        : model,
+    middleware: {
+      async wrapGenerate({ doGenerate }) {
+        const result = await doGenerate()
+        return { ...result, content: result.content.map(replaced) }
+      },
+      async wrapStream({ doStream }) {
+        const result = await doStream()
+        const replacing = new TransformStream({ transform: (part, out) => out.enqueue(replaced(part)) })
+        return { ...result, stream: result.stream.pipeThrough(replacing) }
+      },
+    },
+  })
+}
+
+export function isOwnId(id: string): boolean {
+  return /^call_[0-9a-f]{32}$/.test(id)
+}
+
+/** The nearest agent on whose tool call the actor works, directly or below a workflow or machine. */
+export function callerOf(
+  actor: Address,
+): { readonly agent: Address; readonly toolCallId: string } | undefined {
+  const agent = parentOf(actor)
+  if (agent === undefined) return undefined
+  const toolCallId = childIdOf(actor)
+  return isOwnId(toolCallId) ? { agent, toolCallId } : callerOf(agent)
+}

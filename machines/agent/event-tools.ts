@@ -1,0 +1,77 @@
+/** Tools that send events to another actor, offered only while that actor can take them. */
+import { type FlexibleSchema, jsonSchema, type Tool, type ToolSet } from 'ai'
+import { type Address, idOf } from '../../actors/address.js'
+
+export interface EventTool<Fields = object> {
+  readonly description?: string
+  /** The fields of the event besides `type`. Default: none. */
+  readonly inputSchema?: FlexibleSchema<Fields>
+  /** Fields for the call of `can`, where guards read them. */
+  readonly example?: Fields
+}
+
+/** The part of an actor's handle that is used. */
+interface Target<Event> {
+  getSnapshot(): Promise<{ readonly status: string; can(event: never): boolean } | undefined>
+  ask(
+    event: Event,
+    options: { id: string; signal?: AbortSignal },
+  ): Promise<{ readonly handled: boolean; readonly snapshot: { readonly value: unknown } }>
+}
+
+const isOffered = Symbol('isOffered')
+const NO_FIELDS = jsonSchema<object>(
+  { type: 'object', properties: {}, additionalProperties: false },
+  { validate: () => ({ success: true, value: {} }) },
+)
+
+/**
+ * One tool for each listed event, named as the event with `_` for characters that providers refuse. The model is offered those that
+ * the actor `can` take at that moment. A call is applied once, also after a crash, and returns the actor's new state value.
+ * @param target gives the actor's handle for the key of the agent
+ */
+export function eventTools<Event extends { type: string }>(
+  target: (key: string) => Target<Event>,
+  events: { readonly [One in NoInfer<Event> as One['type']]?: EventTool<Omit<One, 'type'>> },
+): Record<string, Tool<object, { state: unknown }>> {
+  const tools = Object.entries(events as Record<string, EventTool>).map(
+    ([type, { example, ...described }]) => [
+      type.replace(/[^\w-]/g, '_'),
+      {
+        inputSchema: NO_FIELDS,
+        ...described,
+        async execute(
+          fields: object,
+          call: { toolCallId: string; abortSignal: AbortSignal; actor: Address },
+        ) {
+          const options = { id: call.toolCallId, signal: call.abortSignal }
+          const { handled, snapshot } = await target(idOf(call.actor).key).ask(
+            { ...fields, type } as Event,
+            options,
+          )
+          if (!handled)
+            throw new Error(`${type} was not accepted in the state ${JSON.stringify(snapshot.value)}`)
+          return { state: snapshot.value }
+        },
+        async [isOffered](agent: Address) {
+          const snapshot = await target(idOf(agent).key).getSnapshot()
+          try {
+            return snapshot?.status === 'active' && snapshot.can({ ...example, type } as never)
+          } catch {
+            // A guard needs fields that only the real call has.
+            return true
+          }
+        },
+      },
+    ],
+  )
+  return Object.fromEntries(tools)
+}
+
+export async function offeredTools(tools: ToolSet, agent: Address): Promise<ToolSet> {
+  const all = Object.entries(tools)
+  const offered = await Promise.all(
+    all.map(([, tool]) => (tool as { [isOffered]?(agent: Address): unknown })[isOffered]?.(agent) ?? true),
+  )
+  return Object.fromEntries(all.filter((_, index) => offered[index]))
+}

@@ -1,0 +1,126 @@
+/**
+ * How messages are stored. The unit is a piece: a user's message, or one step of an answer, which holds tool calls together with
+ * their results. The state has the newest pieces. Older ones are in pages: children that end at once and never change, each
+ * linked to the one before. As children they are replicated, backed up and erased with the agent.
+ */
+import { type DynamicToolUIPart, isToolUIPart, type ToolUIPart, type UIMessage } from 'ai'
+import { createMachine } from 'xstate'
+import { encodedLength } from '../../actors/codec.js'
+import { defineActor } from '../define-actor.js'
+import type { AnyDefinition } from '../definition-types.js'
+
+export type Part = UIMessage['parts'][number]
+export type ToolPart = ToolUIPart | DynamicToolUIPart
+
+export interface ToolUpdate {
+  readonly toolCallId: string
+  readonly state: ToolPart['state']
+  readonly output?: unknown
+  readonly errorText?: string
+  readonly approval?: Partial<{ id: string; approved: boolean; reason: string; requestReason: string }>
+}
+
+export interface Transcript {
+  messages: readonly UIMessage[]
+  archive: {
+    /** How many pieces are in pages. */
+    readonly pieces: number
+    readonly newestPage?: string
+    /** Pages that may not be readable yet. */
+    readonly storing: readonly string[]
+  }
+}
+
+export interface Page {
+  /** Number of its first piece, from 0. */
+  readonly first: number
+  readonly pieces: readonly UIMessage[]
+  readonly previous: string | undefined
+}
+
+/** When the messages in the state exceed this, the oldest are moved until half of it is left. */
+const RECENT_BYTES_MAX = 64 * 1024
+
+export const pageDefinition: AnyDefinition = defineActor({
+  machine: createMachine({
+    id: 'messages',
+    context: ({ input }: { input: Page }) => input,
+    initial: 'stored',
+    states: { stored: { type: 'final' } },
+  }),
+})
+
+export function piecesOf(messages: readonly UIMessage[]): UIMessage[] {
+  const pieces: UIMessage[] = []
+  for (const message of messages)
+    for (const [index, part] of message.parts.entries()) {
+      if (index === 0 || part.type === 'step-start') pieces.push({ ...message, parts: [] })
+      pieces.at(-1)!.parts.push(part)
+    }
+  return pieces
+}
+
+export function joinPieces(pieces: readonly UIMessage[]): UIMessage[] {
+  const messages: UIMessage[] = []
+  for (const piece of pieces) {
+    const last = messages.at(-1)
+    if (last?.role === 'assistant' && piece.role === 'assistant') last.parts.push(...piece.parts)
+    else messages.push({ ...piece, parts: [...piece.parts] })
+  }
+  return messages
+}
+
+/** The messages in the state, as the newest page. */
+export function recentPage({ messages, archive }: Transcript): Page {
+  return { first: archive.pieces, pieces: piecesOf(messages), previous: archive.newestPage }
+}
+
+/**
+ * Takes old pieces out of the transcript, and returns the pages to store by their ids. The newest piece always stays.
+ * @param seq number of the entry, so that no page is overwritten after a reset
+ */
+export function takePages(transcript: Transcript, seq: number): Map<string, Page> {
+  const pages = new Map<string, Page>()
+  let bytes = encodedLength(transcript.messages)
+  if (bytes <= RECENT_BYTES_MAX) return pages
+  const pieces = piecesOf(transcript.messages)
+  let filling: UIMessage[] = []
+  let room = 0
+  while (pieces.length > 1 && bytes > RECENT_BYTES_MAX / 2) {
+    const piece = pieces.shift()!
+    const size = encodedLength(piece)
+    const { pieces: first, newestPage: previous, storing } = transcript.archive
+    if (size > room) {
+      const id = `messages-${first}-${seq}`
+      filling = []
+      room = RECENT_BYTES_MAX
+      pages.set(id, { first, pieces: filling, previous })
+      transcript.archive = { pieces: first, newestPage: id, storing: [...storing, id] }
+    }
+    filling.push(piece)
+    room -= size
+    bytes -= size
+    transcript.archive = { ...transcript.archive, pieces: first + 1 }
+  }
+  transcript.messages = joinPieces(pieces)
+  return pages
+}
+
+export function toolPart(parts: readonly Part[], toolCallId: string): ToolPart | undefined {
+  return parts.findLast((part): part is ToolPart => isToolUIPart(part) && part.toolCallId === toolCallId)
+}
+
+export function withUpdate(parts: readonly Part[], update: ToolUpdate): Part[] {
+  const old = toolPart(parts, update.toolCallId)
+  const approval = update.approval && { approval: { ...old?.approval, ...update.approval } }
+  return parts.map(part => (part === old ? ({ ...old, ...update, ...approval } as Part) : part))
+}
+
+export function textOf(parts: readonly Part[], type: 'text' | 'reasoning' = 'text'): string {
+  return parts.map(part => (part.type === type ? part.text : '')).join('')
+}
+
+/** A value as a model and a browser get it. */
+export function asJson(value: unknown): unknown {
+  return JSON.parse(JSON.stringify(value) ?? 'null')
+}

@@ -1,0 +1,175 @@
+/** The tool calls of an answer's last step: approves, starts and completes them. Part of a `Transition`, and as pure. */
+import type { Address } from '../../actors/address.js'
+import { toErrorValue } from '../../actors/codec.js'
+import type { Effect } from '../../actors/effect.js'
+import { sizeProblem } from './inputs.js'
+import { asJson, type Part, piecesOf, type ToolUpdate, toolPart, withUpdate } from './messages.js'
+import type { Settings } from './settings.js'
+import type { AgentData, OpenCall } from './state.js'
+import type { AgentEvent, AgentOutput, WaitingCall } from './types.js'
+
+/** The name of a tool's source is this and the tool's name. */
+export const TOOL_SOURCE = 'tool:'
+
+/** Errors and reasons are cut, so that they always fit into the step. */
+const REASON_CHARS_MAX = 4_000
+
+export interface Rules extends Settings {
+  /** Names of the tools whose actor is an agent. */
+  readonly subAgents: ReadonlySet<string>
+}
+
+export class OpenCalls {
+  readonly #rules: Rules
+  readonly #data: AgentData
+  readonly #effects: Effect[]
+
+  constructor(rules: Rules, data: AgentData, effects: Effect[]) {
+    this.#rules = rules
+    this.#data = data
+    this.#effects = effects
+  }
+
+  get open(): readonly OpenCall[] {
+    return this.#data.answer?.calls ?? []
+  }
+
+  get waiting(): WaitingCall[] {
+    return this.open.flatMap(({ toolCallId, toolName, state, runner, nested = {} }): WaitingCall[] => {
+      if (state !== 'approval' && runner !== 'event') return Object.values(nested).flat()
+      const { input, approval } = toolPart(this.#parts, toolCallId)!
+      if (state !== 'approval') return [{ toolCallId, toolName, input, for: 'output' }]
+      const reason = approval?.requestReason
+      return [{ toolCallId, toolName, input, for: 'approval', ...(reason !== undefined && { reason }) }]
+    })
+  }
+
+  startReady(): void {
+    const { toolCallConcurrency = Number.POSITIVE_INFINITY, subAgents } = this.#rules
+    const free = toolCallConcurrency - this.open.filter(one => one.state === 'running').length
+    const ready = this.open.filter(one => one.state === 'ready' && one.runner !== 'event')
+    for (const { toolCallId, toolName, runner } of ready.slice(0, Math.max(0, free))) {
+      const { input } = toolPart(this.#parts, toolCallId)!
+      const source = { id: toolCallId, src: TOOL_SOURCE + toolName }
+      this.#effects.push(
+        runner === 'execute'
+          ? { type: 'invoke', ...source, input: { toolCallId, toolName, input } }
+          : {
+              type: 'spawn',
+              ...source,
+              input: subAgents.has(toolName) ? asPrompt(input) : input,
+              syncSnapshot: false,
+            },
+      )
+      this.#change(toolCallId, { state: 'running' })
+    }
+  }
+
+  /** Returns whether a call was waiting for the event. */
+  receive(event: Extract<AgentEvent, { toolCallId: string }>): boolean {
+    const { toolCallId } = event
+    const kind = event.type === 'TOOL_APPROVAL' ? 'approval' : 'output'
+    const isMeant = (one: WaitingCall) => one.toolCallId === toolCallId && one.for === kind
+    if (!this.#data.waiting.some(isMeant)) return false
+    const [subAgent] =
+      this.open.flatMap(one => Object.entries(one.nested ?? {})).find(([, calls]) => calls.some(isMeant)) ??
+      []
+    if (subAgent !== undefined) this.#effects.push({ type: 'send', to: subAgent, event })
+    else if (event.type === 'TOOL_OUTPUT') this.complete(toolCallId, event.output)
+    else this.#decide(toolCallId, event.approved, event.reason)
+    return true
+  }
+
+  setNested(toolCallId: string, subAgent: Address, waiting: readonly WaitingCall[]): void {
+    const call = this.#find(toolCallId)
+    if (call === undefined) return
+    const { [subAgent]: _, ...others } = call.nested ?? {}
+    this.#change(toolCallId, { nested: waiting.length === 0 ? others : { ...others, [subAgent]: waiting } })
+  }
+
+  complete(toolCallId: string, result: unknown): void {
+    const call = this.#find(toolCallId)
+    if (call === undefined) return
+    let output = this.#rules.subAgents.has(call.toolName) ? (result as AgentOutput<unknown>).output : result
+    try {
+      if (call.runner !== 'execute') output = asJson(output)
+    } catch (error) {
+      return this.fail(toolCallId, toErrorValue(error).message)
+    }
+    const step = piecesOf(this.#data.messages.slice(-1)).at(-1)
+    const problem = sizeProblem('with this result the step', [step, output], this.#rules.messageBytesMax)
+    if (problem === undefined) this.#close({ toolCallId, state: 'output-available', output })
+    else this.fail(toolCallId, problem)
+  }
+
+  fail(toolCallId: string, message: string): void {
+    if (this.#find(toolCallId) !== undefined)
+      this.#close({ toolCallId, state: 'output-error', errorText: cut(message) })
+  }
+
+  denyUnapproved(reason: string): void {
+    for (const { toolCallId, state } of this.open)
+      if (state === 'approval') this.#decide(toolCallId, false, reason)
+  }
+
+  /** Gives every open call a result: providers refuse a history with a call that has none. */
+  abort(reason: string): void {
+    this.denyUnapproved(reason)
+    for (const { toolCallId, state } of this.open) {
+      if (state === 'running') this.#effects.push({ type: 'stop', id: toolCallId })
+      this.fail(
+        toolCallId,
+        state === 'running' ? `${reason} while this call ran; its outcome is unknown` : reason,
+      )
+    }
+  }
+
+  update(update: ToolUpdate): void {
+    const { messages } = this.#data
+    this.#data.messages = messages.with(-1, { ...messages.at(-1)!, parts: withUpdate(this.#parts, update) })
+  }
+
+  #decide(toolCallId: string, approved: boolean, reason: string | undefined): void {
+    const approval = { approved, ...(reason && { reason: cut(reason) }) }
+    const update: ToolUpdate = {
+      toolCallId,
+      state: approved ? 'approval-responded' : 'output-denied',
+      approval,
+    }
+    // A provider runs its own tool in the next model call.
+    if (!approved || this.#find(toolCallId)?.runner === 'provider') return this.#close(update)
+    this.update(update)
+    this.#change(toolCallId, { state: 'ready' })
+  }
+
+  get #parts(): readonly Part[] {
+    return this.#data.messages.at(-1)!.parts
+  }
+
+  #find(toolCallId: string): OpenCall | undefined {
+    return this.open.find(one => one.toolCallId === toolCallId)
+  }
+
+  #change(toolCallId: string, change: Partial<OpenCall>): void {
+    this.#data.answer!.calls = this.open.map(one =>
+      one.toolCallId === toolCallId ? { ...one, ...change } : one,
+    )
+  }
+
+  #close(update: ToolUpdate): void {
+    this.update(update)
+    this.#data.answer!.calls = this.open.filter(one => one.toolCallId !== update.toolCallId)
+  }
+}
+
+function cut(text: string): string {
+  return text.slice(0, REASON_CHARS_MAX).toWellFormed()
+}
+
+/** A sub-agent gets any input other than `{ prompt }` as JSON text. */
+function asPrompt(input: unknown): { prompt: string } {
+  const { prompt, ...others } = Object(input)
+  return {
+    prompt: typeof prompt === 'string' && Object.keys(others).length === 0 ? prompt : JSON.stringify(input),
+  }
+}

@@ -1,0 +1,160 @@
+/** Checks an agent's settings. The compiler requires an entry here for every setting of `ToolLoopAgent`. */
+import type { OutputInterface, ToolSet } from 'ai'
+import { behaviour } from '../../actors/definition.js'
+import { nearestFirst } from '../../actors/likeness.js'
+import { checkOptions } from '../checks/options.js'
+import { Problems } from '../checks/problems.js'
+import type { AgentSettings } from './types.js'
+
+export type Settings = Omit<AgentSettings<ToolSet, OutputInterface>, 'toolsContext'> & {
+  readonly toolsContext?: Readonly<Record<string, unknown>>
+  readonly historyTokens: number
+  readonly messageBytesMax: number
+  readonly maxRetries: number
+}
+
+/** `sdk`: passed to each model call. `own`: applied by the agent. `count`: that, and a positive integer. */
+type Use = 'sdk' | 'own' | 'count' | { readonly refused: string }
+
+const NO_CALL_OPTIONS = { refused: 'an actor has no call options; use prepareStep' }
+
+const USES: Readonly<Record<keyof Settings, Use>> = {
+  type: 'own',
+  version: 'own',
+  previous: 'own',
+  retainMs: 'own',
+  snapshotEvery: 'own',
+  unhandled: 'own',
+  actors: 'own',
+  stream: 'own',
+  id: 'own',
+  model: 'own',
+  tools: 'own',
+  stopWhen: 'own',
+  timeout: 'own',
+  maxRetries: 'own',
+  onToolExecutionStart: 'own',
+  onToolExecutionEnd: 'own',
+  onStepEnd: 'own',
+  onStepFinish: 'own',
+  onEnd: 'own',
+  onFinish: 'own',
+  onError: 'own',
+  experimental_onStart: 'own',
+  experimental_onStepStart: 'own',
+  tokenBudget: 'count',
+  historyTokens: 'count',
+  approvalMs: 'count',
+  modelCallConcurrency: 'count',
+  idleMs: 'count',
+  messageBytesMax: 'count',
+  toolCallConcurrency: 'count',
+  instructions: 'sdk',
+  allowSystemInMessages: 'sdk',
+  toolChoice: 'sdk',
+  activeTools: 'sdk',
+  toolOrder: 'sdk',
+  toolApproval: 'sdk',
+  output: 'sdk',
+  runtimeContext: 'sdk',
+  toolsContext: 'sdk',
+  prepareStep: 'sdk',
+  repairToolCall: 'sdk',
+  telemetry: 'sdk',
+  headers: 'sdk',
+  providerOptions: 'sdk',
+  include: 'sdk',
+  maxOutputTokens: 'sdk',
+  temperature: 'sdk',
+  topP: 'sdk',
+  topK: 'sdk',
+  presencePenalty: 'sdk',
+  frequencyPenalty: 'sdk',
+  stopSequences: 'sdk',
+  seed: 'sdk',
+  reasoning: 'sdk',
+  onStart: 'sdk',
+  onStepStart: 'sdk',
+  onStepError: 'sdk',
+  onLanguageModelCallStart: 'sdk',
+  onLanguageModelCallEnd: 'sdk',
+  onWarning: 'sdk',
+  onAbort: 'sdk',
+  experimental_telemetry: 'sdk',
+  experimental_repairToolCall: 'sdk',
+  experimental_refineToolInput: 'sdk',
+  experimental_download: 'sdk',
+  prepareCall: NO_CALL_OPTIONS,
+  callOptionsSchema: NO_CALL_OPTIONS,
+  experimental_toolCallers: { refused: 'calls from one tool to another would not be recorded; use actors' },
+  experimental_toolApprovalSecret: {
+    refused: 'approvals are TOOL_APPROVAL events and are never read from messages',
+  },
+  _internal: { refused: "it is for the SDK's own tests" },
+}
+
+/** The settings with defaults, and with deprecated names resolved. @throws SetupError `InvalidDefinition` */
+export function checkedSettings(given: Settings): Settings {
+  checkOptions(given.type ?? '', given, 'workflow')
+  const problems = new Problems(`agent '${given.type}'`)
+  for (const [name, value] of Object.entries(given)) {
+    const problem = value === undefined ? undefined : problemOf(name, value)
+    if (problem !== undefined) problems.add(name, problem)
+  }
+  const { model, tools = {}, actors = {}, timeout, maxRetries = 9 } = given
+  if (!model) problems.add('model', 'expected a language model, found none')
+  if (!isCount(maxRetries + 1))
+    problems.add('maxRetries', `expected an integer of at least 0, found ${maxRetries}`)
+  const { tools: byTool, ...times } = typeof timeout === 'object' ? timeout : { totalMs: timeout, tools: {} }
+  for (const [name, ms] of Object.entries({ ...times, ...byTool }))
+    if (ms !== undefined && !isCount(ms))
+      problems.add(`timeout.${name}`, `expected milliseconds above 0, found ${ms}`)
+  for (const [name, actor] of Object.entries(actors)) {
+    if (actor?.[behaviour] === undefined)
+      problems.add(`actors.${name}`, 'expected what agent, workflow or defineActor returns')
+    if (!Object.hasOwn(tools, name) || tools[name]?.execute !== undefined)
+      problems.add(`actors.${name}`, 'expected a tool of that name without execute')
+  }
+  problems.assertNone()
+  return {
+    ...given,
+    maxRetries,
+    historyTokens: given.historyTokens ?? 100_000,
+    messageBytesMax: given.messageBytesMax ?? 480 * 1024,
+    onStart: given.onStart ?? given.experimental_onStart,
+    onStepStart: given.onStepStart ?? given.experimental_onStepStart,
+    onStepEnd: given.onStepEnd ?? given.onStepFinish,
+    onEnd: given.onEnd ?? given.onFinish,
+  }
+}
+
+function problemOf(name: string, value: unknown): string | undefined {
+  if (!Object.hasOwn(USES, name))
+    return `no such setting; the nearest is '${nearestFirst(name, Object.keys(USES))[0]}'`
+  const use = USES[name as keyof Settings]
+  if (typeof use === 'object') return `not supported: ${use.refused}`
+  return use === 'count' && !isCount(value)
+    ? `expected an integer above 0, found ${String(value)}`
+    : undefined
+}
+
+function isCount(value: unknown): boolean {
+  return Number.isSafeInteger(value) && (value as number) > 0
+}
+
+/** The settings that `generateText` and `streamText` get unchanged. */
+export function sdkSettings(settings: Settings): object {
+  return Object.fromEntries(
+    Object.entries(settings).filter(([name]) => USES[name as keyof Settings] === 'sdk'),
+  )
+}
+
+/** Calls one of the `on…` settings. As in the SDK, what it throws is ignored. */
+export async function notify(
+  callback: ((event: never) => unknown) | undefined,
+  event: object,
+): Promise<void> {
+  try {
+    await callback?.(event as never)
+  } catch {}
+}

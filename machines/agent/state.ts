@@ -1,0 +1,94 @@
+/** What an agent stores, and what its activities exchange with it. */
+import type { FinishReason, LanguageModelUsage, UIMessage } from 'ai'
+import type { Address } from '../../actors/address.js'
+import { readAttemptToken } from '../../actors/attempt-token.js'
+import type { ErrorValue } from '../../actors/errors.js'
+import type { ActivityCall } from '../../actors/logic.js'
+import type { Part, ToolUpdate, Transcript } from './messages.js'
+import type { Settings } from './settings.js'
+import type { WaitingCall } from './types.js'
+
+/** The context of the actor; `AgentContext` is its public part. */
+export interface AgentData extends Transcript {
+  waiting: readonly WaitingCall[]
+  usage: LanguageModelUsage
+  error?: ErrorValue
+  isConversation: boolean
+  /** Messages whose answer has not begun, oldest first. */
+  queued: readonly { readonly answerId: string; readonly message: UIMessage }[]
+  /** The answer in progress. */
+  answer?: Answer
+  lastAnswer?: EndedAnswer
+}
+
+/** One assistant message: model calls and their tool calls, until the model calls no more tools. */
+export interface Answer {
+  readonly id: string
+  /** Number of the piece that it answers. The next pieces are its steps. */
+  readonly question: number
+  /** The page with the question, once that has left the state. */
+  questionPage?: string
+  steps: readonly (readonly [inputTokens: number, outputTokens: number])[]
+  /** `stopping`: after STOP, the text that was streamed so far is being recorded. */
+  phase: 'model' | 'tool' | 'stopping'
+  /** Tool calls of the last step that have no result yet. */
+  calls: readonly OpenCall[]
+  /** Model results in a row that did not fit the setting `output`. */
+  misfits: number
+  prepared?: Prepared
+}
+
+export interface EndedAnswer extends Answer {
+  readonly end: FinishReason | 'stopped' | 'failed'
+  readonly error?: ErrorValue
+}
+
+/** What `prepareStep` has changed for the rest of the answer. */
+export type Prepared = Pick<Settings, 'instructions' | 'runtimeContext' | 'toolsContext'>
+
+export interface OpenCall {
+  readonly toolCallId: string
+  readonly toolName: string
+  /** Recorded with the call, so that a replay does not depend on the present tools. */
+  readonly runner: 'execute' | 'actor' | 'event' | 'provider'
+  readonly state: 'approval' | 'ready' | 'running'
+  /** The waiting calls of sub-agents that work on this one. */
+  readonly nested?: Readonly<Record<Address, readonly WaitingCall[]>>
+}
+
+export interface RecordedStep {
+  readonly parts: readonly Part[]
+  readonly calls: readonly OpenCall[]
+  /** Results that the provider gave for its own tool calls of earlier steps. */
+  readonly updates: readonly ToolUpdate[]
+  readonly tokens: Answer['steps'][number]
+}
+
+export interface ModelResult {
+  /** Of all attempts. */
+  readonly usage: LanguageModelUsage
+  readonly step?: RecordedStep
+  readonly prepared?: Prepared
+  /** Set when the answer is complete. */
+  readonly end?: FinishReason
+  /** Structured output. */
+  readonly output?: unknown
+  /** Why the text does not fit the setting `output`. */
+  readonly misfit?: string
+  readonly error?: ErrorValue
+}
+
+export interface ToolInput {
+  readonly toolCallId: string
+  readonly toolName: string
+  readonly input: unknown
+}
+
+export function actorOf({ token }: ActivityCall): Address {
+  return readAttemptToken(token).actor
+}
+
+/** Identifies the step that the model is working on. */
+export function stepIdOf({ id, steps }: Answer): string {
+  return `${id}/${steps.length}`
+}

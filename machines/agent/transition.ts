@@ -1,0 +1,326 @@
+/**
+ * The agent loop as a pure state transition: applies one stimulus to a copy of the state, then starts what is due.
+ * It runs no user code; all of that runs in activities.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { getTotalTimeoutMs, type LanguageModelUsage, type UIMessage } from 'ai'
+import type { Address } from '../../actors/address.js'
+import type { ActorEvent } from '../../actors/command.js'
+import type { Effect } from '../../actors/effect.js'
+import type { ErrorValue } from '../../actors/errors.js'
+import type { StepContext, Stimulus } from '../../actors/logic.js'
+import type { SeenWorkflow } from '../workflow/stored-workflow.js'
+import { callerOf } from './call-ids.js'
+import { eventProblem, inputProblem, promptParts, sizeProblem, userParts } from './inputs.js'
+import { joinPieces, type Part, piecesOf, takePages, textOf } from './messages.js'
+import { OpenCalls, type Rules } from './open-calls.js'
+import { type AgentData, type EndedAnswer, type ModelResult, type RecordedStep, stepIdOf } from './state.js'
+import type { AgentEvent, AgentInput, WaitingCall } from './types.js'
+import { addUsage, noUsage } from './usage.js'
+
+/** From a sub-agent to the agent that it works for. Clients cannot send it. */
+type Report = {
+  readonly type: typeof REPORT
+  readonly from: Address
+  readonly toolCallId: string
+  /** Since the last report. */
+  readonly usage: LanguageModelUsage
+  readonly waiting: readonly WaitingCall[]
+}
+
+const REPORT = 'agent.report'
+const MISFITS_MAX = 3
+const QUEUED_MAX = 100
+
+export const NEW_AGENT: AgentData = {
+  messages: [],
+  waiting: [],
+  usage: noUsage(),
+  isConversation: false,
+  queued: [],
+  archive: { pieces: 0, storing: [] },
+}
+
+export class Transition {
+  readonly effects: Effect[] = []
+  readonly #rules: Rules
+  readonly #context: StepContext
+  readonly #before: AgentData
+  readonly #data: AgentData
+  readonly #calls: OpenCalls
+  #used = noUsage()
+  /** Set when the actor ends. */
+  #result: Pick<SeenWorkflow, 'status' | 'output' | 'error'> | undefined
+
+  constructor(rules: Rules, before: AgentData, context: StepContext) {
+    this.#rules = rules
+    this.#context = context
+    this.#before = before
+    this.#data = { ...before, ...(before.answer && { answer: { ...before.answer } }) }
+    this.#calls = new OpenCalls(rules, this.#data, this.effects)
+  }
+
+  start(input: unknown): void {
+    assertNone(inputProblem(input, this.#rules.messageBytesMax))
+    if (input === undefined || input === null) this.#data.isConversation = true
+    else this.#enqueue(promptParts(input as AgentInput))
+  }
+
+  /** Returns whether the stimulus was handled. */
+  apply(stimulus: Stimulus): boolean {
+    if (stimulus.type === 'event') return this.#receive(stimulus.event)
+    if (stimulus.type === 'timer') return this.#timer(stimulus.id, stimulus.event)
+    if (stimulus.type === 'fatal') this.#failActor(stimulus.error)
+    else if (stimulus.type === 'error') this.#error(stimulus.id, stimulus.error)
+    else if (stimulus.type === 'done') this.#done(stimulus.id, stimulus.output)
+    return true
+  }
+
+  /** Starts what is due, and returns the next state. */
+  finish(): SeenWorkflow {
+    const data = this.#data
+    if (this.#result === undefined) this.#proceed()
+    data.waiting = this.#calls.waiting
+    this.#setTimers()
+    this.#report()
+    if (this.#result !== undefined)
+      return { ...this.#result, waits: [], receives: [], context: data, events: [] }
+    const isWaiting = data.waiting.length > 0
+    const receives = [
+      ...(data.isConversation ? ['MESSAGE'] : []),
+      ...(data.answer === undefined ? [] : ['STOP']),
+      ...(isWaiting ? ['waiting', 'TOOL_APPROVAL', 'TOOL_OUTPUT'] : []),
+    ]
+    const value = isWaiting ? 'waiting' : (data.answer?.phase ?? 'idle')
+    return { status: 'active', waits: [value], receives, context: data, events: [] }
+  }
+
+  #receive(given: ActorEvent): boolean {
+    // Events of other actors have not been checked yet.
+    if (given.type !== REPORT) assertNone(eventProblem(given, this.#rules.messageBytesMax))
+    const event = given as AgentEvent | Report
+    if (event.type === 'MESSAGE') return this.#data.isConversation && this.#message(event.message)
+    if (event.type === 'STOP') return this.#stop()
+    if (event.type !== REPORT) return this.#calls.receive(event)
+    this.#count(event.usage)
+    this.#calls.setNested(event.toolCallId, event.from, event.waiting)
+    this.#checkBudget()
+    return true
+  }
+
+  #message(message: string | UIMessage): boolean {
+    const parts = userParts(message)
+    if (parts.length === 0) return false
+    const { messages, queued, answer, lastAnswer } = this.#data
+    const id = typeof message !== 'string' && typeof message.id === 'string' ? message.id : undefined
+    const known = [...messages, ...queued.map(one => one.message)].find(one => one.id === id)
+    if (!isDeepStrictEqual(known?.parts, parts)) {
+      this.#enqueue(parts, known === undefined ? id : undefined)
+      return true
+    }
+    // The same message again is a duplicate, unless its answer has failed: then that continues.
+    const isLast = answer === undefined && known === messages.findLast(one => one.role === 'user')
+    if (!isLast || lastAnswer?.end !== 'failed') return false
+    const { end: _, error: __, ...failed } = lastAnswer
+    this.#data.answer = { ...failed, phase: 'tool', misfits: 0 }
+    delete this.#data.error
+    return true
+  }
+
+  #enqueue(parts: Part[], id?: string): void {
+    const unique = `${this.#context.seq}-${this.#context.seed.toString(36)}`
+    const message: UIMessage = { id: id || `message-${unique}`, role: 'user', parts }
+    const queued = [...this.#data.queued, { answerId: `answer-${unique}`, message }]
+    if (queued.length > QUEUED_MAX) throw new RangeError(`${QUEUED_MAX} messages wait for an answer already`)
+    if (queued.length > 1)
+      assertNone(sizeProblem('the queue of messages', queued, this.#rules.messageBytesMax))
+    this.#data.queued = queued
+  }
+
+  #stop(): boolean {
+    const { answer } = this.#data
+    if (answer === undefined || answer.phase === 'stopping') return false
+    if (answer.phase === 'tool') this.#end('stopped')
+    else {
+      answer.phase = 'stopping'
+      const input = { step: stepIdOf(answer) }
+      this.effects.push(
+        { type: 'stop', id: 'model' },
+        { type: 'invoke', id: 'stopping', src: 'stopping', input },
+      )
+    }
+    return true
+  }
+
+  #timer(id: string, event: ActorEvent): boolean {
+    if (id === 'approval') this.#calls.denyUnapproved('nobody approved it in time')
+    else if (id === 'total') this.#fail(failure('Timeout', 'the answer took longer than timeout.totalMs'))
+    else if (id === 'idle') this.#succeed(this.#rules.output === undefined ? this.#lastText : undefined)
+    else return this.#receive(event)
+    return true
+  }
+
+  #done(id: string, output: unknown): void {
+    const { archive } = this.#data
+    if (id === 'model') this.#modelResult(output as ModelResult)
+    else if (id === 'stopping') {
+      const parts = output as Part[]
+      if (parts.length > 0) this.#addStep({ parts, calls: [], updates: [], tokens: [0, 0] })
+      this.#end('stopped')
+    } else if (archive.storing.includes(id))
+      this.#data.archive = { ...archive, storing: archive.storing.filter(one => one !== id) }
+    else this.#calls.complete(id, output)
+  }
+
+  #error(id: string, error: ErrorValue): void {
+    if (id === 'model') this.#fail(error)
+    else if (id === 'stopping') this.#end('stopped')
+    else if (this.#data.archive.storing.includes(id)) this.#failActor(error)
+    else this.#calls.fail(id, error.message)
+  }
+
+  #modelResult({ usage, step, prepared, end, output, misfit, error }: ModelResult): void {
+    const answer = this.#data.answer!
+    this.#count(usage)
+    answer.phase = 'tool'
+    answer.misfits = misfit === undefined ? 0 : answer.misfits + 1
+    if (prepared !== undefined) answer.prepared = prepared
+    if (step !== undefined) this.#addStep(step)
+    if (error !== undefined) this.#fail(error)
+    else if (answer.misfits === MISFITS_MAX) this.#fail(failure('NoOutput', misfit!))
+    else if (end !== undefined) this.#end(end, output)
+  }
+
+  #addStep({ parts, calls, updates, tokens }: RecordedStep): void {
+    const answer = this.#data.answer!
+    for (const update of updates) this.#calls.update(update)
+    const piece: UIMessage = { id: answer.id, role: 'assistant', parts: [{ type: 'step-start' }, ...parts] }
+    this.#data.messages = joinPieces([...this.#data.messages, piece])
+    answer.steps = [...answer.steps, tokens]
+    answer.calls = calls
+  }
+
+  #count(usage: LanguageModelUsage): void {
+    this.#used = addUsage(this.#used, usage)
+    this.#data.usage = addUsage(this.#data.usage, usage)
+  }
+
+  #checkBudget(): void {
+    const { tokenBudget = Number.POSITIVE_INFINITY } = this.#rules
+    const used = this.#data.usage.totalTokens ?? 0
+    if (used >= tokenBudget)
+      this.#failActor(failure('BudgetSpent', `${used} tokens are used, of ${tokenBudget}`))
+  }
+
+  #end(end: EndedAnswer['end'], output?: unknown): void {
+    this.#closeAnswer({ end })
+    if (this.#data.isConversation) return
+    if (output !== undefined) this.#succeed(output)
+    else if (this.#rules.output === undefined) this.#succeed(this.#lastText)
+    else this.#failActor(failure('NoOutput', `the answer ended with '${end}' before there was an output`))
+  }
+
+  /** A conversation continues after a failed answer. */
+  #fail(error: ErrorValue): void {
+    this.#data.error = error
+    this.#closeAnswer({ end: 'failed', error })
+    if (!this.#data.isConversation) this.#result = { status: 'error', error }
+  }
+
+  #failActor(error: ErrorValue): void {
+    this.#fail(error)
+    this.#result = { status: 'error', error }
+  }
+
+  #succeed(output: unknown): void {
+    this.#result = { status: 'done', output: { text: this.#lastText, output, usage: this.#data.usage } }
+  }
+
+  get #lastText(): string {
+    const last = piecesOf(this.#data.messages.slice(-1)).at(-1)
+    return last?.role === 'assistant' ? textOf(last.parts) : ''
+  }
+
+  #closeAnswer(ending: Pick<EndedAnswer, 'end' | 'error'>): void {
+    const { answer } = this.#data
+    if (answer === undefined) return
+    if (answer.phase !== 'tool') this.effects.push({ type: 'stop', id: answer.phase })
+    this.#calls.abort(`the answer ended (${ending.end})`)
+    this.#data.lastAnswer = { ...answer, ...ending }
+    delete this.#data.answer
+  }
+
+  #proceed(): void {
+    const data = this.#data
+    if (data.answer === undefined) this.#beginNextAnswer()
+    const { answer } = data
+    // Pages are made only here, so the last question and its answer stay in an idle conversation's state.
+    if (answer?.phase !== 'tool') return
+    for (const [id, page] of takePages(data, this.#context.seq)) {
+      this.effects.push({ type: 'spawn', id, src: 'messages', input: page, syncSnapshot: false })
+      if (page.first <= answer.question) answer.questionPage = id
+    }
+    // Activities read the pages.
+    if (data.archive.storing.length > 0) return
+    if (answer.calls.length > 0) return this.#calls.startReady()
+    this.#checkBudget()
+    if (this.#result !== undefined) return
+    answer.phase = 'model'
+    this.effects.push({ type: 'invoke', id: 'model', src: 'model', input: { step: stepIdOf(answer) } })
+  }
+
+  #beginNextAnswer(): void {
+    const data = this.#data
+    const [next, ...later] = data.queued
+    if (next === undefined) return
+    const question = data.archive.pieces + piecesOf(data.messages).length
+    data.queued = later
+    data.messages = [...data.messages, next.message]
+    data.answer = { id: next.answerId, question, steps: [], phase: 'tool', calls: [], misfits: 0 }
+    delete data.error
+  }
+
+  #setTimers(): void {
+    const { approvalMs, idleMs, timeout } = this.#rules
+    const delays = { approval: approvalMs, idle: idleMs, total: getTotalTimeoutMs(timeout) }
+    const [before, now] = [timerKeys(this.#before), timerKeys(this.#data)]
+    for (const id of ['approval', 'idle', 'total'] as const) {
+      if (before[id] === now[id]) continue
+      const delayMs = delays[id]
+      if (before[id]) this.effects.push({ type: 'cancel', id })
+      if (now[id] && delayMs !== undefined)
+        this.effects.push({ type: 'timer', id, delayMs, event: { type: id } })
+    }
+  }
+
+  #report(): void {
+    const from = this.#context.self
+    const caller = callerOf(from)
+    const { waiting } = this.#data
+    if (caller === undefined) return
+    if (this.#used.totalTokens === 0 && isDeepStrictEqual(waiting, this.#before.waiting)) return
+    const event: Report = { type: REPORT, from, toolCallId: caller.toolCallId, usage: this.#used, waiting }
+    this.effects.push({ type: 'send', to: caller.agent, event })
+  }
+}
+
+/** A timer runs while its key is truthy, and starts again when the key changes. */
+function timerKeys({
+  answer,
+  waiting,
+  isConversation,
+}: AgentData): Record<'approval' | 'idle' | 'total', unknown> {
+  return {
+    approval: answer?.calls.some(one => one.state === 'approval'),
+    idle: isConversation && answer === undefined,
+    total: waiting.length === 0 && answer?.id,
+  }
+}
+
+function failure(code: string, message: string): ErrorValue {
+  return { name: code, message, code }
+}
+
+function assertNone(problem: string | undefined): void {
+  if (problem !== undefined) throw new TypeError(problem)
+}

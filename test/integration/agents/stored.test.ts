@@ -1,0 +1,49 @@
+/** What is stored of agents: older formats, upgrades, erasure. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { tool } from 'ai'
+import { z } from 'zod'
+import { limits } from '../../../actors/limits.js'
+import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
+import { agent } from '../../../machines/agent/index.js'
+import type { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime.js'
+import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import { verifyJournal } from '../../../runtime/engine/verify.js'
+import { createRuntime } from '../../../runtime/index.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { sourceRoot } from '../../support/source-root.js'
+
+// The archive is a data directory with two agents of this definition: one has ended, one waits for the approval of 2 + 2.
+test('agents that were stored in format 3 finish, and their histories replay', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  execFileSync('tar', [
+    '-xzf',
+    join(sourceRoot(import.meta.dirname), 'test/support/released/agents-format-3.tar.gz'),
+    '-C',
+    path,
+  ])
+  await using server = await startModelServer([callsTools(['add', { a: 1, b: 4 }], ['add', {}]), says('5')])
+  const clerk = agent({
+    type: 'clerk',
+    version: '1',
+    model: modelAt(server.url),
+    tools: {
+      add: tool({ inputSchema: z.object({ a: z.number(), b: z.number() }), execute: ({ a, b }) => a + b }),
+    },
+    toolApproval: { add: ({ a }) => (a > 1 ? 'user-approval' : 'approved') },
+  })
+  await using runtime = (await createRuntime({ actors: [clerk], path })) as EmbeddedRuntime
+  assert.equal((await runtime.actor(clerk, 'ended').output()).text, '3')
+  const actor = runtime.actor(clerk, 'waiting')
+  const { toolCallId } = (await actor.getSnapshot())!.context.waiting[0]!
+  await actor.send({ type: 'TOOL_APPROVAL', toolCallId, approved: true })
+  assert.equal((await actor.output()).usage.totalTokens, 45)
+  assert.deepEqual(
+    server.prompts.map(one => one.at(-1)?.content),
+    ['4', '5'],
+  )
+  assert.deepEqual(verifyJournal(runtime.shard.journal, new Bindings([clerk]), limits).differences, [])
+})

@@ -1,0 +1,84 @@
+/** An agent on a virtual clock with a scripted model, and a reader of its streams. */
+import assert from 'node:assert/strict'
+import { type LanguageModel, readUIMessageStream, type UIMessage, type UIMessageChunk } from 'ai'
+import { limits } from '../../actors/limits.js'
+import { modelAt, type Script, startModelServer } from '../../examples/agents/model-server.js'
+import { agent } from '../../machines/agent/index.js'
+import { asJson, textOf } from '../../machines/agent/messages.js'
+import { Bindings } from '../../runtime/engine/step/bindings.js'
+import { verifyJournal } from '../../runtime/engine/verify.js'
+import type { AnyDefinition } from '../../runtime/index.js'
+import { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
+import { PATIENCE_MS } from './patience.js'
+import { until } from './until.js'
+
+export type TestSettings = Omit<Parameters<typeof agent>[0], 'type' | 'model'>
+
+/** At its end it checks that a replay of every actor gives what is stored. */
+export async function agentWorld(
+  script: Script,
+  settings: (model: LanguageModel) => TestSettings = () => ({}),
+  { others = [] as AnyDefinition[], patienceMs = PATIENCE_MS } = {},
+) {
+  const server = await startModelServer(script)
+  const model = modelAt(server.url)
+  const definition = agent({ type: 'clerk', version: '1', model, ...settings(model) })
+  const actors = [definition, ...others]
+  const runtime = new VirtualTimeRuntime({ actors, patienceMs, limits: { digestEvery: 1 } })
+  const actor = runtime.actor(definition, 'c')
+  return {
+    server,
+    runtime,
+    definition,
+    actor,
+    say: async (message: string | UIMessage, state = 'idle') =>
+      (await actor.ask({ type: 'MESSAGE', message }, { until: state })).snapshot.context,
+    async [Symbol.asyncDispose]() {
+      await runtime.engine.shard.host.whenIdle()
+      const { differences } = verifyJournal(runtime.engine.shard.journal, new Bindings(actors), limits)
+      await runtime.stop()
+      await server[Symbol.asyncDispose]()
+      assert.deepEqual(differences, [])
+    },
+  }
+}
+
+/** Builds the message from a stream with the code that `useChat` uses. */
+export class StreamReader {
+  readonly chunks: UIMessageChunk[] = []
+  /** The message at the end of the stream. */
+  readonly message: Promise<UIMessage | null>
+  #text = ''
+
+  constructor(source: ReadableStream<UIMessageChunk>) {
+    const noting = new TransformStream<UIMessageChunk, UIMessageChunk>({
+      transform: (chunk, out) => {
+        this.chunks.push(chunk)
+        out.enqueue(chunk)
+      },
+    })
+    this.message = this.#read(source.pipeThrough(noting))
+  }
+
+  async shows(text: string): Promise<void> {
+    await until(
+      () => this.#text === text || undefined,
+      () => JSON.stringify(this.chunks),
+    )
+  }
+
+  async #read(stream: ReadableStream<UIMessageChunk>): Promise<UIMessage | null> {
+    let message: UIMessage | undefined
+    for await (message of readUIMessageStream({ stream })) this.#text = textOf(message.parts)
+    return asJson(message) as UIMessage | null
+  }
+}
+
+/** For `says`: the stream halts after that many words, until `resume` is called. */
+export function haltAfter(words: number): ((index: number) => unknown) & { resume(): void } {
+  let resume = () => {}
+  const resumed = new Promise<void>(resolve => {
+    resume = resolve
+  })
+  return Object.assign((index: number) => index === words && resumed, { resume })
+}
