@@ -1,7 +1,7 @@
 /**
  * Another root actor, addressed from within a machine: `sendTo(ref('profile', key), event)`.
  */
-import type { ActorRef, EventObject, Snapshot } from 'xstate'
+import type { ActorRef, AnyEventObject, EventObject, Snapshot } from 'xstate'
 import { addressOf } from '../actors/address.js'
 import { Reference } from '../actors/reference.js'
 
@@ -9,7 +9,7 @@ import { Reference } from '../actors/reference.js'
  * A reference to the actor `type/key`, which need not exist yet. It may be stored in events and contexts.
  * @throws InvalidKeyError when type or key is invalid.
  */
-export function ref<Event extends EventObject>(
+export function ref<Event extends EventObject = AnyEventObject>(
   type: string,
   key: string,
 ): ActorRef<Snapshot<unknown>, Event> {

@@ -148,6 +148,7 @@ export class Body {
   run(at: number, again?: ReadonlyMap<string, Outcome>): void {
     this.#at = at
     this.#again = again
+    this.#maker.isReplay = again !== undefined
     for (let turn = 0; turn < this.#turns.length && this.#next === undefined; turn++) {
       if (turn > TURNS_MAX)
         throw new WorkflowMistake(
@@ -258,8 +259,6 @@ export class Body {
 
   #sleep(branch: Branch, until: number | Date): void {
     const delayMs = typeof until === 'number' ? until : until.getTime() - this.#at
-    if (Number.isNaN(delayMs))
-      throw new WorkflowMistake(`sleep: expected milliseconds or a Date, found ${until}`)
     const id = this.#idOf('sleep')
     this.#do({ type: 'timer', id, delayMs, event: { type: id } })
     this.#wait({ id, branch, hasTimer: true, isInvoked: false })
@@ -384,9 +383,8 @@ export class Body {
       all: maker.join.bind(maker, 'all'),
       allSettled: maker.join.bind(maker, 'allSettled'),
       race: maker.race.bind(maker),
-      sleep: (until: number | Date) => maker.make('sleep', { kind: 'sleep', until }),
-      receive: (type: string | readonly string[], { timeoutMs }: { timeoutMs?: number } = {}) =>
-        maker.make('receive', { kind: 'receive', types: [type].flat(), timeoutMs }),
+      sleep: maker.sleep.bind(maker),
+      receive: maker.receive.bind(maker),
       continueAsNew: (input: unknown) => maker.make('continueAsNew', { kind: 'continueAsNew', input }),
       context: this.context,
       key,

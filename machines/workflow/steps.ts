@@ -2,6 +2,7 @@
  * The functions that a workflow's body calls, and the requests that they make. A step is a generator that `yield*` starts.
  * A step without `yield*` would silently do nothing, so every step is recorded until it is started.
  */
+import { inspect } from 'node:util'
 import type { ErrorValue } from '../../actors/errors.js'
 import type { JoinOptions, Step, StepRequest } from './types.js'
 
@@ -29,9 +30,14 @@ export function isWorkflowMistake({ name }: ErrorValue): boolean {
   return name === 'WorkflowMistake'
 }
 
+/** Steps that get a stack before the first of them starts, so that a list for `all` stays cheap. */
+const STACKS_MAX = 8
+
 export class StepMaker {
-  /** Steps that are not started yet, with their descriptions. */
-  readonly #untaken = new Map<unknown, string>()
+  /** Steps that are not started yet, with their names and where they were made. */
+  readonly #untaken = new Map<unknown, { readonly what: string; stack?: string }>()
+  /** A replay takes no stacks: its steps were checked when they were first made. */
+  isReplay = false
 
   make(what: string, request: Request): Step<never> {
     const taken = () => this.#untaken.delete(step)
@@ -39,7 +45,9 @@ export class StepMaker {
       taken()
       return (yield request) as never
     })()
-    this.#untaken.set(step, what)
+    const made = { what }
+    if (!this.isReplay && this.#untaken.size < STACKS_MAX) Error.captureStackTrace(made, this.make)
+    this.#untaken.set(step, made)
     return step
   }
 
@@ -60,7 +68,33 @@ export class StepMaker {
     return this.make('race', { kind: 'race', names, steps: all, concurrency: all.length })
   }
 
+  sleep(until: number | Date): Step<never> {
+    const ms = typeof until === 'number' ? until : until?.getTime?.()
+    if (ms === undefined || Number.isNaN(ms))
+      throw new WorkflowMistake(`sleep: expected milliseconds or a Date, found ${inspect(until)}`)
+    return this.make('sleep', { kind: 'sleep', until })
+  }
+
+  receive(type: string | readonly string[], options: { readonly timeoutMs?: number } = {}): Step<never> {
+    const { timeoutMs, ...unknown } = options
+    const isTime = timeoutMs === undefined || (typeof timeoutMs === 'number' && !Number.isNaN(timeoutMs))
+    if (typeof options !== 'object' || !isTime || Object.keys(unknown).length > 0)
+      throw new WorkflowMistake(
+        `receive: expected { timeoutMs: milliseconds } after the type, found ${inspect(options)}`,
+      )
+    // A deadline that has passed gives a negative time.
+    return this.make('receive', {
+      kind: 'receive',
+      types: [type].flat(),
+      timeoutMs: timeoutMs && Math.max(0, timeoutMs),
+    })
+  }
+
   #take(step: unknown, place: string): void {
+    if (typeof step === 'function')
+      throw new WorkflowMistake(
+        `${place}: expected a step, found a function: call it, as in ${step.name || 'work'}()`,
+      )
     if (typeof (step as Step<unknown> | undefined)?.next !== 'function')
       throw new TypeError(`${place}: expected a step, as an actor's function makes one, found ${typeof step}`)
     this.#untaken.delete(step)
@@ -74,9 +108,13 @@ export class StepMaker {
     const [first] = this.#untaken.values()
     if (first === undefined) return
     this.#untaken.clear()
-    throw new WorkflowMistake(
-      `the step '${first}' was made and not awaited, so it would never begin: write yield* ${first}(…), or hand it to all, allSettled or race`,
+    const { what, stack } = first
+    const mistake = new WorkflowMistake(
+      `the step '${what}' was made and not awaited, so it would never begin: write yield* ${what}(…), or hand it to all, allSettled or race`,
       { cause },
     )
+    // Without the frame of the function that made the step, the stack begins in the workflow's code.
+    if (stack !== undefined) mistake.stack = [String(mistake), ...stack.split('\n').slice(2)].join('\n')
+    throw mistake
   }
 }

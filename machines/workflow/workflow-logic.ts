@@ -89,7 +89,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     if (seen.status !== 'active' || isReserved) return { state, effects: [], handled: false }
     if (stimulus.type === 'fatal')
       return { state: endedIn(stimulus.error, state), effects: [], handled: true }
-    if (event !== undefined && !seen.receives.includes(event.type)) return this.#kept(state, event)
+    if (event !== undefined && !this.#receives(state, event, context)) return this.#kept(state, event)
     return this.#goOn(state, context, body => {
       if (event === undefined) settle(body, stimulus)
       else body.take(event)
@@ -114,7 +114,27 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     })
   }
 
-  /** Handles an event that the body is not waiting for, without running user code. */
+  /**
+   * Whether the body waits for the event. The body is asked, not the stored state: changed code may wait for other types.
+   * @throws WorkflowMistake when the workflow waited for the event and its code no longer does
+   */
+  #receives(state: WorkflowState, { type }: ActorEvent, context: StepContext): boolean {
+    const wasAwaited = state.seen.receives.includes(type)
+    if (state.seen.receives.length === 0) return false
+    try {
+      const running = this.#bodies.get(state) ?? this.#runAgain(state, context)
+      this.#bodies.set(state, running)
+      const isAwaited = running.body.waiting.some(one => one.types?.includes(type))
+      if (wasAwaited && !isAwaited) throw changed(`receive ${type}`, running.body)
+      return isAwaited
+    } catch (error) {
+      // An early event is kept even while the code is wrong.
+      if (wasAwaited) throw error
+      return false
+    }
+  }
+
+  /** Keeps an event that the body is not waiting for. */
   #kept(state: WorkflowState, event: ActorEvent): Step<WorkflowState> {
     const { recorded, seen } = state
     if (seen.events.length >= EVENTS_MAX)
@@ -284,10 +304,13 @@ function endedIn(error: ErrorValue, { recorded, seen }: WorkflowState): Workflow
 }
 
 function changed(recorded: string, body: Body): WorkflowMistake {
-  const waits = body.waiting.map(one => `'${one.id}'`).join(', ') || 'nothing: it has ended'
+  const waits =
+    body.waiting.map(({ id, types = [] }) => `'${[id, ...types].join(' ')}'`).join(', ') ||
+    'nothing: it has ended'
   return new WorkflowMistake(
     `the code has changed under a workflow that runs: recorded is '${recorded}' next, and the body waits for ${waits}. ` +
       "Guard the change by patched('…'), or give the new code a version of its own and list the old under 'previous'",
+    body.result?.ok === false ? { cause: body.result.error } : {},
   )
 }
 

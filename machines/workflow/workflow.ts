@@ -1,5 +1,6 @@
 /** Sequential code as an actor: `workflow({ type, actors, *run(steps, input) { … } })`. */
 
+import { types } from 'node:util'
 import { type AnyActorLogic, createMachine, type EventObject, type MachineContext } from 'xstate'
 import type { AttributesSaid } from '../../actors/attributes.js'
 import { behaviour } from '../../actors/definition.js'
@@ -59,6 +60,8 @@ export type WorkflowOptions<
   readonly types?: { readonly events?: Event; readonly context?: Context; readonly emitted?: Emitted }
   /** Activities, `asks`, `each`, machines and other workflows. For each, `run` gets a function that makes a step. */
   readonly actors?: Actors & { readonly [Name in keyof Actors & ToolName]: 'the name of a tool of run' }
+  /** Names under `actors` that were added while workflows of this version ran. They do not count as a change of structure. */
+  readonly addedActors?: readonly (keyof NoInfer<Actors> & string)[]
   /** Named functions of its state, for `select` and `asks`. */
   readonly selectors?: Named &
     Record<string, (snapshot: { readonly context: Context }, nowMs: number) => unknown>
@@ -89,10 +92,18 @@ export function workflow<
 >(
   options: WorkflowOptions<Actors, Input, Output, Event, Context, Emitted, Named, Found, Previous>,
 ): ActorDefinition<WorkflowLogic<Input, Output, Event, Context, Emitted>, Named, Found> {
-  const { type, actors = {}, context = {}, run } = options as Loose
+  const { type, actors = {}, addedActors = [], context = {}, run } = options as Loose
   checkOptions(type, options, 'workflow')
   const problems = new Problems(`workflow '${type}'`)
   if (typeof run !== 'function') problems.add('run', `expected a generator function, found ${typeof run}`)
+  if (types.isAsyncFunction(run))
+    problems.add(
+      'run',
+      'expected a generator function, found an async one: write *run, and yield* in place of await',
+    )
+  for (const name of addedActors)
+    if (!Object.hasOwn(actors, name))
+      problems.add('addedActors', `expected names under actors, found '${name}'`)
   for (const name of Object.keys(actors))
     if (Object.hasOwn(TOOLS, name))
       problems.add(`actors.${name}`, 'this is the name of a tool of run: take another')
@@ -102,7 +113,11 @@ export function workflow<
   rememberMachine(logic, pictureOf(type, [...sources.keys()]))
   const structure = {
     workflow: type,
-    actors: Object.fromEntries(Object.entries(actors).map(logicOf)),
+    actors: Object.fromEntries(
+      Object.entries(actors)
+        .filter(([name]) => !addedActors.includes(name))
+        .map(logicOf),
+    ),
     context,
     run,
   }
@@ -119,6 +134,7 @@ export function workflow<
 type Loose = DefinitionOptions<never, EventObject> & {
   readonly type: string
   readonly actors?: WorkflowActors
+  readonly addedActors?: readonly string[]
   readonly context?: object
   readonly selectors?: AnyDefinition['selectors']
   readonly attributes?: AnyDefinition['attributes']

@@ -12,6 +12,7 @@ import type { Answer, AppliedCommand, Delivery, LetterReceipt } from '../../acto
 import type { Journal, ListedActor, ListFilter, ListQuery, Shares } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
 import type { PublishedPage } from '../../actors/views.js'
+import { isWorkflowMistake } from '../../machines/index.js'
 import { type EventSource, queuedEvents } from '../api/event-queue.js'
 import { assertNoneElsewhere } from '../api/history-here.js'
 import { publishedPage } from '../api/published-page.js'
@@ -151,7 +152,7 @@ export class EmbeddedService implements ActorService {
     const { bindings, limits, clock } = this.#deps
     const instance = host.cache.get(address, clock.now())
     if (instance === undefined || atSeq === undefined || isLast(address, instance.record.seq, atSeq))
-      return instance && seenWithDetails(instance)
+      return instance && { ...seenWithDetails(instance), failure: mistakeOf(instance, journal) }
     const then = instanceAt(address, atSeq, journal, bindings, limits)
     return then && seenWithDetails(then)
   }
@@ -345,8 +346,23 @@ function seenWithDetails(instance: ActorInstance): SeenActor {
   return { ...seen(instance), ...heartbeatsIn(record), waiting: () => waitingView(record, binding.logic) }
 }
 
+/** The error in a workflow's code that made its last step fail, so that a wait which begins afterwards fails too. */
+function mistakeOf(instance: ActorInstance, journal: Journal): SeenActor['failure'] {
+  const { address, seq, invocations, timers } = instance.record
+  const isParked =
+    invocations.some(({ tasks }) => tasks.some(task => task.state === 'parked')) ||
+    timers.some(({ dueAt }) => !Number.isFinite(dueAt))
+  const [last] = isParked ? journal.entries(address, seq - 1, 1) : []
+  return last?.error !== undefined && isWorkflowMistake(last.error)
+    ? seenAfter(last, instance).failure
+    : undefined
+}
+
 function seenAfter({ command, error }: JournalEntry, instance: ActorInstance): SeenActor {
-  if (command.kind !== 'timer' || error === undefined) return seen(instance)
+  if (error === undefined) return seen(instance)
+  // After these the actor cannot continue by itself, and no sender gets the error.
+  const isStuck = command.kind === 'timer' || (command.kind === 'result' && isWorkflowMistake(error))
+  if (!isStuck) return seen(instance)
   // Where it was thrown stands in the entry alone.
   const { stack: _, ...failure } = error
   return { ...seen(instance), failure }

@@ -29,7 +29,10 @@ export function editedVersions(bindings: Bindings, journal: Journal): readonly B
         'InvalidDefinition',
         `${type}@${version} has another structure than the one this journal's actors started on: ` +
           `expected fingerprint ${recorded}, found ${fingerprint}. Give the changed definition a new version ` +
-          `and list the old one under 'previous', so that actors in flight finish on it`,
+          `and list the old one under 'previous', so that actors in flight finish on it` +
+          (one.kind === 'workflow'
+            ? ". If you have only added to 'actors', list the new names under 'addedActors'"
+            : ''),
         { type, version, expected: recorded, found: fingerprint },
       )
     if (journal.fingerprint(type, `${version} sources`, sources) !== sources) edited.push(one)
