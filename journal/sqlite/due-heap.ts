@@ -2,11 +2,12 @@
  * Who is due when, earliest first, for actors that are not settled yet. An actor that is written again is
  * not looked for in here: it is pushed again, and what no longer holds is dropped when it comes up.
  */
+import TinyQueue from 'tinyqueue'
 import type { Address } from '../../actors/address.js'
 import type { DueActor } from '../../actors/journal.js'
 
 export class DueHeap {
-  #items: DueActor[] = []
+  readonly #items = new TinyQueue<DueActor>([], (a, b) => (isBefore(a, b) ? -1 : 1))
   readonly #holds: (item: DueActor) => boolean
 
   /** `holds`: whether the actor is still due then. */
@@ -15,21 +16,12 @@ export class DueHeap {
   }
 
   push(item: DueActor): void {
-    const items = this.#items
-    let at = items.length
-    items.push(item)
-    while (at > 0) {
-      const above = (at - 1) >> 1
-      if (!isBefore(item, items[above]!)) break
-      items[at] = items[above]!
-      at = above
-    }
-    items[at] = item
+    this.#items.push(item)
   }
 
   peek(): DueActor | undefined {
-    while (this.#items.length > 0 && !this.#holds(this.#items[0]!)) this.#pop()
-    return this.#items[0]
+    while (this.#items.length > 0 && !this.#holds(this.#items.peek()!)) this.#items.pop()
+    return this.#items.peek()
   }
 
   /** Up to `limit` that are due by `until`, earliest first; they stay. */
@@ -39,26 +31,10 @@ export class DueHeap {
       const next = this.peek()
       if (next === undefined || next.dueAt > until) break
       found.set(next.address, next)
-      this.#pop()
+      this.#items.pop()
     }
     for (const item of found.values()) this.push(item)
     return [...found.values()]
-  }
-
-  #pop(): void {
-    const items = this.#items
-    const last = items.pop()
-    if (last === undefined || items.length === 0) return
-    let at = 0
-    for (;;) {
-      let below = 2 * at + 1
-      if (below >= items.length) break
-      if (below + 1 < items.length && isBefore(items[below + 1]!, items[below]!)) below++
-      if (!isBefore(items[below]!, last)) break
-      items[at] = items[below]!
-      at = below
-    }
-    items[at] = last
   }
 }
 

@@ -1,7 +1,8 @@
 /**
- * Reads server-sent events from a byte stream. Only what our own server sends is understood: `event`, `data`, `id` and comments.
+ * Reads server-sent events from a byte stream.
  */
 import { StringDecoder } from 'node:string_decoder'
+import { createParser } from 'eventsource-parser'
 import { TooLargeError } from '../../../actors/errors.js'
 
 export interface ServerEvent {
@@ -17,31 +18,18 @@ export async function* serverEvents(
   charsMax: number,
 ): AsyncGenerator<ServerEvent> {
   const decoder = new StringDecoder('utf8')
-  let rest = ''
+  const events: ServerEvent[] = []
+  let isTooLarge = false
+  const parser = createParser({
+    maxBufferSize: charsMax,
+    onEvent: ({ event = 'message', data }) => events.push({ event, data }),
+    onError: ({ type }) => {
+      isTooLarge ||= type === 'max-buffer-size-exceeded'
+    },
+  })
   for await (const chunk of chunks) {
-    rest += decoder.write(chunk as Buffer)
-    for (;;) {
-      const end = /\r?\n\r?\n/.exec(rest)
-      if (end === null) break
-      const block = rest.slice(0, end.index)
-      rest = rest.slice(end.index + end[0].length)
-      const event = parsed(block)
-      if (event !== undefined) yield event
-    }
-    if (rest.length > charsMax)
-      throw new TooLargeError('stream', 'an event of the stream', rest.length, charsMax)
+    parser.feed(decoder.write(chunk as Buffer))
+    yield* events.splice(0)
+    if (isTooLarge) throw new TooLargeError('stream', 'the beginning of an event', charsMax + 1, charsMax)
   }
-}
-
-function parsed(block: string): ServerEvent | undefined {
-  let event = 'message'
-  let id: string | undefined
-  const data: string[] = []
-  for (const line of block.split(/\r?\n/)) {
-    const [, field, value = ''] = /^([^:]*):? ?(.*)$/.exec(line) ?? []
-    if (field === 'event') event = value
-    if (field === 'id') id = value
-    if (field === 'data') data.push(value)
-  }
-  return data.length === 0 ? undefined : { event, data: data.join('\n'), ...(id !== undefined && { id }) }
 }
