@@ -3,6 +3,7 @@
  * or bars.
  */
 import { parse } from 'csv-parse/sync'
+import { type ParseError, parse as parseJson, printParseErrorCode } from 'jsonc-parser'
 import { InputError } from '../errors.js'
 
 export interface Row {
@@ -19,7 +20,9 @@ const SEPARATORS = [',', ';', '\t', '|']
 const TITLE_LINES_MAX = 20
 
 /** @throws InputError with file and line. */
-export function rowsOf(text: string, path: string): Row[] {
+export function rowsOf(given: string, path: string): Row[] {
+  // Comment lines and Markdown fences are emptied, so that the other lines keep their numbers.
+  const text = given.replace(/^(\/\/.*|```\w*)$/gm, '')
   const start = text.trimStart()[0]
   if (start === undefined) throw new InputError(path, 'orders', 'an empty file')
   if (start === '[') return arrayRows(text, path)
@@ -27,11 +30,12 @@ export function rowsOf(text: string, path: string): Row[] {
 }
 
 function arrayRows(text: string, path: string): Row[] {
-  let items: unknown
-  try {
-    items = JSON.parse(text)
-  } catch (error) {
-    throw new InputError(path, 'a JSON array of records', (error as Error).message)
+  const errors: ParseError[] = []
+  const items: unknown = parseJson(text, errors, { allowTrailingComma: true })
+  for (const { error, offset, length } of errors) {
+    const line = text.slice(0, offset).split('\n').length
+    const found = `'${text.slice(offset, offset + Math.min(length, 40))}' (${printParseErrorCode(error)})`
+    throw new InputError(`${path}:${line}`, 'a JSON array of records', found)
   }
   return (items as unknown[]).map((item, index) => rowOf(item, `${path}, record ${index + 1}`))
 }
@@ -45,7 +49,7 @@ function lineRows(text: string, path: string): Row[] {
     let item: unknown
     try {
       // Lines copied from an array end with a comma.
-      item = JSON.parse(line.replace(/,\s*$/, ''))
+      item = JSON.parse(line.replace(/,\s*$/, '').replace(/,\s*\}\s*$/, '}'))
     } catch (error) {
       return spreadOut(text, path) ?? refuseLine(place, line, error as Error)
     }

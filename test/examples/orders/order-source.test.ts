@@ -73,6 +73,8 @@ const ORDINARY: Readonly<Record<string, string | Buffer>> = {
     ts => Date.parse(`${ts.replace(' ', 'T')}Z`) / 86_400_000 + 25_569,
   ),
   'a JSON array': JSON.stringify(records, undefined, 2),
+  'a JSON array with a comment and a trailing comma': `// export\n${JSON.stringify(records).slice(0, -1)},]`,
+  'JSON Lines in a Markdown fence': ['```json', lines(records), '```'].join('\n'),
   'an array within an object': JSON.stringify({ events: records }),
   'records over several lines': records.map(one => JSON.stringify(one, undefined, 2)).join('\n'),
   'another order of lines': lines([records[2]!, records[0]!, records[1]!]),
