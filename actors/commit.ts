@@ -32,6 +32,18 @@ export interface Commit {
   readonly taken?: readonly InboxPosition[]
   /** All losses that are not counted in records yet. Absent: as in the commit before. */
   readonly losses?: readonly Loss[]
+  /** Applied after its entries. Absent: none. */
+  readonly removals?: Removals
+}
+
+/** What a commit removes. It is invisible once the commit is durable; rows and bytes are deleted later. */
+export interface Removals {
+  /** Removed with their children: records, histories, published events and dead letters. */
+  readonly roots: readonly Address[]
+  /** For each history that is pruned, the record after its last removed entry. */
+  readonly bases: readonly ActorRecord[]
+  /** Whether each journal must also compact its file, so that no byte of the roots is left. */
+  readonly isErasure: boolean
 }
 
 /**

@@ -43,6 +43,8 @@ export interface Behaviour {
   readonly snapshotEvery: number
   /** How long an actor is kept after its end; undefined: for ever. */
   readonly retainMs?: number
+  /** The part of a history that is kept: the newest `entries`, and all entries younger than `ms`. Absent: all. */
+  readonly keep?: { readonly entries?: number; readonly ms?: number }
   /** Return what is wrong with an input or an event, or undefined. They run before a command is accepted, not in a step. */
   checkInput(input: unknown): Promise<string | undefined> | string | undefined
   checkEvent(event: ActorEvent): Promise<string | undefined> | string | undefined

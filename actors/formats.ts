@@ -20,13 +20,14 @@
  *    `link` of a start and of a record; the order `cancel`; the task state `linked`; `ActorRecord.attributes`.
  * 4: the orders `reset`, `fork` and `upgrade`; a start at the address of a root that has ended.
  *    Actors of the built-in type `perdure:group`.
+ *    `Commit.removals`.
  */
 export const CURRENT_FORMAT = 4
 
 export const FIRST_FORMAT = 1
 
 /** The format that each schema of journals belongs to. Images with it are made once all members read that format. */
-export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT, 10: 3 }
+export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT, 10: 3, 11: 4 }
 
 /** Tells during a step what may be written. */
 export interface FormatGate {

@@ -7,7 +7,7 @@
 import type { Address } from './address.js'
 import type { Attributes, Where } from './attributes.js'
 import type { Command } from './command.js'
-import type { Commit, DeadLetter, InboxPosition, JournalEntry, Loss } from './commit.js'
+import type { Commit, DeadLetter, InboxPosition, JournalEntry, Loss, PublishedEvent } from './commit.js'
 import type { StateAt } from './logged-commit.js'
 import type { ActorStatus } from './logic.js'
 import type { ActorRecord } from './record.js'
@@ -95,12 +95,17 @@ export interface Journal extends CommitLog {
   commits(after: number): IterableIterator<StoredCommit>
   /** The fingerprint stored for a version of a type. If there is none, `found` is stored. */
   fingerprint(type: string, version: string, found: string): string
-  /** Removes an actor's entries up to `seq`, but never beyond the older persisted snapshot. Returns how many. */
-  prune(address: Address, seq: number): number
-  /** Roots of a type that have ended at or before a time, oldest first. */
-  ended(type: string, until: number, limit: number): readonly Address[]
-  /** Removes an actor and its children: records, histories, snapshots, dead letters. Their commits keep their place in the chain. */
-  forget(address: Address): void
+  /** The published events of each kept commit that reaches past a position, in order. Decodes no entries. */
+  published(after: number): IterableIterator<CommitEvents>
+  /** Roots of a type that have ended between two times, both included, oldest first. */
+  ended(type: string, until: number, limit: number, from?: number): readonly EndedActor[]
+  /** Whether the files may still hold bytes of an erased actor. The journal compacts itself until they do not. */
+  readonly hasErasure: boolean
+  /**
+   * Writes the file anew without free pages and without anything that was removed before the call. Commits continue meanwhile.
+   * @throws SetupError `JournalFull` without room for the copy, `DirectoryHeld` while another program reads the file.
+   */
+  compact(): Promise<Compacted>
   /** Size of all files. */
   bytes(): number
   /** Commits that are durable but not written into tables yet. */
@@ -151,8 +156,8 @@ export interface StoredRecord {
   readonly stale?: { readonly seq: number; readonly reason: string }
 }
 
-/** A commit from the journal. Its entries are complete. */
-export interface StoredCommit extends Omit<Commit, 'records' | 'pending'> {
+/** A commit from the journal. Removed entries and their events may be missing; once it is settled, so may its dead letters. */
+export interface StoredCommit extends Omit<Commit, 'records' | 'pending' | 'removals'> {
   /** Records that are still kept in the form they were committed in, for comparison by `verify`. */
   readonly records: readonly ActorRecord[]
 }
@@ -228,4 +233,18 @@ export interface BackedUp {
   readonly position: number
   /** Bytes of the journal. */
   readonly bytes: number
+}
+
+export type EndedActor = Pick<ActorRecord, 'address' | 'at' | 'position'>
+
+export interface CommitEvents {
+  /** Position of the commit's last entry. */
+  readonly last: number
+  readonly published: readonly PublishedEvent[]
+}
+
+/** Size of the database, without its write-ahead log. */
+export interface Compacted {
+  readonly bytesBefore: number
+  readonly bytesAfter: number
 }

@@ -143,9 +143,15 @@ export interface Limits extends CareLimits, ClusterLimits, ImageLimits, PatchLim
   readonly backupSyncBytes: number
   /** Tables are written once no commit has come for that long. */
   readonly settleAfterMs: number
-  /** How often finished actors are searched whose retention time is over, and how many of a type are removed at a time. */
+  /** How often expired actors and old entries are searched for, and how many actors of a type one commit removes. */
   readonly retentionSweepMs: number
   readonly retentionShareMax: number
+  /** Expired actors of a type that a process removes in a second; more when it steps more actors than that. */
+  readonly retentionPerSecond: number
+  /** A journal compacts itself when so many bytes, and half of its file, are free. */
+  readonly compactFreeBytesMin: number
+  /** Up to that size a journal is compacted in place, which stops commits for some milliseconds, and not by a copy. */
+  readonly compactInPlaceBytesMax: number
   /** Pause before a commit, or a timer in event time, is repeated that had no space. */
   readonly journalFullRetryMs: number
   /** Rows in one page of a query. */
@@ -285,7 +291,10 @@ export const limits: Limits = {
   backupSyncBytes: 8 * 1024 * 1024,
   settleAfterMs: 50,
   retentionSweepMs: 60_000,
-  retentionShareMax: 100,
+  retentionShareMax: 256,
+  retentionPerSecond: 8_000,
+  compactFreeBytesMin: 64 * 1024 * 1024,
+  compactInPlaceBytesMax: 4 * 1024 * 1024,
   journalFullRetryMs: 1_000,
   pageRowsMax: 1_000,
   readAheadEntriesMax: 64,

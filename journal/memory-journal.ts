@@ -4,16 +4,19 @@
  *
  * Invariant: nothing it took or gave is shared with the caller.
  */
-import { type Address, idOf, parentOf } from '../actors/address.js'
+import { type Address, idOf, parentOf, rootOf } from '../actors/address.js'
 import { encodedLength, normalise } from '../actors/codec.js'
 import type { Command } from '../actors/command.js'
-import type { Commit, InboxPosition, JournalEntry, Loss, RecordChange } from '../actors/commit.js'
+import type { Commit, InboxPosition, JournalEntry, Loss, RecordChange, Removals } from '../actors/commit.js'
 import { SetupError } from '../actors/errors.js'
 import type {
   ActorCount,
   AttributesEntered,
   AttributesEntry,
+  CommitEvents,
+  Compacted,
   DueActor,
+  EndedActor,
   Journal,
   KeptLetter,
   ListedActor,
@@ -34,7 +37,7 @@ import { EntryPage } from './entry-page.js'
 import { type JournalPlace, nowhere, placeAfter } from './journal-place.js'
 import { letterId } from './letter-id.js'
 import { byAddress, byKind, listedActor, matches } from './query.js'
-import { keptSnapshots, SNAPSHOTS_KEPT } from './snapshots.js'
+import { keptSnapshots } from './snapshots.js'
 
 interface StoredActor {
   readonly change: RecordChange
@@ -42,11 +45,11 @@ interface StoredActor {
 }
 
 export class MemoryJournal implements Journal {
-  #commits: Commit[] = []
+  #commits: (StoredCommit & { readonly last: number })[] = []
+  #count = 0
+  #pending: readonly Command[] = []
   #actors = new Map<Address, StoredActor>()
-  #pruned = new Map<Address, number>()
-  /** Up to which position an address's entries are those of an actor that is forgotten. */
-  #forgotten = new Map<Address, number>()
+  #bases = new Map<Address, ActorRecord>()
   #letters: KeptLetter[] = []
   #fingerprints = new Map<string, string>()
   #attributes = new Map<string, AttributesEntered>()
@@ -55,6 +58,7 @@ export class MemoryJournal implements Journal {
 
   readonly wasKilled = false
   readonly historyFrom = 1
+  readonly hasErasure = false
 
   get position(): number {
     return this.#position
@@ -63,23 +67,27 @@ export class MemoryJournal implements Journal {
   async append(commit: Commit, at?: LogPosition): Promise<void> {
     checkCommit(commit, this.#position, id => this.deadLetter(id) !== undefined)
     const kept = normalise(commit)
-    this.#commits.push(kept)
+    const { records, pending, removals, ...rest } = kept
+    this.#count++
+    this.#pending = pending
     this.#position += kept.entries.length
+    this.#commits.push({ ...rest, records: records.map(change => change.record), last: this.#position })
     this.#place = placeAfter(this.#place, kept, at)
     const settled = new Set(kept.settledLetters.map(letter => letter.id))
     this.#letters = this.#letters.filter(letter => !settled.has(letter.id))
     kept.deadLetters.forEach((letter, ordinal) => {
-      this.#letters.push({ ...letter, id: letterId({ commit: this.#commits.length, ordinal }) })
+      this.#letters.push({ ...letter, id: letterId({ commit: this.#count, ordinal }) })
     })
     for (const change of kept.records) {
       const before = this.#actors.get(change.record.address)?.snapshots ?? []
       const snapshots = change.persistSnapshot ? keptSnapshots([...before, change.record]) : before
       this.#actors.set(change.record.address, { change, snapshots })
     }
+    if (removals !== undefined) this.#remove(removals)
   }
 
   pending(): readonly Command[] {
-    return normalise(this.#commits.at(-1)?.pending ?? [])
+    return normalise(this.#pending)
   }
 
   taken(): readonly InboxPosition[] {
@@ -139,14 +147,9 @@ export class MemoryJournal implements Journal {
     limit: number,
     bytesMax = limits.pageBytesMax,
   ): readonly JournalEntry[] {
-    const pruned = this.#pruned.get(address) ?? 0
-    const forgotten = this.#forgotten.get(address) ?? 0
     const found = this.#commits
       .flatMap(commit => commit.entries)
-      .filter(
-        entry =>
-          entry.address === address && entry.seq > Math.max(after, pruned) && entry.position > forgotten,
-      )
+      .filter(entry => entry.address === address && entry.seq > after)
     const page = new EntryPage(limit, bytesMax)
     for (const entry of found) {
       if (page.isFull) break
@@ -158,7 +161,9 @@ export class MemoryJournal implements Journal {
   recordAt(address: Address, seq: number): ActorRecord | undefined {
     const actor = this.#actors.get(address)
     if (actor === undefined) return undefined
-    return normalise([...actor.snapshots, actor.change.record].findLast(record => record.seq <= seq))
+    const base = this.#bases.get(address)
+    const later = [...actor.snapshots, actor.change.record].filter(record => record.seq > (base?.seq ?? 0))
+    return normalise([base, ...later].findLast(record => record !== undefined && record.seq <= seq))
   }
 
   list(query: ListQuery): readonly ListedActor[] {
@@ -225,11 +230,13 @@ export class MemoryJournal implements Journal {
   }
 
   *commits(after: number): IterableIterator<StoredCommit> {
-    for (const commit of this.#commits) {
-      if (commit.first <= after && commit.first + commit.entries.length - 1 <= after) continue
-      const { records, pending: _, ...rest } = commit
-      yield normalise({ ...rest, records: records.map(change => change.record) })
-    }
+    for (const { last, ...commit } of this.#commits)
+      if (commit.first > after || last > after) yield normalise(commit)
+  }
+
+  *published(after: number): IterableIterator<CommitEvents> {
+    for (const { first, last, published } of this.#commits)
+      if (first > after || last > after) yield normalise({ last, published })
   }
 
   fingerprint(type: string, version: string, found: string): string {
@@ -239,39 +246,40 @@ export class MemoryJournal implements Journal {
     return recorded
   }
 
-  prune(address: Address, seq: number): number {
-    const snapshots = this.#actors.get(address)?.snapshots ?? []
-    if (snapshots.length < SNAPSHOTS_KEPT) return 0
-    const from = this.#pruned.get(address) ?? 0
-    const to = Math.min(seq, snapshots.at(-SNAPSHOTS_KEPT)!.seq)
-    if (to <= from) return 0
-    const before = this.#entriesKept(address)
-    this.#pruned.set(address, to)
-    // A state whose next entries are gone is nothing to fold from.
-    const kept = snapshots.filter(one => one.seq >= to)
-    this.#actors.set(address, { ...this.#actors.get(address)!, snapshots: kept })
-    return before - this.#entriesKept(address)
-  }
-
-  ended(type: string, until: number, limit: number): readonly Address[] {
+  ended(type: string, until: number, limit: number, from = Number.NEGATIVE_INFINITY): readonly EndedActor[] {
     return [...this.#actors.values()]
       .map(({ change }) => change.record)
-      .filter(({ address, status, at }) => status !== 'active' && at <= until && isRootOf(type, address))
+      .filter(
+        ({ address, status, at }) =>
+          status !== 'active' && at >= from && at <= until && isRootOf(type, address),
+      )
       .sort((a, b) => a.at - b.at || byAddress(a, b))
       .slice(0, limit)
-      .map(({ address }) => address)
+      .map(({ address, at, position }) => ({ address, at, position }))
   }
 
-  forget(address: Address): void {
-    for (const one of [...this.#actors.keys()]) {
-      if (one !== address && !one.startsWith(`${address}/`)) continue
-      this.#actors.delete(one)
-      this.#pruned.delete(one)
-      this.#forgotten.set(one, this.#position)
-    }
-    const isBelow = ({ command: { target } }: KeptLetter) =>
-      target === address || target.startsWith(`${address}/`)
-    this.#letters = this.#letters.filter(letter => !isBelow(letter))
+  #remove({ roots, bases }: Removals): void {
+    const removed = new Set(roots)
+    const stays = (address: Address) => !removed.has(rootOf(address))
+    for (const base of bases) this.#bases.set(base.address, base)
+    for (const map of [this.#actors, this.#bases])
+      for (const address of map.keys()) if (!stays(address)) map.delete(address)
+    this.#letters = this.#letters.filter(letter => stays(letter.command.target))
+    const isKept = ({ address, seq }: Pick<JournalEntry, 'address' | 'seq'>) =>
+      stays(address) && seq > (this.#bases.get(address)?.seq ?? 0)
+    this.#commits = this.#commits
+      .map(commit => ({
+        ...commit,
+        entries: commit.entries.filter(isKept),
+        records: commit.records.filter(isKept),
+        published: commit.published.filter(isKept),
+        deadLetters: commit.deadLetters.filter(letter => stays(letter.command.target)),
+      }))
+      .filter((commit, index, all) => commit.entries.length > 0 || index === all.length - 1)
+  }
+
+  async compact(): Promise<Compacted> {
+    return { bytesBefore: 0, bytesAfter: 0 }
   }
 
   bytes(): number {
@@ -293,10 +301,6 @@ export class MemoryJournal implements Journal {
   flush(): void {}
 
   close(): void {}
-
-  #entriesKept(address: Address): number {
-    return this.entries(address, 0, Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY).length
-  }
 
   #waiting(kind: 'timer' | 'retry'): DueActor[] {
     return [...this.#actors.values()].flatMap(({ change: { record, index } }) => {

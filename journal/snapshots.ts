@@ -3,7 +3,7 @@
  * so many entries, which is what a look into the past folds from.
  */
 
-/** The newest that are kept, whatever their seq. Pruning respects the older. */
+/** The newest that are kept, whatever their seq. */
 export const SNAPSHOTS_KEPT = 2
 
 /** Of each so many entries, but the first so many, the first persisted snapshot stays. */

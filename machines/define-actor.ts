@@ -68,6 +68,11 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
   readonly snapshotEvery?: number
   /** How long an actor is kept after it has ended, in milliseconds. Default: forever. */
   readonly retainMs?: number
+  /**
+   * The part of an actor's history that is kept: the newest `entries`, and all entries younger than `ms` milliseconds.
+   * Its state is not affected. Default: all of it.
+   */
+  readonly keep?: Behaviour['keep']
 }
 
 type None = Record<never, never>
@@ -220,6 +225,7 @@ export function assembled(
     }),
     snapshotEvery: definition.snapshotEvery ?? limits.snapshotEvery,
     ...(retainMs !== undefined && { retainMs }),
+    ...(definition.keep !== undefined && { keep: { ...definition.keep } }),
     checkInput: input => checkAgainst(schemas?.input, input),
     checkEvent: event => {
       const events: Readonly<Record<string, StandardSchemaV1 | undefined>> = schemas?.events ?? {}

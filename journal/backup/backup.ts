@@ -8,10 +8,12 @@
  * What is restored goes on from the backup's position: attempts of activities that were owed then are made again
  * under their keys, whatever became of them since. Beside the original it would be a second life of the same actors.
  */
+
 import type { BackedUp } from '../../actors/journal.js'
 import { limits } from '../../actors/limits.js'
 import { assertNotHeld } from '../files/hold.js'
 import { inWorker } from '../threads/in-worker.js'
+import { readByThread } from '../threads/reading-threads.js'
 import { readManifest } from './manifest.js'
 import type { Task } from './tasks.js'
 import { wholeDirectory } from './whole-directory.js'
@@ -50,6 +52,6 @@ function copy(kind: Task['kind'], from: string, to: string, { signal }: CopyOpti
   return wholeDirectory(to, unfinished => {
     signal?.throwIfAborted()
     const task: Task = { kind, from, to: unfinished, stepPages, syncBytes }
-    return inWorker<BackedUp>('copy', task, `a ${kind}`, signal)
+    return readByThread(from, inWorker<BackedUp>('copy', task, `a ${kind}`, signal))
   })
 }

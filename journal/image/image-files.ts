@@ -2,9 +2,11 @@
  * Images of journals as files, made and opened in a thread of their own: no commit and no step waits for it. What is asked
  * for at once it does side by side; then it waits for more, as shards come one after the other, until it is told to rest.
  */
+
 import type { Worker } from 'node:worker_threads'
 import type { ImageFacts } from '../../actors/image.js'
 import { type Answer, outcomeOf } from '../threads/answer.js'
+import { readByThread } from '../threads/reading-threads.js'
 import { startThread } from '../threads/start-thread.js'
 import type { MakeTask } from './make-image.js'
 import type { OpenTask } from './open-image.js'
@@ -28,7 +30,10 @@ export class ImageFiles {
    * closed meanwhile: there may be part of one, and of `<file>.db`.
    */
   async pack(directory: string, file: string): Promise<ImageFacts> {
-    return (await this.#do({ kind: 'make', from: directory, file }, 'the making of an image'))!
+    return (await readByThread(
+      directory,
+      this.#do({ kind: 'make', from: directory, file }, 'the making of an image'),
+    ))!
   }
 
   /**

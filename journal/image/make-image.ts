@@ -47,7 +47,7 @@ const COPIED_IN_PART: Readonly<Record<string, string>> = {
   segment_records: 'number > @settled',
 }
 /** History, and what only helps to fold it again. */
-const LEFT = ['page', 'snapshot']
+const LEFT = ['page', 'snapshot', 'history_base', 'removed_entry', 'segment_to_check']
 
 /** Packing costs more than it saves beyond this: records are short and alike. */
 const LEVEL = 1

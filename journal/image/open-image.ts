@@ -2,7 +2,7 @@
  * Makes a journal of an image that has arrived: unpacked, held against what it must be, marked as far as it goes.
  *
  * Invariants: nothing is taken on trust: not one byte, nor where the chain, the entries and the log stand; an older
- * schema is brought up to date, a newer one refused. Live actors get a persisted snapshot as they are, from which
+ * schema is brought up to date, a newer one refused. Live actors get a base record as they are, from which
  * what comes can be folded again.
  */
 import { createHash } from 'node:crypto'
@@ -50,7 +50,7 @@ export async function openImage({ file, to, facts }: OpenTask): Promise<void> {
       if (what in found && found[what as keyof typeof found] !== value)
         throw damaged(files, `${what} ${String(value)}`, String(found[what as keyof typeof found]))
     for (const segment of unsettledSegments(db, segments)) contentsOf(segment)
-    keepSnapshots(db)
+    keepBases(db)
     new HighWaterFile(files.highWater, end, 1).close()
   } finally {
     db.close()
@@ -68,9 +68,9 @@ function assertReadable(schema: number, { journal }: JournalFiles): void {
     )
 }
 
-function keepSnapshots(db: Connection): void {
+function keepBases(db: Connection): void {
   db.exec(
-    `INSERT INTO snapshot (actor, seq, checksum, record)
+    `INSERT INTO history_base (actor, seq, checksum, record)
      SELECT no, seq, checksum, record FROM actor WHERE status = 'active'`,
   )
 }

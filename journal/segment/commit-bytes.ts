@@ -32,6 +32,7 @@ import {
   pendingBytes,
   recordAt,
   recordsIn,
+  removalsIn,
   tailOf,
   unpackPending,
 } from './segment.js'
@@ -133,7 +134,7 @@ function commitOf(bytes: Buffer): LoggedCommit {
         const record = digest === undefined ? unpackRecord(bytes) : recordOn(bytes, digest, before, log)
         return { record, index, persistSnapshot }
       })
-      const commit: Commit = { ...rest, records: whole }
+      const commit: Commit = { ...rest, records: whole, ...removalsIn(records, whole.length) }
       keepPacked(commit, { entries, records })
       return commit
     },

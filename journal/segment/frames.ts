@@ -54,7 +54,15 @@ export function frameCount(joined: Buffer): number {
 export function frameAt(joined: Buffer, index: number): Buffer {
   const count = frameCount(joined)
   if (index < 0 || index >= count) throw new RangeError(`part ${index} of ${count}`)
-  const start =
-    index === 0 ? frameHeadBytes(count) : joined.readUInt32LE(COUNT_BYTES + (index - 1) * END_BYTES)
-  return joined.subarray(start, joined.readUInt32LE(COUNT_BYTES + index * END_BYTES))
+  return joined.subarray(frameStart(joined, index), frameStart(joined, index + 1))
+}
+
+export function isEmptyFrame(joined: Buffer, index: number): boolean {
+  return frameStart(joined, index) === frameStart(joined, index + 1)
+}
+
+function frameStart(joined: Buffer, index: number): number {
+  return index === 0
+    ? frameHeadBytes(frameCount(joined))
+    : joined.readUInt32LE(COUNT_BYTES + (index - 1) * END_BYTES)
 }

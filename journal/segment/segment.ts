@@ -6,10 +6,17 @@
 import { hash } from 'node:crypto'
 import { decode, writeKnown } from '../../actors/codec.js'
 import type { Command } from '../../actors/command.js'
-import type { Commit, DeadLetter, JournalEntry, RecordIndex, SettledLetter } from '../../actors/commit.js'
+import type {
+  Commit,
+  DeadLetter,
+  JournalEntry,
+  RecordIndex,
+  Removals,
+  SettledLetter,
+} from '../../actors/commit.js'
 import { limits } from '../../actors/limits.js'
 import type { StatesBefore } from '../../actors/logged-commit.js'
-import { FrameWriter, frameAt, frameCount } from './frames.js'
+import { FrameWriter, frameAt, frameCount, isEmptyFrame } from './frames.js'
 import {
   commandRow,
   deadLetterRow,
@@ -21,6 +28,7 @@ import {
   recordHead,
   settledLetterRow,
   unpackEntry,
+  unpackRecord,
   writeEntry,
   writeRecord,
 } from './rows.js'
@@ -65,6 +73,7 @@ export interface SegmentContents {
   readonly records: readonly RecordContents[]
   readonly deadLetters: readonly DeadLetter[]
   readonly settledLetters: readonly SettledLetter[]
+  readonly removals?: Removals
 }
 
 export interface RecordContents {
@@ -74,7 +83,7 @@ export interface RecordContents {
   readonly persistSnapshot: boolean
 }
 
-/** The parts of a segment's records: pending commands, all indexes, then each record. */
+/** The parts of a segment's records: pending commands, all indexes, each record; then, if there are any, the removals and their base records. */
 const PENDING_AT = 0
 const INDEXES_AT = 1
 const FIRST_RECORD_AT = 2
@@ -145,11 +154,11 @@ function writeEntries(
 
 function writeRecords(
   frames: FrameWriter,
-  { pending, records }: Commit,
+  { pending, records, removals }: Commit,
   statesBefore: StatesBefore = noneBefore,
 ): void {
   const { to } = frames
-  frames.begin(FIRST_RECORD_AT + records.length)
+  frames.begin(FIRST_RECORD_AT + records.length + (removals === undefined ? 0 : 1 + removals.bases.length))
   writeKnown(to, pending.map(commandRow.pack))
   frames.endPart()
   writeKnown(
@@ -163,6 +172,51 @@ function writeRecords(
     writeRecord(to, record, isLarge ? statesBefore(record.address) : undefined)
     frames.endPart()
   }
+  if (removals === undefined) return
+  writeKnown(to, [removals.roots, removals.isErasure])
+  frames.endPart()
+  for (const base of removals.bases) {
+    writeRecord(to, base)
+    frames.endPart()
+  }
+}
+
+/** @param count number of records in the segment. */
+export function removalsIn(records: Buffer, count: number): Pick<Commit, 'removals'> {
+  const length = frameCount(records) - FIRST_RECORD_AT - count - 1
+  if (length < 0) return {}
+  const [roots, isErasure] = decode(recordAt(records, count)) as [string[], boolean]
+  const bases = Array.from({ length }, (_, index) => unpackRecord(baseAt(records, count, index)))
+  return { removals: { roots, bases, isErasure } }
+}
+
+/** The bytes of a base record. @param count number of records in the segment. */
+export function baseAt(records: Buffer, count: number, index: number): Buffer {
+  return recordAt(records, count + 1 + index)
+}
+
+/** Indexes of the entries that were not removed. */
+export function keptIndexes(entries: Buffer): number[] {
+  return [...Array(entryCount(entries)).keys()].filter(index => !isEmptyFrame(entries, index))
+}
+
+/**
+ * A settled segment's entries with only those at some indexes, and the events that they published. Dead letters and commands to
+ * other shards are left out: the first are in their table, the second were sent.
+ * @param first position of the segment's first entry.
+ */
+export function withEntriesAt(entries: Buffer, first: number, indexes: readonly number[]): Buffer {
+  const kept = new Set(indexes)
+  const { published, settledLetters } = tailOf(entries)
+  const events = published.filter(({ position }) => kept.has(position - first))
+  entryFrames.begin(frameCount(entries))
+  for (let index = 0; index < entryCount(entries); index++) {
+    if (kept.has(index)) entryFrames.to.writeBytes(frameAt(entries, index))
+    entryFrames.endPart()
+  }
+  writeKnown(entryFrames.to, [events.map(publishedRow.pack), [], settledLetters.map(settledLetterRow.pack)])
+  entryFrames.endPart()
+  return entryFrames.finish()
 }
 
 const noneBefore: StatesBefore = () => undefined
@@ -242,15 +296,17 @@ export function recordsIn(records: Buffer): SegmentRecord[] {
 
 export function contentsOf({ entries, records }: PackedSegment): SegmentContents {
   const { deadLetters, settledLetters } = tailOf(entries)
+  const stored = recordsIn(records)
   return {
     entries: Array.from({ length: entryCount(entries) }, (_, at) => entryHead(frameAt(entries, at))),
-    records: recordsIn(records).map(({ bytes, index, persistSnapshot }) => ({
+    records: stored.map(({ bytes, index, persistSnapshot }) => ({
       record: recordHead(bytes),
       index,
       persistSnapshot,
     })),
     deadLetters,
     settledLetters,
+    ...removalsIn(records, stored.length),
   }
 }
 

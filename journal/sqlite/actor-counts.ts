@@ -12,9 +12,13 @@ export function actorCounts(table: ActorTable, unsettled: Unsettled): ActorCount
     counts.set(key, { type, version, status, count: (counts.get(key)?.count ?? 0) + by })
   }
   for (const { count, ...kind } of table.counts()) add(kind, count)
+  for (const root of unsettled.removedRoots()) {
+    const row = table.kind(root)
+    if (row !== undefined) add(row, -1)
+  }
   for (const { address, version, status } of unsettled.actors()) {
     if (parentOf(address) !== undefined) continue
-    const row = table.kind(address)
+    const row = unsettled.isRemoved(address) ? undefined : table.kind(address)
     if (row !== undefined) add(row, -1)
     add({ type: idOf(address).type, version, status }, 1)
   }

@@ -8,25 +8,21 @@
 import { crc32 } from 'node:zlib'
 import { type Address, decodeToken, encodeToken, idOf } from '../../actors/address.js'
 import { SetupError } from '../../actors/errors.js'
-import type { ActorCount, ListedActor, StoredRecord } from '../../actors/journal.js'
+import type { ActorCount, EndedActor, ListedActor, StoredRecord } from '../../actors/journal.js'
 import type { ActorRecord } from '../../actors/record.js'
+import { type LetterPlace, letterId } from '../letter-id.js'
 import { listedActor } from '../query.js'
 import { unpackRecord } from '../segment/rows.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../snapshots.js'
 import { readAttributes } from './attribute-text.js'
-import type { Connection, Statement } from './database.js'
+import { type Connection, type Statement, statementCache } from './database.js'
 
 /** Something found damaged and worked around. */
 export interface Damage {
-  readonly what: 'record' | 'snapshot' | 'high-water'
+  readonly what: 'record' | 'snapshot' | 'high-water' | 'segment' | 'compaction'
   readonly address?: Address
   readonly seq?: number
   readonly reason: string
-}
-
-export interface EndedActor {
-  readonly address: Address
-  readonly at: number
 }
 
 /** One that owes work; its record is opened when it is asked for. */
@@ -63,8 +59,13 @@ const VISIBLE = 'NOT hidden(address)'
 /** An address with nothing below its key. */
 const IS_ROOT = "instr(substr(address, instr(address, '/') + 1), '/') = 0"
 
+/** The rows of a table that are of some roots or their children. Takes the roots as a JSON array; '0' follows '/' in ASCII. */
+export function inFamilies(table: string): string {
+  return `json_each(?) AS root CROSS JOIN ${table} ON address = root.value
+    OR (address > root.value || '/' AND address < root.value || '0')`
+}
+
 export class ActorTable {
-  readonly #db: Connection
   readonly #file: string
   readonly #report: (damage: Damage) => void
   readonly #record: Statement
@@ -75,10 +76,10 @@ export class ActorTable {
   readonly #newest: Statement
   readonly #listed: Statement
   /** One a shape of query: a handful. */
-  #prepared = new Map<string, Statement>()
+  readonly #prepare: (sql: string) => Statement
 
   constructor(db: Connection, file: string, report: (damage: Damage) => void) {
-    this.#db = db
+    this.#prepare = statementCache(db)
     this.#file = file
     this.#report = report
     this.#record = db.prepare('SELECT no, seq, checksum, record FROM actor WHERE address = ?')
@@ -134,7 +135,7 @@ export class ActorTable {
    */
   older(address: Address, seq: number, reason: string): ActorRecord {
     this.#report({ what: 'record', address, seq, reason })
-    const older = this.snapshotAt(address, Number.MAX_SAFE_INTEGER)
+    const older = this.snapshotAt(address, Number.MAX_SAFE_INTEGER) ?? this.baseAt(address, seq)
     if (older === undefined) throw this.#corrupt(address, reason)
     return older
   }
@@ -158,13 +159,33 @@ export class ActorTable {
   }
 
   /** Roots of a type that ended at or before `until`, oldest first, as far as no newer commit has them. */
-  ended(type: string, until: number, limit: number): EndedActor[] {
+  ended(type: string, until: number, limit: number, from: number): EndedActor[] {
     return this.#prepare(
-      `SELECT address, at FROM actor
-       WHERE substr(address, 1, instr(address, '/')) = ? AND at <= ?
+      `SELECT address, at, position FROM actor
+       WHERE substr(address, 1, instr(address, '/')) = ? AND at BETWEEN ? AND ?
          AND status <> 'active' AND ${IS_ROOT} AND ${VISIBLE}
        ORDER BY at LIMIT ?`,
-    ).all(`${encodeToken(type)}/`, until, limit) as EndedActor[]
+    ).all(`${encodeToken(type)}/`, from, until, limit) as EndedActor[]
+  }
+
+  /** The record after the last pruned entry, if that is at or before `seq`. */
+  baseAt(address: Address, seq: number): ActorRecord | undefined {
+    const sql = `SELECT seq, checksum, record FROM history_base
+      WHERE actor = (SELECT no FROM actor WHERE address = ?) AND seq <= ?`
+    return this.#firstWhole(this.#prepare(sql).all(address, seq) as StoredRow[], address)
+  }
+
+  /** The kind (actor-index.ts) of each row of these roots and their children. */
+  kindsOf(roots: readonly Address[]): number[] {
+    return this.#prepare(`SELECT kind FROM ${inFamilies('actor')}`)
+      .pluck()
+      .all(JSON.stringify(roots)) as number[]
+  }
+
+  /** Ids of the settled dead letters of these roots and their children. */
+  lettersOf(roots: readonly Address[]): string[] {
+    const sql = `SELECT segment AS "commit", ordinal FROM ${inFamilies('dead_letter')}`
+    return (this.#prepare(sql).all(JSON.stringify(roots)) as LetterPlace[]).map(letterId)
   }
 
   /** An actor's row as lists show it. */
@@ -205,18 +226,16 @@ export class ActorTable {
     seq: number,
     { before, newest }: { before: number; newest: number } = EVERY_SNAPSHOT,
   ): ActorRecord | undefined {
-    for (const row of this.#snapshots.all({ address, seq, before, newest }) as StoredRow[]) {
+    return this.#firstWhole(this.#snapshots.all({ address, seq, before, newest }) as StoredRow[], address)
+  }
+
+  #firstWhole(rows: readonly StoredRow[], address: Address): ActorRecord | undefined {
+    for (const row of rows) {
       const record = opened(row, address)
       if (typeof record !== 'string') return record
       this.#report({ what: 'snapshot', address, seq: row.seq, reason: record })
     }
     return undefined
-  }
-
-  #prepare(sql: string): Statement {
-    const prepared = this.#prepared.get(sql) ?? this.#db.prepare(sql)
-    this.#prepared.set(sql, prepared)
-    return prepared
   }
 
   #corrupt(address: Address, reason: string): SetupError {

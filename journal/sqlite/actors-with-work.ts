@@ -16,9 +16,10 @@ export class ActorsWithWork {
   /** Not settled when this began, in order; and the first of them that was not looked at. */
   readonly #addresses: readonly Address[]
   #next = 0
-  #after: Address = ''
+  #after: Address
 
-  constructor(table: ActorTable, records: Records, unsettled: () => Unsettled) {
+  constructor(table: ActorTable, records: Records, unsettled: () => Unsettled, after: Address) {
+    this.#after = after
     this.#table = table
     this.#records = records
     this.#unsettled = unsettled

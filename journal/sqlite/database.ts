@@ -3,6 +3,7 @@
  *
  * Invariant: no SQLite error leaves the room under its own name when it has a name of ours.
  */
+import { statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type Database from 'better-sqlite3'
 import { isJournalFull, SetupError } from '../../actors/errors.js'
@@ -32,6 +33,7 @@ export interface ConnectionOptions {
 /** @throws SetupError when the file cannot be opened, or is none of ours. */
 export function connect(file: string, options: ConnectionOptions): Connection {
   return translating(file, () => {
+    const inode = options.readOnly ? inodeOf(file) : undefined
     const db = openDatabase(file, {
       readonly: options.readOnly,
       fileMustExist: options.readOnly,
@@ -42,12 +44,19 @@ export function connect(file: string, options: ConnectionOptions): Connection {
       db.pragma(`cache_size = -${CACHE_KIB}`)
       db.pragma('temp_store = MEMORY')
       if (!options.readOnly) makeWritable(db, options)
-      return db
+      if (inode === undefined || inode === inodeOf(file)) return db
     } catch (error) {
       db.close()
-      throw error
+      if (inode === undefined || inode === inodeOf(file)) throw error
     }
+    // A compaction has replaced the file before this reader had its lock.
+    db.close()
+    return connect(file, options)
   })
+}
+
+function inodeOf(file: string): number | undefined {
+  return statSync(file, { throwIfNoEntry: false })?.ino
 }
 
 function makeWritable(db: Connection, { durability, bytesMax }: ConnectionOptions): void {
@@ -86,6 +95,15 @@ export function checkpoint(db: Connection): boolean {
     throw error
   } finally {
     db.pragma(`busy_timeout = ${BUSY_MS_MAX}`)
+  }
+}
+
+/** Prepares each statement when it is first used. */
+export function statementCache(db: Connection): (sql: string) => Statement {
+  const statements = new Map<string, Statement>()
+  return sql => {
+    if (!statements.has(sql)) statements.set(sql, db.prepare(sql))
+    return statements.get(sql)!
   }
 }
 

@@ -39,10 +39,12 @@ export class HistoryTable {
   }
 
   /** Entries after a seq: at most `limit`, and none after the one that reaches `bytesMax`. */
-  entries(address: Address, after: number, limit: number, bytesMax: number): readonly JournalEntry[] {
+  entries(address: Address, afterSeq: number, limit: number, bytesMax: number): readonly JournalEntry[] {
     const page = new EntryPage(limit, bytesMax)
     const unsettled = this.#unsettled().entriesOf(address)
-    this.#fill(page, address, after, unsettled[0]?.seq ?? Number.POSITIVE_INFINITY)
+    const after = Math.max(afterSeq, this.#unsettled().baseOf(address)?.seq ?? 0)
+    if (!this.#unsettled().isRemoved(address))
+      this.#fill(page, address, after, unsettled[0]?.seq ?? Number.POSITIVE_INFINITY)
     for (const { seq, segment, index } of unsettled) {
       if (page.isFull) break
       if (seq > after) page.add(entryAt(segment.entries, index), entryBytes(segment.entries, index))

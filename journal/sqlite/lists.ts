@@ -5,7 +5,14 @@
  * read.
  */
 import { type Address, idOf, parentOf } from '../../actors/address.js'
-import type { ActorCount, ListedActor, ListFilter, ListQuery, Shares } from '../../actors/journal.js'
+import type {
+  ActorCount,
+  EndedActor,
+  ListedActor,
+  ListFilter,
+  ListQuery,
+  Shares,
+} from '../../actors/journal.js'
 import { byAddress, listedActor, matches } from '../query.js'
 import { actorCounts } from './actor-counts.js'
 import type { ActorIndex } from './actor-index.js'
@@ -54,12 +61,13 @@ export class Lists {
   }
 
   /** Roots of a type that ended at or before `until`, those that ended first before the others. */
-  ended(type: string, until: number, limit: number): Address[] {
-    const unsettled = [...this.#unsettled().actors()].filter(actor => hasEnded(actor, type, until))
-    return [...unsettled, ...this.#table.ended(type, until, limit)]
+  ended(type: string, until: number, limit: number, from: number): EndedActor[] {
+    const recent = this.#unsettled().hasEnded(until) ? [...this.#unsettled().actors()] : []
+    const unsettled = recent.filter(actor => actor.at >= from && hasEnded(actor, type, until))
+    return [...unsettled, ...this.#table.ended(type, until, limit, from)]
       .sort((a, b) => a.at - b.at || byAddress(a, b))
       .slice(0, limit)
-      .map(({ address }) => address)
+      .map(({ address, at, position }) => ({ address, at, position }))
   }
 
   /** Calls `take` with each matching actor, in address order, until it returns false. */
@@ -98,14 +106,18 @@ export class Lists {
 
   #now(address: Address): ListedActor | undefined {
     const unsettled = this.#unsettled().find(address)
-    return unsettled === undefined ? this.#table.listed(address) : listedActor(unsettled, unsettled.index)
+    if (unsettled !== undefined) return listedActor(unsettled, unsettled.index)
+    return this.#unsettled().isRemoved(address) ? undefined : this.#table.listed(address)
   }
 
   /** Corrects the count for actors whose rows are out of date. */
   #corrected(rows: NonNullable<ReturnType<ActorIndex['count']>>, filter: ListFilter): number {
+    const unsettled = this.#unsettled()
     let { count } = rows
-    for (const actor of this.#unsettled().actors()) {
-      if (rows.kinds.has(this.#index.kindOf(actor.address) ?? 0)) count--
+    for (const kind of this.#table.kindsOf(unsettled.removedRoots())) if (rows.kinds.has(kind)) count--
+    for (const actor of unsettled.actors()) {
+      if (!unsettled.isRemoved(actor.address) && rows.kinds.has(this.#index.kindOf(actor.address) ?? 0))
+        count--
       if (matches(filter, listedActor(actor, actor.index))) count++
     }
     return count

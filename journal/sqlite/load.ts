@@ -43,6 +43,8 @@ export function checkHighWater(
     })
   const marked = segments.stub(mark.number)
   if (marked?.hash.equals(mark.hash)) return
+  // The mark may lag so far that its commit was removed since. `next` checks that the gap is covered by a hash.
+  if (marked === undefined && segments.next(mark.number)?.keptHash) return
   throw truncated(files, `its commit at position ${mark.position} is not the one that was made`, {
     from: marked?.first ?? end.position + 1,
     to: mark.position,
@@ -75,7 +77,12 @@ export function readSettled(db: Connection): Settled {
  * @throws SetupError `JournalCorrupt` when the tail is damaged.
  */
 export function* unsettledSegments(db: Connection, segments: SegmentTable): IterableIterator<Segment> {
-  for (const { stub, entries, records } of segments.walkFrom(readSettled(db).number + 1)) {
+  yield* wholeSegments(segments, readSettled(db).number)
+}
+
+/** The commits after the one of that number, with their records. @throws SetupError `JournalCorrupt` */
+export function* wholeSegments(segments: SegmentTable, after: number): IterableIterator<Segment> {
+  for (const { stub, entries, records } of segments.walkFrom(after + 1)) {
     if (entries === undefined || records === undefined) throw segments.corrupt(stub, 'part of it is gone')
     yield { ...stub, entries, records }
   }

@@ -7,13 +7,14 @@
  * Invariants: bytes held are bounded by the limits on unsettled segments; an actor found here is no older than
  * its row; dropping a generation loses nothing, it is made again from the segments.
  */
-import type { Address } from '../../actors/address.js'
-import type { RecordIndex } from '../../actors/commit.js'
+import { type Address, rootOf } from '../../actors/address.js'
+import type { RecordIndex, Removals } from '../../actors/commit.js'
 import type { KeptLetter } from '../../actors/journal.js'
 import type { StateAt } from '../../actors/logged-commit.js'
 import { letterId } from '../letter-id.js'
 import { isPatched, type RecordHead, stateIn, statePatched, wholeRecord } from '../segment/rows.js'
 import {
+  baseAt,
   type PackedSegment,
   type RecordContents,
   recordAt,
@@ -41,11 +42,22 @@ export interface KeptRecord {
 
 export class MemTable {
   readonly segments: PackedSegment[] = []
+  /** Includes removed actors; `get` leaves those out. */
   readonly actors = new Map<Address, UnsettledActor>()
   /** By id, in the order in which they came. */
   readonly deadLetters = new Map<string, KeptLetter>()
   /** Ids of letters, of this generation or before it, that are gone. */
   readonly settledLetters = new Set<string>()
+  /** Roots that were removed with their children, each with the last position at that time. */
+  readonly removed = new Map<Address, number>()
+  /** Of actors whose history was pruned, the record after the last pruned entry. */
+  readonly bases = new Map<Address, KeptRecord & { readonly position: number }>()
+  /** Number of the last commit with an erasure; 0: none. */
+  erasure = 0
+  /** The earliest time at which an actor here has ended. */
+  endedSince = Number.POSITIVE_INFINITY
+  /** Removed actors whose address is in use again. */
+  readonly #replaced: UnsettledActor[] = []
   bytes = 0
   /** Of states that are held besides: their commits have them only as what changed. */
   statesBytes = 0
@@ -55,7 +67,10 @@ export class MemTable {
     this.#before = before
   }
 
-  add(segment: PackedSegment, { entries, records, deadLetters, settledLetters }: SegmentContents): void {
+  add(
+    segment: PackedSegment,
+    { entries, records, deadLetters, settledLetters, removals }: SegmentContents,
+  ): void {
     const ordinal = this.segments.push(segment) - 1
     this.bytes += segment.entries.length + segment.records.length
     deadLetters.forEach((letter, at) => {
@@ -68,10 +83,57 @@ export class MemTable {
       const { address, seq } = entries[at]!
       this.actors.get(address)?.addEntry(seq, ordinal, at)
     }
+    if (removals !== undefined) this.#remove(removals, segment, records.length)
+  }
+
+  get(address: Address): UnsettledActor | undefined {
+    const actor = this.actors.get(address)
+    return actor === undefined || this.removes(address, actor.position) ? undefined : actor
+  }
+
+  baseOf(address: Address): KeptRecord | undefined {
+    const base = this.bases.get(address)
+    return base === undefined || this.removes(address, base.position) ? undefined : base
+  }
+
+  /** Whether the actor that had the address at a position was removed in this generation. By default: any earlier actor. */
+  removes(address: Address, position = 0): boolean {
+    return this.removed.size > 0 && position <= (this.removed.get(rootOf(address)) ?? -1)
+  }
+
+  keptActors(): UnsettledActor[] {
+    return [...this.actors.values()].filter(actor => !this.removes(actor.address, actor.position))
+  }
+
+  removedActors(): UnsettledActor[] {
+    if (this.removed.size === 0) return []
+    return [...this.#replaced, ...this.actors.values()].filter(actor =>
+      this.removes(actor.address, actor.position),
+    )
+  }
+
+  /** Settles those of the letters that are for the roots or their children. */
+  settleLettersOf(roots: readonly Address[], letters: Iterable<KeptLetter>): void {
+    const removed = new Set(roots)
+    for (const { id, command } of letters)
+      if (removed.has(rootOf(command.target))) this.settledLetters.add(id)
+  }
+
+  #remove({ roots, bases, isErasure }: Removals, segment: PackedSegment, recordCount: number): void {
+    for (const [index, { address, seq, position }] of bases.entries())
+      this.bases.set(address, { seq, position, record: baseAt(segment.records, recordCount, index) })
+    for (const root of roots) this.removed.set(root, segment.last)
+    this.settleLettersOf(roots, this.deadLetters.values())
+    if (isErasure) this.erasure = segment.number
   }
 
   #addRecord({ record, index, persistSnapshot }: RecordContents, segment: PackedSegment, at: number): void {
     let actor = this.actors.get(record.address)
+    if (actor !== undefined && this.removes(actor.address, actor.position)) {
+      this.#replaced.push(actor)
+      actor = undefined
+    }
+    if (record.status !== 'active' && record.at < this.endedSince) this.endedSince = record.at
     const bytes = recordAt(segment.records, at)
     const state = isPatched(bytes) ? this.#stateOf(record, bytes, actor) : undefined
     if (state !== undefined) this.statesBytes += state.length

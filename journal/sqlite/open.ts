@@ -110,11 +110,9 @@ function openFiles(
   if (hold !== undefined) closing.add(() => hold.release(closing.isWhole))
   // Before the database: a mark read after it could be of a commit made in between.
   const mark = readHighWater(files.highWater)
-  const db = connect(files.journal, {
-    readOnly,
-    durability,
-    bytesMax: readOnly ? undefined : options.bytesMax,
-  })
+  const open = () =>
+    connect(files.journal, { readOnly, durability, bytesMax: readOnly ? undefined : options.bytesMax })
+  let db = open()
   closing.add(() => db.close())
   migrate(db, files.journal, readOnly)
   const segments = new SegmentTable(db, files.journal)
@@ -136,7 +134,12 @@ function openFiles(
   return {
     files,
     db,
-    segments,
+    reconnect: () => {
+      db.close()
+      db = open()
+      db.pragma('query_only = ON')
+      return db
+    },
     wasKilled: hold?.wasKilled ?? false,
     isCopy: hasThread && durability === 'normal',
     limits: bounds,

@@ -48,18 +48,29 @@ export class Records {
 
   stateOf(address: Address): StateAt | undefined {
     const actor = this.#unsettled().find(address)
-    return actor === undefined ? this.#states.find(address) : actor.stateAt
+    if (actor !== undefined) return actor.stateAt
+    return this.#unsettled().isRemoved(address) ? undefined : this.#states.find(address)
   }
 
-  /** The newest record or persisted snapshot at or before `seq`. */
+  /** The newest record, persisted snapshot or base of a pruned history at or before `seq`. */
   recordAt(address: Address, seq: number): ActorRecord | undefined {
+    const hasRows = !this.#unsettled().isRemoved(address)
+    const found = this.#snapshotAt(address, seq, hasRows)
+    const base = this.#unsettled().baseOf(address)
+    if (base === undefined) return found ?? (hasRows ? this.#table.baseAt(address, seq) : undefined)
+    if (found !== undefined && found.seq > base.seq) return found
+    return base.seq <= seq ? unpackRecord(base.record) : undefined
+  }
+
+  #snapshotAt(address: Address, seq: number, hasRows: boolean): ActorRecord | undefined {
     const actor = this.#unsettled().find(address)
-    if (actor === undefined) return this.#table.recordAt(address, seq)
+    if (actor === undefined) return hasRows ? this.#table.recordAt(address, seq) : undefined
     const newest = actor.seq <= seq ? actor.record : undefined
     if (newest !== undefined) return unpackRecord(newest)
     const snapshots = this.#unsettled().snapshotsOf(address)
     const found = snapshots.findLast(kept => kept.seq <= seq)
     if (found !== undefined) return unpackRecord(found.record)
+    if (!hasRows) return undefined
     return this.#table.snapshotAt(address, seq, {
       before: snapshots[0]?.seq ?? Number.MAX_SAFE_INTEGER,
       newest: Math.max(0, SNAPSHOTS_KEPT - snapshots.length),
@@ -67,7 +78,7 @@ export class Records {
   }
 
   #settled(address: Address): StoredRecord | undefined {
-    if (this.#filter?.isAbsent(address)) return undefined
+    if (this.#filter?.isAbsent(address) || this.#unsettled().isRemoved(address)) return undefined
     const stored = this.#table.read(address)
     if (stored === undefined) this.#filter?.missed()
     return stored

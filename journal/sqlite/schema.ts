@@ -281,6 +281,30 @@ const lists = `
     FROM actor;
 `
 
+/** Removal of entries from segments (writer/segment-cleaner.ts), and histories that begin after an actor's first entry. */
+const removals = `
+  -- Covers what is left of a rewritten segment, or the gap before a segment whose predecessors are gone.
+  ALTER TABLE segment ADD COLUMN kept_hash BLOB;
+  -- Entries that are in no history any more, but still in their segment.
+  CREATE TABLE removed_entry (position INTEGER PRIMARY KEY) STRICT;
+  -- Segments that hold a deleted dead letter, or entries of actors that an earlier release has removed.
+  CREATE TABLE segment_to_check (number INTEGER PRIMARY KEY) STRICT;
+  INSERT INTO segment_to_check SELECT number FROM segment WHERE live > 0 AND live <= last - first;
+  CREATE TRIGGER dead_letter_removed AFTER DELETE ON dead_letter BEGIN
+    INSERT OR IGNORE INTO segment_to_check VALUES (old.segment);
+  END;
+  -- The record after the last pruned entry, onto which the remaining ones are folded.
+  CREATE TABLE history_base (
+    actor INTEGER PRIMARY KEY,
+    seq INTEGER NOT NULL,
+    checksum INTEGER NOT NULL,
+    record BLOB NOT NULL
+  ) STRICT;
+`
+
+/** For a reader of the schemas before that. */
+const withoutRemovals = 'CREATE TEMP TABLE history_base (actor, seq, checksum, record);'
+
 /** The schema of the first release. */
 const SCHEMA_WITHOUT_LISTS = 9
 /**
@@ -308,6 +332,7 @@ const migrations: readonly string[] = [
   quarantine,
   losses,
   lists,
+  removals,
 ]
 
 /** The schema this code reads and writes. */
@@ -334,7 +359,8 @@ export function migrate(db: Connection, file: string, readOnly: boolean): void {
       { file, found, known: schemaVersion },
     )
   if (found === schemaVersion) return
-  if (readOnly && found === SCHEMA_WITHOUT_LISTS) return void db.exec(withoutLists)
+  if (readOnly && found >= SCHEMA_WITHOUT_LISTS)
+    return void db.exec([withoutLists, withoutRemovals].slice(found - SCHEMA_WITHOUT_LISTS).join(''))
   if (readOnly)
     throw new SetupError(
       'JournalTooOld',

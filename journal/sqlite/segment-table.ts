@@ -4,15 +4,28 @@
  *
  * In a journal that began with an image the chain begins with the last commit that the image had settled: of that one
  * there is the hash, and of those before it nothing.
+ *
+ * The chain keeps the hashes of commits as they were made. `kept_hash` covers what removal has changed since: the remaining bytes of a
+ * segment, or the gap between a segment without entries and the row before it.
  */
 import { SetupError } from '../../actors/errors.js'
 import { chainHash, chainStart, type Segment, type SegmentStub, sha256 } from '../segment/segment.js'
-import type { Connection, Statement } from './database.js'
+import { type Connection, type Statement, statementCache } from './database.js'
 import { readImageBase } from './image-base.js'
 
 /** Segments whose entries are kept at hand: reading a history goes through few of them again and again. */
 const ENTRIES_CACHED_MAX = 8
 const COLUMNS = 'number, first, last, at, entries_hash AS entriesHash, records_hash AS recordsHash, hash'
+
+/** Rows on each side that one merge looks at. */
+const MERGED_MAX = 256
+
+/** A segment with the row before it, read together because the writer may merge rows at any time. */
+interface LinkedStub extends SegmentStub {
+  readonly keptHash: Buffer | null
+  readonly beforeNumber: number | null
+  readonly beforeHash: Buffer | null
+}
 
 /** A segment as far as it is kept: entries until they are pruned, records until they are settled. */
 export interface KeptSegment {
@@ -29,7 +42,8 @@ export class SegmentTable {
   readonly #byNumber: Statement
   readonly #byPosition: Statement
   readonly #newest: Statement
-  readonly #firstReaching: Statement
+  readonly #linked: Statement
+  readonly #prepare: (sql: string) => Statement
   readonly #entries: Statement
   readonly #records: Statement
   /** Number of the commit that the chain begins after. */
@@ -39,7 +53,9 @@ export class SegmentTable {
   constructor(db: Connection, file: string) {
     this.#file = file
     this.#base = readImageBase(db)
-    this.#insert = db.prepare('INSERT INTO segment VALUES (?, ?, ?, ?, ?, ?, ?, ?)')
+    this.#insert = db.prepare(
+      'INSERT INTO segment (number, first, last, at, live, entries_hash, records_hash, hash) VALUES (?, ?, ?, ?, ?, ?, ?, ?)',
+    )
     this.#insertEntries = db.prepare('INSERT INTO segment_entries VALUES (?, ?)')
     this.#insertRecords = db.prepare('INSERT INTO segment_records VALUES (?, ?)')
     this.#byNumber = db.prepare(`SELECT ${COLUMNS} FROM segment WHERE number = ?`)
@@ -47,10 +63,18 @@ export class SegmentTable {
       `SELECT ${COLUMNS} FROM segment WHERE last >= ? ORDER BY last, number LIMIT 1`,
     )
     this.#newest = db.prepare(`SELECT ${COLUMNS} FROM segment ORDER BY number DESC LIMIT 1`)
-    this.#firstReaching = db
-      .prepare('SELECT number FROM segment WHERE last >= ? ORDER BY last, number LIMIT 1')
-      .pluck()
-    this.#entries = db.prepare('SELECT bytes FROM segment_entries WHERE number = ?').pluck()
+    // Readers and backups open journals of earlier schemas as they are.
+    const isMigrated = db.prepare("SELECT 1 FROM pragma_table_info('segment') WHERE name = 'kept_hash'").get()
+    const keptHash = `${isMigrated === undefined ? 'NULL' : 'kept_hash'} AS keptHash`
+    const before = 'FROM segment WHERE number < own.number ORDER BY number DESC LIMIT 1'
+    this.#linked = db.prepare(
+      `SELECT ${COLUMNS}, ${keptHash}, (SELECT number ${before}) AS beforeNumber, (SELECT hash ${before}) AS beforeHash
+       FROM segment AS own WHERE number >= ? ORDER BY number LIMIT 1`,
+    )
+    this.#entries = db.prepare(
+      `SELECT bytes, ${keptHash} FROM segment_entries JOIN segment USING (number) WHERE number = ?`,
+    )
+    this.#prepare = statementCache(db)
     this.#records = db.prepare('SELECT bytes FROM segment_records WHERE number = ?').pluck()
   }
 
@@ -88,7 +112,7 @@ export class SegmentTable {
   entries(stub: SegmentStub): Buffer | undefined {
     const cached = this.#cache.get(stub.number)
     if (cached !== undefined) return cached
-    const bytes = this.#readEntries(stub)
+    const bytes = this.readEntries(stub)
     if (bytes === undefined) return undefined
     if (this.#cache.size >= ENTRIES_CACHED_MAX) {
       for (const oldest of this.#cache.keys()) {
@@ -100,45 +124,80 @@ export class SegmentTable {
     return bytes
   }
 
-  /** Entries were pruned: what is kept at hand may be of those. */
-  forgetCached(): void {
-    this.#cache.clear()
-  }
-
-  /** Segments that reach past the position `after`, in order, each verified against the chain. */
-  *walk(after: number): IterableIterator<KeptSegment> {
-    const start = this.#firstReaching.get(after) as number | undefined
-    if (start === undefined) return
-    for (const segment of this.walkFrom(start))
-      if (segment.stub.first > after || segment.stub.last > after) yield segment
-  }
-
   /**
-   * Segments from a number on, in order, as far back as the chain goes.
+   * Segments from a number on, in order, as far as they are kept.
    * @throws SetupError `JournalCorrupt` naming the positions at the first that does not hold.
    */
   *walkFrom(from: number): IterableIterator<KeptSegment> {
-    const start = Math.max(from, this.#base + 1)
-    let before = start === 1 ? chainStart : this.stub(start - 1)?.hash
-    for (let number = start; ; number++) {
-      const stub = this.stub(number)
-      if (stub === undefined) {
-        const newest = this.newest()
-        if (newest === undefined || newest.number < number) return
-        throw this.corrupt(newest, `segment ${number} before it is gone`)
-      }
-      if (before === undefined) throw this.corrupt(stub, 'the segment before it is gone')
-      if (!chainHash(before, stub).equals(stub.hash))
-        throw this.corrupt(stub, 'its hash does not follow from the commit before')
-      before = stub.hash
-      yield { stub, entries: this.#readEntries(stub), records: this.#readRecords(stub) }
-    }
+    for (let stub = this.next(from); stub !== undefined; stub = this.next(stub.number + 1))
+      yield this.kept(stub)
   }
 
-  #readEntries(stub: SegmentStub): Buffer | undefined {
-    const bytes = this.#entries.get(stub.number) as Buffer | undefined
-    if (bytes !== undefined && !sha256(bytes).equals(stub.entriesHash))
-      throw this.corrupt(stub, 'its entries do not match their hash')
+  kept(stub: SegmentStub): KeptSegment {
+    return { stub, entries: this.readEntries(stub), records: this.#readRecords(stub) }
+  }
+
+  /** The first segment from a number on. @throws SetupError `JournalCorrupt` when it does not follow from the row before it. */
+  next(from: number): LinkedStub | undefined {
+    const stub = this.#linked.get(Math.max(from, this.#base + 1)) as LinkedStub | undefined
+    if (stub === undefined) return undefined
+    const before = stub.beforeHash ?? chainStart
+    if ((stub.beforeNumber ?? 0) < stub.number - 1) {
+      if (stub.keptHash?.equals(gapHash(before, stub)) !== true)
+        throw this.corrupt(stub, `segment ${stub.number - 1} before it is gone`)
+    } else if (!chainHash(before, stub).equals(stub.hash))
+      throw this.corrupt(stub, 'its hash does not follow from the commit before')
+    return stub
+  }
+
+  /** Replaces a segment's entries by the `live` ones that remain. */
+  rewrite(stub: SegmentStub, entries: Buffer, live: number): void {
+    this.#prepare('UPDATE segment_entries SET bytes = ? WHERE number = ?').run(entries, stub.number)
+    this.#mark(stub, live, remainderHash(stub, entries))
+  }
+
+  empty(stub: SegmentStub): void {
+    this.#deleteEntries(stub.number, stub.number)
+    this.#mark(stub, 0, null)
+  }
+
+  /** Of the settled segments without entries around that one, deletes all but the last. Returns its number. */
+  mergeEmpty(number: number, settled: number): number {
+    const from = this.#endOfEmpty('DESC', this.#base + 1, number)
+    const to = this.#endOfEmpty('ASC', number, settled)
+    if (from === undefined || to === undefined || from === to) return number
+    const [first, last] = [this.next(from)!, this.next(to)!]
+    this.#deleteEntries(from, to)
+    this.#prepare('DELETE FROM segment WHERE number >= ? AND number < ?').run(from, to)
+    this.#mark(last, 0, gapHash(first.beforeHash ?? chainStart, last))
+    return to
+  }
+
+  #endOfEmpty(order: 'ASC' | 'DESC', from: number, to: number): number | undefined {
+    const sql = `SELECT number, live FROM segment WHERE number BETWEEN ? AND ? ORDER BY number ${order} LIMIT ${MERGED_MAX}`
+    let end: number | undefined
+    for (const row of this.#prepare(sql).iterate(from, to) as Iterable<{ number: number; live: number }>) {
+      if (row.live > 0) break
+      end = row.number
+    }
+    return end
+  }
+
+  #deleteEntries(from: number, to: number): void {
+    this.#prepare('DELETE FROM segment_entries WHERE number BETWEEN ? AND ?').run(from, to)
+  }
+
+  #mark({ number }: SegmentStub, live: number, keptHash: Buffer | null): void {
+    this.#prepare('UPDATE segment SET live = ?, kept_hash = ? WHERE number = ?').run(live, keptHash, number)
+  }
+
+  /** Like `entries`, without the cache. */
+  readEntries(stub: SegmentStub): Buffer | undefined {
+    const row = this.#entries.get(stub.number) as { bytes: Buffer; keptHash: Buffer | null } | undefined
+    if (row === undefined) return undefined
+    const { bytes, keptHash } = row
+    const isWhole = keptHash?.equals(remainderHash(stub, bytes)) ?? sha256(bytes).equals(stub.entriesHash)
+    if (!isWhole) throw this.corrupt(stub, 'its entries do not match their hash')
     return bytes
   }
 
@@ -157,4 +216,12 @@ export class SegmentTable {
       { file: this.#file, segment: number, from: first, to: last, reason },
     )
   }
+}
+
+function remainderHash({ hash }: SegmentStub, entries: Buffer): Buffer {
+  return sha256(Buffer.concat([hash, sha256(entries)]))
+}
+
+function gapHash(before: Buffer, stub: SegmentStub): Buffer {
+  return sha256(Buffer.concat([stub.hash, chainHash(before, stub)]))
 }

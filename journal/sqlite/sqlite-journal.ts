@@ -12,12 +12,16 @@
 import type { Address } from '../../actors/address.js'
 import type { Command } from '../../actors/command.js'
 import type { Commit, InboxPosition, Loss } from '../../actors/commit.js'
+import { SetupError } from '../../actors/errors.js'
 import type {
   ActorCount,
   AttributesEntered,
   AttributesEntry,
   BackedUp,
+  CommitEvents,
+  Compacted,
   DueActor,
+  EndedActor,
   Journal,
   KeptLetter,
   ListedActor,
@@ -33,31 +37,23 @@ import { limits } from '../../actors/limits.js'
 import type { ActorRecord } from '../../actors/record.js'
 import { backupJournal, type CopyOptions } from '../backup/backup.js'
 import { checkCommit } from '../commit-check.js'
+import { replaceByCopy } from '../compaction/compact-copy.js'
+import { Compaction } from '../compaction/compaction.js'
+import { fileSpace, hasErasureMark } from '../compaction/file-space.js'
 import { directoryBytes, type JournalFiles } from '../files/directory.js'
 import type { HighWaterMark } from '../files/high-water.js'
 import { type JournalPlace, nowhere, placeAfter } from '../journal-place.js'
 import { atOnce } from '../query.js'
-import { contentsOf, packSegment, pendingBytes, unpackPending } from '../segment/segment.js'
-import { ActorIndex } from './actor-index.js'
-import { ActorTable, type Damage } from './actor-table.js'
+import { packSegment, pendingBytes, type SegmentStub, tailOf, unpackPending } from '../segment/segment.js'
+import type { Damage } from './actor-table.js'
 import { ActorsWithWork } from './actors-with-work.js'
-import { AttributePlace } from './attribute-place.js'
 import type { CommitFlight, MadeCommit } from './commit-flight.js'
 import { CopyLag } from './copy-lag.js'
 import { type Connection, translating } from './database.js'
-import { Due } from './due.js'
-import { FingerprintTable } from './fingerprint-table.js'
-import { HistoryTable } from './history-table.js'
 import { keptCommits } from './kept-commits.js'
-import { LetterTable } from './letter-table.js'
-import { Letters } from './letters.js'
-import { Lists } from './lists.js'
-import { endOf, readSettled, unsettledSegments } from './load.js'
-import { PlaceFact } from './place-fact.js'
-import { Records } from './records.js'
-import type { SegmentTable } from './segment-table.js'
-import { SettledStates } from './settled-states.js'
-import { type DueKind, Unsettled } from './unsettled.js'
+import { endOf, readSettled } from './load.js'
+import { Tables } from './tables.js'
+import type { DueKind } from './unsettled.js'
 import type { JournalLimits } from './writer/backlog.js'
 import type { MaintenanceTask, Report, Writing } from './writer/orders.js'
 
@@ -65,7 +61,8 @@ import type { MaintenanceTask, Report, Writing } from './writer/orders.js'
 export interface OpenedFiles {
   readonly files: JournalFiles
   readonly db: Connection
-  readonly segments: SegmentTable
+  /** Closes the connection and opens the file that has the journal's name now. */
+  reconnect(): Connection
   readonly wasKilled: boolean
   /** Of a log that has its commits, written by a thread. */
   readonly isCopy: boolean
@@ -82,20 +79,9 @@ export interface OpenedFiles {
 
 export class SqliteJournal implements Journal {
   readonly #opened: OpenedFiles
-  readonly #db: Connection
-  readonly #segments: SegmentTable
-  readonly #actors: ActorTable
-  readonly #records: Records
-  readonly #history: HistoryTable
-  readonly #due: Due
-  readonly #lists: Lists
-  readonly #letters: Letters
-  readonly #fingerprints: FingerprintTable
-  readonly #placeFact: PlaceFact
-  readonly #attributePlace: AttributePlace
   readonly #writing: Writing | undefined
-  readonly #states: SettledStates
-  #unsettled: Unsettled
+  readonly #compaction: Compaction | undefined
+  #tables: Tables
   #end: Omit<HighWaterMark, 'hash'> = endOf(undefined)
   #flight: CommitFlight | undefined
   readonly #lag: CopyLag
@@ -109,27 +95,27 @@ export class SqliteJournal implements Journal {
   /** Use `openJournal`, which checks first. */
   constructor(opened: OpenedFiles) {
     this.#opened = opened
-    const { db, files } = opened
-    this.#db = db
-    this.#segments = opened.segments
-    this.historyFrom = (opened.segments.base()?.last ?? 0) + 1
-    db.function('hidden', { directOnly: true }, address => (this.#unsettled.has(address as string) ? 1 : 0))
-    this.#actors = new ActorTable(db, files.journal, opened.onDamage)
-    this.#states = new SettledStates(db)
-    this.#history = new HistoryTable(db, this.#segments, () => this.#unsettled)
-    this.#due = new Due(db, () => this.#unsettled)
-    this.#lists = new Lists(this.#actors, new ActorIndex(db), () => this.#unsettled)
-    this.#letters = new Letters(new LetterTable(db), () => this.#unsettled)
-    this.#fingerprints = new FingerprintTable(db)
-    this.#placeFact = new PlaceFact(db)
-    this.#attributePlace = new AttributePlace(db)
-    this.#lag = new CopyLag(opened.limits)
-    this.#unsettled = new Unsettled(this.#states)
+    const { db, files, limits, onDamage } = opened
+    this.#tables = new Tables(db, onDamage, limits)
+    this.historyFrom = (this.#tables.segments.base()?.last ?? 0) + 1
+    this.#lag = new CopyLag(limits)
     // Of one state of the file: beside a reader that opens, a writer may be at work.
     db.transaction(() => this.#load())()
     this.#writing = opened.begin(report => this.#hear(report))
-    const bounds = this.#writing && opened.limits
-    this.#records = new Records(this.#actors, this.#states, () => this.#unsettled, bounds)
+    this.#compaction =
+      this.#writing &&
+      new Compaction({
+        files,
+        limits,
+        writing: this.#writing,
+        end: () => this.#end.number,
+        space: () => fileSpace(this.#tables.db),
+        hasErasure: () => this.hasErasure,
+        settle: () => this.settle(),
+        replace: directory => this.#replaceFile(directory),
+        onFailed: error => onDamage({ what: 'compaction', reason: (error as Error).message }),
+      })
+    if (this.hasErasure) this.#compaction?.runIfDue()
   }
 
   get position(): number {
@@ -170,21 +156,21 @@ export class SqliteJournal implements Journal {
     writing.commit(made.segment, made.place, true)
     this.#lag.sent(made.segment)
     this.#know(made)
-    if (this.#unsettled.statesBytes >= this.#opened.limits.unsettledStatesBytesMax) writing.write()
+    if (this.#tables.unsettled.statesBytes >= this.#opened.limits.unsettledStatesBytesMax) writing.write()
   }
 
   #made(commit: Commit, at: LogPosition | undefined): MadeCommit {
     if (this.#failure !== undefined) throw this.#failure
-    checkCommit(commit, this.#end.position, id => this.#letters.find(id) !== undefined)
-    const before = (address: Address) => this.#unsettled.find(address)?.stateAt
+    checkCommit(commit, this.#end.position, id => this.#tables.letters.find(id) !== undefined)
+    const before = (address: Address) => this.#tables.unsettled.find(address)?.stateAt
     const segment = packSegment(this.#end.number + 1, commit, before)
     return { segment, commit, place: placeAfter(this.#place, commit, at) }
   }
 
   pending(): readonly Command[] {
     return this.#read(() => {
-      const newest = this.#unsettled.newestSegment()
-      const bytes = newest === undefined ? readSettled(this.#db).pending : pendingBytes(newest.records)
+      const newest = this.#tables.unsettled.newestSegment()
+      const bytes = newest === undefined ? readSettled(this.#tables.db).pending : pendingBytes(newest.records)
       return bytes === undefined ? [] : unpackPending(bytes)
     })
   }
@@ -202,102 +188,144 @@ export class SqliteJournal implements Journal {
   }
 
   read(address: Address): StoredRecord | undefined {
-    return this.#read(() => this.#records.read(address))
+    return this.#read(() => this.#tables.records.read(address))
   }
 
   stateOf(address: Address) {
-    return this.#read(() => this.#records.stateOf(address))
+    return this.#read(() => this.#tables.records.stateOf(address))
   }
 
   due(kind: DueKind, until: number, limit: number): readonly DueActor[] {
-    return this.#read(() => this.#due.upTo(kind, until, limit))
+    return this.#read(() => this.#tables.due.upTo(kind, until, limit))
   }
 
   nextDueAt(kind: DueKind): number | undefined {
-    return this.#read(() => this.#due.earliest(kind))
+    return this.#read(() => this.#tables.due.earliest(kind))
   }
 
   owing(): WorkCursor {
-    const cursor = this.#read(() => new ActorsWithWork(this.#actors, this.#records, () => this.#unsettled))
-    return { next: limit => this.#readAsOne(() => cursor.next(limit)) }
+    let [tables, after] = [this.#tables, '']
+    const open = () => new ActorsWithWork(tables.actors, tables.records, () => tables.unsettled, after)
+    let cursor = this.#read(open)
+    const next = (limit: number) => {
+      if (tables !== this.#tables) {
+        tables = this.#tables
+        cursor = open()
+      }
+      const page = cursor.next(limit)
+      after = page.at(-1)?.record.address ?? after
+      return page
+    }
+    return { next: limit => this.#readAsOne(() => next(limit)) }
   }
 
   entries(address: Address, after: number, limit: number, bytesMax = limits.pageBytesMax) {
-    return this.#read(() => this.#history.entries(address, after, limit, bytesMax))
+    return this.#read(() => this.#tables.history.entries(address, after, limit, bytesMax))
   }
 
   recordAt(address: Address, seq: number): ActorRecord | undefined {
-    return this.#read(() => this.#records.recordAt(address, seq))
+    return this.#read(() => this.#tables.records.recordAt(address, seq))
   }
 
   list(query: ListQuery): readonly ListedActor[] {
-    return this.#read(() => atOnce(this.#lists.listing(query)))
+    return this.#read(() => atOnce(this.#tables.lists.listing(query)))
   }
 
   count(query: ListFilter): number {
-    return this.#readAsOne(() => atOnce(this.#lists.counting(query)))
+    return this.#readAsOne(() => atOnce(this.#tables.lists.counting(query)))
   }
 
   listing(query: ListQuery): Shares<readonly ListedActor[]> {
-    return this.#inShares(this.#lists.listing(query))
+    return this.#inShares(() => this.#tables.lists.listing(query))
   }
 
   counting(query: ListFilter): Shares<number> {
-    return this.#inShares(this.#lists.counting(query))
+    return this.#inShares(() => this.#tables.lists.counting(query))
   }
 
   counts(): readonly ActorCount[] {
-    return this.#readAsOne(() => this.#lists.counts())
+    return this.#readAsOne(() => this.#tables.lists.counts())
   }
 
   attributesEntered(type: string, version: string): AttributesEntered | undefined {
-    return this.#read(() => this.#attributePlace.read(type, version))
+    return this.#read(() => this.#tables.attributePlace.read(type, version))
   }
 
   enterAttributes(entry: AttributesEntry): void {
     this.#writer().runLater({ kind: 'attributes', entry })
+    this.#compaction?.noteAttributes(entry)
   }
 
   deadLetters(after: string | undefined, limit: number): readonly KeptLetter[] {
-    return this.#read(() => this.#letters.page(after, limit))
+    return this.#read(() => this.#tables.letters.page(after, limit))
   }
 
   deadLetter(id: string): KeptLetter | undefined {
-    return this.#read(() => this.#letters.find(id))
+    return this.#read(() => this.#tables.letters.find(id))
   }
 
   countDeadLetters(): number {
-    return this.#readAsOne(() => this.#letters.count())
+    return this.#readAsOne(() => this.#tables.letters.count())
   }
 
-  *commits(after: number): IterableIterator<StoredCommit> {
-    this.flush()
-    const segments = this.#segments.walk(after)
-    yield* keptCommits(() => {
-      const { value, done } = this.#read(() => segments.next())
-      // One that is on its way is there for all others, and not yet for who waits for it.
-      const isOnItsWay = this.#writing !== undefined && value?.stub.number > this.#end.number
-      return done || isOnItsWay ? undefined : value
+  commits(after: number): IterableIterator<StoredCommit> {
+    return keptCommits(this.#walk(after, stub => this.#tables.segments.kept(stub)))
+  }
+
+  published(after: number): IterableIterator<CommitEvents> {
+    return this.#walk(after, stub => {
+      const entries = this.#tables.segments.readEntries(stub)
+      return { last: stub.last, published: entries === undefined ? [] : tailOf(entries).published }
     })
   }
 
+  /** Reads each kept segment that reaches past a position. */
+  *#walk<Item>(after: number, read: (stub: SegmentStub) => Item): IterableIterator<Item> {
+    this.flush()
+    let stub = this.#read(() =>
+      this.#tables.segments.next(this.#tables.segments.at(after)?.number ?? Number.MAX_SAFE_INTEGER),
+    )
+    // A commit in flight is in the file already, but not visible to its writer.
+    while (stub !== undefined && stub.number <= this.#end.number) {
+      const current = stub
+      if (stub.first > after || stub.last > after) yield this.#read(() => read(current))
+      stub = this.#read(() => this.#tables.segments.next(current.number + 1))
+    }
+  }
+
   fingerprint(type: string, version: string, found: string): string {
-    const before = this.#read(() => this.#fingerprints.find(type, version))
+    const before = this.#read(() => this.#tables.fingerprints.find(type, version))
     if (before !== undefined || this.#writing === undefined) return before ?? found
     this.#run({ kind: 'fingerprint', type, version, fingerprint: found })
     return found
   }
 
-  prune(address: Address, seq: number): number {
-    return this.#run({ kind: 'prune', address, seq })
+  ended(type: string, until: number, limit: number, from = Number.NEGATIVE_INFINITY): readonly EndedActor[] {
+    return this.#read(() => this.#tables.lists.ended(type, until, limit, from))
   }
 
-  ended(type: string, until: number, limit: number): readonly Address[] {
-    return this.#read(() => this.#lists.ended(type, until, limit))
+  get hasErasure(): boolean {
+    return this.#read(() => this.#tables.unsettled.hasErasure || hasErasureMark(this.#tables.db))
   }
 
-  forget(address: Address): void {
-    this.#run({ kind: 'forget', address })
+  async compact(): Promise<Compacted> {
+    this.#writer()
+    return await this.#compaction!.run()
+  }
+
+  #replaceFile(directory: string): void {
+    const { files, onDamage, limits } = this.#opened
+    this.flush()
+    if (!this.#lag.isNone)
+      throw new SetupError('JournalFull', `no room to compact ${files.journal}`, { file: files.journal })
+    this.#writer().reopen?.(() => {
+      try {
+        translating(files.journal, () => replaceByCopy(this.#tables.db, directory))
+      } finally {
+        this.#tables = new Tables(this.#opened.reconnect(), onDamage, limits)
+        this.#load()
+      }
+    })
   }
 
   bytes(): number {
@@ -306,8 +334,8 @@ export class SqliteJournal implements Journal {
 
   /** Reads every commit that is kept and checks it against the chain; answers how many positions hold. */
   verifyChain(): number {
-    let last = this.#segments.base()?.last ?? 0
-    const segments = this.#segments.walkFrom(1)
+    let last = this.#tables.segments.base()?.last ?? 0
+    const segments = this.#tables.segments.walkFrom(1)
     for (;;) {
       const { value, done } = this.#read(() => segments.next())
       if (done) return last
@@ -316,7 +344,7 @@ export class SqliteJournal implements Journal {
   }
 
   unsettled() {
-    return this.#read(() => this.#unsettled.load())
+    return this.#read(() => this.#tables.unsettled.load())
   }
 
   backup(directory: string, options?: CopyOptions): Promise<BackedUp> {
@@ -335,6 +363,7 @@ export class SqliteJournal implements Journal {
 
   close(): void {
     if (!this.#isOpen) return
+    this.#compaction?.stop()
     try {
       if (this.#writing === undefined) this.#opened.close()
       else this.#writing.close(() => this.#opened.close())
@@ -354,14 +383,21 @@ export class SqliteJournal implements Journal {
         this.#failure ??= this.#lag.refused(report.error)
         return this.#lose(report.error)
       case 'begun':
-        return this.#unsettled.close()
+        return this.#tables.unsettled.close()
       case 'settled':
-        this.#unsettled.drop(report.number)
-        return this.#due.reset()
+        this.#tables.unsettled.drop(report.number)
+        return this.#tables.due.reset()
+      case 'freed':
+        return this.#compaction?.runIfDue()
+      case 'cleaned':
+        return this.#compaction?.cleaned()
+      case 'stalled':
+        return this.#compaction?.fail(report.error)
       case 'damaged':
         return this.#opened.onDamage(report.damage)
       case 'failed':
         this.#failure ??= report.error
+        this.#compaction?.fail(report.error)
         return this.#lose(report.error)
     }
   }
@@ -371,14 +407,18 @@ export class SqliteJournal implements Journal {
     if (flight === undefined) return
     this.#flight = undefined
     this.#know(flight)
+    // A compaction does not wait for a pause. A writer in this thread has settled when it was asked.
+    const isAwaited = this.#writing?.reopen !== undefined && this.#compaction!.settlesUpTo > 0
+    if (isAwaited && this.#tables.unsettled.firstNumber <= this.#compaction!.settlesUpTo) this.settle()
     flight.landed()
   }
 
   #know({ segment, commit, place }: MadeCommit): void {
-    this.#unsettled.add(segment, commit)
-    this.#records.know(commit)
+    this.#tables.unsettled.add(segment, commit)
+    this.#tables.records.know(commit)
     this.#end = { number: segment.number, position: segment.last }
     this.#place = place
+    if (commit.removals?.isErasure === true) this.#compaction?.runIfDue()
   }
 
   #lose(error: unknown): void {
@@ -394,19 +434,15 @@ export class SqliteJournal implements Journal {
     try {
       return writing.run(maintenanceTask)
     } finally {
-      this.#due.reset()
-      this.#segments.forgetCached()
+      this.#tables.due.reset()
     }
   }
 
   #load(): void {
-    this.#unsettled = new Unsettled(this.#states)
-    for (const segment of unsettledSegments(this.#db, this.#segments))
-      this.#unsettled.add(segment, contentsOf(segment))
-    this.#end = endOf(this.#segments.newest())
-    this.#place = this.#placeFact.read()
-    this.#dataVersion = this.#db.pragma('data_version', { simple: true })
-    this.#due.reset()
+    this.#tables.load()
+    this.#end = endOf(this.#tables.segments.newest())
+    this.#place = this.#tables.placeFact.read()
+    this.#dataVersion = this.#tables.db.pragma('data_version', { simple: true })
   }
 
   /**
@@ -423,16 +459,19 @@ export class SqliteJournal implements Journal {
   #readAsOne<T>(question: () => T): T {
     this.#assertOpen()
     return translating(this.#opened.files.journal, () =>
-      this.#db.transaction(() => {
+      this.#tables.db.transaction(() => {
         const isReader = this.#writing === undefined
-        if (isReader && this.#db.pragma('data_version', { simple: true }) !== this.#dataVersion) this.#load()
+        if (isReader && this.#tables.db.pragma('data_version', { simple: true }) !== this.#dataVersion)
+          this.#load()
         return question()
       })(),
     )
   }
 
-  *#inShares<Result>(shares: Shares<Result>): Shares<Result> {
-    for (;;) {
+  /** Begins again when the file was replaced meanwhile. */
+  *#inShares<Result>(begin: () => Shares<Result>): Shares<Result> {
+    for (let tables = this.#tables, shares = begin(); ; ) {
+      if (tables !== this.#tables) [tables, shares] = [this.#tables, begin()]
       const share = this.#readAsOne(() => shares.next())
       if (share.done === true) return share.value
       yield

@@ -10,6 +10,7 @@ import type { Address } from '../../actors/address.js'
 import type { DueActor, KeptLetter, Unsettled as Load } from '../../actors/journal.js'
 import type { PackedSegment, SegmentContents } from '../segment/segment.js'
 import { keptSnapshots } from '../snapshots.js'
+import type { ActorTable } from './actor-table.js'
 import { DueHeap } from './due-heap.js'
 import {
   type EntryPlace,
@@ -27,13 +28,21 @@ export class Unsettled {
   #memTables: readonly VisibleGeneration[]
   readonly #before: StatesBefore
 
-  constructor(states: SettledStates) {
+  readonly #rows: Pick<ActorTable, 'lettersOf'>
+
+  constructor(states: SettledStates, rows: Pick<ActorTable, 'lettersOf'>) {
+    this.#rows = rows
     this.#before = { older: address => this.find(address), settled: address => states.find(address) }
     this.#memTables = [new VisibleGeneration(this.#before)]
   }
 
   add(segment: PackedSegment, contents: SegmentContents): void {
-    this.#current.add(segment, contents)
+    const current = this.#current
+    current.add(segment, contents)
+    if (contents.removals === undefined) return
+    const { roots } = contents.removals
+    current.settleLettersOf(roots, this.deadLetters())
+    for (const id of this.#rows.lettersOf(roots)) current.settledLetters.add(id)
   }
 
   /** The writer settles what there is from here on as one: what comes is apart from it. */
@@ -77,14 +86,50 @@ export class Unsettled {
   /** The actor as its last commit left it. */
   find(address: Address): UnsettledActor | undefined {
     for (let at = this.#memTables.length - 1; at >= 0; at--) {
-      const actor = this.#memTables[at]!.actors.get(address)
-      if (actor !== undefined) return actor
+      const memTable = this.#memTables[at]!
+      const actor = memTable.get(address)
+      if (actor !== undefined || memTable.removes(address)) return actor
     }
     return undefined
   }
 
+  /** Whether the actor's row is out of date. */
   has(address: Address): boolean {
-    return this.find(address) !== undefined
+    return this.find(address) !== undefined || this.isRemoved(address)
+  }
+
+  /** Whether the rows at that address are to be ignored, because their actor was removed. A new actor may have the address. */
+  isRemoved(address: Address): boolean {
+    for (const memTable of this.#memTables) if (memTable.removes(address)) return true
+    return false
+  }
+
+  removedRoots(): Address[] {
+    return [...new Set(this.#memTables.flatMap(memTable => [...memTable.removed.keys()]))]
+  }
+
+  get hasErasure(): boolean {
+    return this.#memTables.some(memTable => memTable.erasure > 0)
+  }
+
+  hasEnded(until: number): boolean {
+    return this.#memTables.some(memTable => memTable.endedSince <= until)
+  }
+
+  /** The record after the last pruned entry, if the actor's history was pruned by a commit here. */
+  baseOf(address: Address): KeptRecord | undefined {
+    return this.#sinceRemoval(address)
+      .flatMap(memTable => memTable.baseOf(address) ?? [])
+      .at(-1)
+  }
+
+  #sinceRemoval(address: Address): readonly MemTable[] {
+    return this.#memTables.slice(
+      Math.max(
+        0,
+        this.#memTables.findLastIndex(one => one.removes(address)),
+      ),
+    )
   }
 
   /** Every actor here, as its last commit left it. */
@@ -94,12 +139,14 @@ export class Unsettled {
   }
 
   entriesOf(address: Address): readonly EntryPlace[] {
-    return this.#memTables.flatMap(memTable => memTable.actors.get(address)?.entries() ?? [])
+    return this.#sinceRemoval(address).flatMap(memTable => memTable.get(address)?.entries() ?? [])
   }
 
   /** Its records that are to be kept, as far as they are here, oldest first. */
   snapshotsOf(address: Address): readonly KeptRecord[] {
-    return keptSnapshots(this.#memTables.flatMap(memTable => memTable.actors.get(address)?.snapshots ?? []))
+    return keptSnapshots(
+      this.#sinceRemoval(address).flatMap(memTable => memTable.get(address)?.snapshots ?? []),
+    )
   }
 
   /** Letters that came, oldest first, settled since or not. */
@@ -173,8 +220,8 @@ class VisibleGeneration extends MemTable {
 
   #newest(address: Address): UnsettledActor | undefined {
     for (let later = this.newer; later !== undefined; later = later.newer)
-      if (later.actors.has(address)) return undefined
-    return this.actors.get(address)
+      if (later.actors.has(address) || later.removes(address)) return undefined
+    return this.get(address)
   }
 }
 

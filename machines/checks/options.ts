@@ -22,6 +22,7 @@ interface Options {
   readonly cancelEvent?: unknown
   readonly snapshotEvery?: unknown
   readonly retainMs?: unknown
+  readonly keep?: unknown
   readonly executor?: unknown
 }
 
@@ -57,6 +58,7 @@ export function checkOptions(type: string, options: Options, kind?: 'workflow'):
   checkChoice('executor', options.executor, ['compiled', 'reference'], problems)
   checkNumber('snapshotEvery', options.snapshotEvery, 1, problems)
   checkNumber('retainMs', options.retainMs, 0, problems)
+  checkKeep(options.keep, problems)
   problems.assertNone()
 }
 
@@ -68,6 +70,15 @@ function checkChoice(
 ): void {
   if (found !== undefined && found !== one && found !== other)
     problems.add(name, `expected '${one}' or '${other}', found ${shown(found)}`)
+}
+
+function checkKeep(keep: unknown, problems: Problems): void {
+  if (keep === undefined) return
+  const { entries, ms, ...others } = (keep ?? {}) as Record<string, unknown>
+  if ((entries === undefined && ms === undefined) || Object.keys(others).length > 0)
+    return problems.add('keep', `expected { entries }, { ms } or both, found ${shown(keep)}`)
+  checkNumber('keep.entries', entries, 1, problems)
+  checkNumber('keep.ms', ms, 0, problems)
 }
 
 function checkType(type: string, problems: Problems): void {

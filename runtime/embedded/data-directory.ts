@@ -42,7 +42,10 @@ export function openDataDirectory(options: DataDirectory): Journal {
     limits,
     ownThread,
     holder: { ...holder, since: clock.now() },
-    onDamage: damage => logger.error({ damage }, 'part of the journal is damaged and was skipped'),
+    onDamage: damage =>
+      damage.what === 'compaction'
+        ? logger.warn({ reason: damage.reason }, 'the journal was not compacted')
+        : logger.error({ damage }, 'part of the journal is damaged and was skipped'),
     acceptLoss,
     sharedThread,
     durability,

@@ -74,6 +74,14 @@ export class Sampler {
     const { journal, limits, clock } = this.#deps
     const goesOn = this.#within(run, () => {
       if (refold.entries >= limits.verifyEntriesMax) return this.#ended(address, refold, undefined)
+      // Since the last slice its history may have been pruned, or the actor removed.
+      const { record } = refold
+      if (
+        record &&
+        refold.entries > 0 &&
+        journal.entries(address, record.seq - 1, 1)[0]?.position !== record.position
+      )
+        return this.#ended(address, refold, undefined)
       const entries = journal.entries(address, refold.seq, limits.readShareEntriesMax)
       for (const entry of entries) {
         const difference = refold.take(entry)

@@ -28,6 +28,7 @@ import {
   flightOf,
   groundOf,
   type InFlightCommit,
+  notRemovedBy,
 } from './commit/batch-builder.js'
 import type { BatchDeps } from './commit/batch-deps.js'
 import type { CommitSlot } from './commit/commit-scheduler.js'
@@ -65,11 +66,11 @@ export class ShardHost {
   readonly followers: Followers
   readonly cache: ActorCache
   readonly runner: ActivityRunner
+  readonly retention: Retention
   readonly #options: ShardHostOptions
   readonly #sources: CommandSources
   readonly #dispatcher: Dispatcher
   readonly #poisonDetector: PoisonDetector
-  readonly #retention: Retention
   readonly #sampler: Sampler | undefined
   readonly #attributeWalk: AttributeWalk
   readonly #letterBounds: LetterBounds
@@ -79,7 +80,7 @@ export class ShardHost {
   /** What is durable: the next batch is stepped on it, or on the flight that will be. */
   #base: Base
   /** Pending as well, for whoever has their actors' versions. */
-  readonly #held: readonly Command[]
+  #held: readonly Command[]
   /** The batch being filled. */
   #open: Filled | undefined
   /** The batch whose commit is on its way. */
@@ -100,7 +101,7 @@ export class ShardHost {
     this.#base = { position: journal.position, pending }
     this.#held = held
     this.#sources = new CommandSources(options)
-    this.#retention = new Retention(options, this.cache)
+    this.retention = new Retention(options, this.cache, () => this.#wake())
     const wasKilled = options.wasKilled ?? journal.wasKilled
     this.#poisonDetector = new PoisonDetector(wasKilled, pending, limits, journal, options.poisonLock)
     this.#sampler = samplerFor(options, command => this.submit(command))
@@ -205,6 +206,7 @@ export class ShardHost {
     this.#commitSlot?.close()
     this.#sampler?.stop()
     this.#attributeWalk.stop()
+    this.retention.stop()
     this.#letterBounds.stop()
     refuse(this.#sources.leftOutside(), 'the runtime ended before the command was taken')
     leaveUnknown(this.#poisonDetector.waiting, ENDED)
@@ -223,7 +225,7 @@ export class ShardHost {
       pending > 0 ||
       this.#sources.hasWork(this.#options.clock.now(), isRunning) ||
       (isRunning && this.#walk.canGoOn) ||
-      (this.#open === undefined && this.#lostAttempts.wantsCommit)
+      (this.#open === undefined && this.#wantsCommit)
     )
   }
 
@@ -231,7 +233,7 @@ export class ShardHost {
   get #canTurn(): boolean {
     if (this.#inFlightCommit === undefined && this.#commitSlot?.isWaiting !== true)
       return this.#open !== undefined || (this.#hasMore && !this.#isBarred)
-    if (this.#open === undefined) return !this.#needsQuiet && this.#hasMore
+    if (this.#open === undefined) return !this.#poisonDetector.isInCharge && this.#hasMore
     return !this.#open.batch.isFull && this.#hasMore
   }
 
@@ -239,9 +241,9 @@ export class ShardHost {
     return this.#poisonDetector.isBarred(() => this.#wake())
   }
 
-  /** Whoever steps with care, and whoever forgets, does so on what is durable alone. */
-  get #needsQuiet(): boolean {
-    return this.#poisonDetector.isInCharge || this.#retention.nextAt <= this.#options.clock.now()
+  /** Whether a commit is needed even without commands. */
+  get #wantsCommit(): boolean {
+    return this.#lostAttempts.wantsCommit || (this.#state === 'running' && this.retention.wantsCommit)
   }
 
   #wake(): void {
@@ -270,10 +272,9 @@ export class ShardHost {
   /** Steps what there is to step, as far as the batch at hand has room. */
   #fill(): void {
     const { limits, clock } = this.#options
-    if (this.#open === undefined) {
-      if (this.#inFlightCommit === undefined) this.#retention.sweep()
-      else if (this.#needsQuiet) return
-    }
+    // The poison detector steps only on what is durable.
+    if (this.#open === undefined && this.#inFlightCommit !== undefined && this.#poisonDetector.isInCharge)
+      return
     const now = clock.now()
     if (this.#state === 'running') {
       this.#sources.replenish(now, address => this.read(address))
@@ -296,8 +297,7 @@ export class ShardHost {
     // the rest is stepped meanwhile: of all that waits in one commit, what comes of it would wait for the next, in step.
     batchBuilder.fill(this.#sources, limits.sliceCommandsMax)
     observer?.paused()
-    this.#open =
-      batchBuilder.isOfUse || this.#lostAttempts.wantsCommit || this.#isFull ? batchBuilder : undefined
+    this.#open = batchBuilder.isOfUse || this.#wantsCommit || this.#isFull ? batchBuilder : undefined
   }
 
   /** Commits are tried then, though nothing be in them: who is told to send nothing meanwhile must learn when it is over. */
@@ -330,11 +330,15 @@ export class ShardHost {
     const { batch, observer } = open
     observer?.committing()
     const stepped = batch.toCommit()
-    const made = { ...stepped, ...this.#lostAttempts.offer(stepped.first + stepped.entries.length - 1) }
+    const made = {
+      ...stepped,
+      ...this.#lostAttempts.offer(stepped.first + stepped.entries.length - 1),
+      ...this.retention.offer(stepped),
+    }
     this.#open = undefined
     const { areDueTaken } = this.#sources
     const inFlightCommit = flightOf(open, made, { base: this.#base, held: this.#held, areDueTaken })
-    if (batch.isEmpty && made.losses === undefined && !this.#isFull) {
+    if (batch.isEmpty && made.losses === undefined && made.removals === undefined && !this.#isFull) {
       this.#arrived(inFlightCommit)
       return this.#letOut(inFlightCommit)
     }
@@ -375,7 +379,14 @@ export class ShardHost {
     this.#base = base
     for (const change of commit.records) this.#sources.note(change.index)
     if (holdsDue) this.#sources.committed()
-    for (const instance of batch.instances.values()) this.cache.committed(instance, now)
+    for (const instance of batch.instances.values()) {
+      this.cache.committed(instance, now)
+      if (instance.binding.behaviour.keep !== undefined) this.retention.pruner.noteGrowth()
+    }
+    if (commit.removals !== undefined) {
+      this.retention.committed(commit.removals)
+      this.#held = notRemovedBy(commit, this.#held)
+    }
     this.#walk.note(batch.instances.values())
     this.cache.sweep(now)
   }
@@ -405,6 +416,7 @@ export class ShardHost {
       poisonDetector: this.#poisonDetector,
       lostAttempts: this.#lostAttempts,
     }
+    this.retention.lost(error)
     takeBack([inFlightCommit, open], error, from)
     this.#options.storage?.fails('journal', error.message)
     this.#loopTimer.leaveAlone(this.#options.limits.journalFullRetryMs)
@@ -428,7 +440,7 @@ export class ShardHost {
     if (this.#inFlightCommit !== undefined || this.#commitSlot?.isWaiting === true) return
     if (this.#hasMore && this.#isBarred) return
     this.#idle.tell()
-    const waitMs = Math.min(this.#sources.nextAt, this.#retention.nextAt) - clock.now()
+    const waitMs = Math.min(this.#sources.nextAt, this.retention.nextAt) - clock.now()
     this.#loopTimer.in(limits.settleAfterMs, () => this.#settle())
     this.#loopTimer.in(waitMs)
   }

@@ -102,14 +102,17 @@ export class Refold {
     return this.#skippedTo ?? this.#instance?.record.seq ?? 0
   }
 
+  get record(): ActorInstance['record'] | undefined {
+    return this.#instance?.record
+  }
+
   /** The next entry. Nothing more may be taken after a difference. */
   take(entry: JournalEntry): Difference | undefined {
     const { journal, bindings, limits } = this.#deps
     this.entries++
     try {
       if (this.#skips(entry)) return undefined
-      if (this.#instance === undefined && !isBirth(entry))
-        this.#instance = baseBefore(entry, journal, bindings)
+      if (this.#instance === undefined && entry.seq > 1) this.#instance = baseBefore(entry, journal, bindings)
       const application = replay(this.#instance, pinned(entry, journal), bindings, limits)
       if (application.kind !== 'applied')
         return this.#differs(entry.seq, `the command is ${application.kind} now, and was ${entry.outcome}`)
@@ -174,7 +177,7 @@ function recordDifference(
     if (stored.stale !== undefined) return `its record is damaged: ${stored.stale.reason}`
     // Left behind by the image that the journal began with: there is nothing to make it of.
     if (instance === undefined && stored.record.position < journal.historyFrom) return undefined
-    // Pruning keeps what came after the older persisted snapshot: there is always some.
+    // Pruning keeps the last entry.
     if (instance === undefined) return `none of the entries is kept that led to ${stored.record.seq}`
     const committed = revive(stored.record, instance.binding)
     // Of the ids of commands as many as both remember: how many that are is for the limits of their time to say.

@@ -22,6 +22,7 @@ import { journalBench } from './journal.js'
 import { orderBench } from './order.js'
 import { recoveryBench } from './recovery.js'
 import { jsonLine, table } from './report.js'
+import { retentionBench } from './retention.js'
 import { searchBench } from './search.js'
 import { workflowBench } from './workflow.js'
 
@@ -37,6 +38,7 @@ const benches: readonly Bench[] = [
   workflowBench,
   journalBench,
   searchBench,
+  retentionBench,
   groupsBench,
   goalsBench,
   clusterBench,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import type { Journal } from '../../actors/journal.js'
-import { type Applied, CommitMaker, T0 } from '../support/journal-commits.js'
+import { type Applied, CommitMaker, prune, remove, T0 } from '../support/journal-commits.js'
 import type { JournalKind } from './journal.contract.js'
 
 export function keepingContract(name: string, kind: JournalKind): void {
@@ -36,8 +36,8 @@ export function keepingContract(name: string, kind: JournalKind): void {
           })
           if (seq === 15_001 || settled) journal.settle()
         }
-        // Pruning has everything settled first, however much of it settling left to be done at leisure.
-        assert.equal(journal.prune('order/none', 1), 0)
+        // A compaction waits until everything is settled.
+        await journal.compact()
         const seqAt = (seq: number) => journal.recordAt('order/1', seq)?.seq
         assert.deepEqual([29_500, 29_000, 25_000, 20_000, 19_999, 9_999].map(seqAt), [
           29_001,
@@ -47,34 +47,28 @@ export function keepingContract(name: string, kind: JournalKind): void {
           10_001,
           undefined,
         ])
-        assert.ok(journal.prune('order/1', 25_000) > 0)
+        await prune(journal, 'order/1', 25_001)
         assert.equal(seqAt(20_500), undefined, 'the entries after it are gone')
       })
 
-    it('prunes a history, but never past the older persisted snapshot', async () => {
+    it('prunes a history up to a base record', async () => {
       for (let seq = 1; seq <= 10; seq++)
         await commit([
           { address: 'order/1', persistSnapshot: seq === 4 || seq === 8 },
           { address: 'order/2' },
         ])
-      assert.equal(journal.prune('order/2', 10), 0)
-      assert.equal(journal.prune('order/1', 3), 3)
+      await prune(journal, 'order/1', 3)
       const seqs = () => journal.entries('order/1', 0, 100).map(entry => entry.seq)
       assert.deepEqual(seqs(), [4, 5, 6, 7, 8, 9, 10])
-      assert.equal(journal.prune('order/1', 10), 1)
-      assert.equal(journal.prune('order/1', 10), 0)
+      assert.deepEqual(
+        [2, 3].map(seq => journal.recordAt('order/1', seq)?.seq),
+        [undefined, 3],
+      )
+      await prune(journal, 'order/1', 4)
       assert.deepEqual(seqs(), [5, 6, 7, 8, 9, 10])
       assert.equal(journal.entries('order/2', 0, 100).length, 10)
       assert.equal(journal.recordAt('order/1', 4)?.seq, 4)
       assert.equal(journal.read('order/1')?.record.seq, 10)
-    })
-
-    it('counts what it prunes, not what was forgotten before', async () => {
-      await commit([{ address: 'order/1' }])
-      journal.forget('order/1')
-      for (let seq = 2; seq <= 3; seq++) await commit([{ address: 'order/1', persistSnapshot: true }])
-      assert.equal(journal.prune('order/1', 1), 0)
-      assert.equal(journal.prune('order/1', 2), 1)
     })
 
     it('forgets an actor and all below it, and nobody else', async () => {
@@ -82,8 +76,8 @@ export function keepingContract(name: string, kind: JournalKind): void {
       const others = ['order/10', 'order/2', 'orders/1', 'order/1%2Fpay']
       for (let round = 0; round < 2; round++)
         await commit([...family, ...others].map(address => ({ address, persistSnapshot: round === 1 })))
-      journal.forget('order/1')
-      journal.forget('order/nobody')
+      await remove(journal, { roots: ['order/1'] })
+      await remove(journal, { roots: ['order/nobody'] })
       for (const address of family) {
         assert.equal(journal.read(address), undefined)
         assert.equal(journal.recordAt(address, 9), undefined)
@@ -120,9 +114,12 @@ export function keepingContract(name: string, kind: JournalKind): void {
         end('orders/other', T0 + 1, 'done'),
         end('order/failed', T0 + 20, 'error'),
       ])
-      assert.deepEqual(journal.ended('order', T0 + 30, 10), ['order/early', 'order/failed', 'order/late'])
-      assert.deepEqual(journal.ended('order', T0 + 29, 1), ['order/early'])
-      assert.deepEqual(journal.ended('order', T0 + 9, 10), [])
+      const ended = (until: number, limit: number, from?: number) =>
+        journal.ended('order', until, limit, from).map(one => one.address)
+      assert.deepEqual(ended(T0 + 30, 1, T0 + 11), ['order/failed'])
+      assert.deepEqual(ended(T0 + 30, 10), ['order/early', 'order/failed', 'order/late'])
+      assert.deepEqual(ended(T0 + 29, 1), ['order/early'])
+      assert.deepEqual(ended(T0 + 9, 10), [])
     })
   })
 }

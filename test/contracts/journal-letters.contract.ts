@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import type { DeadLetter } from '../../actors/commit.js'
 import type { Journal } from '../../actors/journal.js'
-import { type Applied, type CommitExtras, CommitMaker, T0 } from '../support/journal-commits.js'
+import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '../support/journal-commits.js'
 import type { JournalKind } from './journal.contract.js'
 
 export function lettersContract(name: string, kind: JournalKind): void {
@@ -93,7 +93,7 @@ export function lettersContract(name: string, kind: JournalKind): void {
           targets.map(address => ({ address })),
           { deadLetters: targets.map(target => letter(target, target)) },
         )
-        journal.forget('order/1')
+        await remove(journal, { roots: ['order/1'] })
         assert.deepEqual(
           journal.deadLetters(undefined, 10).map(one => one.command.target),
           ['order/10', 'order/2'],
@@ -119,7 +119,7 @@ export function lettersContract(name: string, kind: JournalKind): void {
           { type: 'order', version: 'v1', status: 'done', count: 1 },
           { type: 'order', version: 'v2', status: 'active', count: 2 },
         ])
-        journal.forget('order/1')
+        await remove(journal, { roots: ['order/1'] })
         assert.deepEqual(
           journal.counts().map(one => one.count),
           [1, 2],

@@ -6,7 +6,7 @@ import type { Command } from '../../actors/command.js'
 import type { Commit } from '../../actors/commit.js'
 import type { Journal, ListFilter } from '../../actors/journal.js'
 import { atOnce } from '../../journal/index.js'
-import { type Applied, type CommitExtras, CommitMaker, T0 } from '../support/journal-commits.js'
+import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '../support/journal-commits.js'
 import { owingAddresses } from '../support/owing-pages.js'
 import { keepingContract } from './journal-keeping.contract.js'
 import { lettersContract } from './journal-letters.contract.js'
@@ -360,7 +360,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.equal(keys({ customer: 'ann' }), '')
           assert.equal(keys({ customer: 'bob' }), '13')
           assert.equal(keys({ total: { gte: 100 } }), '4')
-          journal.forget('order/3')
+          await remove(journal, { roots: ['order/3'] })
           assert.equal(keys({ customer: 'bob' }), '1')
         })
 

@@ -2,10 +2,12 @@
  * Random lives of a journal, against the one in memory as the model: whatever is committed, settled, closed,
  * crashed and opened again, both give the same answers.
  */
+
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
+import { rootOf } from '../../actors/address.js'
 import type { Attributes } from '../../actors/attributes.js'
 import type { Journal } from '../../actors/journal.js'
 import {
@@ -17,7 +19,7 @@ import {
 } from '../../journal/index.js'
 import { runs } from '../support/effort.js'
 import { assertAlike } from '../support/journal-alike.js'
-import { type Applied, CommitMaker, T0 } from '../support/journal-commits.js'
+import { type Applied, CommitMaker, prune, remove, T0 } from '../support/journal-commits.js'
 import { copyJournal, lastingThread, openForTest, temporaryDirectory } from '../support/journal-files.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/a%20b', 'stock/c', 'z/9']
@@ -33,7 +35,7 @@ type Step =
       readonly settles: number | undefined
       readonly pending: boolean
     }
-  | { readonly kind: 'settle' | 'close' | 'crash' }
+  | { readonly kind: 'settle' | 'compact' | 'close' | 'crash' }
   | { readonly kind: 'prune'; readonly address: string; readonly seq: number }
   | { readonly kind: 'forget'; readonly address: string }
 
@@ -82,14 +84,16 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
   {
     weight: 2,
-    arbitrary: fc.record({ kind: fc.constantFrom('settle' as const, 'close' as const, 'crash' as const) }),
+    arbitrary: fc.record({
+      kind: fc.constantFrom('settle' as const, 'compact' as const, 'close' as const, 'crash' as const),
+    }),
   },
   {
     weight: 1,
     arbitrary: fc.record({
       kind: fc.constant('prune' as const),
       address: fc.constantFrom(...ADDRESSES),
-      seq: fc.integer({ min: 1, max: 12 }),
+      seq: fc.integer({ min: 1, max: 5 }),
     }),
   },
   {
@@ -147,11 +151,13 @@ async function live(
         break
       }
       case 'prune':
-        assert.equal(journal.prune(step.address, step.seq), model.prune(step.address, step.seq))
+        for (const one of [journal, model]) await prune(one, step.address, step.seq)
         break
       case 'forget':
-        journal.forget(step.address)
-        model.forget(step.address)
+        for (const one of [journal, model]) await remove(one, { roots: [rootOf(step.address)] })
+        break
+      case 'compact':
+        await journal.compact()
         break
       case 'settle':
         journal.settle()

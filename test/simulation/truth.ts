@@ -8,7 +8,7 @@ import { normalise } from '../../actors/codec.js'
 import type { Command, InvocationToken } from '../../actors/command.js'
 import type { Commit, JournalEntry, Loss, PublishedEvent } from '../../actors/commit.js'
 import { digest } from '../../actors/digest.js'
-import type { Journal } from '../../actors/journal.js'
+import type { Journal, StoredCommit } from '../../actors/journal.js'
 import type { ActorRecord } from '../../actors/record.js'
 
 interface DurableCommit {
@@ -167,15 +167,9 @@ export class Truth {
   }
 }
 
-function commitDigest({
-  first,
-  at,
-  entries,
-  published,
-  deadLetters,
-  settledLetters,
-}: Pick<Commit, 'first' | 'at' | 'entries' | 'published' | 'deadLetters' | 'settledLetters'>): string {
-  return digest({ first, at, entries, published, deadLetters, settledLetters })
+/** Without dead letters, which are taken out of their commit once one of them is settled. */
+function commitDigest({ first, at, entries, published, settledLetters }: StoredCommit | Commit): string {
+  return digest({ first, at, entries, published, settledLetters })
 }
 
 /** Whether bytes came back as a Buffer or an array is nothing to anybody. */

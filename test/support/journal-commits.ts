@@ -1,4 +1,5 @@
 /** Commits for tests: small lives of actors, with the numbers a journal expects worked out. */
+
 import type { Address } from '../../actors/address.js'
 import type { Command } from '../../actors/command.js'
 import type {
@@ -8,8 +9,10 @@ import type {
   Loss,
   PublishedEvent,
   RecordIndex,
+  Removals,
   SettledLetter,
 } from '../../actors/commit.js'
+import type { Journal } from '../../actors/journal.js'
 import type { ActorRecord } from '../../actors/record.js'
 
 export const T0 = Date.UTC(2026, 0, 1)
@@ -31,6 +34,7 @@ export interface CommitExtras {
   readonly deadLetters?: readonly DeadLetter[]
   readonly settledLetters?: readonly SettledLetter[]
   readonly losses?: readonly Loss[]
+  readonly removals?: Removals
 }
 
 /** Makes commits one after the other, counting seqs and positions. */
@@ -109,4 +113,20 @@ export class CommitMaker {
       persistSnapshot: persistSnapshot ?? false,
     }
   }
+}
+
+/** Appends a commit that only removes. */
+export function remove(journal: Journal, removals: Partial<Removals>): Promise<void> {
+  const extras = {
+    pending: journal.pending(),
+    removals: { roots: [], bases: [], isErasure: false, ...removals },
+  }
+  return journal.append(new CommitMaker(journal.position).make([], extras))
+}
+
+/** Prunes a history up to an entry, if it has that entry and a later one. The base has the actor's present state. */
+export async function prune(journal: Journal, address: Address, seq: number): Promise<void> {
+  const [entry, next] = journal.entries(address, seq - 1, 2)
+  if (entry?.seq !== seq || next === undefined) return
+  await remove(journal, { bases: [{ ...journal.read(address)!.record, seq, position: entry.position }] })
 }

@@ -66,6 +66,11 @@ interface Allowed {
 
 const allowed: readonly Allowed[] = [
   {
+    path: /^journal\/compaction\/compaction\.ts$/,
+    kinds: ['timers'],
+    because: 'it paces the syncs of a file that another thread writes, and retries after errors of the disk',
+  },
+  {
     path: /^runtime\/system-clock\.ts$/,
     kinds: ['clock', 'timers', 'process'],
     because: 'it implements the Clock port with the real clock',

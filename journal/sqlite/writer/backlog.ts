@@ -5,9 +5,11 @@
  * Invariants: a slice counts once its transaction is through; between them the two generations hold no more than
  * twice the limits on what is unsettled.
  */
+
 import type { Limits } from '../../../actors/limits.js'
 import { contentsOf, type PackedSegment } from '../../segment/segment.js'
 import { MemTable, type StatesBefore, type UnsettledActor } from '../mem-table.js'
+import type { RemovalStep, RowRemoval } from './row-removal.js'
 import { ACTORS_AT_ONCE, type Settler } from './settler.js'
 
 export type JournalLimits = Pick<
@@ -26,6 +28,8 @@ export type JournalLimits = Pick<
   | 'copyHeldBytesMax'
   | 'copyHeldMs'
   | 'copyHeldInPauseMs'
+  | 'compactFreeBytesMin'
+  | 'compactInPlaceBytesMax'
 >
 
 export type BacklogLimits = Pick<
@@ -37,16 +41,23 @@ export type BacklogLimits = Pick<
   | 'settleSliceEntriesMax'
 >
 
+/** Roots that one generation removes: until it is settled, each costs counts a look at its row. */
+const REMOVED_MAX = 4_096
+
 interface Settling {
   readonly memTable: MemTable
   readonly actors: readonly UnsettledActor[]
-  /** Actors to have written for each commit that comes: done by the time the filling generation is about half full. */
+  /** The first `stepsBefore` are done before the actors are written, the others after. */
+  readonly steps: readonly RemovalStep[]
+  readonly stepsBefore: number
+  /** Actors and steps to have done for each commit that comes: done by the time the filling generation is about half full. */
   readonly share: number
   readonly place: Place
 }
 
 /** How far settling has come: the actor that is next, where in its entries; and of it and those after it whose rows are written. */
 interface Place {
+  readonly step: number
   readonly actor: number
   readonly entry: number
   readonly numbers: readonly number[]
@@ -66,7 +77,7 @@ export class Backlog {
   constructor(limits: BacklogLimits, settled: StatesBefore['settled'], journals: () => number) {
     this.#limits = limits
     this.#journals = journals
-    this.#before = { older: address => this.#settling?.memTable.actors.get(address), settled }
+    this.#before = { older: address => this.#settling?.memTable.get(address), settled }
     this.#filling = new MemTable(this.#before)
   }
 
@@ -87,13 +98,14 @@ export class Backlog {
 
   /** Whether nothing more should come before what there is begins to be settled. */
   get isFull(): boolean {
-    const { segments, bytes, statesBytes } = this.#filling
+    const { segments, bytes, statesBytes, removed } = this.#filling
     const { unsettledSegmentsMax, unsettledBytesMax, unsettledStatesBytesMax, unsettledSharedBytesMax } =
       this.#limits
     const journals = this.#journals()
     return (
       segments.length >= unsettledSegmentsMax ||
       bytes >= unsettledBytesMax ||
+      removed.size >= REMOVED_MAX ||
       statesBytes >= unsettledStatesBytesMax ||
       (journals > 1 && bytes + statesBytes >= unsettledSharedBytesMax / journals)
     )
@@ -107,26 +119,37 @@ export class Backlog {
   get isBehind(): boolean {
     if (this.#settling === undefined) return false
     const { share, place } = this.#settling
-    return place.actor < share * this.#filling.segments.length
+    return place.actor + place.step < share * this.#filling.segments.length
   }
 
   /** What fills is to be settled from now on; nothing else may be under way. */
-  begin(): void {
+  begin(removal: RowRemoval): void {
     const memTable = this.#filling
     this.#filling = new MemTable(this.#before)
-    const actors = [...memTable.actors.values()]
+    const actors = memTable.keptActors()
+    const removals = removal.removals(memTable)
+    const steps = [...removals, ...removal.prunings(memTable)]
     const commits = Math.max(1, Math.floor(memTable.segments.length / 2))
-    const place = { actor: 0, entry: 0, numbers: [] }
-    this.#settling = { memTable, actors, share: Math.ceil(actors.length / commits), place }
+    const place = { step: 0, actor: 0, entry: 0, numbers: [] }
+    const share = Math.ceil((actors.length + steps.length) / commits)
+    this.#settling = { memTable, actors, steps, stepsBefore: removals.length, share, place }
   }
 
   /** Writes the next rows, of about `settleSliceEntriesMax` entries; within a transaction, after which `settled` is due. */
   settle(settler: Settler): Progress {
-    const { memTable, actors, place } = this.#settling!
-    let { actor: at, entry, numbers } = place
+    const { memTable, actors, steps, stepsBefore, place } = this.#settling!
+    let { step, actor: at, entry, numbers } = place
     let room = this.#limits.settleSliceEntriesMax
+    const stepUpTo = (end: number) => {
+      while (step < end && room > 0) {
+        const { rows, isDone } = steps[step]!()
+        room -= rows + 1
+        if (isDone) step++
+      }
+    }
+    stepUpTo(stepsBefore)
     for (let actor = actors[at]; actor !== undefined; actor = actors[at]) {
-      if (room <= 0) return { actor: at, entry, numbers }
+      if (room <= 0) return { step, actor: at, entry, numbers }
       if (numbers.length === 0) {
         numbers = settler.writeActors(actors.slice(at, at + ACTORS_AT_ONCE))
         room -= numbers.length
@@ -139,6 +162,8 @@ export class Backlog {
       entry = 0
       numbers = numbers.slice(1)
     }
+    stepUpTo(steps.length)
+    if (step < steps.length) return { step, actor: at, entry, numbers }
     settler.finish(memTable)
     return 'finished'
   }

@@ -41,6 +41,14 @@ export class DirectWriting implements Writing {
     }
   }
 
+  beginCompaction(upTo: number): void {
+    this.#writer.beginCompaction(upTo)
+  }
+
+  endCompaction(): void {
+    this.#writer.endCompaction()
+  }
+
   close(then: () => void): void {
     try {
       this.#do(() => this.#writer.close())

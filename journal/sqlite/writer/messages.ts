@@ -40,12 +40,11 @@ export type Order =
   | CommitOrder
   | { readonly kind: 'write' | 'settle' }
   | { readonly kind: 'run' | 'run-later'; readonly maintenanceTask: MaintenanceTask }
-  | { readonly kind: 'close' }
-
-type PublicError = Extract<Report, { kind: 'committed' | 'begun' | 'settled' | 'damaged' }>
+  | { readonly kind: 'begin-compaction'; readonly upTo: number }
+  | { readonly kind: 'end-compaction' | 'disconnect' | 'connect' | 'close' }
 
 export type Message =
-  | PublicError
-  | { readonly kind: 'refused' | 'failed'; readonly failure: Failure }
+  | Exclude<Report, { error: unknown }>
+  | { readonly kind: 'refused' | 'failed' | 'stalled'; readonly failure: Failure }
   | { readonly kind: 'answer'; readonly value: number }
   | { readonly kind: 'answer'; readonly failure: Failure }

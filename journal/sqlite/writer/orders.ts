@@ -2,7 +2,6 @@
  * What a journal asks of whoever writes for it, and what it is told. The same whether that is done in the thread
  * that asks or in another: reports come in the order of what happened.
  */
-import type { Address } from '../../../actors/address.js'
 import type { AttributesEntry } from '../../../actors/journal.js'
 import type { JournalPlace } from '../../journal-place.js'
 import type { PackedSegment } from '../../segment/segment.js'
@@ -17,17 +16,23 @@ export type Report =
   | { readonly kind: 'begun' }
   /** All up to the commit of that number is in rows. */
   | { readonly kind: 'settled'; readonly number: number }
+  /** Removed entries were taken out of their segments, so more pages may be free. */
+  | { readonly kind: 'freed' }
+  /** All removals that a compaction waits for are applied. */
+  | { readonly kind: 'cleaned' }
+  /** There was no room for work in the background. */
+  | { readonly kind: 'stalled'; readonly error: unknown }
   | { readonly kind: 'damaged'; readonly damage: Damage }
   /** Nothing will be written any more. */
   | { readonly kind: 'failed'; readonly error: unknown }
 
-/** What is answered at once; what lets go of the past, with everything settled first. */
+/** Work besides commits. */
 export type MaintenanceTask =
   /** Nothing more: all that waits has been written first, as before any errand. */
   | { readonly kind: 'catch-up' }
   | { readonly kind: 'attributes'; readonly entry: AttributesEntry }
-  | { readonly kind: 'prune'; readonly address: Address; readonly seq: number }
-  | { readonly kind: 'forget'; readonly address: Address }
+  /** Compacts the file in place. The answer is 0 when a reader kept the write-ahead log from being emptied. */
+  | { readonly kind: 'vacuum'; readonly upTo: number }
   | {
       readonly kind: 'fingerprint'
       readonly type: string
@@ -53,6 +58,14 @@ export interface Writing {
   run(maintenanceTask: MaintenanceTask): number
   /** Does it soon; nobody is told how it went. */
   runLater(maintenanceTask: MaintenanceTask): void
+  /**
+   * Once the commits up to that number are settled, applies their removals to segments and reports `cleaned`. From then until
+   * `endCompaction` segments stay as they were committed.
+   */
+  beginCompaction(upTo: number): void
+  endCompaction(): void
+  /** Closes the writer's connection, calls `between`, and opens the file again. Absent: it has no connection of its own. */
+  reopen?(between: () => void): void
   /**
    * Settles what there is room for and lets go of the files; `then` is called once nothing can be written any more,
    * even when this throws. The last call.

@@ -7,6 +7,7 @@
 
 import { crc32 } from 'node:zlib'
 import type { Address } from '../../../actors/address.js'
+import { ERASURE_FACT } from '../../compaction/file-space.js'
 import { statePaths } from '../../query.js'
 import { entryBytesAt, pendingBytes } from '../../segment/segment.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../snapshots.js'
@@ -17,6 +18,7 @@ import type { MemTable, UnsettledActor } from '../mem-table.js'
 import { HistoryJson } from './history-json.js'
 import type { KindRows } from './kind-rows.js'
 import type { LetterRows } from './letter-rows.js'
+import { RowRemoval } from './row-removal.js'
 
 /** Entries in one row of history. */
 const PAGE_ENTRIES_MAX = 256
@@ -25,6 +27,9 @@ const PAGE_ENTRIES_MAX = 256
 export const ACTORS_AT_ONCE = 25
 
 export class Settler {
+  readonly removal: RowRemoval
+  /** Whether settled segments keep their records, because a compaction has to copy them. */
+  keepsRecords = false
   readonly #upsertActor: Statement
   readonly #upsertActors: Statement
   readonly #writePage: Statement
@@ -38,6 +43,7 @@ export class Settler {
   #shownValues = new Map<string, ShownValue>()
 
   constructor(db: Connection, letters: LetterRows, kinds: KindRows) {
+    this.removal = new RowRemoval(db, letters)
     this.#letters = letters
     this.#kinds = kinds
     this.#upsertActor = db.prepare(upsertOf(1)).raw()
@@ -61,7 +67,8 @@ export class Settler {
 
   /** Writes all of a generation. */
   writeAll(memTable: MemTable): void {
-    const actors = [...memTable.actors.values()]
+    for (const step of this.removal.removals(memTable)) while (!step().isDone);
+    const actors = memTable.keptActors()
     for (let at = 0; at < actors.length; at += ACTORS_AT_ONCE) {
       const some = actors.slice(at, at + ACTORS_AT_ONCE)
       const numbers = this.writeActors(some)
@@ -69,6 +76,7 @@ export class Settler {
         for (let entry = 0; entry < actor.entryCount; ) entry = this.writePage(numbers[index]!, actor, entry)
       })
     }
+    for (const step of this.removal.prunings(memTable)) while (!step().isDone);
     this.finish(memTable)
   }
 
@@ -140,7 +148,8 @@ export class Settler {
     for (const letter of memTable.deadLetters.values()) this.#letters.insert(letter)
     for (const id of memTable.settledLetters) this.#letters.delete(id)
     const pending = pendingBytes(last.records)
-    this.#dropRecords.run(last.number)
+    if (!this.keepsRecords) this.#dropRecords.run(last.number)
+    if (memTable.erasure > 0) this.#writeFact.run(ERASURE_FACT, memTable.erasure)
     this.#writeFact.run(settledFact.number, last.number)
     this.#writeFact.run(settledFact.pending, pending)
     this.#writeFact.run(settledFact.pendingCrc, crc32(pending))

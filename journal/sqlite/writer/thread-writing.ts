@@ -33,6 +33,9 @@ export class ThreadWriting implements Writing {
   /** Rows were asked for, and nothing came since. */
   #isPause = false
   #isClosed = false
+  #isCompacting = false
+  /** Number of the last commit that was written or refused. */
+  #answered = 0
 
   /** @param shared a thread that writes others besides; absent: one for this alone. */
   constructor(
@@ -85,6 +88,28 @@ export class ThreadWriting implements Writing {
 
   runLater(maintenanceTask: MaintenanceTask): void {
     if (this.#failure === undefined) this.#send({ kind: 'run-later', maintenanceTask })
+  }
+
+  beginCompaction(upTo: number): void {
+    if (this.#failure !== undefined) throw this.#failure
+    this.#isCompacting = true
+    this.write()
+    this.#send({ kind: 'begin-compaction', upTo })
+  }
+
+  endCompaction(): void {
+    this.#isCompacting = false
+    if (this.#failure === undefined) this.#send({ kind: 'end-compaction' })
+    if (this.#answered === this.#sent) this.#rest()
+  }
+
+  reopen(between: () => void): void {
+    this.#ask({ kind: 'disconnect' })
+    try {
+      between()
+    } finally {
+      this.#send({ kind: 'connect' })
+    }
   }
 
   close(then: () => void): void {
@@ -149,6 +174,8 @@ export class ThreadWriting implements Writing {
       case 'refused':
         this.#rest()
         return this.#tell({ kind: 'refused', error: errorOf(message.failure) })
+      case 'stalled':
+        return this.#tell({ kind: 'stalled', error: errorOf(message.failure) })
       case 'committed':
         if (message.number === this.#sent) this.#rest()
         return this.#tell(message)
@@ -168,7 +195,8 @@ export class ThreadWriting implements Writing {
 
   /** Nothing is on its way: the process may end. */
   #rest(): void {
-    this.#way.keepAlive(false)
+    this.#answered = this.#sent
+    this.#way.keepAlive(this.#isCompacting)
   }
 
   #lost(reason: string): SetupError {

@@ -27,31 +27,38 @@ let isSettling = false
 class WrittenJournal {
   readonly #setup: ThreadSetup
   readonly #port: MessagePort
-  readonly #db: Connection
-  readonly #writer: Writer
+  #db: Connection
+  #writer: Writer
   /** Commits that may wait, for which there was no room, and where the journal stands with them. */
   #waiting: PackedSegment[] = []
   #place: JournalPlace | undefined
   #isOver = false
 
   constructor(setup: ThreadSetup) {
-    const { files, durability, bytesMax, limits, port } = setup
     this.#setup = setup
-    this.#port = port
-    this.#db = connect(files.journal, { readOnly: false, durability, bytesMax })
-    const { journal, highWater } = files
-    const tell = (report: Report) => this.#tell(report)
-    const deps = { durability, limits, tell, journals: () => journals }
-    this.#writer = new Writer({ db: this.#db, journal, highWater, ...deps })
-    port.on('message', (order: Order) => this.#orFail(() => this.#obeyAll(order)))
+    this.#port = setup.port
+    this.#db = this.#connect()
+    this.#writer = this.#newWriter()
+    setup.port.on('message', (order: Order) => this.#orFail(() => this.#obeyAll(order)))
     journals++
+  }
+
+  #connect(): Connection {
+    const { files, durability, bytesMax } = this.#setup
+    return connect(files.journal, { readOnly: false, durability, bytesMax })
+  }
+
+  #newWriter(): Writer {
+    const { files, durability, limits } = this.#setup
+    const tell = (report: Report) => this.#tell(report)
+    return new Writer({ ...files, db: this.#db, durability, limits, tell, journals: () => journals })
   }
 
   /** Settles a slice. Answers whether there is more to do. */
   work(): boolean {
     let isMore = false
     this.#orFail(() => {
-      isMore = !this.#isOver && this.#settleSlice()
+      isMore = this.#db.open && this.#settleSlice()
     })
     return isMore
   }
@@ -74,12 +81,25 @@ class WrittenJournal {
         return this.#write()
       case 'settle':
         this.#write()
-        return this.#writer.settle()
+        // It may have been sent while the answer to `disconnect` was awaited.
+        return this.#db.open ? this.#writer.settle() : undefined
       case 'run':
         this.#write()
         return this.#answer(() => this.#writer.run(order.maintenanceTask))
       case 'run-later':
         return this.#asFarAsThereIsRoom(() => this.#writer.run(order.maintenanceTask))
+      case 'begin-compaction':
+        return this.#writer.beginCompaction(order.upTo)
+      case 'end-compaction':
+        return this.#writer.endCompaction()
+      case 'disconnect':
+        this.#writer.release()
+        this.#db.close()
+        return this.#answer(() => 0)
+      case 'connect':
+        this.#db = this.#connect()
+        this.#writer = this.#newWriter()
+        return
       case 'close':
         this.#write()
         return this.#close()
@@ -123,6 +143,7 @@ class WrittenJournal {
       work()
     } catch (error) {
       if (!isJournalFull(translated(error, this.#setup.files.journal))) throw error
+      this.#tell({ kind: 'stalled', error })
     }
   }
 

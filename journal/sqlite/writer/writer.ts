@@ -8,23 +8,25 @@
  */
 
 import { isJournalFull } from '../../../actors/errors.js'
+import { clearErasureMark } from '../../compaction/file-space.js'
+import { syncFile } from '../../files/directory.js'
 import { HighWaterFile } from '../../files/high-water.js'
 import type { JournalPlace } from '../../journal-place.js'
 import { type PackedSegment, type Segment, sealSegment } from '../../segment/segment.js'
 import { type Connection, type Durability, translated } from '../database.js'
 import { FingerprintTable } from '../fingerprint-table.js'
-import { endOf, unsettledSegments } from '../load.js'
+import { endOf, readSettled, unsettledSegments } from '../load.js'
 import type { MemTable } from '../mem-table.js'
 import { PlaceFact } from '../place-fact.js'
 import { SegmentTable } from '../segment-table.js'
 import { SettledStates } from '../settled-states.js'
 import { AttributeRows } from './attribute-rows.js'
 import { Backlog, type JournalLimits, type Progress } from './backlog.js'
-import { Forgetting } from './forgetting.js'
 import { KindRows } from './kind-rows.js'
 import { KindWalk } from './kind-walk.js'
 import { LetterRows } from './letter-rows.js'
 import type { MaintenanceTask, Report } from './orders.js'
+import { SegmentCleaner } from './segment-cleaner.js'
 import { Settler } from './settler.js'
 import { WriteAheadLog } from './write-ahead-log.js'
 
@@ -46,7 +48,7 @@ export class Writer {
   readonly #deps: WriterDeps
   readonly #segments: SegmentTable
   readonly #fingerprints: FingerprintTable
-  readonly #forgetting: Forgetting
+  readonly #cleaner: SegmentCleaner
   readonly #attributes: AttributeRows
   readonly #settler: Settler
   readonly #kinds: KindRows
@@ -61,6 +63,14 @@ export class Writer {
     place: JournalPlace | undefined,
   ) => void
   readonly #settleSlice: () => Progress
+  readonly #cleanSlice: () => boolean
+  /** Number of the last commit that is in rows. */
+  #settled: number
+  /** `#settled` when the cleaner's running pass began, and when its last complete pass did. */
+  #cleaning: number | undefined
+  #cleaned = -1
+  /** The commit up to which a compaction waits for removals. */
+  #compactsUpTo: number | undefined
   #end: ReturnType<typeof endOf>
   /** What was not settled when this began, and came since, as far as it is not read: the first commits do not wait for it. */
   #unread: IterableIterator<Segment> | undefined
@@ -76,7 +86,9 @@ export class Writer {
     this.#segments = new SegmentTable(db, journal)
     this.#fingerprints = new FingerprintTable(db)
     const letters = new LetterRows(db)
-    this.#forgetting = new Forgetting(db, letters)
+    this.#cleaner = new SegmentCleaner(db, this.#segments, damage => deps.tell({ kind: 'damaged', damage }))
+    this.#cleanSlice = db.transaction(() => this.#cleaner.slice()).immediate
+    this.#settled = readSettled(db).number
     this.#attributes = new AttributeRows(db)
     const kinds = new KindRows(db)
     this.#kinds = kinds
@@ -92,7 +104,9 @@ export class Writer {
     }).immediate
     this.#insertSettled = db.transaction(
       (segments: readonly Segment[], memTable: MemTable, place: JournalPlace | undefined) => {
-        for (const segment of segments) this.#segments.insertSettled(segment)
+        for (const segment of segments)
+          if (this.#settler.keepsRecords) this.#segments.insert(segment)
+          else this.#segments.insertSettled(segment)
         if (place !== undefined) placeFact.write(place)
         this.#settler.writeAll(memTable)
       },
@@ -150,7 +164,7 @@ export class Writer {
     this.#end = endOf(segments.at(-1))
     const { number } = this.#end
     this.#deps.tell({ kind: 'committed', number })
-    this.#deps.tell({ kind: 'settled', number })
+    this.#noteSettled(number)
     this.#afterCommit()
   }
 
@@ -205,6 +219,7 @@ export class Writer {
       this.#begin()
       return true
     }
+    if (this.#clean()) return true
     if (!this.#kindWalk.isDone) {
       this.#isStalled = true
       this.#walkOn()
@@ -220,10 +235,25 @@ export class Writer {
 
   /** @throws SetupError */
   run(maintenanceTask: MaintenanceTask): number {
-    if (maintenanceTask.kind === 'prune' || maintenanceTask.kind === 'forget') this.#settleAll()
+    if (maintenanceTask.kind === 'vacuum') return this.#vacuum(maintenanceTask.upTo)
     // What is made of commits can be made again.
     this.#sync(maintenanceTask.kind === 'attributes' ? 'normal' : this.#deps.durability)
     return this.#deps.db.transaction(() => this.#do(maintenanceTask)).immediate()
+  }
+
+  beginCompaction(upTo: number): void {
+    this.#isStalled = false
+    this.#compactsUpTo = upTo
+  }
+
+  endCompaction(): void {
+    this.#compactsUpTo = undefined
+    this.#settler.keepsRecords = false
+  }
+
+  /** Ends without settling, because another writer continues. */
+  release(): void {
+    this.#mark.close()
   }
 
   /** Settles what there is room for, empties the write-ahead log, and lets go of the mark. */
@@ -237,12 +267,8 @@ export class Writer {
     }
   }
 
-  #do(maintenanceTask: MaintenanceTask): number {
+  #do(maintenanceTask: Exclude<MaintenanceTask, { kind: 'vacuum' }>): number {
     switch (maintenanceTask.kind) {
-      case 'prune':
-        return this.#forgetting.prune(maintenanceTask.address, maintenanceTask.seq)
-      case 'forget':
-        return this.#forgetting.forget(maintenanceTask.address)
       case 'catch-up':
         return 0
       case 'attributes':
@@ -297,14 +323,58 @@ export class Writer {
 
   #begin(): void {
     if (this.#backlog.isEmpty) return
-    this.#backlog.begin()
+    this.#backlog.begin(this.#settler.removal)
     this.#deps.tell({ kind: 'begun' })
   }
 
   #slice(): void {
     this.#sync('normal')
     const number = this.#backlog.settled(this.#rows(this.#settleSlice))
-    if (number !== undefined) this.#deps.tell({ kind: 'settled', number })
+    if (number !== undefined) this.#noteSettled(number)
+  }
+
+  #noteSettled(number: number): void {
+    this.#settled = number
+    this.#deps.tell({ kind: 'settled', number })
+  }
+
+  /** Does a slice of the cleaner's work, and tells a waiting compaction when that is done. Returns whether there was any. */
+  #clean(): boolean {
+    if (this.#compactsUpTo !== undefined && this.#cleaned >= this.#compactsUpTo) {
+      this.#compactsUpTo = undefined
+      this.#settler.keepsRecords = true
+      this.#deps.tell({ kind: 'cleaned' })
+    }
+    if (this.#settler.keepsRecords || this.#cleaned === this.#settled) return false
+    if (this.#cleaning === undefined && !this.#cleaner.hasWork) {
+      this.#cleaned = this.#settled
+      return true
+    }
+    this.#cleaning ??= this.#settled
+    this.#sync('normal')
+    try {
+      if (this.#cleanSlice()) {
+        this.#cleaned = this.#cleaning
+        this.#cleaning = undefined
+        this.#deps.tell({ kind: 'freed' })
+      }
+    } catch (error) {
+      this.#isStalled = true
+      this.#cleaner.rewind()
+      throw error
+    }
+    if (this.#wal.isLong) this.#checkpoint()
+    return true
+  }
+
+  #vacuum(upTo: number): number {
+    const { db } = this.#deps
+    db.exec('VACUUM')
+    if (!this.#wal.empty()) return 0
+    // A log whose truncation is lost in a power failure would bring the bytes back.
+    syncFile(`${db.name}-wal`)
+    clearErasureMark(db, upTo)
+    return 1
   }
 
   /** A transaction that writes rows of actors. */

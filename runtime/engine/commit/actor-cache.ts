@@ -56,7 +56,9 @@ export class ActorCache {
     }
     this.misses++
     const instance = this.#activate(address)
-    if (instance !== undefined) this.put(instance, now)
+    if (instance === undefined) return undefined
+    // Without ended children in it, retention need not search the cache for those of a removed root.
+    if (instance.record.status === 'active' || instance.record.child === undefined) this.put(instance, now)
     return instance
   }
 

@@ -4,6 +4,7 @@
  *
  * Invariant: what is stepped on a flight that fails is thrown away with it.
  */
+import { type Address, rootOf } from '../../../actors/address.js'
 import type { Command } from '../../../actors/command.js'
 import type { Commit } from '../../../actors/commit.js'
 import type { Journal } from '../../../actors/journal.js'
@@ -104,12 +105,21 @@ export function flightOf(
 ): InFlightCommit {
   const { batch, taken } = filled
   return {
-    commit: { ...made, pending: [...since.held, ...made.pending] },
+    commit: { ...made, pending: [...notRemovedBy(made, since.held), ...made.pending] },
     base: { position: since.base.position + made.entries.length, pending: made.pending },
     // What is only marked as about to be stepped is still due: it must not be asked for a second time.
     holdsDue: since.areDueTaken && (batch.size > 0 || taken.length === 0),
     ...filled,
   }
+}
+
+/** The commands that are not for an actor which the commit removes. */
+export function notRemovedBy(
+  { removals }: Pick<Commit, 'removals'>,
+  commands: readonly Command[],
+): readonly Command[] {
+  if (removals === undefined) return commands
+  return commands.filter(({ target }) => !removals.roots.includes(rootOf(target)))
 }
 
 type Ground = Pick<BatchDeps, 'cache' | 'position' | 'pending' | 'letter' | 'record'>
@@ -127,7 +137,23 @@ export function groundOf(
       letter: id => journal.deadLetter(id),
       ...base,
     }
-  return groundOn(inFlightCommit, instances, journal)
+  const ground = groundOn(inFlightCommit, instances, journal)
+  const { removals } = inFlightCommit.commit
+  return removals === undefined ? ground : without(new Set(removals.roots), ground)
+}
+
+/** Hides the roots that the commit in flight removes, with their children and dead letters. */
+function without(roots: ReadonlySet<Address>, ground: Ground): Ground {
+  const stays = (address: Address) => !roots.has(rootOf(address))
+  return {
+    ...ground,
+    cache: { get: (address, now) => (stays(address) ? ground.cache.get(address, now) : undefined) },
+    record: address => (stays(address) ? ground.record?.(address) : undefined),
+    letter: id => {
+      const letter = ground.letter(id)
+      return letter !== undefined && stays(letter.command.target) ? letter : undefined
+    },
+  }
 }
 
 /** Keeps of the flight what it made and no more: it stands on the one before, and that on another. */

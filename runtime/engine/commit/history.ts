@@ -95,6 +95,7 @@ class Fold {
 
   /** False for an entry that nothing can be made of, since those before it are gone. */
   take(entry: JournalEntry): boolean {
+    if (entry.seq > this.seq + 1) this.#instance = undefined
     if (this.#instance === undefined && entry.seq > 1 && !isBirth(entry)) return false
     this.#instance = instanceAfter(this.#instance, entry, this.#deps)
     return true

@@ -1,63 +1,161 @@
 /**
- * Forgets finished actors once their definition's time has passed. Not a command: nothing about an actor
- * changes, it is only no longer kept. Rare, in small shares, and only between batches.
+ * Decides what each commit removes: ended actors whose `retainMs` has passed, actors to erase, and old entries (history-pruner.ts).
+ * Since removals are part of commits, every copy of the journal applies the same ones, and no command waits for their rows to be deleted.
+ *
+ * Invariant: it decides while no commit is in flight, so the journal and the batch together show every actor as it is.
  */
-import { isJournalFull } from '../../../actors/errors.js'
+import { type Address, rootOf } from '../../../actors/address.js'
+import type { Commit, Removals } from '../../../actors/commit.js'
+import { UnavailableError } from '../../../actors/errors.js'
+import { CURRENT_FORMAT } from '../../../actors/formats.js'
 import type { ShardHostOptions } from '../shard-host-options.js'
 import type { ActorCache } from './actor-cache.js'
+import { HistoryPruner } from './history-pruner.js'
+import { firstUnread } from './unread-events.js'
 
-type RetentionDeps = Pick<ShardHostOptions, 'journal' | 'bindings' | 'clock' | 'limits' | 'time'>
+/** The format with which commits have removals. */
+const FORMAT = 4
+/** Time between two shares while more actors have expired, and between two sweeps while actors keep expiring. */
+const SHARE_MS = 5
+const BUSY_SWEEP_MS = 250
+
+interface Erasure {
+  readonly root: Address
+  readonly resolve: () => void
+  readonly reject: (error: unknown) => void
+}
 
 export class Retention {
-  readonly #deps: RetentionDeps
+  readonly pruner: HistoryPruner
+  readonly #deps: ShardHostOptions
+  readonly #wake: () => void
   readonly #cache: ActorCache
   /** How long each type's actors are kept after their end. */
-  readonly #kept: ReadonlyMap<string, number>
+  readonly #retainMs: ReadonlyMap<string, number>
+  /** By type, the time up to which ended actors were looked at. Their rows may still exist, and would be read again and again. */
+  readonly #reached = new Map<string, number>()
+  #rescanAt = 0
+  #unread: ReadonlyMap<string, number> | undefined
   #nextAt: number
+  #lastAt = 0
+  /** Doubles with each sweep that finds nothing. */
+  #sweepMs = Number.POSITIVE_INFINITY
+  #waiting: Erasure[] = []
+  #inFlight: Erasure[] = []
 
   /** Of several versions of a type, the longest time counts. In event time everything is kept. */
-  constructor(deps: RetentionDeps, cache: ActorCache) {
+  constructor(deps: ShardHostOptions, cache: ActorCache, wake: () => void) {
     this.#deps = deps
     this.#cache = cache
-    const kept = new Map<string, number>()
+    this.#wake = wake
+    this.pruner = new HistoryPruner(deps, wake, () => this.#mayRemove)
+    const longest = new Map<string, number>()
     const behaviours = deps.time === 'event' ? [] : deps.bindings.all
     for (const { type, retainMs = Number.POSITIVE_INFINITY } of behaviours)
-      kept.set(type, Math.max(kept.get(type) ?? 0, retainMs))
-    this.#kept = new Map([...kept].filter(([, retainMs]) => Number.isFinite(retainMs)))
-    this.#nextAt = this.#kept.size === 0 ? Number.POSITIVE_INFINITY : deps.clock.now()
+      longest.set(type, Math.max(longest.get(type) ?? 0, retainMs))
+    this.#retainMs = new Map([...longest].filter(([, retainMs]) => Number.isFinite(retainMs)))
+    this.#nextAt = this.#retainMs.size === 0 ? Number.POSITIVE_INFINITY : deps.clock.now()
   }
 
-  /** When to sweep next; Infinity when everything is kept for good. */
+  /** When to look for expired actors next; Infinity when everything is kept for good. */
   get nextAt(): number {
     return this.#nextAt
   }
 
-  /** Forgets a share of what has outlived its time. Without room even forgetting must wait for the next sweep. */
-  sweep(): void {
-    const { clock, limits } = this.#deps
-    const now = clock.now()
-    if (now < this.#nextAt) return
-    let isDone = true
-    try {
-      isDone = this.#forgetShare(now)
-    } catch (error) {
-      if (!isJournalFull(error)) throw error
-    }
-    this.#nextAt = isDone ? now + limits.retentionSweepMs : now
+  /** Whether `offer` should be called, even if no command was stepped. */
+  get wantsCommit(): boolean {
+    if (this.#waiting.length > 0 || this.pruner.hasBases) return true
+    return this.#retainMs.size > 0 && this.#nextAt <= this.#deps.clock.now()
   }
 
-  /** Answers whether that was all. */
-  #forgetShare(now: number): boolean {
-    const { journal, limits } = this.#deps
-    let isDone = true
-    for (const [type, retainMs] of this.#kept) {
-      const ended = journal.ended(type, now - retainMs, limits.retentionShareMax)
-      for (const address of ended) {
-        journal.forget(address)
-        this.#cache.drop(address)
-      }
-      if (ended.length === limits.retentionShareMax) isDone = false
+  /** @throws UnavailableError while a member of the cluster would ignore an erasure. */
+  assertCanErase(root: Address): void {
+    if (!this.#mayRemove)
+      throw new UnavailableError(
+        'it cannot be erased until all members of the cluster are upgraded',
+        root,
+        false,
+      )
+  }
+
+  /** Resolves once a commit has removed the root and its children. */
+  erase(root: Address): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.assertCanErase(root)
+      this.#waiting.push({ root, resolve, reject })
+      this.#wake()
+    })
+  }
+
+  /** The removals for a commit that is about to be written. */
+  offer({ records, pending }: Commit): Pick<Commit, 'removals'> | undefined {
+    if (!this.wantsCommit) return undefined
+    // What an actor has sent is stepped first: it may start or stop children.
+    const busy = new Set(pending.flatMap(({ sender }) => (sender === undefined ? [] : rootOf(sender))))
+    this.#inFlight = this.#waiting.filter(({ root }) => !busy.has(root))
+    this.#waiting = this.#waiting.filter(({ root }) => busy.has(root))
+    for (const { record } of records) busy.add(rootOf(record.address))
+    const expired = this.#expired(records.length).filter(root => !busy.has(root))
+    const roots = [...this.#inFlight.map(({ root }) => root), ...expired]
+    const bases = this.pruner.take()
+    if (roots.length + bases.length === 0) return undefined
+    return { removals: { roots, bases, isErasure: this.#inFlight.length > 0 } }
+  }
+
+  committed({ roots }: Removals): void {
+    // The children of an expired root have ended, and the cache holds no ended children.
+    for (const root of roots) this.#cache.forgetState(root)
+    for (const { root, resolve } of this.#inFlight.splice(0)) {
+      this.#cache.drop(root)
+      resolve()
     }
-    return isDone
+  }
+
+  /** The commit was not written. Expired actors and old entries are found again later. */
+  lost(error: unknown): void {
+    this.#reached.clear()
+    for (const { reject } of this.#inFlight.splice(0)) reject(error)
+  }
+
+  stop(): void {
+    this.pruner.stop()
+    this.#inFlight.push(...this.#waiting.splice(0))
+    this.lost(new UnavailableError('the runtime ended during the erasure: repeat it'))
+  }
+
+  get #mayRemove(): boolean {
+    return (this.#deps.format?.() ?? CURRENT_FORMAT) >= FORMAT
+  }
+
+  /** @param stepped actors in the commit: removal must be able to outrun any rate of work. */
+  #expired(stepped: number): Address[] {
+    const { clock, limits, hosts } = this.#deps
+    const now = clock.now()
+    if (now < this.#nextAt) return []
+    const allowed = ((now - this.#lastAt) * limits.retentionPerSecond) / 1000 / Math.max(1, hosts?.() ?? 1)
+    const share = Math.min(limits.retentionShareMax, Math.max(1, stepped, Math.ceil(allowed)))
+    const found = this.#mayRemove ? this.#find(now, share) : []
+    this.#sweepMs = Math.min(limits.retentionSweepMs, found.length > 0 ? BUSY_SWEEP_MS : 2 * this.#sweepMs)
+    this.#lastAt = now
+    this.#nextAt =
+      now + (found.length >= share ? SHARE_MS * Math.max(1, hosts?.() ?? 1) : Math.max(1, this.#sweepMs))
+    if (found.length < share) this.#unread = undefined
+    return found
+  }
+
+  #find(now: number, share: number): Address[] {
+    const { journal, limits } = this.#deps
+    if (now >= this.#rescanAt) {
+      this.#reached.clear()
+      this.#rescanAt = now + limits.retentionSweepMs
+    }
+    return [...this.#retainMs].flatMap(([type, retainMs]) => {
+      const ended = journal.ended(type, now - retainMs, share, this.#reached.get(type))
+      if (ended.length === 0) return []
+      this.#unread ??= firstUnread(this.#deps)
+      const unread = this.#unread.get(type) ?? Number.POSITIVE_INFINITY
+      this.#reached.set(type, (ended.find(({ position }) => position >= unread) ?? ended.at(-1)!).at)
+      return ended.filter(({ position }) => position < unread).map(({ address }) => address)
+    })
   }
 }

@@ -9,7 +9,7 @@ import type { StatesBefore } from '../../../actors/logged-commit.js'
 import { commitForm, MemoryJournal } from '../../../journal/index.js'
 import { runs } from '../../support/effort.js'
 import { assertAlike } from '../../support/journal-alike.js'
-import { type Applied, CommitMaker } from '../../support/journal-commits.js'
+import { type Applied, CommitMaker, remove } from '../../support/journal-commits.js'
 
 const LOG = { stream: 'PERDURE_JOURNAL', shard: 3 }
 const there: Command = { kind: 'message', commandId: 's-1', target: 'stock/a', event: { type: 'TAKE' } }
@@ -137,7 +137,7 @@ suite('large states in the log', () => {
     await pair.commit([noted('order/1', large('one'))])
     await pair.commit([{ address: 'order/1', record: { state: large('two'), status: 'done' } }])
     // Here it is forgotten by now, there it is not.
-    pair.standby.forget('order/1')
+    await remove(pair.standby, { roots: ['order/1'] })
     assert.ok((await pair.commit([noted('order/1', large('three'))])).length > 100_000)
   })
 

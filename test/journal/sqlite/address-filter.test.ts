@@ -6,7 +6,7 @@ import { limits } from '../../../actors/limits.js'
 import { openJournal, type SqliteJournal } from '../../../journal/index.js'
 import { AddressFilter } from '../../../journal/sqlite/address-filter.js'
 import { runs } from '../../support/effort.js'
-import { CommitMaker } from '../../support/journal-commits.js'
+import { CommitMaker, remove as removeFrom } from '../../support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '../../support/journal-files.js'
 
 const BYTES_MAX = limits.addressFilterBytesMax
@@ -208,7 +208,7 @@ describe('a journal that is asked for whom it does not have', () => {
   it('has nobody it was told to forget, until he is born again', async () => {
     await commit(0, 200)
     assert.equal(isBorn(500), false)
-    journal.forget(order(7))
+    await removeFrom(journal, { roots: [order(7)] })
     assert.deepEqual([isBorn(6), isBorn(7), isBorn(8)], [true, false, true])
     maker = new CommitMaker(journal.position)
     await commit(7, 1)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import { CommitMaker } from '../../support/journal-commits.js'
+import { CommitMaker, prune } from '../../support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '../../support/journal-files.js'
 
 describe('pruning', () => {
@@ -20,10 +20,11 @@ describe('pruning', () => {
           ...(seq === 3 ? [{ address: 'order/other' }] : []),
         ]),
       )
-    assert.equal(journal.prune('order/1', 5), 5)
+    await prune(journal, 'order/1', 5)
+    journal.settle()
     const kept = [...journal.commits(0)].map(commit => commit.first)
     // The commit at position 3 holds another actor's entry too.
-    assert.deepEqual(kept, [3, 7, 8, 9, 10])
+    assert.deepEqual(kept, [3, 7, 8, 9, 10, 11])
     assert.equal(journal.entries('order/other', 0, 10).length, 1)
     assert.equal(journal.verifyChain(), 10)
     journal.close()
@@ -40,16 +41,17 @@ describe('pruning', () => {
     const journal = openForTest(directory.path)
     const maker = new CommitMaker()
     // More entries than one round of pruning holds pages for, settled a few at a time.
-    for (let round = 0; round < 100; round++) {
+    for (let round = 0; round < 150; round++) {
       await journal.append(
         maker.make([{ address: 'order/1', persistSnapshot: round >= 98 }, { address: 'order/1' }]),
       )
       journal.settle()
     }
-    assert.equal(journal.prune('order/1', 197), 197)
+    await prune(journal, 'order/1', 297)
+    journal.settle()
     assert.deepEqual(
       journal.entries('order/1', 0, 100).map(entry => entry.seq),
-      [198, 199, 200],
+      [298, 299, 300],
     )
     journal.close()
   })

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import Database from 'better-sqlite3'
 import { openJournal, schemaVersion } from '../../../journal/index.js'
-import { CommitMaker, T0 } from '../../support/journal-commits.js'
+import { CommitMaker, remove, T0 } from '../../support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '../../support/journal-files.js'
 import { refusal } from '../../support/journal-refusal.js'
 import { schema1 } from './schema-1.fixture.js'
@@ -82,7 +82,7 @@ describe('a journal of an older schema', () => {
     left()
     assert.deepEqual(found(), before)
     assert.deepEqual(journal.counts(), counts)
-    journal.forget('order/1')
+    await remove(journal, { roots: ['order/1'] })
     assert.deepEqual(found()[0], ['stock/a'])
     assert.deepEqual(journal.counts(), counts.slice(1))
     journal.close()
@@ -139,8 +139,10 @@ it("another program's database is refused and left alone", () => {
   onDatabase(db => assert.equal(db.prepare('SELECT count(*) FROM sqlite_schema').pluck().get(), 1))
 })
 
-/** Takes away what schema 10 added. */
+/** Takes away what schemas 10 and 11 added. */
 const WITHOUT_LISTS = `
+  DROP TRIGGER dead_letter_removed; DROP TABLE removed_entry; DROP TABLE segment_to_check; DROP TABLE history_base;
+  ALTER TABLE segment DROP COLUMN kept_hash;
   DROP VIEW actors;
   DROP TRIGGER actor_added; DROP TRIGGER actor_added_attributes; DROP TRIGGER actor_moved; DROP TRIGGER actor_changed;
   DROP TRIGGER actor_found; DROP TRIGGER actor_moved_attributes; DROP TRIGGER actor_removed;

@@ -80,7 +80,7 @@ describe('rows that are newer than who reads has been told', () => {
     assert.ok(journal.unsettled().segments > 0, 'it has not been told')
     assertAlike(journal, model, ADDRESSES)
     assert.deepEqual(journal.ended('order', T0 + 1_000, 10), model.ended('order', T0 + 1_000, 10))
-    assert.equal(journal.prune('order/1', 100), model.prune('order/1', 100))
+    journal.fingerprint('order', 'new', 'f')
     assert.equal(journal.unsettled().segments, 0)
     assertAlike(journal, model, ADDRESSES)
   })
@@ -174,7 +174,7 @@ describe('a thread that writes', () => {
       }
     }, failed)
     await assert.rejects(journal.append(made), failed)
-    assert.throws(() => journal.forget('order/1'), failed)
+    await assert.rejects(journal.compact(), failed)
     assert.throws(() => journal.fingerprint('order', 'new', 'f'), failed)
     assertAlike(journal, model, ADDRESSES)
   })
@@ -193,7 +193,7 @@ describe('a thread that writes', () => {
     await assert.rejects(lost, refusal('JournalFailed', /gone/))
     await ended
     await assert.rejects(journal.append(maker.make([])), refusal('JournalFailed', /gone/))
-    assert.throws(() => journal.prune('order/1', 1), refusal('JournalFailed', /gone/))
+    await assert.rejects(journal.compact(), refusal('JournalFailed', /gone/))
     assert.equal(journal.read('order/1')?.record.seq, 1, 'what was read before can be read')
     journal.settle()
     journal.close()
@@ -280,7 +280,7 @@ describe('a thread that writes several journals', () => {
     execFileSync(process.execPath, ['-e', DROP_A_TABLE, join(path, 'broken', 'journal.db')], {
       cwd: new URL('../../../../', import.meta.url),
     })
-    assert.throws(() => broken.forget('order/1'), /no such table/)
+    await assert.rejects(broken.compact(), /no such table/)
     const others = new CommitMaker()
     await whole.append(others.make([{ address: 'order/1' }]))
     await whole.append(others.make([{ address: 'order/1' }]))

@@ -24,6 +24,7 @@ import {
 import { PipelineWorld } from '../../examples/orders/machines/pipeline-world.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { engineWorld } from '../../support/engine-world.js'
+import { remove } from '../../support/journal-commits.js'
 import { createRuntime } from '../../support/runtime-here.js'
 
 const lives: Readonly<Record<string, readonly OrderEvent[]>> = {
@@ -180,8 +181,8 @@ describe('a long trail', () => {
     const silent = await api.published({ address: 'counter/c', after: 40 })
     assert.deepEqual(silent, { events: [], next: 56 })
     for (let n = 31; n <= 39; n++) await c.send({ type: 'ADD', n })
-    // Of 80 entries the states after 70 and 80 are kept; the first of these is made of entries that are gone.
-    assert.equal(rt.engine.shard.journal.prune('counter/c', 20), 20)
+    const { journal } = rt.engine.shard
+    await remove(journal, { bases: [journal.recordAt('counter/c', 70)!] })
     assert.deepEqual(await numbers(), [31, 32, 33, 34, 35, 36, 37, 38, 39])
   })
 

@@ -22,8 +22,6 @@ import { createRuntime } from '../../support/runtime-here.js'
 const note = defineActor({
   version: '1',
   create: () => undefined,
-  // So that every turn looks for what may be forgotten.
-  retainMs: 3_600_000,
   machine: setup({
     types: { context: {} as { text: string }, events: {} as { type: 'WRITE'; text: string } },
   }).createMachine({
@@ -45,8 +43,8 @@ suite('a shard host', () => {
   })
   afterEach(() => rmSync(path, { recursive: true, force: true }))
 
-  test('that cannot settle or forget for want of room goes on, and loses nothing', async () => {
-    const bounds = { ...limits, settleAfterMs: 0, retentionSweepMs: 0 }
+  test('that cannot settle for want of room goes on, and loses nothing', async () => {
+    const bounds = { ...limits, settleAfterMs: 0 }
     let id = 0
     const runtime = new EmbeddedRuntime({
       actors: [note],

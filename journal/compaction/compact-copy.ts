@@ -1,0 +1,119 @@
+/**
+ * The copy that replaces a journal's file: made by `VACUUM INTO`, then brought up to date with the commits that came meanwhile. The
+ * journal's writer keeps those commits whole until the compaction ends.
+ *
+ * Invariant: the journal's own file is complete until the rename, and the copy is complete and synced before it.
+ */
+import { chmodSync, close, existsSync, openSync, renameSync, statSync } from 'node:fs'
+import { SetupError } from '../../actors/errors.js'
+import { journalFiles, syncDirectory, syncFile } from '../files/directory.js'
+import type { Segment } from '../segment/segment.js'
+import { type Connection, checkpoint, connect } from '../sqlite/database.js'
+import { endOf, wholeSegments } from '../sqlite/load.js'
+import { PlaceFact } from '../sqlite/place-fact.js'
+import { SegmentTable } from '../sqlite/segment-table.js'
+import type { JournalLimits } from '../sqlite/writer/backlog.js'
+import { Writer } from '../sqlite/writer/writer.js'
+import { clearErasureMark } from './file-space.js'
+
+export interface CompactTask {
+  readonly kind: 'compact'
+  /** Directories. Removing `to` cancels the task. */
+  readonly from: string
+  readonly to: string
+  /** Number of the commit up to which all removals are applied to rows and segments. */
+  readonly upTo: number
+  readonly limits: JournalLimits
+}
+
+/** Makes the copy, or continues it, until it is less than one round behind. Runs in a thread of its own. */
+export function makeCopy({ from, to, upTo, limits }: CompactTask): void {
+  const files = journalFiles(to)
+  const source = connect(journalFiles(from).journal, {
+    readOnly: true,
+    durability: 'normal',
+    bytesMax: undefined,
+  })
+  let db: Connection | undefined
+  try {
+    if (!existsSync(files.journal)) source.prepare('VACUUM INTO ?').run(files.journal)
+    syncFile(files.journal)
+    db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
+    clearErasureMark(db, upTo)
+    const [original, copied] = [new SegmentTable(source, source.name), new SegmentTable(db, db.name)]
+    const writer = new Writer({ ...files, db, durability: 'normal', limits, tell: () => {} })
+    try {
+      for (let isBehind = true; isBehind && existsSync(to); ) {
+        const round: Segment[] = []
+        let bytes = 0
+        isBehind = false
+        for (const segment of wholeSegments(original, endOf(copied.newest()).number)) {
+          bytes += segment.entries.length + segment.records.length
+          isBehind = round.push(segment) >= limits.copyHeldCommitsMax || bytes >= limits.unsettledBytesMax
+          if (isBehind) break
+        }
+        if (round.length > 0) writer.commitAsRows(round, undefined)
+      }
+    } finally {
+      writer.close()
+    }
+  } finally {
+    db?.close()
+    source.close()
+  }
+}
+
+/**
+ * Adds the last commits to the copy and puts it in the place of the journal's file. Closes `source` if it succeeds.
+ * @param source the only connection of this process to the journal.
+ * @throws SetupError `DirectoryHeld` when another program has the file open: it would go on reading the old one.
+ */
+export function replaceByCopy(source: Connection, directory: string): void {
+  const { journal: copy } = journalFiles(directory)
+  completeCopy(source, copy)
+  chmodSync(copy, statSync(source.name).mode)
+  try {
+    source.exec('PRAGMA query_only = OFF; PRAGMA busy_timeout = 0; PRAGMA locking_mode = EXCLUSIVE')
+    // Removes the write-ahead log, which must not be applied to the new file.
+    source.pragma('journal_mode = DELETE')
+  } catch (error) {
+    throw /^SQLITE_(BUSY|LOCKED)/.test(String((error as { code?: unknown }).code))
+      ? inUse(source.name)
+      : error
+  }
+  // Freeing the blocks of a large file takes long. It happens with the last close, which is left to the thread pool.
+  const old = openSync(source.name, 'r')
+  try {
+    renameSync(copy, source.name)
+    syncDirectory(source.name)
+  } finally {
+    source.close()
+    close(old, () => {})
+  }
+}
+
+export function inUse(file: string): SetupError {
+  const message = `${file} cannot be compacted while another program has it open: close that program and try again`
+  return new SetupError('DirectoryHeld', message, { file })
+}
+
+function completeCopy(source: Connection, file: string): void {
+  const db = connect(file, { readOnly: false, durability: 'normal', bytesMax: undefined })
+  try {
+    const [original, copied] = [new SegmentTable(source, source.name), new SegmentTable(db, file)]
+    const end = endOf(copied.newest())
+    if (end.number > 0 && original.stub(end.number)?.hash.equals(end.hash) !== true)
+      throw new SetupError('JournalCorrupt', `${file} differs from the journal at commit ${end.number}`, {
+        file,
+      })
+    db.transaction(() => {
+      for (const segment of wholeSegments(original, end.number)) copied.insert(segment)
+      new PlaceFact(db).write(new PlaceFact(source).read())
+      const insert = db.prepare('INSERT OR IGNORE INTO fingerprint VALUES (?, ?, ?)')
+      for (const row of source.prepare('SELECT * FROM fingerprint').raw().all()) insert.run(row)
+    })()
+    if (!checkpoint(db)) throw new SetupError('JournalFull', `no room to complete ${file}`, { file })
+  } finally {
+    db.close()
+  }
+}

@@ -1,0 +1,227 @@
+/**
+ * Compacts a journal while it is in use: its file is written anew with only the rows that exist. That returns free pages to the file
+ * system, and leaves nothing of deleted rows, which SQLite keeps in free pages and in the unused parts of others.
+ *
+ * 1. The writer applies all removals committed so far to rows and segments.
+ * 2. A small file is vacuumed in place. A large one is copied in another thread (compact-copy.ts), while commits continue.
+ * 3. The copy replaces the file. Only this step makes commits wait, and it does not depend on the size of the file.
+ */
+import { mkdtempSync, readdirSync, rmSync, statfsSync } from 'node:fs'
+import { open, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { SetupError, UnavailableError } from '../../actors/errors.js'
+import type { AttributesEntry, Compacted } from '../../actors/journal.js'
+import { type JournalFiles, journalFiles } from '../files/directory.js'
+import type { JournalLimits } from '../sqlite/writer/backlog.js'
+import type { Writing } from '../sqlite/writer/orders.js'
+import { inWorker } from '../threads/in-worker.js'
+import { readingThreads } from '../threads/reading-threads.js'
+import { type CompactTask, inUse } from './compact-copy.js'
+import type { FileSpace } from './file-space.js'
+
+const PREFIX = 'compacting-'
+/** Unsynced pages of the copy would delay the syncs of commits. */
+const SYNC_EVERY_MS = 5
+const RETRY_MS = 60_000
+/** Free disk space that is required, as a multiple of the live data: commits need room too. */
+const SPACE_FACTOR = 1.2
+
+export interface CompactionDeps {
+  readonly files: JournalFiles
+  readonly limits: JournalLimits
+  readonly writing: Writing
+  /** Number of the last commit. */
+  end(): number
+  space(): FileSpace
+  /** Whether the files may hold bytes of an erased actor. */
+  hasErasure(): boolean
+  settle(): void
+  /** Replaces the journal's file by the one in that directory. */
+  replace(directory: string): void
+  onFailed(error: unknown): void
+}
+
+/** The journals of a process are copied one after the other, which bounds threads and disk space. */
+let lastCopy: Promise<unknown> = Promise.resolve()
+
+export class Compaction {
+  readonly #deps: CompactionDeps
+  #running: { readonly upTo: number; readonly done: Promise<Compacted> } | undefined
+  #onCleaned: (() => void) | undefined
+  /** Entered while the copy is made. They are in no commit, so the new file gets them afterwards. */
+  #attributes: AttributesEntry[] | undefined
+  #retry: NodeJS.Timeout | undefined
+  #isStopped = false
+  #onFailed: ((error: unknown) => void) | undefined
+
+  constructor(deps: CompactionDeps) {
+    this.#deps = deps
+    this.#removeCopies()
+  }
+
+  /** Number of the commit up to which a compaction waits for rows; 0: none waits. */
+  get settlesUpTo(): number {
+    return this.#running?.upTo ?? 0
+  }
+
+  /** Resolves after a compaction that includes all commits so far. Concurrent calls share one. */
+  async run(): Promise<Compacted> {
+    const end = this.#deps.end()
+    while (this.#running !== undefined && this.#running.upTo < end) await this.#running.done.catch(() => {})
+    this.#running ??= this.#start()
+    return await this.#running.done
+  }
+
+  /** Starts one after an erasure, or when at least half of a large file is free. */
+  runIfDue(): void {
+    if (this.#isStopped || this.#running !== undefined || this.#retry !== undefined) return
+    const { bytes, freeBytes } = this.#deps.space()
+    if (freeBytes >= Math.max(bytes / 2, this.#deps.limits.compactFreeBytesMin) || this.#deps.hasErasure())
+      this.#running = this.#start()
+  }
+
+  /** The writer has applied all removals that the running compaction waits for. */
+  cleaned(): void {
+    this.#onCleaned?.()
+  }
+
+  noteAttributes(entry: AttributesEntry): void {
+    this.#attributes?.push(entry)
+  }
+
+  /** The running compaction fails, if it still waits for the writer. */
+  fail(error: unknown): void {
+    this.#onFailed?.(error)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    clearTimeout(this.#retry)
+    this.#onCleaned?.()
+    if (this.#running !== undefined) this.#removeCopies()
+  }
+
+  #start(): { readonly upTo: number; readonly done: Promise<Compacted> } {
+    const upTo = this.#deps.end()
+    clearTimeout(this.#retry)
+    this.#retry = undefined
+    // Not at once: the caller may be in the middle of a commit.
+    const done = Promise.resolve()
+      .then(() => this.#compact(upTo))
+      .finally(() => {
+        this.#running = undefined
+      })
+    done
+      .then(() => {
+        if (!this.#isStopped && this.#deps.hasErasure()) this.runIfDue()
+      })
+      .catch((error: unknown) => this.#retryLater(error))
+    return { upTo, done }
+  }
+
+  #retryLater(error: unknown): void {
+    if (this.#isStopped) return
+    this.#deps.onFailed(error)
+    this.#retry = setTimeout(() => {
+      this.#retry = undefined
+      this.runIfDue()
+    }, RETRY_MS).unref()
+  }
+
+  async #compact(upTo: number): Promise<Compacted> {
+    const { writing, limits } = this.#deps
+    this.#assertRunning()
+    const bytesBefore = this.#deps.space().bytes
+    try {
+      if (writing.reopen === undefined || bytesBefore <= limits.compactInPlaceBytesMax)
+        await this.#vacuum(upTo)
+      else {
+        const copy = lastCopy.then(() => this.#copy(upTo))
+        lastCopy = copy.catch(() => {})
+        await copy
+      }
+    } finally {
+      this.#attributes = undefined
+      this.#assertRunning()
+      writing.endCompaction()
+    }
+    return { bytesBefore, bytesAfter: this.#deps.space().bytes }
+  }
+
+  async #clean(upTo: number): Promise<void> {
+    this.#assertRunning()
+    await new Promise<void>((resolve, reject) => {
+      this.#onCleaned = resolve
+      this.#onFailed = reject
+      this.#deps.writing.beginCompaction(upTo)
+      this.#deps.settle()
+    })
+    this.#assertRunning()
+  }
+
+  async #vacuum(upTo: number): Promise<void> {
+    const { writing, files } = this.#deps
+    await this.#clean(upTo)
+    while (readingThreads(files.directory).length > 0)
+      await Promise.allSettled(readingThreads(files.directory))
+    this.#assertRunning()
+    if (writing.run({ kind: 'vacuum', upTo }) === 0) throw inUse(files.journal)
+  }
+
+  async #copy(upTo: number): Promise<void> {
+    const { files, limits, writing } = this.#deps
+    const attributes: AttributesEntry[] = []
+    this.#attributes = attributes
+    await this.#clean(upTo)
+    this.#assertSpace()
+    const to = mkdtempSync(join(files.directory, PREFIX))
+    const task: CompactTask = { kind: 'compact', from: files.directory, to, upTo, limits }
+    try {
+      do {
+        await Promise.allSettled(readingThreads(files.directory))
+        await whileSyncing(journalFiles(to).journal, inWorker('copy', task, 'a compaction'))
+        this.#assertRunning()
+      } while (readingThreads(files.directory).length > 0)
+      this.#deps.replace(to)
+      for (const entry of attributes) writing.runLater({ kind: 'attributes', entry })
+    } finally {
+      await rm(to, { recursive: true, force: true })
+    }
+  }
+
+  #assertSpace(): void {
+    const { directory, journal: file } = this.#deps.files
+    const { bytes, freeBytes } = this.#deps.space()
+    const { bavail, bsize } = statfsSync(directory)
+    const [needed, available] = [Math.ceil((bytes - freeBytes) * SPACE_FACTOR), bavail * bsize]
+    if (available >= needed) return
+    const message = `no room to compact ${file}: its copy needs ${needed} bytes, the disk has ${available}`
+    throw new SetupError('JournalFull', message, { file, needed, available })
+  }
+
+  #assertRunning(): void {
+    if (this.#isStopped) throw new UnavailableError('the journal was closed before its compaction ended')
+  }
+
+  #removeCopies(): void {
+    const { directory } = this.#deps.files
+    for (const name of readdirSync(directory))
+      if (name.startsWith(PREFIX))
+        rmSync(join(directory, name), { recursive: true, force: true, maxRetries: 3 })
+  }
+}
+
+async function whileSyncing(path: string, work: Promise<unknown>): Promise<void> {
+  let isOver = false
+  const end = () => {
+    isOver = true
+  }
+  work.then(end, end)
+  while (!isOver) {
+    const file = await open(path, 'r').catch(() => undefined)
+    await file?.datasync().finally(() => file.close())
+    await delay(SYNC_EVERY_MS)
+  }
+  await work
+}

@@ -1,0 +1,25 @@
+/** What tells whether a journal needs a compaction: its free pages, and the mark that an erasure leaves until its bytes are gone. */
+import type { Connection } from '../sqlite/database.js'
+
+/** Name of the fact that holds the number of the last settled commit with an erasure. */
+export const ERASURE_FACT = 'erasure'
+
+export interface FileSpace {
+  readonly bytes: number
+  readonly freeBytes: number
+}
+
+export function fileSpace(db: Connection): FileSpace {
+  const read = (name: string) => db.pragma(name, { simple: true }) as number
+  const pageBytes = read('page_size')
+  return { bytes: read('page_count') * pageBytes, freeBytes: read('freelist_count') * pageBytes }
+}
+
+export function hasErasureMark(db: Connection): boolean {
+  return db.prepare('SELECT 1 FROM fact WHERE name = ?').get(ERASURE_FACT) !== undefined
+}
+
+/** The files hold nothing that was erased up to the commit of that number. */
+export function clearErasureMark(db: Connection, upTo: number): void {
+  db.prepare('DELETE FROM fact WHERE name = ? AND value <= ?').run(ERASURE_FACT, upTo)
+}

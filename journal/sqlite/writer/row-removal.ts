@@ -1,0 +1,128 @@
+/**
+ * Deletes the rows of removed actors and of pruned history, a bounded part with each call, in the caller's transaction. The positions
+ * of their entries are queued for segment-cleaner.ts.
+ *
+ * Invariant: repeating a generation from its start, as after a crash, leaves the same rows.
+ */
+import { crc32 } from 'node:zlib'
+import type { Address } from '../../../actors/address.js'
+import { inFamilies } from '../actor-table.js'
+import type { Connection, Statement } from '../database.js'
+import type { PageEntry, PageRow } from '../history-table.js'
+import type { KeptRecord, MemTable, UnsettledActor } from '../mem-table.js'
+import type { LetterRows } from './letter-rows.js'
+
+/** Limits of one call. */
+const ROOTS_MAX = 8
+const ACTORS_MAX = 32
+const ENTRIES_MAX = 256
+
+/** Called until it is done. `rows` counts the entries and actors that the call has handled. */
+export type RemovalStep = () => { readonly rows: number; readonly isDone: boolean }
+
+interface ActorPage extends PageRow {
+  readonly actor: number
+}
+
+const IN_LIST = 'IN (SELECT value FROM json_each(?))'
+
+export class RowRemoval {
+  readonly #letters: LetterRows
+  readonly #number: Statement
+  readonly #families: Statement
+  readonly #pages: Statement
+  readonly #deletePage: Statement
+  readonly #writePage: Statement
+  readonly #queue: Statement
+  readonly #writeBase: Statement
+  readonly #deleteSnapshots: Statement
+  readonly #deleteActors: readonly Statement[]
+  readonly #hasLetters: Statement
+
+  constructor(db: Connection, letters: LetterRows) {
+    this.#letters = letters
+    this.#number = db.prepare('SELECT no FROM actor WHERE address = ?').pluck()
+    this.#families = db.prepare(`SELECT no FROM ${inFamilies('actor')} LIMIT ${ACTORS_MAX}`).pluck()
+    this.#pages = db.prepare(`SELECT actor, seq, last, entries FROM page WHERE actor ${IN_LIST} AND seq <= ?`)
+    this.#deletePage = db.prepare('DELETE FROM page WHERE actor = ? AND seq = ?')
+    // After a crash the shortened page of the first try may be there too.
+    this.#writePage = db.prepare(
+      `INSERT INTO page (actor, seq, last, entries) VALUES (?, ?, ?, ?)
+       ON CONFLICT DO UPDATE SET last = excluded.last, entries = excluded.entries WHERE excluded.last > last`,
+    )
+    this.#queue = db.prepare('INSERT OR IGNORE INTO removed_entry SELECT value FROM json_each(?)')
+    // In a journal that began with an image the history may begin later than the owner's.
+    this.#writeBase = db.prepare(
+      `INSERT OR REPLACE INTO history_base SELECT @no, @seq, @checksum, @record
+       WHERE EXISTS (SELECT 1 FROM page WHERE actor = @no AND seq = @seq + 1)`,
+    )
+    this.#deleteSnapshots = db.prepare('DELETE FROM snapshot WHERE actor = ? AND seq <= ?')
+    this.#deleteActors = ['snapshot WHERE actor', 'history_base WHERE actor', 'actor WHERE no'].map(rows =>
+      db.prepare(`DELETE FROM ${rows} ${IN_LIST}`),
+    )
+    this.#hasLetters = db.prepare('SELECT 1 FROM dead_letter LIMIT 1')
+  }
+
+  /** To be done before the generation's actors are written, since a removed address may be in use again. */
+  removals(memTable: MemTable): RemovalStep[] {
+    const roots = [...memTable.removed.keys()]
+    const steps: RemovalStep[] = memTable.removedActors().map(actor => () => this.#queueUnsettled(actor))
+    for (let at = 0; at < roots.length; at += ROOTS_MAX)
+      steps.push(() => this.#remove(roots.slice(at, at + ROOTS_MAX), memTable.segments[0]!.first))
+    return steps
+  }
+
+  /** To be done after the generation's actors are written. */
+  prunings(memTable: MemTable): RemovalStep[] {
+    return [...memTable.bases.keys()].flatMap(address => {
+      const base = memTable.baseOf(address)
+      return base === undefined ? [] : () => this.#prune(address, base)
+    })
+  }
+
+  #queueUnsettled(actor: UnsettledActor): ReturnType<RemovalStep> {
+    this.#queue.run(JSON.stringify(actor.entries().map(({ segment, index }) => segment.first + index)))
+    return { rows: actor.entryCount, isDone: true }
+  }
+
+  /** @param before first position of the generation. Later entries in rows are left from a crash, and may be of a new actor. */
+  #remove(roots: readonly Address[], before: number): ReturnType<RemovalStep> {
+    const numbers = this.#families.all(JSON.stringify(roots)) as number[]
+    const entries = this.#deleteEntries(numbers, Number.MAX_SAFE_INTEGER, before)
+    if (!entries.isDone) return entries
+    for (const statement of this.#deleteActors) statement.run(JSON.stringify(numbers))
+    if (this.#hasLetters.get() !== undefined) for (const root of roots) this.#letters.deleteFamily(root)
+    return { rows: entries.rows + numbers.length, isDone: numbers.length < ACTORS_MAX }
+  }
+
+  #prune(address: Address, { seq, record }: KeptRecord): ReturnType<RemovalStep> {
+    const no = this.#number.get(address) as number | undefined
+    if (no === undefined) return { rows: 0, isDone: true }
+    const entries = this.#deleteEntries([no], seq, Number.POSITIVE_INFINITY)
+    if (entries.isDone) {
+      this.#writeBase.run({ no, seq, checksum: crc32(record), record })
+      this.#deleteSnapshots.run(no, seq)
+    }
+    return entries
+  }
+
+  #deleteEntries(actors: readonly number[], upToSeq: number, before: number): ReturnType<RemovalStep> {
+    const pages: ActorPage[] = []
+    let rows = 0
+    for (const page of this.#pages.iterate(JSON.stringify(actors), upToSeq) as Iterable<ActorPage>) {
+      pages.push(page)
+      rows += page.last - page.seq + 1
+      if (rows >= ENTRIES_MAX) break
+    }
+    const positions: number[] = []
+    for (const page of pages) {
+      const entries = JSON.parse(page.entries) as PageEntry[]
+      for (const [seq, position] of entries) if (seq <= upToSeq && position < before) positions.push(position)
+      this.#deletePage.run(page.actor, page.seq)
+      const kept = entries.filter(([seq]) => seq > upToSeq)
+      if (kept.length > 0) this.#writePage.run(page.actor, kept[0]![0], page.last, JSON.stringify(kept))
+    }
+    this.#queue.run(JSON.stringify(positions))
+    return { rows, isDone: rows < ENTRIES_MAX }
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * Takes removed entries out of settled segments, so that their pages are used again. A segment is rewritten with empty frames in
+ * their place. Of consecutive segments without entries only the last row stays, so the file does not grow with the number of commits.
+ *
+ * It passes through the queue in order of position. The further it is behind, the more entries one rewrite removes.
+ * Invariant: what is damaged gets no new hash; it is reported and left as it is.
+ */
+import { SetupError } from '../../../actors/errors.js'
+import { entryHead } from '../../segment/rows.js'
+import { entryBytesAt, keptIndexes, type SegmentStub, withEntriesAt } from '../../segment/segment.js'
+import type { Damage } from '../actor-table.js'
+import type { Connection, Statement } from '../database.js'
+import { settledFact } from '../load.js'
+import type { SegmentTable } from '../segment-table.js'
+
+/** Limits of one slice, for which a commit may have to wait. */
+const SLICE_SEGMENTS_MAX = 12
+const SLICE_ENTRIES_MAX = 512
+
+export class SegmentCleaner {
+  readonly #segments: SegmentTable
+  readonly #report: (damage: Damage) => void
+  readonly #any: Statement
+  readonly #settled: Statement
+  readonly #nextPosition: Statement
+  readonly #takePositions: Statement
+  readonly #takeUnchecked: Statement
+  readonly #firstPosition: Statement
+  /** The position that the present pass has reached. */
+  #after = 0
+
+  constructor(db: Connection, segments: SegmentTable, report: (damage: Damage) => void) {
+    this.#segments = segments
+    this.#report = report
+    this.#any = db.prepare('SELECT 1 FROM removed_entry UNION ALL SELECT 1 FROM segment_to_check LIMIT 1')
+    this.#settled = db.prepare(`SELECT value FROM fact WHERE name = '${settledFact.number}'`).pluck()
+    this.#nextPosition = db.prepare('SELECT min(position) FROM removed_entry WHERE position > ?').pluck()
+    this.#takePositions = db
+      .prepare('DELETE FROM removed_entry WHERE position BETWEEN ? AND ? RETURNING position')
+      .pluck()
+    this.#takeUnchecked = db
+      .prepare(
+        `DELETE FROM segment_to_check WHERE number = (SELECT min(number) FROM segment_to_check) AND number <= ?
+         RETURNING number`,
+      )
+      .pluck()
+    this.#firstPosition = db
+      .prepare(
+        `SELECT entries ->> '$[0][1]' FROM page WHERE actor = (SELECT no FROM actor WHERE address = ?)
+         ORDER BY seq LIMIT 1`,
+      )
+      .pluck()
+  }
+
+  get hasWork(): boolean {
+    return this.#any.get() !== undefined
+  }
+
+  /** The next slice begins a pass. */
+  rewind(): void {
+    this.#after = 0
+  }
+
+  /** Cleans some segments, in the caller's transaction. Returns whether the pass has ended. */
+  slice(): boolean {
+    const settled = (this.#settled.get() as number | undefined) ?? 0
+    const emptied: number[] = []
+    let isEnd = false
+    for (let count = 0, entries = 0; count < SLICE_SEGMENTS_MAX && entries < SLICE_ENTRIES_MAX; count++) {
+      const handled = this.#cleanQueued(settled, emptied) ?? this.#cleanUnchecked(settled, emptied)
+      isEnd = handled === undefined
+      if (handled === undefined) break
+      entries += handled
+    }
+    let mergedTo = 0
+    for (const number of emptied.sort((a, b) => a - b))
+      if (number > mergedTo)
+        this.#unlessDamaged(() => {
+          mergedTo = this.#segments.mergeEmpty(number, settled)
+        })
+    if (isEnd) this.rewind()
+    return isEnd
+  }
+
+  /** Returns the number of entries looked at; undefined when nothing is queued. */
+  #cleanQueued(settled: number, emptied: number[]): number | undefined {
+    const position = this.#nextPosition.get(this.#after) as number | null
+    const stub = position === null ? undefined : this.#segments.at(position)
+    if (stub === undefined || stub.number > settled) return undefined
+    const removed = new Set(this.#takePositions.all(position, stub.last) as number[])
+    this.#after = stub.last
+    return this.#rewrite(stub, emptied, at => !removed.has(at))
+  }
+
+  /** For a segment of which it is not known which entries are removed: the actors' histories tell. */
+  #cleanUnchecked(settled: number, emptied: number[]): number | undefined {
+    const number = this.#takeUnchecked.get(settled) as number | undefined
+    if (number === undefined) return undefined
+    const stub = this.#segments.stub(number)
+    if (stub === undefined) return 0
+    return this.#rewrite(stub, emptied, (position, entries) => {
+      const { address } = entryHead(entryBytesAt(entries, position - stub.first))
+      const first = this.#firstPosition.get(address) as number | undefined
+      return first !== undefined && first <= position
+    })
+  }
+
+  #rewrite(
+    stub: SegmentStub,
+    emptied: number[],
+    isKept: (position: number, entries: Buffer) => boolean,
+  ): number {
+    this.#unlessDamaged(() => {
+      const entries = this.#segments.readEntries(stub)
+      if (entries === undefined) return
+      const kept = keptIndexes(entries).filter(index => isKept(stub.first + index, entries))
+      if (kept.length > 0)
+        return this.#segments.rewrite(stub, withEntriesAt(entries, stub.first, kept), kept.length)
+      this.#segments.empty(stub)
+      emptied.push(stub.number)
+    })
+    return stub.last - stub.first + 1
+  }
+
+  #unlessDamaged(work: () => void): void {
+    try {
+      work()
+    } catch (error) {
+      if (!(error instanceof SetupError)) throw error
+      this.#report({ what: 'segment', reason: error.message })
+    }
+  }
+}

@@ -1,0 +1,18 @@
+/**
+ * The backups and images that threads of this process are making, by the journal's directory. A compaction waits for them before it
+ * replaces the file: file locks do not separate the threads of a process.
+ */
+import { resolve } from 'node:path'
+
+const reading = new Map<Promise<unknown>, string>()
+
+/** Notes that a thread reads the journal until `work` settles. */
+export function readByThread<Result>(directory: string, work: Promise<Result>): Promise<Result> {
+  const noted: Promise<Result> = work.finally(() => reading.delete(noted))
+  reading.set(noted, resolve(directory))
+  return noted
+}
+
+export function readingThreads(directory: string): Promise<unknown>[] {
+  return [...reading].filter(([, read]) => read === resolve(directory)).map(([work]) => work)
+}
