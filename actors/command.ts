@@ -113,6 +113,10 @@ export type OperatorOrder =
   /** The session of the member is over on which attempts had continued. They count as lost and are repeated; after an orderly stop, as the same attempts. */
   | { readonly type: 'gone'; readonly at: MemberSession; readonly isInOrder?: true }
   | RecoverOrder
+  /** An offered attempt begins: on the shard's owner, or with `leaseMs` on a worker. */
+  | { readonly type: 'claim'; readonly token: InvocationToken; readonly leaseMs?: number }
+  /** An attempt returns to its queue and is not counted: from the worker with that lease, or without one from the shard's owner. */
+  | { readonly type: 'unclaim'; readonly token: InvocationToken; readonly lease?: number }
   /** An attempt will be completed from outside by its token, whatever happens to the process that began it. */
   | { readonly type: 'handOff'; readonly token: InvocationToken }
   /** A heartbeat of an attempt that is worked on outside, with details for the next attempt. */

@@ -19,13 +19,13 @@
 
 import type { Where } from './attributes.js'
 import { EventPage } from './event-log.js'
+import { LeasedTask, pollOptions, ReportedError, ReportResult, WorkerReport } from './queues.js'
 import type { RestorePoint } from './revision.js'
 import {
   anything,
   array,
   type Described,
   described,
-  number,
   object,
   type Schema,
   text,
@@ -320,20 +320,7 @@ export const contract = {
       { token: text },
       {
         output: anything,
-        error: object(
-          { message: text },
-          {
-            name: text,
-            code: text,
-            details: anything,
-            /** Cause of the error, in the same form. */
-            cause: anything,
-            /** Whether the attempt may be repeated, if its policy allows it. Default: true. */
-            retry: truth,
-            /** The least wait before the next attempt. */
-            retryAfterMs: number,
-          },
-        ),
+        error: ReportedError,
       },
     ),
     answer: ReceiptReply,
@@ -347,6 +334,26 @@ export const contract = {
     answer: ReceiptReply,
     http: post('/activities/:id/beat', { id: 'token', ...body('beatBody', ['details'], true) }),
     answeredBy: 'owner',
+  },
+  /** In a cluster the owner of the first shard answers. */
+  poll: {
+    summary: 'Leases attempts of a queue to a worker; waits while there is none.',
+    input: object({ queue: text }, pollOptions),
+    answer: array(LeasedTask),
+    http: post('/queues/:id/poll', {
+      id: 'queue',
+      reply: 'tasks',
+      ...body('pollBody', Object.keys(pollOptions), true),
+    }),
+    waits: true,
+    answeredBy: 'shards',
+  },
+  report: {
+    summary: 'Several reports of a worker about its attempts; answers with a result for each.',
+    input: object({ reports: array(WorkerReport) }),
+    answer: array(ReportResult),
+    http: post('/activities/report', { reply: 'results', ...body('reportBody', ['reports']) }),
+    answeredBy: 'shards',
   },
   deadLetters: {
     summary: 'A page of commands that could not be applied, oldest first.',

@@ -21,6 +21,7 @@
  * 4: the orders `reset`, `fork` and `upgrade`; a start at the address of a root that has ended.
  *    Actors of the built-in type `perdure:group`.
  *    `Commit.removals`.
+ *    The task state `offered`, `Task.lease`, the orders `claim` and `unclaim`, and the requests `poll`, `report` and `queue` between members.
  */
 export const CURRENT_FORMAT = 4
 

@@ -2,13 +2,15 @@
  * All limits and defaults. Names end with their unit; `Max` is a limit that is enforced, others are defaults or intervals. A runtime may be given other
  * values (docs/limits.md).
  */
+
 import { type CareLimits, careLimits } from './care-limits.js'
 import { type ClusterLimits, clusterLimits } from './cluster-limits.js'
 import { SetupError } from './errors.js'
 import { type ImageLimits, imageLimits } from './image-limits.js'
 import { type PatchLimits, patchLimits } from './patch-limits.js'
+import { type QueueLimits, queueLimits } from './queues.js'
 
-export interface Limits extends CareLimits, ClusterLimits, ImageLimits, PatchLimits {
+export interface Limits extends QueueLimits, CareLimits, ClusterLimits, ImageLimits, PatchLimits {
   /** Encoded bytes of a type, key or child id, which is one token of a NATS subject. */
   readonly addressTokenBytesMax: number
   /** Characters of a command id. */
@@ -331,6 +333,7 @@ export const limits: Limits = {
   ...clusterLimits,
   ...imageLimits,
   ...patchLimits,
+  ...queueLimits,
 }
 
 /**

@@ -159,4 +159,6 @@ export interface ActivityPolicy {
   readonly once: boolean
   /** The work queue it belongs to, for external workers. */
   readonly queue: string | undefined
+  /** Limits over all processes, shared by the activities with the same key; without a key, by those with the same name. */
+  readonly throttle?: { readonly concurrency?: number; readonly perSecond?: number; readonly key?: string }
 }

@@ -113,7 +113,7 @@ export interface Task {
   /** The attempt that is running or will run next, from 1. */
   readonly attempt: number
   readonly state: TaskState
-  /** When `waiting`: when the next attempt is due. When `elsewhere`: when the attempt has been silent for too long. */
+  /** When `waiting`: when the next attempt is due. When `elsewhere`: when the attempt has been silent for too long. When `offered`: since when, if not since the invocation began. */
   readonly dueAt?: number
   readonly output?: unknown
   readonly error?: ErrorValue
@@ -127,9 +127,12 @@ export interface Task {
   readonly deaths?: number
   /** Of a suspect: number of others that were started together with it the last time. */
   readonly begunWith?: number
+  /** Of an attempt that a worker holds: the position of its claim, and the longest silence that the worker asked for (0: any). */
+  readonly lease?: { readonly id: number; readonly ms: number }
 }
 
 /**
+ * - `offered`: waits in a queue or for a limit, until it is claimed.
  * - `ready`: to be dispatched once this state is durable. For `once` and for suspects, dispatching it only asks for the state `started`.
  * - `started`: to be dispatched, for `once` and for suspects.
  * - `waiting`: for the time of its next attempt.
@@ -141,6 +144,7 @@ export interface Task {
  * - `done`, `failed`.
  */
 export type TaskState =
+  | 'offered'
   | 'ready'
   | 'started'
   | 'waiting'

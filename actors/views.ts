@@ -82,7 +82,7 @@ export const PendingView = object(
     /** What the definition calls it. */
     src: text,
     /**
-     * `running`, or about to · `waiting` for its next attempt · `elsewhere`: with whoever has its token · `queued` behind the
+     * `running`, or about to · `waiting` for its next attempt · `elsewhere`: with whoever has its token · `queued` for a worker, a limit or the
      * concurrency of its `each` · `parked`: its result came and could not be applied yet, or for good (a dead letter says why).
      */
     state: oneOf('running', 'waiting', 'elsewhere', 'queued', 'parked'),

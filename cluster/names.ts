@@ -49,6 +49,8 @@ export interface Names {
   request(verb: string, address: Address): string
   /** A public request about an attempt that is worked on elsewhere: `done`, `beat`. */
   attempt(verb: string, token: string): string
+  /** The polls of workers, for all queues. */
+  readonly polls: string
 }
 
 /** The parts of a subject of the log. */
@@ -100,6 +102,7 @@ export function namesOf(name = 'perdure'): Names {
     member: (id, verb) => `${name}.m.${id}.${verb}`,
     request: (verb, address) => `${name}.${verb}.${rootTokens(address)}`,
     attempt: (verb, token) => `${name}.${verb}.${token}`,
+    polls: `${name}.poll.>`,
   }
 }
 

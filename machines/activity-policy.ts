@@ -1,9 +1,11 @@
 /**
  * The options of an activity, checked and completed with the defaults in `limits`.
  */
+
 import { SetupError } from '../actors/errors.js'
 import { type Limits, limits } from '../actors/limits.js'
 import type { ActivityPolicy } from '../actors/logic.js'
+import { assertThrottle, refuseOption } from '../actors/queues.js'
 
 export interface RetryOptions {
   /** Maximum number of attempts, including the first. */
@@ -26,8 +28,14 @@ export interface ActivityOptions {
   readonly heartbeatMs?: number
   /** Run at most once. If the process ends during the attempt, the outcome is the error `OutcomeUnknown`. */
   readonly once?: boolean
-  /** The work queue for external workers. */
+  /** The queue from which workers take it. The runtime runs it itself while there is no worker, unless its option `queues` forbids that. */
   readonly queue?: string
+  /** Attempts that run at a time, over all processes. */
+  readonly concurrency?: number
+  /** Attempts that begin in a second, over all processes. */
+  readonly perSecond?: number
+  /** Activities with the same key are counted together for `concurrency` and `perSecond`. Default: the name that the actor knows it by. */
+  readonly limitKey?: string
 }
 
 /** Defaults for options that are left out. */
@@ -36,7 +44,17 @@ export type PolicyDefaults = Pick<
   'retryAttempts' | 'retryInitialMs' | 'retryFactor' | 'retryMaxMs' | 'attemptMs' | 'overallMs'
 >
 
-const known = ['retry', 'attemptMs', 'overallMs', 'heartbeatMs', 'once', 'queue']
+const known = [
+  'retry',
+  'attemptMs',
+  'overallMs',
+  'heartbeatMs',
+  'once',
+  'queue',
+  'concurrency',
+  'perSecond',
+  'limitKey',
+]
 const knownOfRetry = ['attempts', 'initialMs', 'factor', 'maxMs', 'nonRetryable']
 
 /**
@@ -51,13 +69,13 @@ export function activityPolicy(
   const retry = options.retry ?? {}
   refuseUnknown('activity retry', retry, knownOfRetry)
   const once = options.once ?? false
-  if (typeof once !== 'boolean') refuse('once', 'true or false', once)
+  if (typeof once !== 'boolean') refuseOption('once', 'true or false', once)
   const attempts = integer('retry.attempts', retry.attempts, once ? 1 : defaults.retryAttempts, 1)
   if (once && attempts !== 1)
-    refuse('retry.attempts', '1 or nothing, since `once` never tries again', attempts)
+    refuseOption('retry.attempts', '1 or nothing, since `once` never tries again', attempts)
   const initialMs = number('retry.initialMs', retry.initialMs, defaults.retryInitialMs, 0)
   const maxMs = number('retry.maxMs', retry.maxMs, Math.max(defaults.retryMaxMs, initialMs), 0)
-  if (maxMs < initialMs) refuse('retry.maxMs', `at least retry.initialMs (${initialMs})`, maxMs)
+  if (maxMs < initialMs) refuseOption('retry.maxMs', `at least retry.initialMs (${initialMs})`, maxMs)
   return {
     attempts,
     initialMs,
@@ -68,32 +86,43 @@ export function activityPolicy(
     overallMs: number('overallMs', options.overallMs, defaults.overallMs, 1),
     heartbeatMs: number('heartbeatMs', options.heartbeatMs, 0, 0),
     once,
-    queue: queueName(options.queue),
+    queue: optionalName('queue', options.queue),
+    ...throttleOf(options),
   }
+}
+
+function throttleOf({ concurrency, perSecond, limitKey }: ActivityOptions): Pick<ActivityPolicy, 'throttle'> {
+  assertThrottle({ concurrency, perSecond })
+  const key = optionalName('limitKey', limitKey)
+  if (concurrency !== undefined || perSecond !== undefined)
+    return { throttle: { concurrency, perSecond, key } }
+  if (key !== undefined) refuseOption('limitKey', 'concurrency or perSecond with it', 'neither')
+  return {}
 }
 
 /** @throws SetupError unless `found` is an integer of at least `min`; undefined stands for `fallback`. */
 export function integer(name: string, found: number | undefined, fallback: number, min: number): number {
   if (found === undefined) return fallback
-  if (!Number.isSafeInteger(found) || found < min) refuse(name, `an integer of at least ${min}`, found)
+  if (!Number.isSafeInteger(found) || found < min) refuseOption(name, `an integer of at least ${min}`, found)
   return found
 }
 
 /** @throws SetupError unless `found` is a finite number of at least `min`; undefined stands for `fallback`. */
 export function number(name: string, found: number | undefined, fallback: number, min: number): number {
   if (found === undefined) return fallback
-  if (!Number.isFinite(found) || found < min) refuse(name, `a number of at least ${min}`, found)
+  if (!Number.isFinite(found) || found < min) refuseOption(name, `a number of at least ${min}`, found)
   return found
 }
 
 function strings(name: string, found: readonly string[]): readonly string[] {
   if (!Array.isArray(found) || found.some(item => typeof item !== 'string' || item === ''))
-    refuse(name, 'an array of error names or codes', found)
+    refuseOption(name, 'an array of error names or codes', found)
   return [...found]
 }
 
-function queueName(found: string | undefined): string | undefined {
-  if (found !== undefined && (typeof found !== 'string' || found === '')) refuse('queue', 'a name', found)
+function optionalName(option: string, found: string | undefined): string | undefined {
+  if (found !== undefined && (typeof found !== 'string' || found === ''))
+    refuseOption(option, 'a name', found)
   return found
 }
 
@@ -105,16 +134,4 @@ export function refuseUnknown(what: string, options: object, names: readonly str
       `${what} has no option '${unknown}': expected one of ${names.join(', ')}`,
       { option: unknown },
     )
-}
-
-function refuse(option: string, expected: string, found: unknown): never {
-  throw new SetupError(
-    'InvalidDefinition',
-    `option ${option}: expected ${expected}, found ${String(found)}`,
-    {
-      option,
-      expected,
-      found,
-    },
-  )
 }

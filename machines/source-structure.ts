@@ -31,7 +31,8 @@ function callOf(run: (call: unknown) => unknown): (call: unknown) => unknown {
 }
 
 function policyStructure(options: ActivityOptions): object {
-  const { retry = {}, attemptMs, overallMs, heartbeatMs, once, queue, ...newer } = options
+  const { retry = {}, attemptMs, overallMs, heartbeatMs, once, queue, ...later } = options
+  const { concurrency, perSecond, limitKey: _, ...newer } = later
   const { attempts, initialMs, factor, maxMs, nonRetryable, ...newerOfRetry } = retry
   const known = { attemptMs, overallMs, heartbeatMs, once, queue }
   const policy = activityPolicy(
@@ -49,6 +50,8 @@ function policyStructure(options: ActivityOptions): object {
     heartbeatMs: policy.heartbeatMs,
     once: policy.once,
     queue: policy.queue,
+    // Steps depend on whether there is a limit, but not on its value, which may change without a new version.
+    ...((concurrency ?? perSecond) !== undefined && { isLimited: true }),
     ...set(newer),
     ...set(newerOfRetry),
   }

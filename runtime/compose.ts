@@ -1,12 +1,14 @@
 /**
  * The composition root: the one place where the engine meets the real clock, minted ids and the process.
  */
+
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { Tracer } from '@opentelemetry/api'
 import { toErrorValue, toReplyJson } from '../actors/codec.js'
 import { SetupError } from '../actors/errors.js'
 import { type Limits, limitsWith } from '../actors/limits.js'
+import { assertQueueSettings, type QueueSettings } from '../actors/queues.js'
 import type { AnyDefinition } from '../machines/index.js'
 import { type ControlSocket, openControlSocket } from './api/control/control-socket.js'
 import { httpHandler } from './api/http/handler.js'
@@ -54,6 +56,8 @@ export interface RuntimeOptions {
   readonly verify?: boolean | VerifyOptions
   /** Let the command line and other processes of this user in (`connect`), by a socket in the data directory. On when absent. */
   readonly control?: boolean
+  /** Limits of queues, and which of them only workers may run; `'elsewhere'` for all. Absent: a queue without a worker runs here. */
+  readonly queues?: QueueSettings
   /** Be one member of a cluster instead: actors are sharded over its members, by NATS JetStream. Embedded when absent. */
   readonly cluster?: ClusterSettings
   /** Show chosen actors to Stately's inspector, and on a page of its own. Off when absent. */
@@ -74,6 +78,7 @@ export function createRuntime(options: RuntimeOptions & { readonly time: 'event'
 export function createRuntime(options: RuntimeOptions): Promise<Runtime>
 export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   const { cluster, time } = options
+  assertQueueSettings(options.queues)
   if (cluster === undefined) return createEmbeddedRuntime(options, { ownThread: true })
   if (time === undefined) return createMemberRuntime(options, cluster)
   throw new SetupError(
@@ -118,6 +123,7 @@ async function createMemberRuntime(options: RuntimeOptions, cluster: ClusterSett
     logger,
     about: { perdure: packageVersion(), path: resolve(path), pid: process.pid },
     holder: thisProcess(),
+    queues: options.queues,
     versionsRequired: process.env.NODE_ENV === 'production',
     isFrozen: process.env.NODE_ENV === 'development',
     ...verifyOf(options),
@@ -173,6 +179,7 @@ async function embeddedOptions(
   const logger = options.logger ?? quietLogger()
   return {
     actors: options.actors,
+    queues: options.queues,
     clock,
     limits,
     logger,

@@ -2,6 +2,7 @@
  * `perdure`: what a program imports.
  */
 export { PerdureError, type RequestErrorCode, SetupError, type SetupErrorCode } from '../actors/errors.js'
+export type { QueueOptions } from '../actors/queues.js'
 export type {
   ActivityArguments,
   ActivityOptions,
@@ -42,3 +43,4 @@ export type {
 export { createRuntime, type RuntimeOptions } from './compose.js'
 export { type ConnectOptions, connect } from './connect.js'
 export type { InspectOptions, InspectQuery } from './console/options.js'
+export { createWorker, type Worker, type WorkerOptions } from './worker/create-worker.js'

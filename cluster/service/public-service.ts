@@ -78,7 +78,7 @@ export class PublicService {
     const open = new PublicService(deps, service)
     for (const verb of PUBLIC_VERBS) {
       const count: Count = { answering: 0, refused: 0 }
-      const subject = isAboutAttempt(verb) ? names.attempt(verb, '*') : names.request(verb, '*/*')
+      const subject = subjectOf(verb, names)
       counts.set(subject, count)
       service.addEndpoint(verb, {
         subject,
@@ -128,6 +128,11 @@ export class PublicService {
     await Promise.race([patience, Promise.all(this.#answering)])
     cancel()
   }
+}
+
+function subjectOf(verb: PublicVerb, names: Names): string {
+  if (verb === 'poll') return names.polls
+  return isAboutAttempt(verb) ? names.attempt(verb, '*') : names.request(verb, '*/*')
 }
 
 /** Without effect when the client is gone. */

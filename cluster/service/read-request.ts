@@ -13,7 +13,7 @@ import { readBody } from '../wire/body.js'
 import { type HeaderFields, headerFields, type RawHeaders, textOf } from '../wire/header.js'
 import { readCommand, targetOf } from '../wire/read-command.js'
 
-export const PUBLIC_VERBS = ['ask', 'get', 'history', 'done', 'beat'] as const
+export const PUBLIC_VERBS = ['ask', 'get', 'history', 'done', 'beat', 'poll'] as const
 
 export type PublicVerb = (typeof PUBLIC_VERBS)[number]
 
@@ -31,6 +31,7 @@ export interface PublicMessage {
 }
 
 export type PublicRequest =
+  | { readonly verb: 'poll'; readonly queue: string; readonly fields: Readonly<Record<string, unknown>> }
   | {
       readonly verb: 'ask'
       readonly command: Command
@@ -88,12 +89,14 @@ const OPTIONS_OF: Readonly<Record<PublicVerb, readonly (keyof typeof OPTIONS)[]>
   history: ['after', 'limit'],
   done: [],
   beat: [],
+  poll: [],
 }
 
 /** @throws PerdureError `InvalidEvent` with what was expected and what was found. */
 export function readRequest(message: PublicMessage, deps: RequestDeps): PublicRequest {
   const fields = headerFields(message.headers)
   if (isAboutAttempt(message.verb)) return aboutAttempt(message.verb, message, fields)
+  if (message.verb === 'poll') return pollOf(message, fields)
   const options = optionsOf(message)
   // The subject as the stream would store it; the number of the shard does not matter here.
   const subject = `${deps.name}.shard.0.${message.subject.split('.').slice(2).join('.')}`
@@ -106,20 +109,32 @@ export function readRequest(message: PublicMessage, deps: RequestDeps): PublicRe
   return { verb: 'history', address, ...number('after', 0), ...number('limit', 1) }
 }
 
-function aboutAttempt(
-  verb: 'done' | 'beat',
-  { subject, body }: PublicMessage,
-  { contentType }: HeaderFields,
-): PublicRequest {
-  const [, , token = ''] = subject.split('.')
+function aboutAttempt(verb: 'done' | 'beat', message: PublicMessage, head: HeaderFields): PublicRequest {
+  const [, , token = ''] = message.subject.split('.')
   const { actor: address } = readAttemptToken(token)
-  if (body.length === 0) return { verb, token, address, fields: {} }
+  return { verb, token, address, fields: bodyFields(address, message, head) }
+}
+
+function pollOf(message: PublicMessage, head: HeaderFields): PublicRequest {
+  const name = message.subject.split('.').slice(2).join('.')
+  const queue = textOf(name)
+  if (queue === undefined)
+    throw new InvalidEventError('poll', 'a percent-encoded name of a queue', `'${name}'`)
+  return { verb: 'poll', queue, fields: bodyFields(`queue ${name}`, message, head) }
+}
+
+function bodyFields(
+  address: string,
+  { verb, body }: PublicMessage,
+  { contentType }: HeaderFields,
+): Readonly<Record<string, unknown>> {
+  if (body.length === 0) return {}
   const read = readBody(body, contentType)
   if ('expected' in read) throw new InvalidEventError(address, read.expected, read.found)
   const { value } = read
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw new InvalidEventError(address, `an object as the body of '${verb}'`, JSON.stringify(value))
-  return { verb, token, address, fields: value as Readonly<Record<string, unknown>> }
+  return value as Readonly<Record<string, unknown>>
 }
 
 interface Parts {

@@ -126,6 +126,7 @@ export const taskFields = fields<Task>()(
   'endsAt',
   'deaths',
   'begunWith',
+  'lease',
 )
 export const invocationFields = fields<Invocation>()(
   'id',

@@ -12,6 +12,7 @@ import type { Behaviour } from '../../actors/definition.js'
 import { InvalidEventError, NotBornError } from '../../actors/errors.js'
 import type { EventPage } from '../../actors/event-log.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
+import type { LeasedTask, ReportResult } from '../../actors/queues.js'
 import type { RestorePoint } from '../../actors/revision.js'
 import type {
   ActorView,
@@ -49,6 +50,7 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { assertKnownState, fitsUntil, type Versioned, versionedChild } from '../engine/until.js'
 import { counted, type ListingDeps, listed } from './listing.js'
 import { actorView, letterView, typeView } from './views.js'
+import { admitPoll, applyReports, releaseAll } from './worker-verbs.js'
 
 export interface LiveDeps {
   readonly service: EmbeddedService
@@ -204,6 +206,15 @@ export class LiveApi implements Api {
   async beat(request: { token: string; details?: unknown }): Promise<ReceiptReply> {
     this.#assertKnown(readAttemptToken(request.token).actor)
     return this.#receipt(await beaten(this.#deps.service, request))
+  }
+
+  async poll(request: Input<'poll'>): Promise<readonly LeasedTask[]> {
+    const tasks = await this.#deps.shard().host.queues.poll(admitPoll(request, this.#deps.service.limits))
+    return request.signal?.aborted === true ? releaseAll(this, tasks) : tasks
+  }
+
+  async report(request: Input<'report'>): Promise<readonly ReportResult[]> {
+    return applyReports(request, this.#deps)
   }
 
   async select({ address, selector }: { address: Address; selector: string }): Promise<unknown> {

@@ -9,6 +9,7 @@ import { taskSource } from '../engine/step/apply-effects.js'
 export type WaitingView = Pick<ActorView, 'pending' | 'timers' | 'children'>
 
 const shownStates: Readonly<Record<TaskState, PendingView['state'] | undefined>> = {
+  offered: 'queued',
   ready: 'running',
   started: 'running',
   asked: 'running',
@@ -51,10 +52,10 @@ function pendingIn({ id, src, startedAt, tasks }: Invocation, logic: ActorLogic 
   })
 }
 
-function attemptOf({ attempt, dueAt, error }: Task): Pick<PendingView, 'attempt' | 'dueAt' | 'error'> {
+function attemptOf({ attempt, state, dueAt, error }: Task): Pick<PendingView, 'attempt' | 'dueAt' | 'error'> {
   return {
     attempt,
-    ...(dueAt !== undefined && { dueAt }),
+    ...(dueAt !== undefined && state !== 'offered' && { dueAt }),
     ...(error !== undefined && { error }),
   }
 }

@@ -70,7 +70,8 @@ function outcomeOf(actor: string, { output, error }: Input<'complete'>, { limits
     throw new InvalidEventError(actor, "'retryAfterMs' as a number of milliseconds", String(retryAfterMs))
   const value = { name, message, ...whatIsGiven({ code, details, cause: toErrorValue(error).cause }) }
   const taken = admitPayload(actor, 'an error', value, limits) as ErrorValue
-  return { status: 'error', error: taken, retry, ...whatIsGiven({ retryAfterMs }) }
+  const stack = typeof error.stack === 'string' ? error.stack.slice(0, limits.errorBytesMax) : undefined
+  return { status: 'error', error: taken, retry, ...whatIsGiven({ retryAfterMs, stack }) }
 }
 
 /** Drops undefined fields, which would be stored. */

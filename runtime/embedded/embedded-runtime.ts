@@ -2,6 +2,7 @@
  * The embedded runtime: one shard on one journal in this process. For tests it can be stopped like a killed process and started
  * again on the same journal.
  */
+
 import type { Clock } from '../../actors/clock.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { Api } from '../../actors/contract.js'
@@ -9,6 +10,7 @@ import type { Definition } from '../../actors/definition.js'
 import { UnavailableError } from '../../actors/errors.js'
 import type { Journal } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
+import type { QueueSettings } from '../../actors/queues.js'
 import {
   type HandlerDeps,
   type Health,
@@ -56,6 +58,7 @@ export interface EmbeddedOptions {
   readonly metrics?: EngineMetrics
   readonly tracing?: Tracing
   readonly verify?: VerifyOptions
+  readonly queues?: QueueSettings
   /** What `describe` says about this process; empty when absent. */
   readonly about?: About
 }
@@ -178,6 +181,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       onCommitted,
       onAttempt,
       verify,
+      queues: this.#options.queues,
       observer: this.#observer,
       onFailed: error => {
         this.#followers.end(new UnavailableError('the runtime failed'))
@@ -198,6 +202,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   async metrics(): Promise<string> {
     const { metrics } = this.#options
     if (metrics === undefined) throw metricsOff()
+    metrics.queues.set(this.#shard.host.queues.backlogs())
     return metrics.text(this.service.load(), this.#storage)
   }
 

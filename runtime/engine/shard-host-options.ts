@@ -1,18 +1,21 @@
 /**
  * What a shard host is given, and whom it tells.
  */
+
 import type { Address } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
 import type { Command, MemberSession } from '../../actors/command.js'
 import type { Inbox } from '../../actors/inbox.js'
 import type { CommitLog, Journal } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
+import type { QueueSettings } from '../../actors/queues.js'
 import type { HostLogger, Observer } from '../observe/observer.js'
 import type { StorageHealth } from '../observe/storage-health.js'
 import type { CommitScheduler } from './commit/commit-scheduler.js'
 import type { PoisonLock } from './commit/poison-lock.js'
 import type { AttemptOrder } from './dispatch/attempt-commands.js'
 import type { Followers } from './dispatch/followers.js'
+import type { QueueNetwork } from './queues/messages.js'
 import type { ActorInstance } from './step/actor-instance.js'
 import type { Bindings } from './step/bindings.js'
 
@@ -34,6 +37,9 @@ export interface ShardHostOptions {
   readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
   /** Told of each attempt that begins. */
   readonly onAttempt?: (order: AttemptOrder) => void
+  readonly queues?: QueueSettings
+  /** Absent: this is the only shard. */
+  readonly queueNetwork?: QueueNetwork
   readonly observer?: Observer
   /** Told whether the journal has room. Absent: the log sees to that. */
   readonly storage?: StorageHealth

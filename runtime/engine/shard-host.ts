@@ -12,11 +12,13 @@
  *    is stepped again later, and so is what an inbox delivers once; who else sent from outside is told.
  * 4. Recovery runs no user code: it reads positions, and has attempts that were lost made again.
  */
+
 import type { Address } from '../../actors/address.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { Command, MemberSession } from '../../actors/command.js'
 import { isJournalFull, type PerdureError, UnavailableError } from '../../actors/errors.js'
 import { CURRENT_FORMAT } from '../../actors/formats.js'
+import type { Delivery } from '../../actors/inbox.js'
 import type { BatchObserver } from '../observe/observer.js'
 import { ActorCache, activated } from './commit/actor-cache.js'
 import { AttributeWalk } from './commit/attribute-walk.js'
@@ -55,6 +57,7 @@ import type { Followers } from './dispatch/followers.js'
 import { CommandSources } from './inbox/command-sources.js'
 import { Idle } from './inbox/idle.js'
 import { LoopTimer } from './inbox/loop-timer.js'
+import { ShardQueues } from './queues/shard-queues.js'
 import { LostAttempts } from './recovery/lost-attempts.js'
 import type { PendingWorkScan } from './recovery/pending-work-scan.js'
 import { type Sampler, samplerFor } from './sampler.js'
@@ -66,6 +69,7 @@ export class ShardHost {
   readonly followers: Followers
   readonly cache: ActorCache
   readonly runner: ActivityRunner
+  readonly queues: ShardQueues
   readonly retention: Retention
   readonly #options: ShardHostOptions
   readonly #sources: CommandSources
@@ -107,6 +111,7 @@ export class ShardHost {
     this.#sampler = samplerFor(options, command => this.submit(command))
     this.#attributeWalk = new AttributeWalk(options)
     this.#letterBounds = new LetterBounds(options, command => this.submit(command))
+    this.queues = new ShardQueues(options, this)
     const { runner, dispatcher, walk } = createDispatch(options, this.#lostAttempts, this.#sources, this)
     this.runner = runner
     this.#dispatcher = dispatcher
@@ -126,6 +131,12 @@ export class ShardHost {
   submit(command: Command): void {
     if (this.isOver) return this.#options.onLate?.(command)
     this.#sources.submit(command)
+    this.#wake()
+  }
+
+  /** A command of the engine that needs an answer. It does not wait for room in the inbox. Only while there is no `refusal`. */
+  deliver(delivery: Delivery): void {
+    this.#sources.deliver(delivery)
     this.#wake()
   }
 
@@ -188,6 +199,7 @@ export class ShardHost {
   async #ending<T>(ending: () => Promise<T>): Promise<T | undefined> {
     if (this.#state !== 'running') return undefined
     this.#state = 'stopping'
+    this.queues.close()
     const how = await ending()
     this.#end('stopped')
     for (const late of this.#sources.leftInside()) this.submit(late)
@@ -202,6 +214,7 @@ export class ShardHost {
 
   #end(state: 'stopped' | 'failed'): void {
     this.#state = state
+    this.queues.close()
     this.#loopTimer.cancel()
     this.#commitSlot?.close()
     this.#sampler?.stop()

@@ -21,6 +21,7 @@ import { resumedEvents } from '../api/resumed-events.js'
 import { actorView } from '../api/views.js'
 import type { RemoteApi } from '../client/remote/watching.js'
 import { fitsUntil, neverAfter } from '../engine/until.js'
+import { workerVerbs } from './cluster-queues.js'
 import { hearStates, type OpenFeed, readStates } from './feed-reader.js'
 import { ShardRequests, type ShardWire } from './shard-requests.js'
 
@@ -59,6 +60,7 @@ export function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
       const shard = wire.shardOf(addressOf(typeOf(request.address), request.key))
       return requests.of(shard, 'fork', { ...request, point: await ofOwner.restorePoint(request) })
     },
+    ...workerVerbs(wire, requests, limits),
     changes: request => changes(wire, limits, request),
     events: request => events(wire, limits, request, ofOwner.published),
     eventLog: wire.eventLog,

@@ -5,6 +5,7 @@
  *
  * Invariant: the next step for a shard is chosen only when the one before has ended.
  */
+
 import type { Api } from '../../actors/contract.js'
 import { UnavailableError } from '../../actors/errors.js'
 import type {
@@ -22,6 +23,7 @@ import type { Endpoint } from '../embedded/embedded-runtime.js'
 import { CommitScheduler } from '../engine/commit/commit-scheduler.js'
 import { PoisonLock } from '../engine/commit/poison-lock.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import { queueNetwork } from './cluster-queues.js'
 import type { ColdStart } from './cold-start.js'
 import { DetachedAttempts } from './detached-attempts.js'
 import type { ImageKeeper } from './image-keeper.js'
@@ -270,6 +272,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
       owns: epoch => membership.owns(number, epoch),
       memberSession: () => membership.memberSession,
       isGone: at => membership.isGone(at),
+      queueNetwork: queueNetwork(number, rest.client, rest.limits),
       hosts: () => this.owned.length,
       detachedAttempts: this.#detachedAttempts,
       poisonLock: this.#poisonLock,

@@ -7,6 +7,7 @@ import type { Clock } from '../../actors/clock.js'
 import { assertForMember } from '../../actors/cluster-limits.js'
 import type { LogPosition } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
+import type { QueueSettings } from '../../actors/queues.js'
 import {
   ClusterClient,
   ClusterCommitLog,
@@ -85,6 +86,7 @@ export interface MemberParts {
   readonly metrics?: EngineMetrics
   readonly tracing?: Tracing
   readonly verify?: VerifyOptions
+  readonly queues?: QueueSettings
   mintId(): string
 }
 
@@ -184,6 +186,7 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
     api,
     about: parts.about,
     verify: parts.verify,
+    queues: parts.queues,
     verbsOf: shard => layout.names.owner(shard, '*'),
     streamsOf: shard => streamsOf(shard, { ...parts, log, client }),
     healing: healingOf({ ...parts, member: id }, imaging.coldStart),

@@ -37,7 +37,9 @@ export interface MemberEndpointsDeps {
 export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<Endpoint> {
   const { api, views, member, version, connection, layout, client, clock, limits, logger } = deps
   const { names } = layout
+  const retiring = new AbortController()
   const answerer = new WireService({
+    retired: retiring.signal,
     api,
     name: names.name,
     clock,
@@ -52,7 +54,10 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
   )
   return {
     // Other members answer from now on. Errors do not matter: without a connection no request arrives.
-    retire: () => void service.retire().catch(() => {}),
+    retire: () => {
+      retiring.abort()
+      service.retire().catch(() => {})
+    },
     close: async () => {
       stopServing()
       await service.close()

@@ -28,6 +28,7 @@ export class MemberMetrics {
 
   async text(member: MeasuredMember, deps: MeasuredDeps): Promise<string> {
     const state = await stateOf(member, deps.log)
+    this.engine.queues.set(member.shards.flatMap(({ shard }) => shard?.host.queues.backlogs() ?? []))
     const load = this.#load.of(loadsOf(member))
     return `${await this.engine.text(load, deps.storage)}\n${await this.cluster.text(state)}`
   }

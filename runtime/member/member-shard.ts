@@ -98,6 +98,8 @@ type HostParts = Pick<
   | 'observer'
   | 'verify'
   | 'hosts'
+  | 'queues'
+  | 'queueNetwork'
 >
 
 export interface MemberShardDeps extends HostParts, CopyDeps {
@@ -331,6 +333,8 @@ export class MemberShard {
       onAttempt,
       observer,
       verify,
+      queues: this.#deps.queues,
+      queueNetwork: this.#deps.queueNetwork,
       hosts: () => this.#deps.hosts?.() ?? 1,
       onFailed: error => {
         followers.end(new UnavailableError('another member owns the shard now'))

@@ -42,7 +42,7 @@ export class ShardEndpoints {
     const startedAt = this.#startedAt
     const durability = 'replicated'
     const api = new LiveApi({ service, bindings, about, startedAt, durability, shard: () => shard })
-    const verbs = new ShardVerbs(api, { service, bindings, clock, limits, logger })
+    const verbs = new ShardVerbs(api, { service, queues: shard.host.queues, bindings, clock, limits, logger })
     const stop = client.requests.serve(verbsOf(number), (verb, body, asker) =>
       verbs.answer(verb, body, asker),
     )

@@ -4,6 +4,7 @@
  *
  * `follow` subscribes to an actor's states for a limited time (feed.ts).
  */
+
 import { idOf } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
 import { decode, encode, toErrorValue } from '../../actors/codec.js'
@@ -11,8 +12,11 @@ import { type Api, type VerbName, verbNames, verbOf } from '../../actors/contrac
 import { PerdureError } from '../../actors/errors.js'
 import type { Limits } from '../../actors/limits.js'
 import { asPublicError, errorBody, internalError, type PublicError } from '../../actors/wire-error.js'
+import type { QueueMessage } from '../engine/queues/messages.js'
+import type { ShardQueues } from '../engine/queues/shard-queues.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import type { HostLogger } from '../observe/observer.js'
+import { QUEUE_VERB } from './cluster-queues.js'
 import { Feed, type FeedDeps, type FeedRequest } from './feed.js'
 import { END_MESSAGE, errorMessage } from './feed-messages.js'
 
@@ -27,6 +31,7 @@ interface Asker {
 
 export interface ShardVerbsDeps {
   readonly service: FeedDeps['service']
+  readonly queues: Pick<ShardQueues, 'receive'>
   readonly bindings: Bindings
   readonly clock: Clock
   readonly limits: Limits
@@ -57,6 +62,7 @@ export class ShardVerbs {
   }
 
   #result(verb: string, request: unknown): Promise<unknown> {
+    if (verb === QUEUE_VERB) return this.#deps.queues.receive(request as QueueMessage)
     if (!isShardVerb(verb))
       throw new PerdureError(
         'InvalidEvent',

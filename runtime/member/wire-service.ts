@@ -23,6 +23,7 @@ import {
 } from '../../cluster/index.js'
 import { MSGPACK } from '../api/http/places.js'
 import { requestStatuses, setupStatuses } from '../api/http/statuses.js'
+import { releaseAll } from '../api/worker-verbs.js'
 import { Reconnecting } from '../client/remote/reconnecting.js'
 import type { HostLogger } from '../observe/observer.js'
 
@@ -35,6 +36,8 @@ export interface WireServiceDeps {
   readonly logger: HostLogger
   /** Bytes that a message may have, headers included. May change with a reconnection. */
   answerBytesMax(): number
+  /** Aborted when the member begins to stop, which ends the polls of workers. */
+  readonly retired?: AbortSignal
   mintId(): string
 }
 
@@ -81,8 +84,31 @@ export class WireService implements Answerer {
 
   #answered(request: PublicRequest, write: Write): Promise<Uint8Array> {
     if (request.verb === 'ask') return this.#asked(request, write)
+    if (request.verb === 'poll') return this.#polled(request, write)
     if (request.verb === 'get') return this.#got(request, write)
     return request.verb === 'history' ? this.#history(request, write) : this.#completed(request, write)
+  }
+
+  /** Attempts that do not fit the answer return to the queue; one that does not fit alone fails. */
+  async #polled({ queue, fields }: Asked<'poll'>, write: Write): Promise<Uint8Array> {
+    const { api } = this.#deps
+    const leased = await api.poll({ ...fields, queue, signal: this.#deps.retired })
+    for (let count = leased.length; ; count = Math.floor(count / 2)) {
+      const body = write({ ok: true, tasks: leased.slice(0, count) })
+      if (count === 0 || this.#fits(body)) {
+        await releaseAll(api, leased.slice(Math.max(1, count)))
+        return body
+      }
+      if (count > 1) continue
+      const { token, actor } = leased[0]!
+      const error = new TooLargeError(
+        actor,
+        'the attempt for a worker',
+        body.length,
+        this.#deps.answerBytesMax(),
+      )
+      await api.complete({ token, error: toErrorValue(error) })
+    }
   }
 
   /** Repeating it is safe: the result counts once, and later requests get the first answer. */

@@ -1,9 +1,11 @@
 /** Feeds what the engine reports into metrics, traces or both. */
+
 import type { Span } from '@opentelemetry/api'
 import type { Clock } from '../../actors/clock.js'
 import type { Command, Outcome } from '../../actors/command.js'
 import type { Commit } from '../../actors/commit.js'
 import type { AttemptOrder } from '../engine/dispatch/attempt-commands.js'
+import type { QueuedActivity } from '../engine/queues/messages.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
 import { carrying } from '../engine/step/carried-trace.js'
@@ -32,6 +34,10 @@ export class EngineObserver implements Observer {
 
   attempt(order: AttemptOrder): AttemptObserver {
     return new ObservedAttempt(order, this.#deps)
+  }
+
+  claimed(activity: QueuedActivity, waitedMs: number): void {
+    this.#deps.metrics?.queues.claimed(activity, waitedMs)
   }
 
   verified(entries: number, difference: Difference | undefined): void {

@@ -4,9 +4,11 @@
  *
  * Invariant: what is reported of a batch counts only once the batch is `committed`; before that, nothing has happened.
  */
+
 import type { Command, Outcome } from '../../actors/command.js'
 import type { Commit } from '../../actors/commit.js'
 import type { AttemptOrder } from '../engine/dispatch/attempt-commands.js'
+import type { QueuedActivity } from '../engine/queues/messages.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
 import type { Difference } from '../engine/verify.js'
@@ -21,6 +23,8 @@ export interface Observer {
   batch(): BatchObserver
   /** An attempt begins. */
   attempt(order: AttemptOrder): AttemptObserver
+  /** An attempt has left its queue after that long. */
+  claimed?(activity: QueuedActivity, waitedMs: number): void
   /** An actor was folded again from that many entries. `difference`: the first one found. */
   verified?(entries: number, difference: Difference | undefined): void
 }

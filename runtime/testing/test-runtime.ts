@@ -2,6 +2,7 @@
  * A runtime for tests: time stands still until `advance`, `crash` drops all memory and recovers from the
  * journal on disk, `calls` tells what activities were called with.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,6 +10,7 @@ import { typeOf } from '../../actors/address.js'
 import { decode, encode } from '../../actors/codec.js'
 import { InvalidEventError } from '../../actors/errors.js'
 import { type Limits, limitsWith } from '../../actors/limits.js'
+import { assertQueueSettings, type QueueSettings } from '../../actors/queues.js'
 import { type AnyDefinition, BATCH_TYPE, SCHEDULE_TYPE } from '../../machines/index.js'
 import type { Runtime } from '../client/types.js'
 import { quietLogger, sequentialIds, thisProcess } from '../compose.js'
@@ -34,6 +36,8 @@ export interface TestRuntimeOptions {
   readonly limits?: Partial<Limits>
   /** What runs in place of activities, by their names. Their retries and deadlines stay. */
   readonly activities?: ActivityReplacements
+  /** As for `createRuntime`. */
+  readonly queues?: QueueSettings
 }
 
 export interface TestRuntime extends Runtime {
@@ -48,6 +52,7 @@ export interface TestRuntime extends Runtime {
 const PATIENCE_MS = 1_000
 
 export async function createTestRuntime(options: TestRuntimeOptions): Promise<TestRuntime> {
+  assertQueueSettings(options.queues)
   return new VirtualTimeRuntime(options)
 }
 
@@ -90,6 +95,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       clock: this.clock,
       limits,
       logger,
+      queues: options.queues,
       mintId: sequentialIds('test'),
       openJournal: () =>
         openDataDirectory({
@@ -165,7 +171,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     for (;;) {
       await host.whenIdle()
       await new Promise<void>(resolve => this.#real.soon(resolve))
-      if (!host.isIdle || !this.engine.groups.isIdle) continue
+      if (!host.isIdle || host.queues.isScanning || !this.engine.groups.isIdle) continue
       const running = host.runner.runningKeys().filter(key => !this.#givenUp.has(key))
       if (running.length === 0) return
       if (this.#real.elapsed() - since < this.#patienceMs) {

@@ -1,9 +1,11 @@
 /** A whole member of a cluster in this process, on a directory of its own, gone with the test. */
+
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { limitsWith } from '../../actors/limits.js'
+import type { QueueSettings } from '../../actors/queues.js'
 import { mintCommandId } from '../../runtime/command-id.js'
 import { thisProcess } from '../../runtime/compose.js'
 import type { AnyDefinition } from '../../runtime/index.js'
@@ -16,12 +18,14 @@ export async function runningMember(
   t: Pick<TestContext, 'after'>,
   actors: readonly AnyDefinition[],
   cluster: ClusterSettings,
+  queues?: QueueSettings,
 ): Promise<ClusterMember> {
   const path = await mkdtemp(join(tmpdir(), 'perdure-member-'))
   const member = await createMember({
     actors,
     path,
     cluster,
+    queues,
     clock: new SystemClock(),
     limits: limitsWith(patient),
     logger: { warn() {}, error() {} },

@@ -36,13 +36,13 @@ export function controlApi({ path, clock, limits }: ControlApiOptions): ControlA
   const connection = new ControlConnection(path, clock, limits)
   const forward = (name: VerbName, input: Input) =>
     verbOf(name).stream === undefined
-      ? request(connection, limits, name, input)
+      ? requestVerb(connection, limits, name, input)
       : stream(connection, limits, verbOf(name), input)
   return { ...(answeredBy(forward) as RemoteApi), close: () => connection.close() }
 }
 
-async function request(
-  connection: ControlConnection,
+export async function requestVerb(
+  connection: Pick<ControlConnection, 'request'>,
   limits: Limits,
   name: VerbName,
   input: Input,
@@ -68,9 +68,9 @@ async function request(
 }
 
 /** How long the verb itself may wait. */
-function waitMs({ isCommand, isLong }: Verb, { timeoutMs }: Input, limits: Limits): number {
+function waitMs({ isCommand, isLong, waits }: Verb, { timeoutMs }: Input, limits: Limits): number {
   if (isLong) return limits.waitMsMax
-  return isCommand ? ((timeoutMs as number | undefined) ?? limits.askTimeoutMs) : 0
+  return isCommand || waits ? ((timeoutMs as number | undefined) ?? limits.askTimeoutMs) : 0
 }
 
 /** Whether the error only says that the actor does not exist. An unknown type, or an entry that is not there yet, remains an error. */

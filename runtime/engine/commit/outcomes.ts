@@ -85,6 +85,8 @@ const OF_THE_ENGINE: ReadonlySet<OperatorOrder['type']> = new Set([
   'away',
   'gone',
   'handOff',
+  'claim',
+  'unclaim',
 ])
 
 /** What the actor's record will ask for again by itself: no letter need hold it. */

@@ -49,7 +49,7 @@ function earliestRetry({ invocations }: ActorRecord): number {
   for (const { tasks, deadlineAt } of invocations)
     for (const task of tasks) {
       if (task.state === 'waiting' || task.state === 'elsewhere') earliest = Math.min(earliest, task.dueAt!)
-      else if (task.state === 'asked') earliest = Math.min(earliest, deadlineAt)
+      else if (task.state === 'asked' || task.state === 'offered') earliest = Math.min(earliest, deadlineAt)
     }
   return earliest
 }

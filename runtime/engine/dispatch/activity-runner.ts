@@ -6,6 +6,7 @@
  * Holds no state of its own that matters: a new runner continues from the records. Invariant: an attempt that has ended is
  * not started again while its outcome is being committed, though the record still contains it.
  */
+
 import type { Address } from '../../../actors/address.js'
 import type { Clock } from '../../../actors/clock.js'
 import type { ActorEvent, Command, InvocationToken, MemberSession, Outcome } from '../../../actors/command.js'
@@ -15,6 +16,7 @@ import type { Invocation, Task } from '../../../actors/record.js'
 import type { Observer } from '../../observe/observer.js'
 import type { PoisonLock } from '../commit/poison-lock.js'
 import { Queue } from '../inbox/queue.js'
+import type { ShardQueues } from '../queues/shard-queues.js'
 import { taskSource } from '../step/apply-effects.js'
 import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
 import { Attempt, type AttemptDeps } from './attempt.js'
@@ -27,6 +29,7 @@ import {
   nameOf,
   orderOf,
   resultOf,
+  TOO_LATE,
 } from './attempt-commands.js'
 import { Suspects } from './suspects.js'
 
@@ -56,6 +59,7 @@ export interface RunnerDeps {
   /** Decides which shard of the process may begin suspected attempts. */
   readonly suspectsLock: PoisonLock
   warn(facts: object, message: string): void
+  readonly queues: Pick<ShardQueues, 'note' | 'activate' | 'isElsewhere'>
   readonly observer?: Observer
 }
 
@@ -137,6 +141,7 @@ export class ActivityRunner {
   /** Starts and cancels attempts so that they match the actor's committed record. */
   reconcile(committed: ActorWork, now: number): void {
     this.run(this.#deps.counted(committed), now)
+    this.#deps.queues.note(committed)
   }
 
   /** As `reconcile`, for an actor whose lost attempts are already counted. */
@@ -172,17 +177,25 @@ export class ActivityRunner {
     const { id, epoch, trace, tasks } = invocation
     for (let index = 0; index < tasks.length; index++) {
       const task = tasks[index]!
+      if (task.state === 'offered') this.#deps.queues.activate()
       if (task.state !== 'ready' && task.state !== 'started') continue
       if (task.away !== undefined) {
         if (!this.#stopping && this.#deps.isGone(task.away)) this.#lose(actor, task.away)
         continue
       }
       const token: InvocationToken = { actor, incarnation, id, epoch, task: index, attempt: task.attempt }
-      if (task.state === 'ready' && source.policy.once) this.#submitOrder({ type: 'attempt', token }, trace)
-      else if (attempts?.some(({ order }) => isSame(order.token, token)) === true) continue
+      if (attempts?.some(({ order }) => isSame(order.token, token)) === true) continue
+      const type = task.state === 'ready' ? this.#orderBefore(source) : undefined
+      if (type !== undefined) this.#submitOrder({ type, token }, trace)
       else if (!isSuspect(task) || !this.#suspects.holdsBack({ token, src: invocation.src, task, trace }))
         this.#enqueue(invocation, task, source, token, now)
     }
+  }
+
+  /** The order that a ready attempt needs instead of being run. An earlier process may have claimed what is now for workers only. */
+  #orderBefore({ policy }: ActivitySource): 'unclaim' | 'attempt' | undefined {
+    if (this.#deps.queues.isElsewhere(policy)) return 'unclaim'
+    return policy.once ? 'attempt' : undefined
   }
 
   /** The activity of an invocation; undefined when it invokes something else. */
@@ -211,7 +224,8 @@ export class ActivityRunner {
 
   /** Submits an order about an attempt: that it begins, has a heartbeat or is handed off. */
   #submitOrder(order: AttemptReport, trace: string | undefined): void {
-    if (!this.#stopping || order.type !== 'attempt') this.#deps.submit(orderOf(order, trace))
+    if (!this.#stopping || order.type === 'beat' || order.type === 'handOff')
+      this.#deps.submit(orderOf(order, trace))
   }
 
   /** Starts the attempt if a place is free and no other attempt waits; otherwise queues it. */
@@ -388,16 +402,6 @@ export class ActivityRunner {
     this.#runningCount = 0
     this.#idleListener?.()
   }
-}
-
-const TOO_LATE: Outcome = {
-  status: 'error',
-  error: {
-    name: 'Timeout',
-    message: 'its overall deadline passed before the attempt could begin',
-    code: 'Timeout',
-  },
-  retry: false,
 }
 
 function isDispatchable(task: Task, token: InvocationToken): boolean {

@@ -31,8 +31,21 @@ export interface AttemptOrder {
   readonly trace: string | undefined
 }
 
-/** The attempt begins, has a heartbeat, or is handed off to an external worker. */
-export type AttemptReport = Extract<OperatorOrder, { type: 'attempt' | 'beat' | 'handOff' }>
+/** The attempt begins, has a heartbeat, is handed off to an external worker, or leaves or rejoins its queue. */
+export type AttemptReport = Extract<
+  OperatorOrder,
+  { type: 'attempt' | 'beat' | 'handOff' | 'claim' | 'unclaim' }
+>
+
+export const TOO_LATE: Outcome = {
+  status: 'error',
+  error: {
+    name: 'Timeout',
+    message: 'its overall deadline passed before the attempt could begin',
+    code: 'Timeout',
+  },
+  retry: false,
+}
 
 /** Unique name of an attempt. */
 export function nameOf({ actor, incarnation, epoch, task, attempt }: InvocationToken): string {

@@ -22,7 +22,7 @@ export function createDispatch(
   options: ShardHostOptions,
   lostAttempts: LostAttempts,
   sources: Pick<CommandSources, 'insideSize'>,
-  host: Pick<RunnerDeps, 'submit' | 'read'>,
+  host: Pick<RunnerDeps, 'submit' | 'read' | 'queues'>,
 ): Dispatch {
   const {
     journal,
@@ -43,6 +43,7 @@ export function createDispatch(
   const read = (address: Address) => host.read(address)
   const warn = (facts: object, message: string) => logger.warn(facts, message)
   const runner = new ActivityRunner({
+    queues: host.queues,
     submit,
     read,
     counted: committed => lostAttempts.counted(committed),

@@ -28,7 +28,7 @@ export class CommandSources {
   readonly #inbox: Inbox
   readonly #internal = new Queue<Command>()
   readonly #due = new Queue<Command>()
-  /** Deliveries to take again, before any new ones of the inbox. */
+  /** Deliveries to take again and those of the engine, before any new ones of the inbox. */
   readonly #again = new Queue<Delivery>()
   readonly #timers: DueActors
   readonly #retries: DueActors
@@ -44,6 +44,10 @@ export class CommandSources {
 
   submit(command: Command): void {
     this.#internal.push(command)
+  }
+
+  deliver(delivery: Delivery): void {
+    this.#again.push(delivery)
   }
 
   /** Number of internal commands that wait, as far as known. */

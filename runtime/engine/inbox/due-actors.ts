@@ -3,6 +3,7 @@
  * times are in the records and the journal's index; only the earliest one is kept in memory, so that a million sleeping
  * actors use none.
  */
+
 import type { Address } from '../../../actors/address.js'
 import type { Command } from '../../../actors/command.js'
 import type { RecordIndex } from '../../../actors/commit.js'
@@ -10,10 +11,11 @@ import type { Journal } from '../../../actors/journal.js'
 import type { Limits } from '../../../actors/limits.js'
 import { comparePlaces, type Place } from '../../../actors/place.js'
 import type { Invocation, Timer } from '../../../actors/record.js'
-import { idempotencyKeyOf } from '../dispatch/attempt-commands.js'
+import { idempotencyKeyOf, TOO_LATE } from '../dispatch/attempt-commands.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import { carried } from '../step/carried-trace.js'
 import { overdue } from '../step/elsewhere.js'
+import { policyOf } from '../step/lost-attempts.js'
 import { timerCommand } from '../step/timer-command.js'
 
 export type DueKind = 'timer' | 'retry'
@@ -138,8 +140,10 @@ function invocationDue(instance: ActorInstance, invocation: Invocation, until: n
         ...envelope,
         kind: 'result',
         token,
-        outcome: { status: 'error', ...overdue(task, invocation) },
+        outcome: { status: 'error', ...overdue(task, invocation, policyOf(instance, invocation)?.once) },
       })
+    if (task.state === 'offered' && invocation.deadlineAt <= until)
+      commands.push({ ...envelope, kind: 'result', token, outcome: TOO_LATE })
     if (task.state === 'asked' && invocation.deadlineAt <= until) {
       const error = {
         name: 'Timeout',

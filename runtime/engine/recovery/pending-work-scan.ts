@@ -190,8 +190,8 @@ export class PendingWorkScan {
   }
 
   /**
-   * Whether the actor must count its losses before its work is dispatched: when a loss ends an attempt for good, or the
-   * oldest mark must be removed.
+   * Whether the actor must count its losses before its work is dispatched: when a loss ends an attempt for good or
+   * returns it to its queue, or the oldest mark must be removed.
    */
   #isToBeCounted(record: ActorRecord, counted: ActorRecord): boolean {
     return record.invocations.some(
@@ -200,6 +200,7 @@ export class PendingWorkScan {
         invocation.tasks.some(
           ({ state }, index) =>
             ((state === 'waiting' || state === 'elsewhere') && this.#deps.countsWaiting) ||
+            (state !== 'offered' && counted.invocations[at]!.tasks[index]!.state === 'offered') ||
             (state !== 'parked' && counted.invocations[at]!.tasks[index]!.state === 'parked'),
         ),
     )

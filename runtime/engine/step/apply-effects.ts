@@ -2,6 +2,7 @@
  * Applies a step's effects to the actor's record and to the commands that it sends. Pure: side effects are derived
  * from the committed record later.
  */
+
 import { type Address, addressOf, childAddress, type InstanceId } from '../../../actors/address.js'
 import { toErrorValue } from '../../../actors/codec.js'
 import type {
@@ -15,6 +16,7 @@ import type { Effect } from '../../../actors/effect.js'
 import type { ErrorValue } from '../../../actors/errors.js'
 import type { Source, TaskSource } from '../../../actors/logic.js'
 import type { Place } from '../../../actors/place.js'
+import { isQueued } from '../../../actors/queues.js'
 import type { Invocation, Task, Timer } from '../../../actors/record.js'
 import { carried } from './carried-trace.js'
 import type { Draft, Writable } from './draft.js'
@@ -146,7 +148,7 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
       (one, index): Task => ({
         input: one,
         attempt: 1,
-        state: index < startable ? startState(of) : 'queued',
+        state: index < startable ? startState(of, draft) : 'queued',
       }),
     ),
     ...traced(draft),
@@ -173,9 +175,10 @@ function itemsOf(draft: Draft, id: string, input: unknown): readonly unknown[] {
   return input
 }
 
-export function startState(source: TaskSource): 'ready' | 'asked' | 'linked' {
+export function startState(source: TaskSource, draft: Draft): 'ready' | 'offered' | 'asked' | 'linked' {
   if (source.kind === 'start') return 'linked'
-  return source.kind === 'ask' ? 'asked' : 'ready'
+  if (source.kind === 'ask') return 'asked'
+  return isQueued(source.policy) && draft.mayUse(4) ? 'offered' : 'ready'
 }
 
 /** Sends the event of an ask, or starts an actor. An activity needs neither: it is dispatched from the record. */

@@ -14,10 +14,17 @@ import type { ErrorValue } from '../../../actors/errors.js'
 import type { ActivityPolicy } from '../../../actors/logic.js'
 import type { Invocation, Task } from '../../../actors/record.js'
 import type { ActorInstance } from './actor-instance.js'
-import { applyEffects, release, reportTerminated, sendResult, taskSource } from './apply-effects.js'
+import {
+  applyEffects,
+  release,
+  reportTerminated,
+  sendResult,
+  startState,
+  taskSource,
+} from './apply-effects.js'
 import { currentTask } from './apply-result.js'
 import type { Draft } from './draft.js'
-import { applyElsewhere } from './elsewhere.js'
+import { applyClaim, applyElsewhere, isClaimable } from './elsewhere.js'
 import { startLinked } from './linked-actors.js'
 import { afterLosses, isSuspect, lostTask, markTried, OUTCOME_UNKNOWN } from './lost-attempts.js'
 import { replaceTask } from './replace-task.js'
@@ -38,6 +45,11 @@ export function concerns(instance: ActorInstance, order: OperatorOrder): boolean
     return (
       order.token.incarnation === instance.record.incarnation &&
       IN_PROGRESS.has(currentTask(instance.record.invocations, order.token)?.state)
+    )
+  if (order.type === 'claim' || order.type === 'unclaim')
+    return (
+      order.token.incarnation === instance.record.incarnation &&
+      isClaimable(currentTask(instance.record.invocations, order.token), order)
     )
   if (order.type === 'recover') return instance.record.invocations.some(one => one.position <= order.until)
   if (order.type === 'away') return hasTask(instance, task => isHere(task))
@@ -109,18 +121,11 @@ export function applyOrder(draft: Draft, order: OperatorOrder): void {
     case 'release':
       endQuarantine(draft)
       return sendToChildren(draft, order)
-    case 'attempt': {
-      const invocation = draft.invocations.find(one => one.epoch === order.token.epoch)!
-      const of = taskSource(draft.binding.logic.source(invocation.src))
-      if (of?.kind === 'start') return startLinked(draft, invocation, order.token.task, of)
-      const { dueAt: _, ...task } = invocation.tasks[order.token.task]!
-      const once = of?.kind === 'activity' && of.policy.once
-      const begun: Task = isSuspect(task)
-        ? markTried(task, order.begunWith)
-        : { ...task, state: once ? 'started' : 'ready' }
-      replaceTask(draft, invocation, order.token.task, begun)
-      return
-    }
+    case 'attempt':
+      return beginAttempt(draft, order)
+    case 'claim':
+    case 'unclaim':
+      return applyClaim(draft, order)
     case 'away':
       return detachAttempts(draft, order)
     case 'gone':
@@ -140,6 +145,18 @@ export function applyOrder(draft: Draft, order: OperatorOrder): void {
           recoverInvocation(draft, invocation, lossesOf(order, invocation))
       return
   }
+}
+
+function beginAttempt(draft: Draft, { token, begunWith }: AttemptOrder): void {
+  const invocation = draft.invocations.find(one => one.epoch === token.epoch)!
+  const of = taskSource(draft.binding.logic.source(invocation.src))
+  if (of?.kind === 'start') return startLinked(draft, invocation, token.task, of)
+  const { dueAt: _, ...task } = invocation.tasks[token.task]!
+  let begun: Task = { ...task, state: of?.kind === 'activity' && of.policy.once ? 'started' : 'ready' }
+  if (isSuspect(task)) begun = markTried(task, begunWith)
+  else if (task.state === 'waiting' && of !== undefined && startState(of, draft) === 'offered')
+    begun = { ...task, state: 'offered', dueAt: draft.at }
+  replaceTask(draft, invocation, token.task, begun)
 }
 
 /** Assigns the attempt to the owner of the shard again. */

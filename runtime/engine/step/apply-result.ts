@@ -17,6 +17,7 @@ import { replaceTask } from './replace-task.js'
 export type ResultMeaning = { readonly stimulus: Stimulus } | 'bookkeeping'
 
 const RUNNING: ReadonlySet<Task['state']> = new Set([
+  'offered',
   'ready',
   'started',
   'elsewhere',
@@ -93,7 +94,7 @@ function retry(
 ): boolean {
   const of = taskSource(source)
   if (of?.kind !== 'activity') return false
-  const { away: _, endsAt: __, ...task } = withoutDeaths(invocation.tasks[index]!)
+  const { away: _, endsAt: __, lease: ___, ...task } = withoutDeaths(invocation.tasks[index]!)
   if (task.attempt >= of.policy.attempts || isFinal(of.policy, failure.error)) return false
   const { retryAfterMs = 0 } = failure
   const key = `${draft.address}.${draft.incarnation}.${invocation.epoch}.${index}`
@@ -136,7 +137,9 @@ function applyItem(
     now = replaceTask(draft, invocation, index, done)
     const next = now.tasks.findIndex(one => one.state === 'queued')
     if (next !== -1) {
-      now = replaceTask(draft, now, next, { ...now.tasks[next]!, state: startState(source.of) })
+      const state = startState(source.of, draft)
+      const begun: Task = { ...now.tasks[next]!, state }
+      now = replaceTask(draft, now, next, state === 'offered' ? { ...begun, dueAt: draft.at } : begun)
       beginTask(draft, now, next, source.of)
     }
   }

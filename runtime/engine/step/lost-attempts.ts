@@ -2,9 +2,11 @@
  * Counts attempts whose process ended before their outcome was recorded. Pure functions: used by the step that
  * records the loss, and before it to predict the result.
  */
+
 import type { ErrorValue } from '../../../actors/errors.js'
 import type { FormatGate } from '../../../actors/formats.js'
 import type { ActivityPolicy } from '../../../actors/logic.js'
+import { isQueued } from '../../../actors/queues.js'
 import type { Invocation, Task } from '../../../actors/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import { taskSource } from './apply-effects.js'
@@ -55,7 +57,11 @@ export function lostTask({ away: _, ...task }: Task, policy: ActivityPolicy, for
   const isLast = task.attempt >= policy.attempts
   const next: Task = isLast
     ? { ...task, state: 'parked' }
-    : { ...task, attempt: task.attempt + 1, state: 'ready' }
+    : {
+        ...task,
+        attempt: task.attempt + 1,
+        state: isQueued(policy) && formats.mayUse(4) ? 'offered' : 'ready',
+      }
   return formats.mayUse(3) ? { ...next, deaths: (task.deaths ?? 0) + 1 } : next
 }
 

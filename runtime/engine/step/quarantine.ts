@@ -25,9 +25,10 @@ const APPLIED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set([
   'gone',
   'handOff',
   'beat',
+  'unclaim',
 ])
 /** Orders that are dropped, since they are issued again after the release. */
-const DROPPED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set(['attempt', 'quarantine'])
+const DROPPED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set(['attempt', 'claim', 'quarantine'])
 
 /** The result of a command to a quarantined actor; undefined when the command is applied as usual. */
 export function duringQuarantine({ record }: ActorInstance, command: Command): Application | undefined {

@@ -123,7 +123,7 @@ function rerun(draft: Draft, { id, src, epoch, tasks, startedAt, deadlineAt }: I
     startedAt: draft.at,
     deadlineAt: draft.at + (deadlineAt - startedAt),
     tasks: tasks.map(task =>
-      isBegun(task) ? { input: task.input, attempt: 1, state: startState(source) } : task,
+      isBegun(task) ? { input: task.input, attempt: 1, state: startState(source, draft) } : task,
     ),
   }
   draft.invocations = [...draft.invocations, invocation]

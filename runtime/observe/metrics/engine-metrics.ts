@@ -7,6 +7,7 @@
  * To add a metric: a counter or histogram goes into `countersIn` or `histogramsIn` and is updated in `committed` or `attemptEnded`; a gauge
  * goes into `gaugesIn` and `levelsOf`, with its value in `Load` (load.ts).
  */
+
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { Address } from '../../../actors/address.js'
 import type { Outcome } from '../../../actors/command.js'
@@ -15,6 +16,7 @@ import type { AttemptOrder } from '../../engine/dispatch/attempt-commands.js'
 import type { Load } from '../load.js'
 import { type StorageHealth, storagePlaces } from '../storage-health.js'
 import { processMetrics } from './process-metrics.js'
+import { QueueMetrics } from './queue-metrics.js'
 import { type StepCounts, typeOf } from './step-counts.js'
 
 export interface CommittedBatch {
@@ -40,6 +42,7 @@ export class EngineMetrics {
   readonly #counters = countersIn(this.#registry)
   readonly #histograms = histogramsIn(this.#registry)
   readonly #gauges = gaugesIn(this.#registry)
+  readonly queues = new QueueMetrics(this.#registry, LONG_SECONDS)
   readonly #storageFailing = new Gauge({
     name: 'perdure_storage_failing',
     help: 'Whether commits cannot be stored: no room in the data directory (journal) or the cluster, or streams are gone',

@@ -221,6 +221,7 @@ test('members share the requests, and tools find each of them', async t => {
     [
       ...['ask', 'get', 'history'].map(verb => [`shared.${verb}.*.*`, 'perdure']),
       ...['done', 'beat'].map(verb => [`shared.${verb}.*`, 'perdure']),
+      ['shared.poll.>', 'perdure'],
     ],
   )
   for (let n = 1; n <= 40; n++) {

@@ -1,0 +1,132 @@
+/** `createWorker`: checks the options, and connects a worker to a data directory, a cluster or a URL. */
+import { resolve } from 'node:path'
+import type { AnyActorLogic } from 'xstate'
+import type { Clock } from '../../actors/clock.js'
+import { type Limits, limitsWith } from '../../actors/limits.js'
+import type { ActivitySource } from '../../actors/logic.js'
+import { assertThrottle, refuseOption } from '../../actors/queues.js'
+import type { ClusterOptions } from '../../cluster/index.js'
+import { integer } from '../../machines/activity-policy.js'
+import { promiseSource } from '../../machines/promise-source.js'
+import { sourceTag } from '../../machines/source-tag.js'
+import { Reconnecting } from '../client/remote/reconnecting.js'
+import { mintCommandId } from '../command-id.js'
+import { quietLogger } from '../compose.js'
+import { taskSource } from '../engine/step/apply-effects.js'
+import type { HostLogger } from '../observe/observer.js'
+import { SystemClock } from '../system-clock.js'
+import { QueueWorker, type WorkerApi } from './queue-worker.js'
+import type { WorkerUrl } from './url-api.js'
+
+export type WorkerOptions = ({ readonly path: string } | ClusterOptions | WorkerUrl) & {
+  readonly queue: string
+  /** By the names that their actors know them by. */
+  readonly activities: Readonly<Record<string, AnyActorLogic>>
+  /** Attempts at a time in this worker; 100 when absent. */
+  readonly concurrency?: number
+  /** Attempts begun in a second by all workers of the queue together. */
+  readonly perSecond?: number
+  /** The worker's attempts fail when it was not heard of for this long; 15 s when absent. It renews its leases by itself. */
+  readonly leaseMs?: number
+  /** How long `stop` lets attempts run before it aborts their signals; 5 s when absent. */
+  readonly graceMs?: number
+  readonly limits?: Partial<Limits>
+  /** JSON lines on stderr when absent. */
+  readonly logger?: HostLogger
+}
+
+export interface Worker extends AsyncDisposable {
+  /** Takes no more work, lets running attempts end, and returns the others to the queue without counting them. */
+  stop(): Promise<void>
+}
+
+/**
+ * Starts a worker that runs the activities of a queue.
+ * @throws SetupError `InvalidDefinition` for invalid options; PerdureError `Unavailable` when no runtime answers.
+ */
+export async function createWorker(options: WorkerOptions): Promise<Worker> {
+  const { queue, concurrency = 100, perSecond, logger = quietLogger() } = options
+  if (typeof queue !== 'string' || queue === '') refuseOption('queue', 'a name', queue)
+  assertThrottle(options)
+  const activities = sourcesOf(options)
+  const leaseMs = integer('leaseMs', options.leaseMs, 15_000, 1)
+  const graceMs = integer('graceMs', options.graceMs, 5_000, 0)
+  const clock = new SystemClock()
+  const limits = limitsWith(options.limits)
+  const { api, close, isCluster } = await connectionTo(options, clock, limits)
+  const worker = new QueueWorker({
+    api,
+    clock,
+    limits,
+    logger,
+    queue,
+    activities,
+    concurrency,
+    perSecond,
+    leaseMs,
+    graceMs,
+  })
+  try {
+    // In a cluster, members may be starting and shards moving.
+    await (isCluster ? new Reconnecting(clock, limits).retry(() => worker.announce()) : worker.announce())
+  } catch (error) {
+    await close?.()
+    throw error
+  }
+  worker.start()
+  let stopped: Promise<void> | undefined
+  const stop = () => {
+    stopped ??= worker.stop().then(close)
+    return stopped
+  }
+  return { stop, [Symbol.asyncDispose]: stop }
+}
+
+function sourcesOf({ activities }: WorkerOptions): Map<string, ActivitySource> {
+  const sources = new Map<string, ActivitySource>()
+  for (const [name, logic] of Object.entries(activities ?? {})) {
+    const source =
+      typeof logic === 'object' && logic !== null
+        ? taskSource(sourceTag(logic) ?? promiseSource(logic))
+        : undefined
+    if (source?.kind !== 'activity')
+      refuseOption(`activities.${name}`, 'what activity() returns', typeof logic)
+    sources.set(name, source)
+  }
+  if (sources.size === 0) refuseOption('activities', 'at least one activity', 'none')
+  return sources
+}
+
+interface Connection {
+  readonly api: WorkerApi
+  readonly isCluster?: true
+  close?(): void | Promise<void>
+}
+
+/** Loads only the transport that is used. */
+async function connectionTo(options: WorkerOptions, clock: Clock, limits: Limits): Promise<Connection> {
+  const { path, servers, url } = options as { path?: string; servers?: unknown; url?: string }
+  const given = [path, servers, url].filter(one => one !== undefined).length
+  if (given !== 1) refuseOption('path, servers or url', 'exactly one', given)
+  if (url !== undefined)
+    return { api: (await import('./url-api.js')).urlApi(options as WorkerUrl, clock, limits) }
+  if (path !== undefined) {
+    const api = (await import('../api/control/control-api.js')).controlApi({
+      path: resolve(path),
+      clock,
+      limits,
+    })
+    return { api, close: api.close }
+  }
+  const [{ reachCluster }, { apiOf }] = await Promise.all([
+    import('../member/reach-cluster.js'),
+    import('../member/client-wire.js'),
+  ])
+  const { client, close } = await reachCluster({
+    cluster: options as ClusterOptions,
+    clock,
+    limits,
+    mintId: mintCommandId,
+  })
+  return { api: apiOf(client, limits, mintCommandId), close, isCluster: true }
+}

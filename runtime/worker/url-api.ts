@@ -1,0 +1,59 @@
+/** The verbs for workers, sent to the HTTP handler of a runtime. */
+import type { Clock } from '../../actors/clock.js'
+import { toErrorValue } from '../../actors/codec.js'
+import { UnavailableError } from '../../actors/errors.js'
+import type { Limits } from '../../actors/limits.js'
+import { refuseOption } from '../../actors/queues.js'
+import { answeredBy } from '../api/answered-by.js'
+import type { WireReply, WireRequest } from '../api/control/connection.js'
+import { requestVerb } from '../api/control/control-api.js'
+import { MSGPACK } from '../api/http/places.js'
+import type { WorkerApi } from './queue-worker.js'
+
+export interface WorkerUrl {
+  /** Where `runtime.handler` is mounted. */
+  readonly url: string
+  /** Sent with every request, for authentication. */
+  readonly headers?: Readonly<Record<string, string>>
+}
+
+/** @throws SetupError `InvalidDefinition` for what is no HTTP URL. */
+export function urlApi({ url, headers }: WorkerUrl, clock: Clock, limits: Limits): WorkerApi {
+  if (!URL.canParse(url) || !/^https?:/i.test(url)) refuseOption('url', 'an http or https URL', url)
+  const { origin, pathname, username, search } = new URL(url)
+  if (username !== '' || search !== '')
+    refuseOption('url', "credentials in 'headers'", 'a user name or a query')
+  const base = `${origin}${pathname.replace(/\/$/, '')}`
+  const request = async ({
+    method,
+    path,
+    body,
+    replyMsMax = 0,
+    ...wire
+  }: WireRequest): Promise<WireReply> => {
+    const timeout = new AbortController()
+    const cancel = clock.after(replyMsMax, () =>
+      timeout.abort(new Error(`no answer within ${replyMsMax} ms`)),
+    )
+    try {
+      const response = await fetch(`${base}${path}`, {
+        method,
+        headers: { ...headers, ...wire.headers },
+        body: body as Uint8Array<ArrayBuffer>,
+        redirect: 'error',
+        signal: timeout.signal,
+      })
+      const { status } = response
+      if (response.headers.get('content-type')?.startsWith(MSGPACK) === true)
+        return { status, type: MSGPACK, body: new Uint8Array(await response.arrayBuffer()) }
+      await response.body?.cancel()
+      throw new Error(`status ${status}, and not the answer of a runtime`)
+    } catch (error) {
+      const { message, cause } = toErrorValue(error)
+      throw new UnavailableError(`${base}: ${cause?.message || message}`)
+    } finally {
+      cancel()
+    }
+  }
+  return answeredBy((name, input) => requestVerb({ request }, limits, name, input))
+}

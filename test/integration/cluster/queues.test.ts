@@ -1,0 +1,105 @@
+/** Queues in a cluster: limits over all members and workers, a coordinator that moves, and workers by NATS. */
+import assert from 'node:assert/strict'
+import { after, type TestContext, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { LeasedTask } from '../../../actors/queues.js'
+import { activity, connect, createWorker } from '../../../runtime/index.js'
+import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { gate, listeningLogger } from '../../support/engine-world.js'
+import { PATIENCE_MS, patient } from '../../support/patience.js'
+import { queuedJob, startJobs, type Work } from '../../support/queued-job.js'
+import { RawNats } from '../../support/raw-nats.js'
+import { runningMember } from '../../support/running-member.js'
+import { until } from '../../support/until.js'
+
+const server = await startNatsServer()
+after(() => server.stop())
+
+async function world(
+  t: TestContext,
+  name: string,
+  job: ReturnType<typeof queuedJob>,
+  shards: number,
+  names: readonly string[],
+) {
+  const cluster = { servers: server.url, name }
+  const members = await Promise.all(
+    names.map(member => runningMember(t, [job], { ...cluster, shards, member }, 'elsewhere')),
+  )
+  await until(() => members.every(member => member.owned.length > 0) || undefined)
+  const client = await connect({ ...cluster, actors: [job], limits: patient })
+  t.after(() => client.close())
+  return { cluster, members, client }
+}
+
+/** Work that waits for a gate, and counts how many run at once. */
+function counted() {
+  const { open, opened } = gate()
+  const seen = { running: 0, most: 0, begun: 0 }
+  const run: Work = async ({ input }) => {
+    seen.most = Math.max(seen.most, ++seen.running)
+    seen.begun++
+    await opened
+    await delay(2)
+    seen.running--
+    return input
+  }
+  return { open, seen, run }
+}
+
+test("an activity's concurrency and rate hold over all members", async t => {
+  const { open, seen, run } = counted()
+  const job = queuedJob({ concurrency: 3, perSecond: 20 }, run)
+  const { client } = await world(t, 'limited', job, 4, ['a', 'b'])
+  const outputs = await startJobs(client, job, 24)
+  await until(() => seen.running >= 3 || undefined)
+  const began = performance.now()
+  open()
+  assert.deepEqual(await outputs(), [...Array(24).keys()])
+  assert.equal(seen.most, 3)
+  assert.ok(performance.now() - began >= 900, '21 starts at 20 a second take a second')
+})
+
+test('workers keep their leases, and the limit holds, when the coordinating member leaves', async t => {
+  const { open, seen, run } = counted()
+  const job = queuedJob({ queue: 'mail', concurrency: 3 })
+  const { cluster, members, client } = await world(t, 'moving', job, 4, ['a', 'b'])
+  const options = {
+    ...cluster,
+    queue: 'mail',
+    activities: { mail: activity(run) },
+    concurrency: 2,
+    leaseMs: PATIENCE_MS,
+  }
+  const start = () =>
+    createWorker({ ...options, limits: { ...patient, queueRefreshMs: 100 }, logger: listeningLogger() })
+  await using _one = await start()
+  await using _other = await start()
+  const outputs = await startJobs(client, job, 20)
+  await until(() => seen.running >= 3 || undefined)
+  const leaving = await until(() => members.find(member => member.owned.includes(0)))
+  await leaving.stop()
+  const { api } = members.find(member => member !== leaving)!
+  assert.deepEqual(await until(() => api.poll({ queue: 'mail', timeoutMs: 200 })), [])
+  open()
+  assert.deepEqual(await outputs(), [...Array(20).keys()])
+  assert.deepEqual([seen.most, seen.begun], [3, 20])
+})
+
+test('a worker with a plain NATS connection gets answers that fit a message', async t => {
+  const job = queuedJob({ queue: 'mail.eu west' })
+  const { client } = await world(t, 'plain', job, 1, ['a'])
+  const raw = await RawNats.open(server.url)
+  t.after(() => raw.close())
+  const ask = async (subject: string, body: object) =>
+    JSON.parse((await raw.request(`plain.${subject}`, JSON.stringify(body))).body)
+  const handles = ['a', 'b', 'c'].map(key => client.actor(job, key))
+  for (const handle of handles) await handle.start('x'.repeat(400_000))
+  assert.match((await ask('poll.mail', { max: 'all' })).error.message, /'max': expected a whole number/)
+  for (let done = 0; done < 3; ) {
+    const { tasks } = (await ask('poll.mail.eu%20west', { max: 3 })) as { tasks: LeasedTask[] }
+    for (const { token, attempt } of tasks) await ask(`done.${token}`, { output: attempt })
+    done += tasks.length
+  }
+  assert.deepEqual(await Promise.all(handles.map(handle => handle.output())), [1, 1, 1])
+})

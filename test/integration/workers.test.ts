@@ -1,0 +1,202 @@
+/** Workers of an embedded runtime: through its data directory, over HTTP, and in Python. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
+import { isHeartbeat } from '../../runtime/engine/step/elsewhere.js'
+import {
+  type ActivityOptions,
+  activity,
+  createRuntime,
+  createWorker,
+  type WorkerOptions,
+} from '../../runtime/index.js'
+import { gate, historyOf, listeningLogger } from '../support/engine-world.js'
+import { PATIENCE_MS, patient } from '../support/patience.js'
+import { hasPython, startPythonWorker } from '../support/python-worker.js'
+import { queuedJob, startJobs, type Work } from '../support/queued-job.js'
+import { until } from '../support/until.js'
+
+async function world(t: TestContext, options: ActivityOptions = {}) {
+  const job = queuedJob({ queue: 'mail', attemptMs: PATIENCE_MS, ...options })
+  const path = mkdtempSync(join(tmpdir(), 'perdure-workers-'))
+  const logger = listeningLogger()
+  const limits = { ...patient, queueRefreshMs: 50 }
+  const start = () =>
+    createRuntime({ actors: [job], path, queues: 'elsewhere', metrics: true, logger, limits })
+  const server = createServer((request, response) => {
+    if (request.url!.startsWith('/private/') && request.headers.authorization !== 'secret')
+      return response.writeHead(401).end()
+    request.url = request.url!.replace(/^\/private/, '')
+    return made.runtime.handler(request, response)
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const worker = (run: Work, more: Partial<WorkerOptions> = {}) => {
+    const common = {
+      queue: 'mail',
+      activities: { mail: activity(run) },
+      leaseMs: PATIENCE_MS,
+      logger,
+      limits,
+    }
+    return createWorker({ ...('url' in more ? {} : { path }), ...common, ...more } as WorkerOptions)
+  }
+  const made = { job, url, logger, worker, start, runtime: await start() }
+  t.after(async () => {
+    await made.runtime.stop()
+    server.close().closeAllConnections()
+    rmSync(path, { recursive: true })
+  })
+  return made
+}
+
+test('workers share a queue, each within its concurrency, and metrics show what waits', async t => {
+  const { job, runtime, url, worker } = await world(t)
+  const outputs = await startJobs(runtime, job, 12)
+  const { open, opened } = gate()
+  const begun: string[] = []
+  const as =
+    (name: string): Work =>
+    async ({ input }) => {
+      begun.push(name)
+      await opened
+      return new Date(input as number)
+    }
+  await using _near = await worker(as('path'), { concurrency: 2 })
+  await using _far = await worker(as('url'), {
+    url: `${url}/private/`,
+    headers: { authorization: 'secret' },
+    concurrency: 3,
+  })
+  await until(() => begun.length >= 5 || undefined)
+  const metrics = await runtime.metrics()
+  assert.deepEqual(begun.sort(), ['path', 'path', 'url', 'url', 'url'])
+  for (const [name, value] of Object.entries({
+    waiting: '7\n',
+    running: '5\n',
+    wait_seconds_count: '5\n',
+    oldest_seconds: '(?!0\n)',
+  }))
+    assert.match(metrics, new RegExp(`perdure_queue_${name}{queue="mail",src="mail"} ${value}`))
+  open()
+  assert.deepEqual(
+    await outputs(),
+    Array.from({ length: 12 }, (_, n) => new Date(n)),
+  )
+})
+
+test('a worker that stops hands its attempt and last heartbeat to the next, which outlasts a restart of the runtime', async t => {
+  const w = await world(t, { retry: { attempts: 1 } })
+  await startJobs(w.runtime, w.job, 1)
+  const [first, second, finish] = [gate(), gate(), gate()]
+  const old = await w.worker(
+    async ({ heartbeat, signal }) => {
+      for (const page of [1, 2]) heartbeat(page)
+      first.open()
+      await delay(PATIENCE_MS, undefined, { signal })
+    },
+    { graceMs: 0 },
+  )
+  await first.opened
+  await old.stop()
+  await using _next = await w.worker(async ({ attempt, lastHeartbeat }) => {
+    second.open()
+    await finish.opened
+    return { attempt, lastHeartbeat }
+  })
+  await second.opened
+  await w.runtime.stop()
+  finish.open()
+  w.runtime = await w.start()
+  assert.deepEqual(await w.runtime.actor(w.job, '0').output(), { attempt: 1, lastHeartbeat: 2 })
+})
+
+test("a worker's errors follow the actor's policy, and its live events reach listeners in order", async t => {
+  const { job, runtime, worker, logger } = await world(t, {
+    retry: { initialMs: 0, nonRetryable: ['Bounced'] },
+  })
+  class Bounced extends Error {}
+  const outputs = await startJobs(runtime, job, 1)
+  const heard: unknown[] = []
+  runtime.actor(job, '0').on('SENT' as never, event => heard.push(Reflect.get(event, 'n')))
+  await using _worker = await worker(async ({ attempt, emit }) => {
+    if (attempt === 1) throw new Error('busy')
+    for (let n = 0; n < 250; n++) emit({ type: 'SENT', n } as never)
+    throw new Bounced(`bounced at ${attempt}`)
+  })
+  assert.deepEqual(await outputs(), ['bounced at 2'])
+  assert.deepEqual(heard, [...Array(250).keys()])
+  assert.ok(logger.said.includes('an activity failed'))
+})
+
+test('a worker renews its lease by itself, and aborts the attempt of an actor that has ended', async t => {
+  const { job, runtime, worker } = await world(t, { retry: { attempts: 1_000, maxMs: 100 } })
+  await startJobs(runtime, job, 1)
+  const signals: AbortSignal[] = []
+  await using _worker = await worker(({ signal }) => new Promise(() => signals.push(signal)), {
+    leaseMs: 600,
+  })
+  const handle = runtime.actor(job, '0')
+  await until(async () => (await historyOf(handle)).filter(({ command }) => isHeartbeat(command))[1])
+  await handle.terminate('test')
+  await until(() => signals.every(signal => signal.aborted) || undefined)
+})
+
+test('an attempt that a worker hands off frees its place and is completed by its token', async t => {
+  const { job, runtime, url, worker } = await world(t)
+  const outputs = await startJobs(runtime, job, 2)
+  const tokens: string[] = []
+  const handOff: Work = call => {
+    tokens.push(call.token)
+    return call.elsewhere()
+  }
+  const running = await worker(handOff, { concurrency: 1 })
+  await until(() => tokens[1])
+  await running.stop()
+  for (const token of tokens)
+    await fetch(`${url}/activities/${token}/done`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: '{"output":1}',
+    })
+  assert.deepEqual(await outputs(), [1, 1])
+})
+
+test('a worker that cannot work says why at its start', async t => {
+  const { url, worker, runtime } = await world(t)
+  const refused = (options: object, message: RegExp) =>
+    assert.rejects(
+      worker(async () => 1, options),
+      message,
+    )
+  await refused({ url: `${url}/private` }, /status 401/)
+  await refused({ url: 'nowhere' }, /option url/)
+  await refused({ path: undefined }, /exactly one/)
+  await refused({ activities: { mail: () => 1 } }, /option activities\.mail/)
+  await refused({ concurrency: 0 }, /option concurrency/)
+  await runtime.stop()
+  await assert.rejects(
+    worker(async () => 1),
+    { code: 'Unavailable' },
+  )
+})
+
+test('the Python worker of the manual reports results and errors', {
+  skip: !hasPython && 'needs python3',
+}, async t => {
+  const { job, runtime, url } = await world(t, { retry: { nonRetryable: ['KeyError'] } })
+  const handles = ['good', 'bad'].map(key => runtime.actor(job, key))
+  await handles[0]!.start({ to: 'ann' })
+  await handles[1]!.start({})
+  const kill = startPythonWorker(url)
+  assert.deepEqual(await Promise.all(handles.map(handle => handle.output())).finally(kill), [
+    'sent to ann',
+    "'to'",
+  ])
+})
