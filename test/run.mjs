@@ -52,6 +52,8 @@ const missing = sources.map(compiledOf).filter(file => !existsSync(file))
 if (missing.length > 0) fail(`not compiled: ${missing.join(', ')}; run 'npm run build'`)
 
 process.env.PERDURE_TEST_EFFORT ??= suite.effort
+// Hundreds of processes load the same modules: with the cache each starts in two thirds of the time.
+process.env.NODE_COMPILE_CACHE ??= join(process.cwd(), 'dist/compile-cache')
 if (suite.inMemory) process.env.TMPDIR ??= inMemory()
 if (!process.stdout.isTTY) process.env.NO_COLOR = '1'
 

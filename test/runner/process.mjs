@@ -8,8 +8,9 @@ import fc from 'fast-check'
 /** Milliseconds in which a process that has no more files shall end by itself. */
 const END_MS_MAX = 30_000
 
-// Properties that do not say how often they are tried.
-if (process.env.PERDURE_TEST_EFFORT !== 'full') fc.configureGlobal({ numRuns: 25 })
+// Defaults for properties. Only a soak draws new seeds, so that other runs give the same result each time.
+const effort = process.env.PERDURE_TEST_EFFORT
+fc.configureGlobal({ numRuns: effort === 'short' ? 25 : 100, ...(effort !== 'soak' && { seed: 1 }) })
 
 // Only while a file is asked for does the channel keep this process alive.
 const { channel } = process

@@ -8,10 +8,11 @@ import { describe, it } from 'node:test'
 import { nameOf, pathsOf } from '../examples/orders/machines/pipeline-paths.js'
 import { runPath } from '../examples/orders/machines/pipeline-run.js'
 import { PipelineWorld } from '../examples/orders/machines/pipeline-world.js'
+import { isSoak } from '../support/effort.js'
 
 describe('the order pipeline, dying at every commit of every path', () => {
   for (const [kind, mishapsMax] of [
-    ['single', 2],
+    ['single', isSoak ? 2 : 1],
     ['split', 1],
   ] as const)
     it(`of an order with ${kind} payment and seller, up to ${mishapsMax} mishaps`, async t => {

@@ -1,24 +1,22 @@
 /**
- * How hard the tests try: `PERDURE_TEST_EFFORT=full` is all of it, as `npm test` has it; `short`, the default,
- * is the loop while working. It owns how often, never what: whatever a short run leaves out, a full one has.
+ * How many cases the tests try, by `PERDURE_TEST_EFFORT`: `short` (the default) in `npm run check`, `full` in `npm test`, `soak` in
+ * `npm run soak`. Every test runs with `full`; `soak` only adds cases.
  */
-
 import { test } from 'node:test'
 
-const efforts = ['short', 'full']
+const efforts = ['short', 'full', 'soak']
 const effort = process.env.PERDURE_TEST_EFFORT || 'short'
 if (!efforts.includes(effort))
   throw new Error(`PERDURE_TEST_EFFORT: expected one of ${efforts.join(', ')}, found '${effort}'`)
 
-/** One run of a property in so many is in a short run. */
-const SHARE = 20
-
-export const isFull = effort === 'full'
+export const isFull = effort !== 'short'
+export const isSoak = effort === 'soak'
 
 /** A test that takes too long for a short run, which leaves it out. */
 export const slowTest = isFull ? test : (((): void => {}) as unknown as typeof test)
 
-/** How often: `full` times, or a share of it. */
-export function runs(full: number): number {
-  return isFull ? full : Math.ceil(full / SHARE)
+/** The number of random cases for a property: all of `soak` in a soak, otherwise a share. */
+export function runs(soak: number): number {
+  if (isSoak) return soak
+  return Math.ceil(isFull ? Math.max(soak / 3, Math.min(soak, 20)) : soak / 20)
 }

@@ -174,7 +174,7 @@ class Mortal implements Driven {
       actors: [world.definition],
       clock: this.clock,
       limits,
-      logger: quietLogger(),
+      logger: { ...quietLogger(), warn() {} },
       mintId: sequentialIds('test'),
       openJournal: () =>
         instead(this.#journal, {
