@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { LanguageModel } from 'ai'
-import { modelAt, slow, startModelServer } from './model-server.js'
+import { modelAt, type Script, slow, startModelServer } from './model-server.js'
 import { scriptedAnswer } from './scripted-answers.js'
 
 /** Leaves time to kill an example by hand. */
@@ -16,7 +16,9 @@ interface Setup extends AsyncDisposable {
   readonly port: number
 }
 
-export async function setup(): Promise<Setup> {
+export async function setup(
+  script: Script = request => slow(ANSWER_MS, scriptedAnswer(request)),
+): Promise<Setup> {
   const text = { type: 'string' } as const
   const { values } = parseArgs({ options: { data: text, model: text, 'model-url': text, port: text } })
   const path = values.data ?? mkdtempSync(join(tmpdir(), 'perdure-example-'))
@@ -24,9 +26,7 @@ export async function setup(): Promise<Setup> {
   if (values.data === undefined)
     console.error(`kill -9 ${process.pid} at any time, then continue with --data ${path}`)
   const isScripted = values.model === undefined && values['model-url'] === undefined
-  const server = isScripted
-    ? await startModelServer(request => slow(ANSWER_MS, scriptedAnswer(request)))
-    : undefined
+  const server = isScripted ? await startModelServer(script) : undefined
   const url = server?.url ?? values['model-url']
   return {
     // For any other provider change this line, for example to `model: anthropic('…')`.

@@ -3,11 +3,14 @@
  * reads agents. A state with recorded steps was started before format 4, and is stepped as a workflow.
  */
 
-import { behaviour } from '../../actors/definition.js'
+import { behaviour, type Migration } from '../../actors/definition.js'
+import { InvalidEventError } from '../../actors/errors.js'
 import { mayUse } from '../../actors/formats.js'
 import type { ActorLogic, Source, Step, StepContext, Stimulus } from '../../actors/logic.js'
 import { activityPolicy } from '../activity-policy.js'
+import { assertNotRunning } from '../migration/resume-machine.js'
 import { RecordedSteps } from '../workflow/recorded-steps.js'
+import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
 import type { WorkflowState } from '../workflow/workflow-logic.js'
 import { streamedParts } from './live-text.js'
 import { pageDefinition } from './messages.js'
@@ -74,4 +77,20 @@ export class AgentActorLogic implements Logic {
 function stepOf(transition: Transition): Step<WorkflowState> {
   const state = { recorded: RecordedSteps.none(), seen: transition.finish() }
   return { state, effects: transition.effects, handled: true, isUnseen: true }
+}
+
+/** The state of an agent does not depend on its settings, so `upgrade` keeps it as it is. */
+export const agentMigration: Migration = {
+  isDefined: true,
+  run({ record: { address, state, invocations, children } }) {
+    const stored = isWorkflowState(state) ? readWorkflowState(state) : undefined
+    if (stored?.recorded.length !== 0)
+      throw new InvalidEventError(address, 'an agent of format 4', 'another kind of actor')
+    // A tool call names what runs it, and the new version may not have that.
+    const calls = (stored.seen.context as AgentData).answer?.calls ?? []
+    const open = calls.filter(one => one.state !== 'running').map(one => ({ id: one.toolCallId }))
+    assertNotRunning(address, [...invocations, ...children, ...open])
+    return null
+  },
+  resume: (_, { record: { state, timers } }) => ({ state, invocations: [], timers, effects: [] }),
 }

@@ -10,7 +10,7 @@ import type { ActorDefinition, AnyDefinition } from '../definition-types.js'
 import { rememberMachine } from '../machine-of.js'
 import { sourceStructure, tagged } from '../source-tag.js'
 import { workflow } from '../workflow/workflow.js'
-import { AgentActorLogic } from './agent-logic.js'
+import { AgentActorLogic, agentMigration } from './agent-logic.js'
 import * as format3 from './format-3/activities.js'
 import { runLoop } from './format-3/loop.js'
 import { eventProblem, inputProblem } from './inputs.js'
@@ -54,6 +54,7 @@ export function agent<
   const own: Behaviour = {
     ...base[behaviour],
     logic,
+    migration: agentMigration,
     create: () => undefined,
     checkInput: input => inputProblem(input, messageBytesMax),
     checkEvent: event => eventProblem(event, messageBytesMax),

@@ -3,6 +3,7 @@ import type { UIMessageChunk } from 'ai'
 import { toErrorValue } from '../../actors/codec.js'
 import type { ErrorValue } from '../../actors/errors.js'
 import { onAbort } from '../../actors/on-abort.js'
+import { Wakeup } from '../../actors/wakeup.js'
 import { AnswerChunks } from './answer-chunks.js'
 import { LIVE_TEXT, type LiveTextEvent } from './live-text.js'
 import { joinPieces, type Page, pageDefinition, recentPage } from './messages.js'
@@ -80,7 +81,7 @@ class AnswerReader {
   readonly #options: ChatStreamOptions
   readonly #ending = new AbortController()
   readonly #cleanUps: (() => unknown)[] = []
-  #wake = () => {}
+  readonly #wakeup = new Wakeup()
 
   constructor(chat: Chat, options: ChatStreamOptions) {
     this.#chat = chat
@@ -93,7 +94,7 @@ class AnswerReader {
   stop(): void {
     this.#ending.abort()
     for (const cleanUp of this.#cleanUps.splice(0)) cleanUp()
-    this.#wake()
+    this.#wakeup.notify()
   }
 
   async *read(): AsyncGenerator<UIMessageChunk, void> {
@@ -119,7 +120,7 @@ class AnswerReader {
     const chunks = new AnswerChunks(id)
     const listener = (event: LiveTextEvent) => {
       chunks.receive(event)
-      this.#wake()
+      this.#wakeup.notify()
     }
     const subscription = this.#chat.on(LIVE_TEXT as never, listener as never)
     const changes = this.#chat.changes({ afterSeq: first.seq, signal })[Symbol.asyncIterator]()
@@ -163,13 +164,11 @@ class AnswerReader {
     let hasChanged = false
     const changed = () => {
       hasChanged = true
-      this.#wake()
+      this.#wakeup.notify()
     }
     change.then(changed, changed)
     while (!hasChanged && !this.#ending.signal.aborted) {
-      const woken = new Promise<void>(resolve => {
-        this.#wake = resolve
-      })
+      const woken = this.#wakeup.wait()
       yield* chunks.live()
       await woken
     }

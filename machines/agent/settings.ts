@@ -22,6 +22,7 @@ const USES: Readonly<Record<keyof Settings, Use>> = {
   type: 'own',
   version: 'own',
   previous: 'own',
+  keep: 'own',
   retainMs: 'own',
   snapshotEvery: 'own',
   unhandled: 'own',

@@ -64,7 +64,7 @@ export type AgentLogic<Tools extends ToolSet, Output> = WorkflowLogic<
 export interface OwnSettings<Tools extends ToolSet>
   extends Pick<
     DefinitionOptions<never, AgentEvent>,
-    'version' | 'previous' | 'retainMs' | 'snapshotEvery' | 'unhandled'
+    'version' | 'previous' | 'retainMs' | 'keep' | 'snapshotEvery' | 'unhandled'
   > {
   type: string
   /** For tools without `execute`: the agent, workflow or machine that is started with the tool's input. */

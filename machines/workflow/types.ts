@@ -90,11 +90,11 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
 
 /** The functions for the body: one for each of its actors, and those that combine steps. */
 export type WorkflowSteps<
-  Actors extends WorkflowActors,
-  Input,
-  Event extends EventObject,
-  Context,
-  Emitted extends EventObject,
+  Actors extends WorkflowActors = Record<never, never>,
+  Input = void,
+  Event extends EventObject = NoEvent,
+  Context = Record<never, never>,
+  Emitted extends EventObject = NoEvent,
 > = { readonly [Name in keyof Actors]: StepOf<LogicOf<Actors[Name]>> } & WorkflowTools<
   Input,
   Event,

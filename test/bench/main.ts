@@ -11,6 +11,7 @@ import type { Bench, BenchOptions, Line } from './bench.js'
 import { childrenBench } from './children.js'
 import { clusterBench } from './cluster/cluster.js'
 import { coldBench } from './cluster/cold.js'
+import { conversationBench } from './conversation.js'
 import { decisionBench } from './decision.js'
 import { executorBench } from './executor.js'
 import { goalsBench } from './goals.js'
@@ -36,6 +37,7 @@ const benches: readonly Bench[] = [
   executorBench,
   childrenBench,
   workflowBench,
+  conversationBench,
   journalBench,
   searchBench,
   retentionBench,

@@ -88,13 +88,13 @@ async function stretches(
   return costs
 }
 
-function cpuUs(): number {
+export function cpuUs(): number {
   const { user, system } = process.cpuUsage()
   return user + system
 }
 
 /** Adds up what commits take in the log of a cluster, which holds what changed of a large state. */
-function countLog(journal: Journal): { readonly bytes: number; stop(): void } {
+export function countLog(journal: Journal): { readonly bytes: number; stop(): void } {
   const append = journal.append
   const writer = commitForm.writer()
   const states = new Map<string, ActorRecord>()

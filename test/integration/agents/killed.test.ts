@@ -78,3 +78,17 @@ test('only the call that a kill cut off is repeated, a tool call under the same 
   assert.deepEqual(calls.refund, [toolCallId, toolCallId])
   assert.equal(new Set(calls.run).size, 1)
 })
+
+test('the long conversation of the examples continues after a kill', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const script: Answer[] = Array(101).fill(says('x'.repeat(1_000)))
+  await using server = await startModelServer(script.with(80, () => first.end()))
+  const program = new URL('../../../examples/agents/long-conversation.js', import.meta.url)
+  const start = () => new ChildProgram(program, ['--data', path, '--model-url', server.url])
+  const first: ChildProgram = start()
+  assert.equal(await first.ended(), 'SIGKILL')
+  const second = start()
+  assert.match(await second.ready(), /^200 messages/)
+  assert.deepEqual([await second.ended(), server.requests.length], [0, 101])
+})

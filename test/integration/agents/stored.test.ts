@@ -47,3 +47,27 @@ test('agents that were stored in format 3 finish, and their histories replay', a
   )
   assert.deepEqual(verifyJournal(runtime.shard.journal, new Bindings([clerk]), limits).differences, [])
 })
+
+test('a conversation keeps its messages through an upgrade, and goes back by a reset', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  await using server = await startModelServer(Array(4).fill(says('x'.repeat(70_000))))
+  const model = modelAt(server.url)
+  const v1 = agent({ type: 'chat', version: '1', model })
+  const v2 = agent({ type: 'chat', version: '2', model, instructions: 'New', previous: [v1] })
+  const idle = { until: 'idle' }
+  {
+    await using runtime = await createRuntime({ actors: [v1], path })
+    for (const message of ['One', 'Two']) await runtime.actor(v1, 'c').ask({ type: 'MESSAGE', message }, idle)
+  }
+  await using runtime = await createRuntime({ actors: [v2], path })
+  const chat = runtime.actor(v2, 'c')
+  const { snapshot } = await chat.upgrade()
+  await chat.ask({ type: 'MESSAGE', message: 'Mistake' }, idle)
+  await chat.reset({ toSeq: snapshot.seq, reason: 'taken back' })
+  await chat.ask({ type: 'MESSAGE', message: 'Three' }, idle)
+  assert.deepEqual(
+    server.prompts[3]?.map(one => one.content?.slice(0, 5)),
+    ['New', 'One', 'xxxxx', 'Two', 'xxxxx', 'Three'],
+  )
+})
