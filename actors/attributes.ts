@@ -132,7 +132,7 @@ function order(one: Comparable, bound: AttributeValue): number | undefined {
 }
 
 /** By code points, as the bytes of UTF-8 are ordered: JavaScript's own order differs beyond U+FFFF. */
-function compareTexts(one: string, other: string): number {
+export function compareTexts(one: string, other: string): number {
   const length = Math.min(one.length, other.length)
   for (let at = 0; at < length; at++) {
     const [a, b] = [one.charCodeAt(at), other.charCodeAt(at)]

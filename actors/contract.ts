@@ -125,8 +125,19 @@ export const contract = {
     isRead: true,
   },
   list: {
-    summary: 'A page of root actors, in address order.',
-    input: object({}, { ...filter, after: afterName('an address'), limit }),
+    summary: 'A page of root actors, in the order of their addresses or of an attribute.',
+    input: object(
+      {},
+      {
+        ...filter,
+        orderBy: described(
+          text,
+          "An attribute of `type`; '-total' for descending. Actors without it are left out.",
+        ),
+        after: afterName('an address; with `orderBy` also a comma and the value as JSON'),
+        limit,
+      },
+    ),
     answer: array(ListedView),
     http: get('/actors', { reply: 'actors' }),
     answeredBy: 'shards',

@@ -178,6 +178,8 @@ export interface DueActor {
 export type Shares<Result> = Generator<undefined, Result, undefined>
 
 export interface ListQuery extends ListFilter {
+  /** An attribute of `type`; then `after` is a position in that order (list-order.ts). */
+  readonly orderBy?: string
   readonly after?: Address
   readonly limit: number
 }

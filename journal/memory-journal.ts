@@ -4,6 +4,7 @@
  *
  * Invariant: nothing it took or gave is shared with the caller.
  */
+
 import { type Address, idOf, parentOf, rootOf } from '../actors/address.js'
 import { encodedLength, normalise } from '../actors/codec.js'
 import type { Command } from '../actors/command.js'
@@ -30,6 +31,7 @@ import type {
   WorkCursor,
 } from '../actors/journal.js'
 import { limits } from '../actors/limits.js'
+import { AttributeOrder } from '../actors/list-order.js'
 import type { StateAt } from '../actors/logged-commit.js'
 import type { ActorRecord } from '../actors/record.js'
 import { checkCommit } from './commit-check.js'
@@ -167,7 +169,9 @@ export class MemoryJournal implements Journal {
   }
 
   list(query: ListQuery): readonly ListedActor[] {
-    const { after } = query
+    const { after, orderBy, limit } = query
+    if (orderBy !== undefined)
+      return normalise(new AttributeOrder(orderBy, after).page(this.#listed(query), limit))
     return normalise(
       this.#listed(query)
         .filter(actor => after === undefined || actor.address > after)

@@ -7,10 +7,13 @@ export type {
   ActivityArguments,
   ActivityOptions,
   ActorDefinition,
+  ActorDefinition as Definition,
   AnyDefinition,
   Start,
   Step,
+  StepRequest,
   WorkflowLogic,
+  WorkflowSteps as Steps,
   WorkflowSteps,
 } from '../machines/index.js'
 export { activity, asks, defineActor, each, ref, starts, workflow } from '../machines/index.js'
@@ -31,6 +34,7 @@ export type {
   EventTimeRuntime,
   HistoryEntry,
   Listed,
+  ListedSchedule,
   ListOptions,
   PendingWork,
   Query,

@@ -100,6 +100,8 @@ export class Requests {
       this.#deps.nc.publish(subject, body, { reply: feed.subject })
     } catch (error) {
       feed.end()
+      const bytesMax = this.#deps.nc.info?.max_payload ?? Number.POSITIVE_INFINITY
+      if (body.length > bytesMax) throw new TooLargeError(feed.what, 'the request', body.length, bytesMax)
       throw lost(feed.what, error)
     }
   }

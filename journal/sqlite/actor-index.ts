@@ -2,9 +2,11 @@
  * Chooses the index for a list: by kind, by attribute or by the minute of the last entry, whichever has the fewest rows for it.
  * The result may contain actors that do not match, since the caller checks each of them, but never misses one that does.
  */
+
 import { type Address, encodeToken } from '../../actors/address.js'
 import { type AttributeValue, type Comparison, comparable, comparisonOf } from '../../actors/attributes.js'
 import type { ListFilter } from '../../actors/journal.js'
+import type { AttributeOrder, SortKey } from '../../actors/list-order.js'
 import type { ActorStatus } from '../../actors/logic.js'
 import { matches } from '../query.js'
 import { type AddressSource, addressesIn, type IndexRange, SecondaryIndex } from './address-source.js'
@@ -88,6 +90,17 @@ export class ActorIndex {
     for (const way of [...this.#waysByKind(filter, sizeMax), ...this.#waysByAttribute(filter, sizeMax)])
       if (way.size < best.size) best = way
     return best.source
+  }
+
+  /** Rows of the ordering attribute from the list's position on, within the filter's bounds for it. */
+  inOrder(
+    { type = '', where = {} }: ListFilter,
+    { attribute, isDescending, after }: AttributeOrder,
+  ): Iterable<readonly SortKey[]> {
+    const { in: _, ...bounds } = Object.hasOwn(where, attribute) ? comparisonOf(where[attribute]!) : {}
+    const position = after && (isDescending ? { to: highest(after.value) } : { from: lowest(after.value) })
+    const range = { name: `${encodeToken(type)}/${attribute}`, ...rangesOf(bounds)[0]!, ...position }
+    return this.#byAttribute.byValue(range, isDescending)
   }
 
   /** All addresses, or those of a type. */

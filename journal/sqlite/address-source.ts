@@ -1,6 +1,8 @@
 /** Reads addresses in order, also from an index that is in another order: then all its rows are read for each page. */
+
 import type { Address } from '../../actors/address.js'
 import type { Shares } from '../../actors/journal.js'
+import type { SortKey } from '../../actors/list-order.js'
 import type { Connection, Statement } from './database.js'
 
 export interface Stretch {
@@ -14,6 +16,8 @@ export type AddressSource = (after: Address, length: number) => Shares<Stretch>
 
 /** Rows of an index that are read in one share. */
 const SHARE_ROWS = 4_096
+/** The same when each row is returned. */
+const SORTED_ROWS = 256
 
 /** For an index in address order. */
 export function addressesIn(next: AddressesAfter): AddressSource {
@@ -42,6 +46,8 @@ export class SecondaryIndex {
   readonly #count: Statement
   readonly #after: Statement
   readonly #between: Statement
+  readonly #ascending: Statement
+  readonly #descending: Statement
 
   constructor(db: Connection, table: string, [name, value]: readonly [string, string]) {
     const inRange = `${name} = @name AND ${value} >= @from AND ${value} <= @to`
@@ -51,6 +57,13 @@ export class SecondaryIndex {
     this.#after = db.prepare(
       `SELECT ${value} AS value, no FROM ${table}
        WHERE ${name} = @name AND (${value}, no) > (@value, @no) AND ${value} <= @to ORDER BY ${value}, no LIMIT 1 OFFSET ${SHARE_ROWS}`,
+    )
+    const rows = `SELECT ${value} AS value, no, address FROM ${table} WHERE ${name} = @name`
+    this.#ascending = db.prepare(
+      `${rows} AND (${value}, no) > (@value, @no) AND ${value} <= @to ORDER BY ${value}, no LIMIT ${SORTED_ROWS}`,
+    )
+    this.#descending = db.prepare(
+      `${rows} AND (${value}, no) < (@value, @no) AND ${value} >= @from ORDER BY ${value} DESC, no DESC LIMIT ${SORTED_ROWS}`,
     )
     this.#between = db
       .prepare(
@@ -83,6 +96,19 @@ export class SecondaryIndex {
           yield
         }
       return stretchOf(first, length)
+    }
+  }
+
+  /** The rows of a range in the order of their values, a share at a time. */
+  *byValue(range: IndexRange, isDescending: boolean): Generator<readonly SortKey[]> {
+    const next = isDescending ? this.#descending : this.#ascending
+    let place: Place | undefined = isDescending
+      ? { value: range.to, no: Number.MAX_SAFE_INTEGER }
+      : { value: range.from, no: -1 }
+    while (place !== undefined) {
+      const rows = next.all({ ...range, ...place }) as (Place & SortKey)[]
+      yield rows
+      place = rows[SORTED_ROWS - 1]
     }
   }
 

@@ -4,6 +4,7 @@
  * A list made in shares contains each matching actor once. An actor that changes meanwhile is judged by its state when it is
  * read.
  */
+
 import { type Address, idOf, parentOf } from '../../actors/address.js'
 import type {
   ActorCount,
@@ -13,11 +14,13 @@ import type {
   ListQuery,
   Shares,
 } from '../../actors/journal.js'
+import { AttributeOrder } from '../../actors/list-order.js'
 import { byAddress, listedActor, matches } from '../query.js'
 import { actorCounts } from './actor-counts.js'
 import type { ActorIndex } from './actor-index.js'
 import type { ActorTable } from './actor-table.js'
 import type { UnsettledActor } from './mem-table.js'
+import { orderedPage } from './ordered-list.js'
 import type { Unsettled } from './unsettled.js'
 
 /** Number of rows, and of actors that are not in tables yet, that one share reads. */
@@ -38,10 +41,28 @@ export class Lists {
     this.#unsettled = unsettled
   }
 
-  *listing({ after = '', limit, ...filter }: ListQuery): Shares<ListedActor[]> {
+  *listing({ after = '', limit, orderBy, ...filter }: ListQuery): Shares<ListedActor[]> {
+    if (orderBy !== undefined && limit > 0)
+      return yield* this.#ordered(filter, new AttributeOrder(orderBy, after || undefined), limit)
     const page: ListedActor[] = []
     if (limit > 0) yield* this.#walk(filter, { after, limit }, actor => page.push(actor) < limit)
     return page
+  }
+
+  *#ordered(filter: ListFilter, order: AttributeOrder, limit: number): Shares<ListedActor[]> {
+    return yield* orderedPage(order, limit, {
+      unsettled: yield* this.#unsettledThatFit(filter, ''),
+      indexed: this.#index.inOrder(filter, order),
+      matching: address => {
+        const actor = this.#now(address)
+        return actor !== undefined && matches(filter, actor) ? actor : undefined
+      },
+      eachMatching: take =>
+        this.#walk(filter, { after: '', limit }, actor => {
+          take(actor)
+          return true
+        }),
+    })
   }
 
   *counting(filter: ListFilter): Shares<number> {

@@ -2,6 +2,7 @@
  * A batch: one order to every actor that fits a query. It finds a page of them, then gives each the order, and goes on after the last of the
  * page. What was found is recorded before anything is sent: a repeated attempt gives the same actors the same commands, which apply once.
  */
+import { asSchema, type Check, filterFields, hasFields, isOneOf, isText } from '../../actors/field-checks.js'
 import { activity } from '../activity.js'
 import { workflow } from '../workflow/workflow.js'
 import type {
@@ -24,10 +25,26 @@ const PAGES_MAX = 50
 /** After so many, an actor that cannot be reached counts as failed. */
 const ATTEMPTS = 10
 
+const isEvent: Check = event =>
+  typeof (event as { type?: unknown } | null)?.type === 'string'
+    ? undefined
+    : "must be an event with a 'type'"
+const orders = { send: isEvent, terminate: isText, retry: isOneOf(true), upgrade: isOneOf(true) }
+
+const isBatch = hasFields({
+  query: hasFields({ type: isText }, { ...filterFields, quarantined: isOneOf(true, false) }),
+  order: order => {
+    const given = Object.values(order ?? {})
+    const isSingle = given.length === 1 && given[0] !== undefined
+    return isSingle ? hasFields({}, orders)(order) : `must have one of ${Object.keys(orders).join(', ')}`
+  },
+})
+
 export function batchActor(reach: () => BatchReach) {
   return workflow({
     type: BATCH_TYPE,
     version: '1',
+    schemas: { input: asSchema<never>(isBatch) },
     types: { context: {} as BatchContext },
     context: { matched: 0, applied: 0, failed: 0 },
     actors: {

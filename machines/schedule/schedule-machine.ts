@@ -1,13 +1,21 @@
 /**
  * The machine of a schedule: it waits for the next tick of its pattern and starts an actor at each tick.
  */
-import { assign } from 'xstate'
+
+import { assign, not, stateIn } from 'xstate'
+import { behaviour } from '../../actors/definition.js'
 import { defineActor } from '../define-actor.js'
-import { type ScheduleSetup, scheduleSetup } from './schedule-setup.js'
+import { type ScheduleSetup, scheduleSchemas, scheduleSetup } from './schedule-setup.js'
 import type { BeginRequest, SchedulePlan, ScheduleReach, Tick } from './types.js'
 
 /** Has a prefix, so that no user's type gets this name by accident. */
 export const SCHEDULE_TYPE = 'perdure:schedule'
+
+/**
+ * What journals have stored for version 1. It stays the same while changes keep all stored states valid; any other change needs a new
+ * version.
+ */
+const FINGERPRINT = '4c3349a23c96da5af51e268f8aa7b96d'
 
 export function scheduleActor(reach: () => ScheduleReach) {
   const parts = scheduleSetup(reach)
@@ -26,12 +34,16 @@ export function scheduleActor(reach: () => ScheduleReach) {
     }),
     on: {
       TRIGGER: {
-        actions: assign(({ context }) => {
+        guard: not(stateIn({ clock: 'removed' })),
+        actions: assign(({ context, self }) => {
           const tick = { ...tickOf(context.id, Date.now()), isForced: true as const }
-          return { queue: [tick, ...context.queue], triggered: tick.key }
+          // The tick that is being started must stay first: its result removes the first.
+          const place = self.getSnapshot().matches({ starts: 'starting' }) ? 1 : 0
+          return { queue: context.queue.toSpliced(place, 0, tick), triggered: tick.key }
         }),
       },
       BACKFILL: {
+        guard: not(stateIn({ clock: 'removed' })),
         actions: assign({
           backfills: ({ context, event: { id, from, to } }) => [...context.backfills, { id, from, to }],
         }),
@@ -43,7 +55,11 @@ export function scheduleActor(reach: () => ScheduleReach) {
       backfills: backfills(parts),
     },
   })
-  return defineActor({ type: SCHEDULE_TYPE, machine, version: '1' })
+  const definition = defineActor({ type: SCHEDULE_TYPE, machine, version: '1', schemas: scheduleSchemas })
+  return {
+    ...definition,
+    [behaviour]: { ...definition[behaviour], fingerprint: FINGERPRINT },
+  } as typeof definition
 }
 
 export type ScheduleActor = ReturnType<typeof scheduleActor>
@@ -102,8 +118,7 @@ function clock(parts: ScheduleSetup) {
       removed: {
         on: {
           SET: { target: 'planning', actions: ['set', 'fromNow', assign({ paused: undefined })] },
-          TRIGGER: {},
-          BACKFILL: {},
+          PAUSE: {},
         },
       },
     },
@@ -122,6 +137,7 @@ function starts(parts: ScheduleSetup) {
         ],
       },
       waitingForLast: {
+        always: { guard: not('waitsForLast'), target: 'idle' },
         invoke: {
           src: 'ended',
           input: ({ context }) => ({ type: context.plan.type, key: context.last! }),

@@ -2,10 +2,20 @@
  * Types, actions and activities of the schedule machine. Everything that reads a calendar or other actors is an activity,
  * so that a step depends only on recorded values.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { assign, setup } from 'xstate'
+import {
+  asSchema,
+  type Check,
+  hasFields,
+  isNumber,
+  isObject,
+  isOneOf,
+  isText,
+} from '../../actors/field-checks.js'
 import { activity } from '../activity.js'
-import { type Pattern, type Planned, type PlanRequest, plan, ticksOf } from './ticks.js'
+import { assertPattern, type Pattern, type Planned, type PlanRequest, plan, ticksOf } from './ticks.js'
 import type {
   Backfill,
   BeginRequest,
@@ -17,12 +27,43 @@ import type {
 
 /** Further ticks are planned only while fewer than this wait to be started. */
 const QUEUED_MAX = 1_000
+/** Each crash uses up an attempt, and a tick is lost with the last. */
+const ATTEMPTS = 20
 
-const reading = activity<Planned, PlanRequest>(async ({ input }) => plan(input))
+const reading = activity<Planned, PlanRequest>(async ({ input }) => plan(input), {
+  retry: { attempts: ATTEMPTS },
+})
 const listing = activity<readonly number[], { readonly pattern: Pattern } & Backfill>(
   async ({ input }) => ticksOf(input.pattern, input.from, input.to),
-  { retry: { attempts: 1 } },
+  { retry: { attempts: ATTEMPTS, nonRetryable: ['RangeError'] } },
 )
+
+const isPattern: Check = pattern => {
+  try {
+    return hasFields({ cron: isText, timeZone: isText })(pattern) ?? void assertPattern(pattern as Pattern)
+  } catch (error) {
+    return (error as Error).message
+  }
+}
+
+const isPlan = hasFields({
+  pattern: isPattern,
+  type: isText,
+  input: isObject,
+  missed: isOneOf('last', 'all', 'skip'),
+  overlap: isOneOf('skip', 'queue', 'allow'),
+})
+
+export const scheduleSchemas = {
+  input: asSchema<{ readonly id: string; readonly plan: SchedulePlan }>(
+    hasFields({ id: isText, plan: isPlan }),
+  ),
+  events: {
+    SET: asSchema(hasFields({ type: isText, plan: isPlan })),
+    PAUSE: asSchema(hasFields({ type: isText, reason: isText })),
+    BACKFILL: asSchema(hasFields({ type: isText, id: isText, from: isNumber, to: isNumber })),
+  },
+}
 
 export function scheduleSetup(reach: () => ScheduleReach) {
   return setup({
@@ -34,7 +75,9 @@ export function scheduleSetup(reach: () => ScheduleReach) {
     actors: {
       plan: reading,
       list: listing,
-      begin: activity<boolean, BeginRequest>(({ input }) => reach().begin(input)),
+      begin: activity<boolean, BeginRequest>(({ input }) => reach().begin(input), {
+        retry: { attempts: ATTEMPTS, nonRetryable: ['InvalidEvent', 'StepFailed'] },
+      }),
       ended: activity<boolean, { readonly type: string; readonly key: string }>(
         ({ input, signal }) => reach().ended(input, signal),
         { attemptMs: 2 * 3_600_000 },

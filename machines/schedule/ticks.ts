@@ -61,7 +61,9 @@ export function plan({ pattern, after, now, missed }: PlanRequest): Planned {
 export function ticksOf(pattern: Pattern, from: number, to: number): readonly number[] {
   const found = ticks(cronOf(pattern), from - 1, to, BACKFILL_TICKS_MAX + 1)
   if (found.length > BACKFILL_TICKS_MAX)
-    throw new Error(`expected at most ${BACKFILL_TICKS_MAX} ticks at once, found more: take a shorter time`)
+    throw new RangeError(
+      `expected at most ${BACKFILL_TICKS_MAX} ticks at once, found more: take a shorter time`,
+    )
   return found
 }
 

@@ -1,17 +1,19 @@
 /**
  * Lists and counts root actors. An unknown type is an error, so that a misspelled one is not taken for a type without actors.
  */
+
 import { whereProblem } from '../../actors/attributes.js'
 import type { Clock } from '../../actors/clock.js'
 import type { Input } from '../../actors/contract.js'
 import { InvalidEventError, NoneOfTypeError, UnknownTypeError } from '../../actors/errors.js'
 import type { Journal, ListFilter, Shares } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
+import { AttributeOrder } from '../../actors/list-order.js'
 import type { ListedView } from '../../actors/views.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { listedView } from './views.js'
 
-type Filter = Omit<Input<'list'>, 'after' | 'limit'>
+type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy'>
 
 export interface ListingDeps {
   readonly journal: Journal
@@ -29,6 +31,11 @@ export async function listed(
   deps: ListingDeps,
 ): Promise<readonly ListedView[]> {
   assertKnownType(asked, deps)
+  if (asked.orderBy !== undefined) {
+    const { attribute } = new AttributeOrder(asked.orderBy, after)
+    if (asked.type === undefined)
+      throw new InvalidEventError("'orderBy'", `the type that has '${attribute}'`, 'no type')
+  }
   const { journal, clock, limits } = deps
   const { pageRowsMax } = limits
   const page = {

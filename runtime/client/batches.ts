@@ -1,8 +1,7 @@
 /**
- * Batches as a program has them: each is an actor of a built-in type, which gives other actors their orders as a client does.
+ * Starts batches, and applies their orders. A batch is an actor of a built-in type whose activities are clients of the runtime.
  */
 import { type Address, addressOf, idOf } from '../../actors/address.js'
-import { whereProblem } from '../../actors/attributes.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { Api } from '../../actors/contract.js'
 import { behaviour, type Definition } from '../../actors/definition.js'
@@ -18,12 +17,12 @@ import {
 } from '../../machines/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { LocalActorHandle } from './actor-handle.js'
-import { admitEvent, admitReason } from './admission.js'
+import { admitEvent, admitInput, admitReason } from './admission.js'
 import { messageCommand, type Recipient, terminateCommand } from './sending.js'
 import type { ActorService } from './service.js'
 import type { ActorHandle, BatchHandle } from './types.js'
 
-/** Read and spoken to here, not run. */
+/** Only for handles: its activities never run here. */
 const definition = batchActor(() => {
   throw new UnavailableError('batches run where their runtime does')
 })
@@ -31,7 +30,7 @@ const definition = batchActor(() => {
 /** Under one id, the start of a batch with another query or order is refused. */
 export const BATCH_START_ID = 'batch'
 
-/** @throws InvalidEventError for an event, a reason or conditions that cannot be meant; IdConflictError for another batch of that id */
+/** @throws InvalidEventError for an invalid query or order; IdConflictError for another batch of that id */
 export async function batchOf(
   service: ActorService,
   id: string,
@@ -45,10 +44,15 @@ export async function batchOf(
     definition[behaviour],
     service,
   )
-  const problem = query.where === undefined ? undefined : whereProblem(query.where)
-  if (problem !== undefined) throw new InvalidEventError(address, problem, JSON.stringify(query.where))
-  const said = Object.fromEntries(Object.entries(query).filter(([, value]) => value !== undefined))
-  const input = { query: { ...said, type: of.type }, order: await admitOrder(address, of, order, service) }
+  // Before undefined fields are dropped: `{ customer: undefined }` must not match every actor.
+  await admitInput(
+    address,
+    { query: query && { ...query, type: of.type }, order },
+    definition[behaviour],
+    service.limits,
+  )
+  const given = Object.fromEntries(Object.entries(query).filter(([, value]) => value !== undefined))
+  const input = { query: { ...given, type: of.type }, order: await admitOrder(address, of, order, service) }
   await handle.start(input, { id: BATCH_START_ID })
   return handle
 }
@@ -61,16 +65,8 @@ async function admitOrder(
 ): Promise<BatchOrder> {
   if ('send' in order) return { send: await admitEvent(batch, order.send, of, limits) }
   if ('terminate' in order) return { terminate: admitReason(batch, order.terminate, limits) }
-  if ('retry' in order && order.retry === true) return { retry: true }
-  if ('upgrade' in order && order.upgrade === true) {
-    if (of.migration.isDefined) return { upgrade: true }
-    throw new InvalidEventError(batch, `a 'migrate' in the definition of ${of.type}@${of.version}`, 'none')
-  }
-  throw new InvalidEventError(
-    batch,
-    "an order: 'send', 'terminate', 'retry: true' or 'upgrade: true'",
-    Object.keys(order).join(', ') || 'none',
-  )
+  if ('retry' in order || of.migration.isDefined) return order
+  throw new InvalidEventError(batch, `a 'migrate' in the definition of ${of.type}@${of.version}`, 'none')
 }
 
 /** What activities of built-in actors speak to other actors with. */

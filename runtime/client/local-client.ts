@@ -4,8 +4,10 @@ import type { AnyActorLogic } from 'xstate'
 import { type Address, addressOf, idOf } from '../../actors/address.js'
 import type { Where } from '../../actors/attributes.js'
 import { behaviour, type Definition } from '../../actors/definition.js'
-import { UnknownTypeError } from '../../actors/errors.js'
+import { InvalidEventError, UnknownTypeError } from '../../actors/errors.js'
+import { filterFields, hasFields, isText } from '../../actors/field-checks.js'
 import type { ListFilter } from '../../actors/journal.js'
+import { positionOf } from '../../actors/list-order.js'
 import type {
   ActorDefinition,
   AnyDefinition,
@@ -18,13 +20,14 @@ import { LocalActorHandle } from './actor-handle.js'
 import { batchOf } from './batches.js'
 import { ConsumerGroups } from './groups/consumer-groups.js'
 import type { ConsumerGroup, ConsumerGroupOptions } from './groups/types.js'
-import { scheduleOf } from './schedules.js'
+import { scheduleOf, schedulesOf } from './schedules.js'
 import type { ActorService } from './service.js'
 import type {
   ActorHandle,
   BatchHandle,
   BatchOrderFor,
   Listed,
+  ListedSchedule,
   ListOptions,
   Query,
   Schedule,
@@ -47,6 +50,10 @@ export class LocalClient {
 
   schedule<L extends AnyActorLogic>(id: string, options?: ScheduleOptions<L>): Promise<Schedule> {
     return scheduleOf(this.#service, id, options)
+  }
+
+  schedules(): AsyncIterable<ListedSchedule> {
+    return schedulesOf(this.#service)
   }
 
   async batch<L extends AnyActorLogic, Found = Record<never, never>>(
@@ -74,28 +81,33 @@ export class LocalClient {
   ): AsyncIterable<Listed<Found>> {
     this.#assertKnown(definition)
     const { clock, limits } = this.#service
-    const { limit = Number.POSITIVE_INFINITY } = query
+    const { limit = Number.POSITIVE_INFINITY, orderBy, where } = query
+    // Programs for the first release may pass fields that `list` does not know.
+    assertQuery(definition, { orderBy, where })
     let after: Address | undefined
     for (let left = limit; left > 0; ) {
+      const rows = Math.min(Math.ceil(left), limits.pageRowsMax)
       const page = await this.#service.list({
         ...filterOf(definition, query, clock.now()),
         ...(after === undefined ? {} : { after }),
-        limit: limits.pageRowsMax,
+        ...(orderBy !== undefined && { orderBy }),
+        limit: rows,
       })
       for (const { address, version, value, seq, attributes = {} } of page) {
         yield { id: address, key: idOf(address).key, version, value, seq, attributes: attributes as Found }
         if (--left === 0) return
       }
-      if (page.length < limits.pageRowsMax) return
-      after = page.at(-1)!.address
+      if (page.length < rows) return
+      after = positionOf(page.at(-1)!, orderBy)
     }
   }
 
-  count<Found = Record<never, never>>(
+  async count<Found = Record<never, never>>(
     definition: AnyDefinition & Searchable<Found>,
     query: Omit<Query<NoInfer<Found>>, 'limit'> = {},
   ): Promise<number> {
     this.#assertKnown(definition)
+    assertQuery(definition, query)
     return this.#service.count(filterOf(definition, query, this.#service.clock.now()))
   }
 
@@ -103,6 +115,14 @@ export class LocalClient {
     const { types } = this.#service
     if (!types.includes(definition.type)) throw new UnknownTypeError(definition.type, types)
   }
+}
+
+/** `count` takes the query of a list too. */
+const isQuery = hasFields({}, { ...filterFields, orderBy: isText, limit: () => undefined })
+
+function assertQuery({ type }: Definition, query: object): void {
+  const problem = isQuery(query)
+  if (problem !== undefined) throw new InvalidEventError(type, 'a valid query', `that ${problem}`)
 }
 
 function filterOf(

@@ -1,10 +1,17 @@
 /**
- * Schedules as a program has them: each is an actor of a built-in type, spoken to by its events.
+ * Handles on schedules, and the start of their actors. A schedule is an actor of a built-in type.
  */
 import type { AnyActorLogic, Snapshot } from 'xstate'
-import { addressOf } from '../../actors/address.js'
+import { type Address, addressOf } from '../../actors/address.js'
 import { behaviour } from '../../actors/definition.js'
-import { InvalidEventError, NotBornError, TimeoutError, UnavailableError } from '../../actors/errors.js'
+import {
+  InvalidEventError,
+  NotBornError,
+  PerdureError,
+  TimeoutError,
+  UnavailableError,
+  UnknownTypeError,
+} from '../../actors/errors.js'
 import {
   assertPattern,
   SCHEDULE_TYPE,
@@ -17,16 +24,16 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { LocalActorHandle } from './actor-handle.js'
 import { admitInput } from './admission.js'
 import type { ActorService } from './service.js'
-import type { ActorHandle, Schedule, ScheduleOptions } from './types.js'
+import type { ActorHandle, ListedSchedule, Schedule, ScheduleOptions } from './types.js'
 
 type Handle = ActorHandle<ScheduleActor['machine'], ScheduleActor['selectors']>
 
-/** Read and spoken to here, not run. */
+/** Only for handles: its activities never run here. */
 const definition = scheduleActor(() => {
   throw new UnavailableError('schedules run where their runtime does')
 })
 
-/** @throws InvalidEventError for a pattern, a time zone or an input that cannot be meant; NotBornError where none is there */
+/** @throws InvalidEventError for an invalid pattern, time zone or input; NotBornError if there is no such schedule */
 export async function scheduleOf<L extends AnyActorLogic>(
   service: ActorService,
   id: string,
@@ -45,9 +52,28 @@ export async function scheduleOf<L extends AnyActorLogic>(
   return new ScheduleHandle(id, handle)
 }
 
+/** All that are not removed, in the order of their ids. */
+export async function* schedulesOf(service: ActorService): AsyncGenerator<ListedSchedule> {
+  const query = { type: SCHEDULE_TYPE, status: 'active', limit: service.limits.pageRowsMax } as const
+  for (let after: Address = ''; ; ) {
+    const page = await service.list({ ...query, after })
+    for (const { address } of page) {
+      const handle: Handle = new LocalActorHandle(address, definition[behaviour], service)
+      const found = await handle.getSnapshot()
+      if (found === undefined || found.matches({ clock: 'removed' })) continue
+      const { id, plan, next, paused, started, skipped, failed, failure } = found.context
+      const { pattern, ...options } = plan
+      const nextAt = next === undefined ? undefined : new Date(next)
+      yield { id, ...pattern, ...options, next: nextAt, paused, started, skipped, failed, failure }
+    }
+    if (page.length < query.limit) return
+    after = page.at(-1)!.address
+  }
+}
+
 async function planOf<L extends AnyActorLogic>(
   address: string,
-  { limits }: ActorService,
+  { limits, types }: ActorService,
   options: ScheduleOptions<L>,
 ): Promise<SchedulePlan> {
   const { cron, timeZone = 'UTC', start, input, missed = 'last', overlap = 'skip' } = options
@@ -57,6 +83,7 @@ async function planOf<L extends AnyActorLogic>(
     throw new InvalidEventError(address, 'a cron pattern and a time zone', (error as Error).message)
   }
   const { type } = start
+  if (!types.includes(type)) throw new UnknownTypeError(type, types)
   await admitInput(addressOf(type, 'key'), { ...input, at: 0 }, start[behaviour], limits)
   return { pattern: { cron, timeZone }, type, input: { ...input }, missed, overlap }
 }
@@ -84,9 +111,9 @@ class ScheduleHandle implements Schedule {
   }
 
   async trigger(): Promise<string> {
-    const { snapshot } = await this.#actor.ask({ type: 'TRIGGER' })
+    const { snapshot, handled } = await this.#actor.ask({ type: 'TRIGGER' })
     const key = snapshot.context.triggered
-    if (key === undefined) throw new NotBornError(this.#actor.id)
+    if (!handled || key === undefined) throw new NotBornError(this.#actor.id)
     const { context } = await this.#actor.waitFor(state => state.context.queue.every(one => one.key !== key))
     if (context.failed > snapshot.context.failed)
       throw new UnavailableError(`${key} could not be started: ${context.failure}`, this.#actor.id)
@@ -94,11 +121,14 @@ class ScheduleHandle implements Schedule {
   }
 
   async backfill(from: Date, to: Date): Promise<number> {
+    if (!(from instanceof Date && to instanceof Date && from <= to))
+      throw new InvalidEventError(this.#actor.id, 'two dates, the earlier first', `${from} and ${to}`)
     const id = `${from.toISOString()}/${to.toISOString()}`
     const event = { type: 'BACKFILL', id, from: from.getTime(), to: to.getTime() } as const
-    const { snapshot } = await this.#actor.ask(event, {
+    const { snapshot, handled } = await this.#actor.ask(event, {
       until: state => state.context.backfills.every(one => one.id !== id),
     })
+    if (!handled) throw new NotBornError(this.#actor.id)
     const { ticks, error } = snapshot.context.backfilled ?? {}
     if (ticks === undefined) throw new InvalidEventError(this.#actor.id, 'ticks to start', error ?? 'none')
     return ticks
@@ -122,7 +152,13 @@ export function scheduleReach(service: ActorService, bindings: Bindings): Schedu
         const before = await handleOf(type, unlessActive).getSnapshot()
         if (statusOf(before) === 'active') return false
       }
-      await handleOf(type, key).start(input)
+      try {
+        // With an id, a repeated attempt does not reopen an actor that has ended meanwhile.
+        await handleOf(type, key).start(input, { id: SCHEDULE_TYPE })
+      } catch (error) {
+        // The tick was started before, with an earlier input.
+        if (!(error instanceof PerdureError) || error.code !== 'IdConflict') throw error
+      }
       return true
     },
     async ended({ type, key }, signal) {

@@ -52,6 +52,20 @@ export interface ScheduleOptions<L extends AnyActorLogic> {
   readonly overlap?: 'skip' | 'queue' | 'allow'
 }
 
+export interface ListedSchedule extends Required<Omit<ScheduleOptions<AnyActorLogic>, 'start'>> {
+  readonly id: string
+  /** The type of the actors that it starts. */
+  readonly type: string
+  readonly next: Date | undefined
+  /** The reason, while it is paused. */
+  readonly paused: string | undefined
+  /** Numbers of ticks, and the error of the last one that failed. */
+  readonly started: number
+  readonly skipped: number
+  readonly failed: number
+  readonly failure: string | undefined
+}
+
 type SnapshotKey = 'value' | 'context' | 'status' | 'output' | 'error' | 'tags' | 'matches' | 'hasTag' | 'can'
 
 /** An actor's state as committed, with the number of the entry that made it and the version it runs. */
@@ -223,6 +237,8 @@ export interface ListOptions {
 export interface Query<Found = Record<never, never>> extends ListOptions {
   /** Attributes that all fit: a value, or `{ gt, gte, lt, lte, in }`. */
   readonly where?: [keyof Found] extends [never] ? never : WhereOf<Found>
+  /** The attribute that orders a list, with `-` for descending. Actors without it are left out. Default: the key. */
+  readonly orderBy?: `${'' | '-'}${keyof Found & string}`
 }
 
 /** What a batch gives each actor: an event, its end with a reason, the next attempt of its failed activities now, or the newest version. */
@@ -266,6 +282,8 @@ export interface Client extends AsyncDisposable {
    * @throws PerdureError `InvalidEvent` for a pattern, time zone or input that cannot be meant; `NotFound` where none is there
    */
   schedule<L extends AnyActorLogic>(id: string, options?: ScheduleOptions<L>): Promise<Schedule>
+  /** All schedules, in the order of their ids. */
+  schedules(): AsyncIterable<ListedSchedule>
   /**
    * Gives an order to each actor that fits, once, also when processes end meanwhile. It is an actor itself. The same id again is the same batch.
    * @throws PerdureError `InvalidEvent` for an event or conditions that cannot be meant; `IdConflict` when the batch of that id is another
@@ -273,7 +291,7 @@ export interface Client extends AsyncDisposable {
   batch<L extends AnyActorLogic, Found = Record<never, never>>(
     id: string,
     definition: ActorDefinition<L, unknown> & Searchable<Found>,
-    query: Omit<Query<NoInfer<Found>>, 'limit'>,
+    query: Omit<Query<NoInfer<Found>>, 'limit' | 'orderBy'>,
     order: BatchOrderFor<L>,
   ): Promise<BatchHandle>
   /**

@@ -12,6 +12,7 @@ import type { Api, Input } from '../../actors/contract.js'
 import { InvalidEventError, TimeoutError, UnavailableError } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import type { Limits } from '../../actors/limits.js'
+import { AttributeOrder } from '../../actors/list-order.js'
 import { onAbort } from '../../actors/on-abort.js'
 import type { ActorView, DeadLetterView, ListedView, StartReply, Stats } from '../../actors/views.js'
 import type { CommandOptions, OwnersFeed, OwnersFeedListener } from '../../cluster/index.js'
@@ -212,6 +213,10 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
     list: async (request = {}) => {
       const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
       const pages = await requests.ofAll<readonly ListedView[]>('list', { ...request, limit })
+      if (request.orderBy !== undefined) {
+        const all = pages.flat().map(view => ({ address: view.id, attributes: view.attributes, view }))
+        return new AttributeOrder(request.orderBy, request.after).page(all, limit).map(({ view }) => view)
+      }
       return pages
         .flat()
         .sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))

@@ -78,6 +78,7 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly list: Runtime['list']
   readonly batch: Runtime['batch']
   readonly schedule: Runtime['schedule']
+  readonly schedules: Runtime['schedules']
   readonly consumerGroup: Runtime['consumerGroup']
   readonly count: Runtime['count']
 
@@ -111,6 +112,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     this.list = this.engine.list.bind(this.engine)
     this.batch = this.engine.batch.bind(this.engine)
     this.schedule = this.engine.schedule.bind(this.engine)
+    this.schedules = this.engine.schedules.bind(this.engine)
     this.consumerGroup = this.engine.consumerGroup.bind(this.engine)
     this.count = this.engine.count.bind(this.engine)
   }

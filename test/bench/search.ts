@@ -50,6 +50,8 @@ const searches: Readonly<Record<string, (n: number) => Search>> = {
   customerAndTotal: n => ({ where: { customer: `c-${(n * 7) % CUSTOMERS}`, total: { gt: TOTALS / 2 } } }),
   fewTotals: n => ({ where: { total: { gte: n * 100, lt: n * 100 + 50 } } }),
   manyTotals: n => ({ where: { total: { gt: n * 100 } } }),
+  ordered: n => ({ where: { total: { lt: TOTALS - n * 100 } }, orderBy: '-total' }),
+  customerOrdered: n => ({ where: { customer: `c-${(n * 11) % CUSTOMERS}` }, orderBy: 'total' }),
   state: () => ({ state: 'open', status: 'active' }),
 }
 

@@ -1,7 +1,9 @@
 /** `perdure list`: lists or counts actors by type and state. */
+
 import { Command } from 'commander'
 import type { Attributes } from '../../../actors/attributes.js'
 import type { Api, Input } from '../../../actors/contract.js'
+import { positionOf } from '../../../actors/list-order.js'
 import type { ListedView } from '../../../actors/views.js'
 import { wholeNumber } from '../arguments.js'
 import { exitCodes } from '../exit-codes.js'
@@ -17,6 +19,7 @@ import { withHelp } from '../with-help.js'
 const defaultRows = 100
 
 interface Flags extends SourceFlags, FilterFlags {
+  readonly orderBy?: string
   readonly limit?: number
   readonly count?: boolean
   readonly json?: boolean
@@ -29,6 +32,7 @@ export function listCommand(): Command {
       .description('List actors, in order of their ids, without waking them. Works on a stopped runtime too.')
       .argument('[type]', 'of that type only'),
   )
+    .option('--order-by <attribute>', "in the order of that attribute; '-total' for descending")
     .option('--limit <n>', `at most that many (${defaultRows}; with --json all)`, wholeNumber)
     .option('--count', 'only say how many')
     .action(list)
@@ -42,11 +46,15 @@ export function listCommand(): Command {
 }
 
 async function list(type: string | undefined, flags: Flags): Promise<void> {
-  const asked = { ...(type === undefined ? {} : { type }), ...filterOf(flags) }
+  const asked = {
+    ...(type === undefined ? {} : { type }),
+    ...filterOf(flags),
+    ...(flags.orderBy !== undefined && { orderBy: flags.orderBy }),
+  }
   await withApi(flags, async api => {
     if (flags.count) return printCount(await api.count(asked), flags)
     if (flags.json) {
-      for await (const one of pagesOf<ListedView>(after => pageOf(api, asked, after?.id), flags.limit))
+      for await (const one of pagesOf<ListedView>(after => pageOf(api, asked, after), flags.limit))
         printJson(one)
       return
     }
@@ -54,7 +62,8 @@ async function list(type: string | undefined, flags: Flags): Promise<void> {
   })
 }
 
-function pageOf(api: Api, asked: Input<'list'>, after: string | undefined) {
+function pageOf(api: Api, asked: Input<'list'>, last: ListedView | undefined) {
+  const after = last && positionOf({ ...last, address: last.id }, asked.orderBy)
   return api.list({ ...asked, ...(after === undefined ? {} : { after }) })
 }
 
@@ -65,8 +74,7 @@ function printCount(count: number, { json }: Flags): void {
 
 async function printRows(api: Api, asked: Input<'list'>, limit: number): Promise<void> {
   const rows: ListedView[] = []
-  for await (const one of pagesOf<ListedView>(after => pageOf(api, asked, after?.id), limit + 1))
-    rows.push(one)
+  for await (const one of pagesOf<ListedView>(after => pageOf(api, asked, after), limit + 1)) rows.push(one)
   if (rows.length === 0) return printNone(api, asked)
   const shown = rows.slice(0, limit)
   const hasAttributes = shown.some(one => one.attributes !== undefined)

@@ -16,6 +16,7 @@ import { OverloadedError, PerdureError, UnavailableError } from '../../../actors
 import type { EventPage } from '../../../actors/event-log.js'
 import type { ListedActor, ListFilter, ListQuery } from '../../../actors/journal.js'
 import type { Limits } from '../../../actors/limits.js'
+import { positionOf } from '../../../actors/list-order.js'
 import { ListenerList } from '../../../actors/listener-list.js'
 import {
   type ActorView,
@@ -371,7 +372,7 @@ export class RemoteService implements ActorService {
       )
       if (page.length === 0) break
       listed.push(...page.map(({ id, ...one }) => ({ ...one, address: id })))
-      last = listed.at(-1)!.address
+      last = positionOf(listed.at(-1)!, filter.orderBy)
     }
     return listed
   }

@@ -47,6 +47,22 @@ async function runtimeWith(accounts: number) {
 const anns = { where: { customer: 'ann' } } as const
 
 suite('a batch', () => {
+  test('with a condition that it does not know is refused, and ends nobody', async () => {
+    await using runtime = await runtimeWith(2)
+    for (const query of [
+      { customer: 'bob' },
+      { customer: undefined },
+      { limit: 1 },
+      { status: 'open' },
+      undefined,
+    ])
+      await assert.rejects(runtime.batch('typo', account, query as never, { terminate: 'left' }), {
+        code: 'InvalidEvent',
+      })
+    await assert.rejects(runtime.count(account, { customer: 'bob' } as never), /'customer' is none of/)
+    assert.equal(await runtime.count(account, { status: 'active' }), 2)
+  })
+
   test('gives each actor that fits its event once, on through a crash in the middle of a page', async () => {
     await using runtime = await runtimeWith(300)
     const batch = await runtime.batch('credit', account, anns, { send: { type: 'CREDIT' } })

@@ -1,9 +1,11 @@
 /** Schedules under virtual time: when they start actors, once each, and what becomes of what came in between. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import { defineActor } from '../../../machines/index.js'
 import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { crashFor, engineWorld } from '../../support/engine-world.js'
 
 const HOUR = 3_600_000
 const report = defineActor({
@@ -121,6 +123,45 @@ suite('a schedule', () => {
     assert.equal((await keysOf(runtime)).length, 5)
   })
 
+  test('after a stop of a day starts the last missed tick, all of them, or none', async () => {
+    await using runtime = await engineWorld([report])
+    for (const missed of ['all', 'last', 'skip'] as const)
+      await runtime.schedule(missed, {
+        cron: '30 */4 * * *',
+        start: report,
+        input: { for: 'x' },
+        missed,
+        overlap: 'allow',
+      })
+    await crashFor(runtime, 24 * HOUR)
+    await runtime.advance(0)
+    const found: unknown[] = []
+    for await (const { id, started, next } of runtime.schedules()) found.push([id, started, next])
+    const next = new Date('2026-01-02T00:30:00Z')
+    assert.deepEqual(found, [
+      ['all', 6, next],
+      ['last', 1, next],
+      ['skip', 0, next],
+    ])
+    assert.equal((await keysOf(runtime)).at(-1), 'last-2026-01-01T20:30:00Z')
+  })
+
+  test('is triggered at once while a tick waits, and not at all when removed', async () => {
+    await using runtime = await engineWorld([report])
+    const hourly = await runtime.schedule('hourly', {
+      cron: '30 * * * *',
+      start: report,
+      input: { for: 'x' },
+      overlap: 'queue',
+    })
+    await runtime.advance(2 * HOUR)
+    const key = await hourly.trigger()
+    await hourly.remove()
+    await hourly.pause('too late')
+    await assert.rejects(hourly.trigger(), { code: 'NotFound' })
+    assert.deepEqual(await keysOf(runtime), ['hourly-2026-01-01T00:30:00Z', key])
+  })
+
   test('refuses what cannot be meant, before anything is stored', async () => {
     await using runtime = await runtimeAt('2026-05-01T00:30:00Z')
     const given = { start: report, input: { for: 'x' } }
@@ -128,6 +169,7 @@ suite('a schedule', () => {
       [{ cron: '61 * * * *' }, /minute.*61/],
       [{ cron: '0 3 * *' }, /0 3 \* \*/],
       [{ cron: '0 0 31 2 *' }, /no tick/],
+      [{ cron: '0 3 * * *', missed: 'none' as 'skip' }, /missed: must be last or all or skip/],
       [{ cron: '0 3 * * *', timeZone: 'Mars/Olympus' }, /Mars\/Olympus/],
     ] as const)
       await assert.rejects(runtime.schedule('wrong', { ...given, ...wrong }), {
