@@ -47,6 +47,7 @@ export function groupActor(): AnyDefinition {
     type: GROUP_TYPE,
     version: '1',
     create: () => undefined,
+    keep: { entries: 1_000 },
     store: {
       context: { ...EMPTY, generation: 0 } as GroupState,
       on: {

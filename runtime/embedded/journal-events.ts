@@ -67,8 +67,7 @@ function readPage(journal: Journal, type: string, after: string): EventPage {
   const first = positionOf(after)
   let commits = 0
   let bytes = 0
-  for (const { entries, published } of journal.commits(Math.max(0, first - 1))) {
-    const last = entries.at(-1)?.position ?? -1
+  for (const { last, published } of journal.published(Math.max(0, first - 1))) {
     let index = 0
     for (const [row, { position, address, seq, at, event }] of published.entries()) {
       index = published[row - 1]?.position === position ? index + 1 : 1

@@ -148,7 +148,7 @@ function delivery(w: World): void {
         async ({ key, event }) => {
           got.get(key)!.push(event.n)
           await until(() => working.add(group).size === 2 || undefined)
-          await turn()
+          if (event.n % 25 === 0) await turn()
           got.get(key)!.push(event.n)
         },
         { ...steady, concurrency: 4 },

@@ -97,6 +97,19 @@ test('the event bus loses and doubles no event', async () => {
   )
 })
 
+test('the event store replays a session with its rollback', async () => {
+  assert.deepEqual(await killed('event-store', 'travel agent 3'), {
+    lines: [
+      'No plan',
+      'Planned: Rome',
+      'Planned: Rome + by plane',
+      'Back to: Planned: Rome',
+      'Planned: Rome + by train',
+    ],
+    calls: { 'travel agent': 4 },
+  })
+})
+
 const GOALS = [
   ['research', {}, /schedules\.md/],
   ['code', { code: 'let = = 1' }, /Unexpected token/],

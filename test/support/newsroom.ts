@@ -27,7 +27,12 @@ const newsroomMachine = setup({
   },
 })
 
-export const newsroom = defineActor({ machine: newsroomMachine, version: '1', create: () => undefined })
+export const newsroom = defineActor({
+  machine: newsroomMachine,
+  version: '1',
+  create: () => undefined,
+  retainMs: 3_600_000,
+})
 
 /** Publishes in one entry; a number stands for the story with that number. */
 export async function publish(

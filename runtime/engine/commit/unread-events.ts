@@ -50,8 +50,7 @@ function* groupsIn(journal: Journal): Generator<Address> {
 /** Consumers store their progress over unwanted entries only now and then, so these are skipped here, up to a bound. */
 function nextWanted(journal: Journal, source: GroupSource, offset: string): number {
   const [from] = parseOffset(offset)
-  for (const { entries, published } of journal.commits(Math.max(0, from - 1))) {
-    const last = entries.at(-1)?.position ?? -1
+  for (const { last, published } of journal.published(Math.max(0, from - 1))) {
     for (const { position, address, event } of published)
       if (position >= from && isRootOfType(address, source.type) && isWanted(source, event.type))
         return position

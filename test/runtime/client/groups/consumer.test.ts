@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { firstUnread } from '../../../../runtime/engine/commit/unread-events.js'
 import { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { newsroom, publish } from '../../../support/newsroom.js'
 import { until } from '../../../support/until.js'
@@ -57,19 +56,17 @@ test('an idle consumer writes nothing', async () => {
   assert.equal(w.runtime.engine.shard.journal.position, position)
 })
 
-test('retention is told the first event that a group has not handled', async () => {
+test('an ended actor is kept until the group has handled its events', async () => {
   await using w = await open()
-  const {
-    shard: { journal },
-    bindings,
-  } = w.runtime.engine
-  const first = () => firstUnread({ journal, bindings }).get('newsroom')
-  await publish(w.runtime, 'a', { type: 'rumour' })
+  const actor = w.runtime.actor(newsroom, 'a')
   await publish(w.runtime, 'a', 1)
-  assert.equal(first(), journal.position)
+  await actor.send({ type: 'CLOSE' })
+  await w.runtime.advance(2 * 3_600_000)
+  assert.equal((await actor.getSnapshot())?.status, 'done')
   w.group.consume(() => {})
   await w.reaches('handled', 1)
-  assert.equal(first(), journal.position + 1)
+  await w.runtime.advance(120_000)
+  assert.equal(await actor.getSnapshot(), undefined)
 })
 
 test('invalid options are refused by name', async () => {
