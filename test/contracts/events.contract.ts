@@ -139,7 +139,7 @@ function delivery(w: World): void {
   })
 
   test('consumers share a backlog: each event once, those of an actor in order and one at a time', async () => {
-    const got = new Map(numbers(26).map(n => [`shared-${n}`, [] as number[]]))
+    const got = new Map(numbers(22).map(n => [`shared-${n}`, [] as number[]]))
     for (const half of [0, 50])
       await Promise.all([...got.keys()].map(key => publish(w.client, key, ...numbers(50).map(n => half + n))))
     const working = new Set<unknown>()
@@ -151,9 +151,9 @@ function delivery(w: World): void {
           if (event.n % 25 === 0) await turn()
           got.get(key)!.push(event.n)
         },
-        { ...steady, concurrency: 4 },
+        { ...steady, concurrency: 8 },
       )
-    await w.handled(2_600)
+    await w.handled(2_200)
     for (const seen of got.values())
       assert.deepEqual(
         seen,

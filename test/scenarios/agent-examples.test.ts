@@ -13,6 +13,12 @@ import { until } from '../support/until.js'
 
 const root = mkdtempSync(join(tmpdir(), 'perdure-examples-'))
 after(() => rmSync(root, { recursive: true, force: true, maxRetries: 20 }))
+// Sixteen processes load the same modules: as the bundle that users get, and compiled once, they start sooner.
+process.env.NODE_COMPILE_CACHE = join(root, 'compiled')
+const USE_BUNDLE = `import { registerHooks } from 'node:module'
+registerHooks({ resolve: (name, context, next) =>
+  next(name, /^perdure\\b/.test(name) ? { ...context, parentURL: ${JSON.stringify(new URL('../../../package.json', import.meta.url))} } : context) })`
+const execArgv = ['--import', `data:text/javascript,${encodeURIComponent(USE_BUNDLE)}`]
 
 /**
  * @param at the call of the model, `<role> <number>`, or the line of output at which the first run is killed. The second run answers that line with yes.
@@ -28,7 +34,8 @@ async function killed(name: string, at: string): Promise<{ lines: string[]; call
     return hangs
   })
   const program = new URL(`../../examples/agents/${name}.js`, import.meta.url)
-  const start = () => new ChildProgram(program, ['--data', join(root, name), '--model-url', server.url])
+  const start = () =>
+    new ChildProgram(program, ['--data', join(root, name), '--model-url', server.url], { execArgv })
   const first: ChildProgram = start()
   first.output.on('line', line => line === at && first.end())
   assert.equal(await first.ended(), 'SIGKILL')

@@ -22,7 +22,7 @@ export async function* serverEvents(
   let isTooLarge = false
   const parser = createParser({
     maxBufferSize: charsMax,
-    onEvent: ({ event = 'message', data }) => events.push({ event, data }),
+    onEvent: ({ event = 'message', data, id }) => events.push({ event, data, id }),
     onError: ({ type }) => {
       isTooLarge ||= type === 'max-buffer-size-exceeded'
     },

@@ -60,3 +60,9 @@ test('an event that is never ended is given up at its bound', async () => {
   }
   await assert.rejects(all(endless(), 1_000), { code: 'InvalidEvent', message: /1000/ })
 })
+
+test('an event has its own id, or none', async () => {
+  const ids = []
+  for await (const { id } of serverEvents(cut('id: 2.1\ndata: a\n\ndata: b\n\n', [5]), 100)) ids.push(id)
+  assert.deepEqual(ids, ['2.1', undefined])
+})
