@@ -1,9 +1,11 @@
 /** All that lives in a simulation. */
+
 import { accountDefinition } from './machines/account.js'
 import { counterDefinition } from './machines/counter.js'
 import { excursionDefinition } from './machines/excursion.js'
 import { familyDefinition } from './machines/family.js'
 import { jobDefinition } from './machines/job.js'
+import { mailingDefinition } from './machines/mailing.js'
 import { reminderDefinition } from './machines/reminder.js'
 import { tourDefinition } from './machines/tour.js'
 import { transferDefinition } from './machines/transfer.js'
@@ -21,6 +23,7 @@ export function definitionsFor(world: World, snapshotEvery: number) {
     reminder: reminderDefinition(snapshotEvery),
     family: familyDefinition(snapshotEvery),
     job: jobDefinition(world, snapshotEvery),
+    mailing: mailingDefinition(world, snapshotEvery),
     excursion,
     tour: tourDefinition(world, excursion, snapshotEvery),
   }

@@ -4,6 +4,7 @@
  *
  * Invariant: the seed decides all of it; the trace of two runs of one seed is the same.
  */
+
 import { toErrorValue } from '../../actors/codec.js'
 import type { Journal } from '../../actors/journal.js'
 import { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
@@ -13,8 +14,10 @@ import { happenings } from './checks/happenings.js'
 import { type Answer, Clients, type Given } from './clients.js'
 import { type Definitions, definitionsFor } from './definitions.js'
 import { type Disk, FileDisk, MemoryDisk } from './disk.js'
+import { MAILING_QUEUES } from './machines/mailing.js'
 import { Operator } from './operator.js'
 import { type Plan, planFor } from './plan.js'
+import { QueueLoad } from './queue-load.js'
 import { Random } from './random.js'
 import { factsText, RunRecord } from './run-record.js'
 import type { Sabotage } from './sabotage.js'
@@ -75,6 +78,7 @@ class Simulation {
   readonly #truth: Truth
   readonly #clients: Clients
   readonly #operator: Operator
+  readonly #queues: QueueLoad
   readonly #watch: Watch
   readonly #record: RunRecord
   #process: Process | undefined
@@ -133,6 +137,7 @@ class Simulation {
       },
       this.#plan,
     )
+    this.#queues = this.#queueLoad(stream('queues'))
     this.#operator = new Operator(
       {
         scheduler,
@@ -144,6 +149,18 @@ class Simulation {
       },
       this.#plan.busyMs,
     )
+  }
+
+  #queueLoad(random: Random): QueueLoad {
+    return new QueueLoad({
+      scheduler: this.#scheduler,
+      random,
+      books: this.#world.books,
+      plan: this.#plan,
+      record: this.#record,
+      truths: [this.#truth],
+      owner: () => this.#process?.runtime,
+    })
   }
 
   get #caller() {
@@ -185,6 +202,7 @@ class Simulation {
     while (this.#record.failure === undefined && !isDone()) {
       if (this.#scheduler.steps > STEPS_MAX) return this.#record.fail(`no rest after ${STEPS_MAX} tasks`)
       if (!(await this.#scheduler.step())) return
+      this.#queues.check()
       if (this.#process === undefined) continue
       if (this.#mayDie && this.#faults.chance(deathAtTask)) this.#die('between two tasks')
       else if (this.#isStormy && this.#faults.chance(stopAtTask)) this.#stop()
@@ -227,6 +245,7 @@ class Simulation {
       limits,
       logger: { warn: complain('warning'), error: complain('error') },
       mintId: () => `minted-${process.number}-${++minted}`,
+      queues: MAILING_QUEUES,
       openJournal: () => this.#open(process),
       onAttempt: order => this.#began(process, order),
       onCommitted: () => {

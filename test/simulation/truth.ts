@@ -82,8 +82,8 @@ export class Truth {
   #owe({ address: actor, incarnation, invocations }: ActorRecord): void {
     for (const { id, epoch, position, tasks } of invocations) {
       const lost = this.#losses.filter(({ until, to }) => position <= until && actor <= to).length
-      for (const [task, { attempt: last, state }] of tasks.entries()) {
-        if (state !== 'ready' && state !== 'started') continue
+      for (const [task, { attempt: last, state, lease }] of tasks.entries()) {
+        if (state !== 'ready' && state !== 'started' && lease === undefined) continue
         const attempt = state === 'ready' ? last + lost : last
         this.owed.set(attemptName({ actor, incarnation, id, epoch, task, attempt }), state)
       }

@@ -1,7 +1,9 @@
 /** Work in the outside world against the world's own books; results against the history. */
+
 import type { InvocationToken } from '../../../actors/command.js'
 import type { ExcursionContext } from '../machines/excursion.js'
 import type { JobContext, Receipt } from '../machines/job.js'
+import type { MailingContext } from '../machines/mailing.js'
 import type { TourContext, TourEvent } from '../machines/tour.js'
 import { attemptName, type Truth } from '../truth.js'
 import { actorsOf, type Evidence, type SeenActor } from './evidence.js'
@@ -34,6 +36,10 @@ export function checkWork(evidence: Evidence): void {
   for (const [key, times] of books.printed) if (times > 1) fail(`${key} was printed ${times} times`)
   const used = new Set<string>()
   for (const job of actorsOf<JobContext>(evidence, 'job')) checkJob(evidence, job, used)
+  for (const { id, context, status } of actorsOf<MailingContext>(evidence, 'mailing')) {
+    if (status !== 'done') fail(`${id} never ended: it is ${status}`)
+    checkReceipts(evidence, id, context.receipts, used)
+  }
   const excursions = new Map<string, string>()
   for (const { id, context, status } of actorsOf<ExcursionContext>(evidence, 'excursion')) {
     if (status === 'active' || !context.isOver) fail(`${id} never came to its end: it is ${status}`)

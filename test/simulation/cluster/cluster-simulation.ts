@@ -5,6 +5,7 @@
  *
  * Invariant: the seed decides all of it; the trace of two runs of one seed is the same.
  */
+
 import { shardOf } from '../../../cluster/shard-of.js'
 import { checkAll } from '../checks/all.js'
 import type { ShardEvidence } from '../checks/evidence.js'
@@ -12,6 +13,7 @@ import { happenings } from '../checks/happenings.js'
 import { checkBroken, checkSends, checkUnheard } from '../checks/streams.js'
 import { definitionsFor } from '../definitions.js'
 import { Operator } from '../operator.js'
+import { QueueLoad } from '../queue-load.js'
 import { Random } from '../random.js'
 import { RunRecord } from '../run-record.js'
 import { Scheduler } from '../scheduler.js'
@@ -42,6 +44,7 @@ class ClusterSimulation {
   readonly #streams: SharedStreams
   readonly #members: Members
   readonly #clients: StreamClients
+  readonly #queues: QueueLoad
   readonly #operators: readonly Operator[]
   readonly #record: RunRecord
 
@@ -103,6 +106,7 @@ class ClusterSimulation {
           plan.busyMs,
         ),
     )
+    this.#queues = this.#queueLoad(stream('queues'))
     this.#clients = new StreamClients(
       {
         scheduler,
@@ -117,6 +121,18 @@ class ClusterSimulation {
       },
       plan,
     )
+  }
+
+  #queueLoad(random: Random): QueueLoad {
+    return new QueueLoad({
+      scheduler: this.#scheduler,
+      random,
+      books: this.#books,
+      plan: this.#plan,
+      record: this.#record,
+      truths: this.#truths,
+      owner: shard => this.#members.operated(shard)?.runtime,
+    })
   }
 
   #shardOf(address: string): number {
@@ -158,6 +174,7 @@ class ClusterSimulation {
     while (this.#record.failure === undefined && !isDone()) {
       if (this.#scheduler.steps > STEPS_MAX) return this.#record.fail(`no rest after ${STEPS_MAX} tasks`)
       if (!(await this.#scheduler.step())) return
+      this.#queues.check()
       this.#members.tempt()
     }
   }

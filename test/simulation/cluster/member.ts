@@ -2,6 +2,7 @@
  * One process of a simulated cluster: its copies of the shards, which outlive it, and what it makes of them. When it
  * dies nothing of it runs any more.
  */
+
 import type { Address } from '../../../actors/address.js'
 import type { Commit } from '../../../actors/commit.js'
 import { SetupError, UnavailableError } from '../../../actors/errors.js'
@@ -11,12 +12,15 @@ import type { ActorService } from '../../../runtime/client/service.js'
 import { CommitScheduler } from '../../../runtime/engine/commit/commit-scheduler.js'
 import { PoisonLock } from '../../../runtime/engine/commit/poison-lock.js'
 import type { AttemptOrder } from '../../../runtime/engine/dispatch/attempt-commands.js'
+import type { ShardQueues } from '../../../runtime/engine/queues/shard-queues.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { DetachedAttempts } from '../../../runtime/member/detached-attempts.js'
 import { MemberShard } from '../../../runtime/member/member-shard.js'
 import { StorageHealth } from '../../../runtime/observe/storage-health.js'
 import { definitionsFor } from '../definitions.js'
 import { instead } from '../instead.js'
+import { MAILING_QUEUES } from '../machines/mailing.js'
+import { unreliably } from '../queue-load.js'
 import type { Random } from '../random.js'
 import { factsText } from '../run-record.js'
 import { type Owner, ProcessClock, type Scheduler } from '../scheduler.js'
@@ -44,6 +48,8 @@ export interface MemberDeps extends Omit<MemberStreamsDeps, 'process' | 'member'
   lost(member: Member, shard: number, error: unknown): void
   /** Who takes word about an actor, whichever member has it. */
   door(actor: Address): ActorService | undefined
+  /** At the shard's present owner. */
+  queuesOf(shard: number): ShardQueues | undefined
   count(what: string): void
 }
 
@@ -110,6 +116,12 @@ export class Member implements Owner {
       logger: this.#logger,
       storage: new StorageHealth(this.#logger),
       isHere: address => shardOf(address, plan.shards) === number,
+      queues: MAILING_QUEUES,
+      queueNetwork: {
+        shard: number,
+        shards: plan.shards,
+        send: (to, message) => unreliably(this.#deps, this, () => this.#deps.queuesOf(to)?.receive(message)),
+      },
       onAttempt: order => this.#deps.began(this, order),
       streams: memberStreams({
         ...this.#deps,

@@ -155,6 +155,7 @@ export class Members {
         began(by.life, shardOf(order.token.actor, plan.shards), order)
         if (this.#mayDie && random.chance(plan.deathAtAttempt)) this.#die(by, 'after an attempt began')
       },
+      queuesOf: shard => this.ownerOf(shard)?.shards.get(shard)?.shard?.host.queues,
       door: actor => this.serviceOf(shardOf(actor, plan.shards)),
       count,
       lost: (by, shard, error) => this.#lost(by, shard, error),

@@ -1,0 +1,60 @@
+/** A workflow whose activities wait: for workers only, for workers or the runtime, and for a limit without a queue. */
+import type { QueueSettings } from '../../../actors/queues.js'
+import { activity, each, workflow } from '../../../runtime/index.js'
+import type { World } from '../world.js'
+import type { Receipt } from './job.js'
+
+export interface MailingContext {
+  receipts: Receipt[]
+}
+
+/** The most attempts at a time, of the activities that share a limit. */
+export const MAILING_LIMITS = [
+  { srcs: ['post', 'stamp'], concurrency: 3 },
+  { srcs: ['sort', 'weigh'], concurrency: 2 },
+] as const
+
+export const MAILING_QUEUES: QueueSettings = {
+  post: { elsewhere: true, concurrency: MAILING_LIMITS[0].concurrency, perSecond: 20 },
+}
+
+export function mailingActivities(world: World) {
+  const retried = {
+    retry: { attempts: 1_000, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
+    attemptMs: 2_000,
+  }
+  const limited = { ...retried, concurrency: MAILING_LIMITS[1].concurrency, limitKey: 'scales' }
+  return {
+    post: activity<Receipt, number>(call => world.charge(call), { ...retried, queue: 'post' }),
+    stamp: activity<string, number>(call => world.print(call), {
+      once: true,
+      attemptMs: 2_000,
+      queue: 'post',
+    }),
+    sort: activity<Receipt, number>(call => world.charge(call), { ...limited, queue: 'sort' }),
+    weigh: activity<Receipt, number>(call => world.charge(call), limited),
+  }
+}
+
+export function mailingDefinition(world: World, snapshotEvery: number) {
+  const activities = mailingActivities(world)
+  return workflow({
+    type: 'mailing',
+    version: '1',
+    snapshotEvery,
+    actors: { ...activities, post: each(activities.post, { concurrency: 2 }) },
+    types: { context: {} as MailingContext },
+    context: { receipts: [] },
+    *run({ post, stamp, sort, weigh, allSettled, race, sleep, context }, patienceMs: number) {
+      const [sorted, weighed] = yield* allSettled([
+        sort(1),
+        weigh(2),
+        stamp(3),
+        race({ posted: post([4]), late: sleep(patienceMs) }),
+      ])
+      for (const one of [sorted, weighed, ...(yield* post([5, 6, 7]))])
+        if (one.status === 'fulfilled') context.receipts.push(one.value)
+      return context.receipts.length
+    },
+  })
+}
