@@ -38,9 +38,11 @@ import {
   ActorView,
   AskReply,
   BackupReply,
+  CompactReply,
   DeadLetterView,
   Description,
   Entry,
+  EraseReply,
   Event,
   ListedView,
   PublishedPage,
@@ -397,6 +399,26 @@ export const contract = {
     answer: ReceiptReply,
     http: post('/dead-letters/:id/drop', { id: 'id', ...body('dropBody', ['reason'], true) }),
     answeredBy: 'shards',
+  },
+  erase: {
+    summary:
+      "Ends and deletes the actor with its children and history; answers when its owner's files hold nothing of it.",
+    input: object(
+      { address },
+      { wait: described(truth, 'In a cluster: also clean standbys, images and streams before the answer.') },
+    ),
+    answer: EraseReply,
+    http: post(`${ACTOR}/erase`),
+    answeredBy: 'owner',
+    isLong: true,
+  },
+  compact: {
+    summary: 'Returns the unused space of the journal to the file system.',
+    input: object({}),
+    answer: CompactReply,
+    http: post('/compact'),
+    answeredBy: 'shards',
+    isLong: true,
   },
   /** A copy as of one commit, into a new or empty directory, without stopping work. */
   backup: {

@@ -113,6 +113,20 @@ export class HistoryElsewhereError extends PerdureError {
   }
 }
 
+/** The requested state is from before the part of the history that is kept. */
+export class HistoryPrunedError extends PerdureError {
+  constructor(actorId: string, seq: number, firstSeq: number) {
+    super(
+      'NotFound',
+      `${actorId}: entry ${seq} is no longer kept: its history begins with entry ${firstSeq}`,
+      {
+        actorId,
+        details: { seq, firstSeq },
+      },
+    )
+  }
+}
+
 /** The requested entry does not exist yet. */
 export class LaterEntryError extends PerdureError {
   constructor(actorId: string, atSeq: number, lastSeq: number) {

@@ -332,6 +332,13 @@ export const BackupReply = object({
 })
 export type BackupReply = Described<typeof BackupReply>
 
+export const EraseReply = object({ existed: truth })
+export type EraseReply = Described<typeof EraseReply>
+
+/** Size of the journal's database; in a cluster, the sum for the owners' journals. */
+export const CompactReply = object({ bytesBefore: whole, bytesAfter: whole })
+export type CompactReply = Described<typeof CompactReply>
+
 /** Schemas with a name in the OpenAPI document. */
 export const components: Readonly<Record<string, Schema>> = {
   Failure,

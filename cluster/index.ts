@@ -29,6 +29,7 @@ export { shardOf } from './shard-of.js'
 export { type AccountUse, accountUse, streamsTrouble } from './streams/check-streams.js'
 export { NOTHING_STORED } from './streams/full.js'
 export { type ClusterShape, prepareStreams } from './streams/setup.js'
+export { StreamErasure, type StreamMarks } from './streams/stream-erasure.js'
 export type { ClusterLayout } from './streams/stream-plans.js'
 export { type ImageRow, readImages } from './view/read-images.js'
 export {

@@ -67,8 +67,12 @@ export class Owners {
         timeoutMs - tookMs,
       )
       try {
-        const answer = await (isRead ? Promise.race([expected.answer, next.begins]) : expected.answer)
+        // A request without a deadline would wait for a dead owner forever.
+        const endsWithOwner = isRead || timeoutMs >= limits.waitMsMax
+        const answer = await (endsWithOwner ? Promise.race([expected.answer, next.begins]) : expected.answer)
         if (answer !== undefined) return answer
+        if (!isRead)
+          throw new UnavailableError(`shard ${shard} got another owner during '${verb}': repeat it`)
       } catch (error) {
         if (!expected.hasNoResponder || tookMs + waitMs >= Math.min(timeoutMs, limits.shardAwayMsMax))
           throw error

@@ -44,22 +44,24 @@ export class SentRetention {
   /** One round for the events of all shards. Only one member does this. */
   async forgetEvents(span: number): Promise<void> {
     const upTo = this.#eventsGiven
-    this.#eventsGiven = await this.#eventsTaken()
+    this.#eventsGiven = await eventsCopiedTo(this.#connection, this.#layout.names)
     if (upTo - this.#eventsPurged < span) return
     await this.#purge(this.#layout.names.publishedOfAll, upTo)
     this.#eventsPurged = upTo
   }
 
-  /** Sequence in the log of the last event that `EVENTS` has copied; 0 when that is not known. */
-  async #eventsTaken(): Promise<number> {
-    const { eventsStream, journalStream } = this.#layout.names
-    const { last_seq: seq } = (await this.#connection.jsm.streams.info(eventsStream)).state
-    const last = seq === 0 ? null : await this.#connection.jsm.streams.getMessage(eventsStream, { seq })
-    const [stream = '', sequence] = last?.header.get(SOURCE).split(' ') ?? []
-    return stream.split(':')[0] === journalStream ? Number(sequence) || 0 : 0
-  }
-
   async #purge(filter: string, seq: number): Promise<void> {
     await this.#connection.jsm.streams.purge(this.#layout.names.journalStream, { filter, seq })
   }
+}
+
+/** Sequence in the log of the last event that `EVENTS` has copied; 0 when that is not known. */
+export async function eventsCopiedTo(
+  { jsm }: ClusterConnection,
+  { eventsStream, journalStream }: ClusterLayout['names'],
+): Promise<number> {
+  const { last_seq: seq } = (await jsm.streams.info(eventsStream)).state
+  const last = seq === 0 ? null : await jsm.streams.getMessage(eventsStream, { seq })
+  const [stream = '', sequence] = last?.header.get(SOURCE).split(' ') ?? []
+  return stream.split(':')[0] === journalStream ? Number(sequence) || 0 : 0
 }

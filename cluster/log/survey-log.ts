@@ -15,7 +15,7 @@ export interface LogSurvey {
   readonly agreed: number
 }
 
-/** A commit as a journal keeps it. Two with the same first position and the same millisecond are taken for the same. */
+/** A commit as a journal keeps it, perhaps without some entries. Two with the same first position and the same millisecond are taken for the same. */
 type KeptCommit = Pick<Commit, 'first' | 'at' | 'entries'>
 
 /**
@@ -73,7 +73,7 @@ class Comparison implements LogSurvey {
     // Nor those that the journal has pruned.
     if (this.#next.first > this.last) return
     this.#agrees =
-      this.#next.first === first && this.#next.at === at && this.#next.entries.length === entries.length
+      this.#next.first === first && this.#next.at === at && this.#next.entries.length <= entries.length
     if (!this.#agrees) return
     this.agreed = this.last
     this.#step()

@@ -1,6 +1,6 @@
-/** Distinguishes an actor without a history from one whose history is on another member. */
+/** Distinguishes an actor without a history from one whose history is on another member, or was pruned. */
 import type { Address } from '../../actors/address.js'
-import { HistoryElsewhereError } from '../../actors/errors.js'
+import { HistoryElsewhereError, HistoryPrunedError } from '../../actors/errors.js'
 import type { Journal } from '../../actors/journal.js'
 
 /**
@@ -16,4 +16,10 @@ export function assertNoneElsewhere(
   const stored = journal.read(address)
   const seq = stored?.stale?.seq ?? stored?.record.seq ?? 0
   if (seq > after) throw new HistoryElsewhereError(address, after, seq, journal.historyFrom)
+}
+
+/** To be called when the state after an entry could not be folded. @throws HistoryPrunedError when the history begins later. */
+export function assertNotPruned(address: Address, seq: number, journal: Pick<Journal, 'entries'>): void {
+  const firstSeq = journal.entries(address, 0, 1)[0]?.seq ?? 0
+  if (seq > 0 && firstSeq > seq) throw new HistoryPrunedError(address, seq, firstSeq)
 }

@@ -18,8 +18,10 @@ import type {
   ActorView,
   AskReply,
   BackupReply,
+  CompactReply,
   DeadLetterView,
   Description,
+  EraseReply,
   ListedView,
   PublishedPage,
   ReceiptReply,
@@ -60,6 +62,8 @@ export interface LiveDeps {
   readonly startedAt: number
   /** Durability stated in receipts; `disk` when absent. */
   readonly durability?: ReceiptReply['durability']
+  /** In a cluster: erases what is left outside of this journal, of a root that was removed at a position. */
+  readonly eraseCopies?: (root: Address, position: number) => Promise<void>
   /** The shard as it runs now. */
   shard(): Shard
 }
@@ -230,7 +234,6 @@ export class LiveApi implements Api {
   async get({ address, atSeq }: { address: Address; atSeq?: number }): Promise<ActorView | undefined> {
     this.#assertKnown(address)
     const seen = await this.#deps.service.see(address, atSeq)
-    // Undefined also for an entry from before the oldest state that is kept.
     return seen && actorView(address, seen)
   }
 
@@ -307,6 +310,20 @@ export class LiveApi implements Api {
     const why = reason === undefined ? {} : { reason: admitReason(`letter ${id}`, reason, service.limits) }
     const { commandId, position } = await service.settleLetter({ type: 'drop', letter: id, ...why })
     return this.#settled(commandId, position)
+  }
+
+  /** The type need not be known: its definition may be retired. */
+  async erase({ address, wait }: Input<'erase'>): Promise<EraseReply> {
+    const { service, eraseCopies } = this.#deps
+    const reply = await service.erase({ address })
+    // An actor that has got the address since then keeps its events.
+    const successor = service.journal.read(address)?.record.incarnation ?? service.journal.position + 1
+    if (wait === true) await eraseCopies?.(address, successor - 1)
+    return reply
+  }
+
+  compact(): Promise<CompactReply> {
+    return this.#deps.service.compact()
   }
 
   async backup({ to }: { to: string }): Promise<BackupReply> {

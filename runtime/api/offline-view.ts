@@ -1,4 +1,5 @@
 /** Shows an actor from a journal without a runtime, with or without its definition. */
+
 import { type Address, idOf } from '../../actors/address.js'
 import { LaterEntryError, UnavailableError } from '../../actors/errors.js'
 import type { Journal, ListedActor } from '../../actors/journal.js'
@@ -9,6 +10,7 @@ import { readableState } from '../../machines/index.js'
 import { foldOnto, instanceAt } from '../engine/commit/history.js'
 import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-instance.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import { assertNotPruned } from './history-here.js'
 import { actorView, heartbeatsIn, quarantineIn } from './views.js'
 import { waitingView } from './waiting-view.js'
 
@@ -35,6 +37,7 @@ export function offlineView(
   const seq = atSeq ?? last
   if (seq > last) throw new LaterEntryError(address, seq, last)
   if (seq === last && stale === undefined) return plainView(record, listedActor(journal, address))
+  if (journal.recordAt(address, seq) === undefined) assertNotPruned(address, seq, journal)
   if (bindings === undefined) return keptView(address, seq, stale?.reason, journal)
   const instance =
     seq === last

@@ -19,7 +19,7 @@ import { admitReason } from '../client/admission.js'
 import { builtInDefinitions } from '../client/built-in.js'
 import { mintCommandId } from '../command-id.js'
 import { thisProcess } from '../compose.js'
-import { commitOrder } from '../embedded/orders-at-rest.js'
+import { commitOrder, eraseAtRest } from '../embedded/orders-at-rest.js'
 import { Bindings } from '../engine/step/bindings.js'
 import { packageVersion } from '../package-version.js'
 import { definitionsOf } from './definitions.js'
@@ -40,14 +40,19 @@ export async function withJournal<Result>(
     const perdure = packageVersion()
     const holderPid = livingHolder(path)?.pid
     const reads = offlineApi({ journal, path, clock, limits, perdure, bindings, holderPid })
-    return await use(holderPid === undefined ? { ...reads, ...writesAtRest(path, clock) } : reads)
+    return await use(holderPid === undefined ? { ...reads, ...writesAtRest(path, clock, journal) } : reads)
   } finally {
     journal.close()
   }
 }
 
 /** The verbs that change a journal without a runtime. */
-function writesAtRest(path: string, clock: Clock): Partial<Api> {
+function writesAtRest(path: string, clock: Clock, reader: Journal): Partial<Api> {
+  // The file is replaced, so nothing else may have it open.
+  const rewrite = <Result>(use: (journal: Journal) => Promise<Result>) => {
+    reader.close()
+    return withHeldJournal(path, clock, use)
+  }
   const commit = async (target: Address, order: OperatorOrder) => {
     if (parentOf(target) !== undefined)
       throw new InvalidEventError(target, 'a root actor: its children are included', 'the address of a child')
@@ -57,6 +62,8 @@ function writesAtRest(path: string, clock: Clock): Partial<Api> {
   return {
     quarantine: async ({ address, reason }) =>
       commit(address, { type: 'quarantine', reason: admitReason(address, reason, limits) }),
+    erase: ({ address }) => rewrite(journal => eraseAtRest(address, { journal, clock, limits })),
+    compact: () => rewrite(journal => journal.compact()),
     release: ({ address }) => commit(address, { type: 'release' }),
   }
 }
@@ -69,7 +76,7 @@ async function withHeldJournal<Result>(
 ): Promise<Result> {
   const holderFile = join(path, 'holder.json')
   const killedHolder = existsSync(holderFile) ? readFileSync(holderFile) : undefined
-  const journal = openJournal({ path, holder: { ...thisProcess(), since: clock.now() } })
+  const journal = openJournal({ path, ownThread: true, holder: { ...thisProcess(), since: clock.now() } })
   try {
     if (journal.logPosition === undefined) return await use(journal)
     const why = `${path} is a copy of a cluster's log and cannot be changed alone: ask the cluster, with --nats`

@@ -14,6 +14,7 @@ import { demoCommand } from './commands/demo.js'
 import { devCommand } from './commands/dev.js'
 import { doctorCommand } from './commands/doctor.js'
 import { drainCommand } from './commands/drain.js'
+import { compactCommand, eraseCommand } from './commands/erase.js'
 import { exportCommand } from './commands/export.js'
 import { getCommand } from './commands/get.js'
 import { historyCommand } from './commands/history.js'
@@ -53,6 +54,8 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     verifyCommand(),
     quarantineCommand(),
     releaseCommand(),
+    eraseCommand(),
+    compactCommand(),
     backupCommand(),
     restoreCommand(),
     exportCommand(),

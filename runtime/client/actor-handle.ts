@@ -212,6 +212,10 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     return receipt(await this.#service.submit(terminateCommand(this.#to, reason)))
   }
 
+  erase({ wait = false }: { wait?: boolean } = {}): ReturnType<ActorService['erase']> {
+    return this.#service.erase({ address: this.id, wait })
+  }
+
   async pending(): Promise<readonly PendingWork[]> {
     const seen = await this.#service.see(this.id)
     if (seen === undefined) throw new NotBornError(this.id)

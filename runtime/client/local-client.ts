@@ -111,6 +111,10 @@ export class LocalClient {
     return this.#service.count(filterOf(definition, query, this.#service.clock.now()))
   }
 
+  compact(): ReturnType<ActorService['compact']> {
+    return this.#service.compact()
+  }
+
   #assertKnown(definition: Definition): void {
     const { types } = this.#service
     if (!types.includes(definition.type)) throw new UnknownTypeError(definition.type, types)

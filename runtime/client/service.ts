@@ -13,7 +13,13 @@ import type { AppliedCommand } from '../../actors/inbox.js'
 import type { ListedActor, ListFilter, ListQuery } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
 import type { ActorLogic, ActorSnapshot } from '../../actors/logic.js'
-import type { ActorView, HeartbeatView, QuarantineView } from '../../actors/views.js'
+import type {
+  ActorView,
+  CompactReply,
+  EraseReply,
+  HeartbeatView,
+  QuarantineView,
+} from '../../actors/views.js'
 
 /** Properties of a state that are known before it is decoded. */
 export type StateOutline = Pick<ActorSnapshot, 'value' | 'status' | 'tags'>
@@ -56,6 +62,8 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   readonly limits: Limits
   readonly types: readonly string[]
   readonly revisions: Revisions
+  erase(request: Input<'erase'>): Promise<EraseReply>
+  compact(): Promise<CompactReply>
   /** A new, unique command id. */
   mintId(): string
   /**

@@ -17,7 +17,7 @@ import type {
 import type { WhereOf } from '../../actors/attributes.js'
 import type { JournalEntry } from '../../actors/commit.js'
 import type { ErrorValue } from '../../actors/errors.js'
-import type { PendingView } from '../../actors/views.js'
+import type { CompactReply, EraseReply, PendingView } from '../../actors/views.js'
 import type { ActorDefinition, AnyDefinition, BatchActor, Missed, Searchable } from '../../machines/index.js'
 import type { ConsumerGroup, ConsumerGroupOptions } from './groups/types.js'
 
@@ -198,6 +198,11 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N>
   /** Ends the actor in its present state, with everything it runs. */
   terminate(reason: string): Promise<Receipt>
+  /**
+   * Ends the actor and deletes it with its children, history, events and dead letters. Resolves when its owner's files hold nothing of it; with
+   * `wait`, when standbys, images and streams of a cluster do not either. Backups and what it has sent to others are not covered.
+   */
+  erase(options?: { wait?: boolean }): Promise<EraseReply>
   /** Its activities and asks that have no result yet. @throws PerdureError `NotFound` */
   pending(): Promise<readonly PendingWork[]>
   /**
@@ -271,6 +276,8 @@ export interface Client extends AsyncDisposable {
     definition: AnyDefinition & Searchable<Found>,
     query?: Query<NoInfer<Found>>,
   ): AsyncIterable<Listed<Found>>
+  /** Returns the unused space of the journal to the file system, while work continues. */
+  compact(): Promise<CompactReply>
   /** How many there are. */
   count<Found = Record<never, never>>(
     definition: AnyDefinition & Searchable<Found>,

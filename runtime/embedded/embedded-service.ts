@@ -11,10 +11,10 @@ import type { EventPage } from '../../actors/event-log.js'
 import type { Answer, AppliedCommand, Delivery, LetterReceipt } from '../../actors/inbox.js'
 import type { Journal, ListedActor, ListFilter, ListQuery, Shares } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
-import type { PublishedPage } from '../../actors/views.js'
+import type { CompactReply, EraseReply, PublishedPage } from '../../actors/views.js'
 import { isWorkflowMistake } from '../../machines/index.js'
 import { type EventSource, queuedEvents } from '../api/event-queue.js'
-import { assertNoneElsewhere } from '../api/history-here.js'
+import { assertNoneElsewhere, assertNotPruned } from '../api/history-here.js'
 import { publishedPage } from '../api/published-page.js'
 import { resumedEvents } from '../api/resumed-events.js'
 import { heartbeatsIn, quarantineIn } from '../api/views.js'
@@ -27,6 +27,7 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { isHeartbeat } from '../engine/step/elsewhere.js'
 import type { Load } from '../observe/load.js'
 import type { Tracing } from '../observe/tracing/tracing.js'
+import { eraseActor } from './erasure.js'
 import { journalEvents } from './journal-events.js'
 import { OwnerRevisions } from './revisions.js'
 
@@ -139,6 +140,14 @@ export class EmbeddedService implements ActorService {
     })
   }
 
+  async erase({ address }: { readonly address: Address }): Promise<EraseReply> {
+    return eraseActor(address, this.#open(), this)
+  }
+
+  async compact(): Promise<CompactReply> {
+    return this.journal.compact()
+  }
+
   async see(address: Address, atSeq?: number): Promise<SeenActor | undefined> {
     const now = this.seeNow(address)
     if (now === undefined || atSeq === undefined || isLast(address, now.seq, atSeq)) return now
@@ -165,6 +174,7 @@ export class EmbeddedService implements ActorService {
     for await (const entry of this.entries(address, fold.seq, seq - fold.seq)) {
       if (entry.seq > seq || !fold.take(entry)) break
     }
+    if (fold.seq < seq) assertNotPruned(address, seq, this.journal)
     return fold.instance
   }
 
@@ -223,19 +233,21 @@ export class EmbeddedService implements ActorService {
     let instance = await this.#stateToGoOnFrom(address, after)
     if (instance !== undefined && instance.record.seq > after) yield seen(instance)
     for await (const entry of this.entries(address, instance?.record.seq ?? 0)) {
+      // Pruning has overtaken a slow reader.
+      if (instance !== undefined && entry.seq > instance.record.seq + 1)
+        assertNotPruned(address, instance.record.seq + 1, this.journal)
       instance = instanceAfter(instance, entry, { journal: this.journal, bindings, limits })
       if (instance !== undefined && entry.seq > after && !isHeartbeat(entry.command))
         yield seenAfter(entry, instance)
     }
   }
 
-  /** The state after that entry. If the journal began with an image and lacks the entries that follow, the first state it knows. */
+  /** The state after that entry. If the entries that follow were pruned, or are older than the journal's image, the first state it knows. */
   async #stateToGoOnFrom(address: Address, after: number): Promise<ActorInstance | undefined> {
     const { journal } = this.#open()
     const { bindings } = this.#deps
-    const [next] = journal.historyFrom === 1 ? [] : journal.entries(address, after, 1)
-    if (journal.historyFrom === 1 || next?.seq === after + 1)
-      return after > 0 ? await this.#instanceAt(address, after) : undefined
+    const [next] = journal.entries(address, after, 1)
+    if (next?.seq === after + 1) return after > 0 ? await this.#instanceAt(address, after) : undefined
     const known = next === undefined ? journal.read(address)?.record : journal.recordAt(address, next.seq - 1)
     return known && revive(known, bindings.of(known))
   }

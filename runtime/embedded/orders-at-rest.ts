@@ -2,7 +2,8 @@
  * Commits an operator's order to a journal that no runtime holds. No definitions are needed and no user code runs: these orders change
  * the record of an actor, never its state.
  */
-import type { Address } from '../../actors/address.js'
+
+import { type Address, rootOf } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
 import type { Command, OperatorCommand } from '../../actors/command.js'
 import type { Commit, JournalEntry, RecordChange } from '../../actors/commit.js'
@@ -10,13 +11,15 @@ import { NotBornError, UnavailableError } from '../../actors/errors.js'
 import { FIRST_FORMAT } from '../../actors/formats.js'
 import type { Journal } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
-import type { ReceiptReply } from '../../actors/views.js'
+import type { EraseReply, ReceiptReply } from '../../actors/views.js'
 import { listedActor } from '../api/offline-view.js'
 import { indexOf } from '../engine/commit/record-index.js'
 import { lossesAfter } from '../engine/recovery/lost-attempts.js'
 import { type ActorInstance, type Binding, revive } from '../engine/step/actor-instance.js'
+import type { Application } from '../engine/step/application.js'
 import { applyCommand } from '../engine/step/apply-command.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import { assertErasable, ERASED } from './erasure.js'
 
 interface AtRestDeps {
   readonly journal: Journal
@@ -29,7 +32,7 @@ interface AtRestDeps {
  * @throws NotBornError
  */
 export async function commitOrder(order: OperatorCommand, deps: AtRestDeps): Promise<ReceiptReply> {
-  const { journal, limits } = deps
+  const { journal } = deps
   const entries: JournalEntry[] = []
   const records: RecordChange[] = []
   const released: Command[] = []
@@ -37,19 +40,7 @@ export async function commitOrder(order: OperatorCommand, deps: AtRestDeps): Pro
   const awaitingOrders = new Set(pending.filter(one => one.kind === 'operator').map(one => one.target))
   const orders: Command[] = [order]
   for (const command of orders) {
-    const before = withoutCode(command.target, journal)
-    const application = applyCommand(before, command, {
-      position: journal.position + entries.length + 1,
-      // The journal may be in event time, where the clock would move the actor past all its deadlines.
-      now: before.record.at,
-      limits,
-      // Only the start of an actor looks up a definition.
-      bindings: {} as Bindings,
-      format: FIRST_FORMAT,
-      sendsMax: Number.POSITIVE_INFINITY,
-      sendsBytesMax: Number.POSITIVE_INFINITY,
-      digest: false,
-    })
+    const application = applyAtRest(command, journal.position + entries.length + 1, deps)
     if (application.kind === 'refused') throw application.error
     if (application.kind !== 'applied') continue
     const { instance, entry, sends } = application
@@ -66,6 +57,47 @@ export async function commitOrder(order: OperatorCommand, deps: AtRestDeps): Pro
   }
   if (entries.length > 0) await commitAtRest({ entries, records, pending: [...released, ...pending] }, deps)
   return { id: order.commandId, position: journal.position, durability: 'disk', duplicate: false }
+}
+
+/** Erases a root with its children. What their end means to linked actors becomes pending, for the next runtime. */
+export async function eraseAtRest(root: Address, deps: AtRestDeps): Promise<EraseReply> {
+  assertErasable(root)
+  const { journal } = deps
+  const pending = journal.pending().filter(({ target }) => rootOf(target) !== root)
+  const existed = journal.stateOf(root) !== undefined
+  const orders: Command[] = [
+    {
+      kind: 'operator',
+      commandId: `${ERASED}.${journal.position}`,
+      target: root,
+      order: { type: 'terminate', reason: ERASED },
+    },
+  ]
+  for (const command of orders) {
+    if (command.kind !== 'operator' || journal.stateOf(command.target) === undefined) continue
+    const application = applyAtRest(command, journal.position + 1, deps)
+    if (application.kind !== 'applied') continue
+    for (const sent of application.sends) (rootOf(sent.target) === root ? orders : pending).push(sent)
+  }
+  await commitAtRest({ pending, removals: { roots: [root], bases: [], isErasure: true } }, deps)
+  if (journal.hasErasure) await journal.compact()
+  return { existed }
+}
+
+function applyAtRest(command: Command, position: number, { journal, limits }: AtRestDeps): Application {
+  const before = withoutCode(command.target, journal)
+  return applyCommand(before, command, {
+    position,
+    // The journal may be in event time, where the clock would move the actor past all its deadlines.
+    now: before.record.at,
+    limits,
+    // Only the start of an actor looks up a definition.
+    bindings: {} as Bindings,
+    format: FIRST_FORMAT,
+    sendsMax: Number.POSITIVE_INFINITY,
+    sendsBytesMax: Number.POSITIVE_INFINITY,
+    digest: false,
+  })
 }
 
 /** Appends a commit that changes nothing but the given fields. */

@@ -453,7 +453,8 @@ export class ShardHost {
     if (this.#inFlightCommit !== undefined || this.#commitSlot?.isWaiting === true) return
     if (this.#hasMore && this.#isBarred) return
     this.#idle.tell()
-    const waitMs = Math.min(this.#sources.nextAt, this.retention.nextAt) - clock.now()
+    const sweepAt = this.#state === 'running' ? this.retention.nextAt : Number.POSITIVE_INFINITY
+    const waitMs = Math.min(this.#sources.nextAt, sweepAt) - clock.now()
     this.#loopTimer.in(limits.settleAfterMs, () => this.#settle())
     this.#loopTimer.in(waitMs)
   }

@@ -14,7 +14,14 @@ import type { AppliedCommand } from '../../actors/inbox.js'
 import type { Limits } from '../../actors/limits.js'
 import { AttributeOrder } from '../../actors/list-order.js'
 import { onAbort } from '../../actors/on-abort.js'
-import type { ActorView, DeadLetterView, ListedView, StartReply, Stats } from '../../actors/views.js'
+import type {
+  ActorView,
+  CompactReply,
+  DeadLetterView,
+  ListedView,
+  StartReply,
+  Stats,
+} from '../../actors/views.js'
 import type { CommandOptions, OwnersFeed, OwnersFeedListener } from '../../cluster/index.js'
 import { answeredBy } from '../api/answered-by.js'
 import { queuedEvents } from '../api/event-queue.js'
@@ -251,6 +258,7 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
       const place = placeOf(id)
       return requests.of(place.shard, 'dropDeadLetter', { ...request, id: place.id })
     },
+    compact: () => compactAll(requests),
     backup: async () => {
       throw new UnavailableError(
         'a cluster is not copied as one: each member copies the journals it keeps (perdure backup on its directory)',
@@ -258,6 +266,14 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
         false,
       )
     },
+  }
+}
+
+async function compactAll(requests: ShardRequests): Promise<CompactReply> {
+  const all = await requests.ofAll<CompactReply>('compact', {})
+  return {
+    bytesBefore: sum(all.map(one => one.bytesBefore)),
+    bytesAfter: sum(all.map(one => one.bytesAfter)),
   }
 }
 

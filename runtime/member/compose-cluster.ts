@@ -25,6 +25,7 @@ import {
   Membership,
   positionsAfterNewLog,
   SentRetention,
+  StreamErasure,
   StreamInbox,
   sendLate,
   shardOf,
@@ -46,7 +47,8 @@ import { StorageHealth } from '../observe/storage-health.js'
 import type { Tracing } from '../observe/tracing/tracing.js'
 import { checkCommand } from './check-stream-command.js'
 import { clientOf } from './client-wire.js'
-import { ClusterMember } from './cluster-member.js'
+import { ClusterErasure, type ClusterErasureDeps } from './cluster-erasure.js'
+import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
 import { ColdStart } from './cold-start.js'
 import { ImageKeeper } from './image-keeper.js'
 import { openMemberEndpoints } from './member-endpoints.js'
@@ -163,8 +165,8 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
   const observer = metrics === undefined ? {} : { observer: metrics.cluster }
   const deps = { connection, layout, form: commitForm, clock, limits }
   const log = new ClusterCommitLog({ ...deps, member: id, storage, ...observer })
-  const imaging = imagingOf({ ...parts, membership })
-  const member = new ClusterMember({
+  const imaging = imagingOf({ ...parts, membership, client, shards: () => member.shards })
+  const member: ClusterMember = new ClusterMember({
     ...imaging,
     bindings,
     clock,
@@ -199,12 +201,11 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
   member.addEndpoint(
     await openMemberEndpoints({
       ...parts,
+      ...imaging,
       api,
       views: viewsOf(member, layout.shards, storage),
       member: id,
       version: parts.about.perdure,
-      connection,
-      layout,
       client,
     }),
   )
@@ -294,8 +295,12 @@ function shapeOf({ cluster, path, limits }: MemberParts): ClusterShape {
 }
 
 function imagingOf(
-  parts: MemberParts & { connection: ClusterConnection; layout: ClusterLayout; membership: Membership },
-): { readonly coldStart: ColdStart; readonly keeper: ImageKeeper } {
+  parts: MemberParts & {
+    connection: ClusterConnection
+    layout: ClusterLayout
+    membership: Membership
+  } & Pick<ClusterErasureDeps, 'client' | 'shards'>,
+): Pick<ClusterMemberDeps, 'coldStart' | 'keeper' | 'eraseCopies'> & { readonly erasure: ClusterErasure } {
   const { connection, layout, clock, limits, logger, path, membership } = parts
   const images = new ImageStore({ connection, layout, clock, limits })
   const deps = {
@@ -308,15 +313,26 @@ function imagingOf(
     verify: (shard: number, at: LogPosition) =>
       verifyPosition({ connection, layout, clock, limits }, shard, at),
   }
+  const floors = new LogFloors(connection, layout)
+  const keeper = new ImageKeeper({
+    ...deps,
+    floors,
+    sent: new SentRetention(connection, layout),
+    membership,
+    clock,
+  })
+  const erasure = new ClusterErasure({
+    ...parts,
+    floors,
+    keeper,
+    streams: new StreamErasure(connection, layout),
+    send: (shard, command) => sendLate(parts, shard, command),
+  })
   return {
     coldStart: new ColdStart({ ...deps, stream: layout.names.journalStream }),
-    keeper: new ImageKeeper({
-      ...deps,
-      floors: new LogFloors(connection, layout),
-      sent: new SentRetention(connection, layout),
-      membership,
-      clock,
-    }),
+    keeper,
+    erasure,
+    eraseCopies: (root, position) => erasure.complete(root, position),
   }
 }
 

@@ -5,6 +5,7 @@
  * long overdue. Then the owner raises the floor of the log to the oldest image kept. Conditions: there are as many complete images as are
  * kept, and a member other than the owner has made one of them, if there is another; so the purged history is in two journals.
  */
+
 import { rmSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -12,6 +13,7 @@ import type { Clock } from '../../actors/clock.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { InboxPosition } from '../../actors/commit.js'
 import { CURRENT_FORMAT, schemaFormats } from '../../actors/formats.js'
+import type { ImageFacts } from '../../actors/image.js'
 import type { Journal, LogPosition } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
 import type { ImageStore, LogFloors, Membership, SentRetention, StoredImage } from '../../cluster/index.js'
@@ -52,6 +54,7 @@ export class ImageKeeper {
   readonly #floors = new Map<number, number>()
   #shards: () => Iterable<KeptShard> = () => []
   #cancel = () => {}
+  #lastTurn: Promise<unknown> = Promise.resolve()
 
   constructor(deps: ImageKeeperDeps) {
     this.#deps = deps
@@ -69,6 +72,23 @@ export class ImageKeeper {
     await this.#deps.files.close()
   }
 
+  /** Runs `work` once no image is in the making here. */
+  inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.#lastTurn.then(work)
+    this.#lastTurn = result.catch(() => {})
+    return result
+  }
+
+  /** Makes an image whether or not one is due. Undefined when another member has stored one meanwhile. */
+  makeNow(shard: KeptShard): Promise<ImageFacts | undefined> {
+    return this.inTurn(async () => {
+      const [newest] = await this.#deps.images.kept(shard.number)
+      this.#stopped.signal.throwIfAborted()
+      shard.journal?.flush()
+      return this.#make(shard.number, newest?.sequence ?? 0)
+    })
+  }
+
   #later(): void {
     if (this.#stopped.signal.aborted) return
     this.#cancel = this.#deps.clock.after(this.#deps.limits.imageLookMs, () => {
@@ -80,7 +100,7 @@ export class ImageKeeper {
   async #look(): Promise<void> {
     for (const shard of [...this.#shards()]) {
       if (this.#stopped.signal.aborted) return
-      await this.#tell(shard.number, () => this.#keep(shard))
+      await this.#tell(shard.number, () => this.inTurn(() => this.#keep(shard)))
     }
     this.#deps.files.rest()
     if (!this.#stopped.signal.aborted) await this.#tell(undefined, () => this.#forgetSent())
@@ -162,7 +182,7 @@ export class ImageKeeper {
   }
 
   /** @param before sequence of the newest manifest. */
-  async #make(number: number, before: number): Promise<void> {
+  async #make(number: number, before: number): Promise<ImageFacts | undefined> {
     const { images, membership, path } = this.#deps
     const { signal } = this.#stopped
     const packed = join(path, `shard-${number}.image`)
@@ -171,13 +191,18 @@ export class ImageKeeper {
       await this.#deps.verify(number, facts.log)
       const file = await open(packed, 'r')
       try {
-        await images.store(number, { facts, member: membership.id, before }, async (offset, bytes) => {
-          signal.throwIfAborted()
-          const chunk = Buffer.allocUnsafe(bytes)
-          const { bytesRead } = await file.read(chunk, 0, bytes, offset)
-          if (bytesRead !== bytes) throw new Error(`${packed} ends at ${offset + bytesRead}`)
-          return chunk
-        })
+        const isStored = await images.store(
+          number,
+          { facts, member: membership.id, before },
+          async (offset, bytes) => {
+            signal.throwIfAborted()
+            const chunk = Buffer.allocUnsafe(bytes)
+            const { bytesRead } = await file.read(chunk, 0, bytes, offset)
+            if (bytesRead !== bytes) throw new Error(`${packed} ends at ${offset + bytesRead}`)
+            return chunk
+          },
+        )
+        return isStored ? facts : undefined
       } finally {
         await file.close()
       }

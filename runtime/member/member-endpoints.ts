@@ -2,6 +2,7 @@
  * What a member answers over NATS besides the verbs of its shards: public requests about any actor, and requests of the command line
  * about the member itself.
  */
+
 import type { Clock } from '../../actors/clock.js'
 import type { Api } from '../../actors/contract.js'
 import type { Limits } from '../../actors/limits.js'
@@ -13,6 +14,7 @@ import {
 } from '../../cluster/index.js'
 import type { Endpoint } from '../embedded/embedded-runtime.js'
 import type { HostLogger } from '../observe/observer.js'
+import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.js'
 import { answerMemberVerb, type MemberViews } from './member-views.js'
 import { WireService } from './wire-service.js'
 
@@ -20,6 +22,7 @@ export interface MemberEndpointsDeps {
   /** The API of the whole cluster, since public requests may be about actors of any shard. */
   readonly api: Api
   readonly views: MemberViews
+  readonly erasure: ClusterErasure
   /** The member's id. */
   readonly member: string
   /** Version of Perdure. */
@@ -50,7 +53,7 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
   })
   const service = await PublicService.open({ connection, names, clock, limits, version, member, answerer })
   const stopServing = client.requests.serve(names.member(member, '*'), (verb, body) =>
-    answerMemberVerb(views, verb, body),
+    verb === ERASURE_VERB ? deps.erasure.answer(body) : answerMemberVerb(views, verb, body),
   )
   return {
     // Other members answer from now on. Errors do not matter: without a connection no request arrives.

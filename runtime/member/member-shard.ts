@@ -219,6 +219,11 @@ export class MemberShard {
     await this.#follower?.caughtUp(to)
   }
 
+  /** As `caughtUp` for a standby. It does not start to follow, so it may be called in any role, also during a takeover. */
+  async followedToEnd(): Promise<void> {
+    await this.#follower?.caughtUp()
+  }
+
   /**
    * Takes the shard over in an epoch that the member has claimed in the table. Returns false when another member was faster.
    * @param end of the log, up to which the journal has caught up.

@@ -3,7 +3,7 @@
 import type { Clock } from '../../actors/clock.js'
 import type { Limits } from '../../actors/limits.js'
 import type { ClusterClient } from '../../cluster/index.js'
-import { type About, LiveApi } from '../api/live-api.js'
+import { type About, LiveApi, type LiveDeps } from '../api/live-api.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import type { HostLogger } from '../observe/observer.js'
 import { MemberActors } from './member-actors.js'
@@ -17,6 +17,7 @@ export interface ShardEndpointsDeps {
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
+  readonly eraseCopies: LiveDeps['eraseCopies']
   /** Subject of requests to the owner of a shard. */
   verbsOf(shard: number): string
 }
@@ -41,7 +42,15 @@ export class ShardEndpoints {
     this.actors.add(number, shard)
     const startedAt = this.#startedAt
     const durability = 'replicated'
-    const api = new LiveApi({ service, bindings, about, startedAt, durability, shard: () => shard })
+    const api = new LiveApi({
+      service,
+      bindings,
+      about,
+      startedAt,
+      durability,
+      eraseCopies: this.#deps.eraseCopies,
+      shard: () => shard,
+    })
     const verbs = new ShardVerbs(api, { service, queues: shard.host.queues, bindings, clock, limits, logger })
     const stop = client.requests.serve(verbsOf(number), (verb, body, asker) =>
       verbs.answer(verb, body, asker),

@@ -56,6 +56,8 @@ export class ShardRequests {
    */
   async #answered(shard: number, verb: VerbName, body: Uint8Array): Promise<Uint8Array> {
     const { leaseMs, remoteReplyMsMax } = this.#limits
+    if (verbOf(verb).isLong)
+      return this.#wire.ask(shard, verb, body, { timeoutMs: this.#limits.waitMsMax, isRead: false })
     const isRead = verbOf(verb).isRead === true
     const asked: Promise<Uint8Array>[] = []
     for (let leftMs = remoteReplyMsMax; ; leftMs -= leaseMs) {

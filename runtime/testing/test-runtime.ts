@@ -126,6 +126,10 @@ export class VirtualTimeRuntime implements TestRuntime {
     await this.#quiet()
   }
 
+  compact(): ReturnType<TestRuntime['compact']> {
+    return this.engine.compact()
+  }
+
   async crash(): Promise<void> {
     this.engine.restart()
     await this.engine.shard.host.whenIdle()

@@ -20,6 +20,7 @@ import { growthBench } from './growth.js'
 import { historyBench } from './history.js'
 import { idleBench } from './idle.js'
 import { journalBench } from './journal.js'
+import { maintenanceBench } from './maintenance.js'
 import { orderBench } from './order.js'
 import { recoveryBench } from './recovery.js'
 import { jsonLine, table } from './report.js'
@@ -41,6 +42,7 @@ const benches: readonly Bench[] = [
   journalBench,
   searchBench,
   retentionBench,
+  maintenanceBench,
   groupsBench,
   goalsBench,
   clusterBench,

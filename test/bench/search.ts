@@ -114,7 +114,7 @@ async function fill(path: string, actors: number, told: (share: string) => void)
 }
 
 /** As minted ids are: each comes between others. */
-function scattered(n: number): string {
+export function scattered(n: number): string {
   return (Math.imul(n, 0x9e3779b1) >>> 0).toString(16).padStart(8, '0')
 }
 

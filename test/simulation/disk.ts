@@ -97,15 +97,15 @@ export class FileDisk implements Disk {
   constructor(options: FileDiskOptions) {
     this.#options = options
     this.#random = options.random
-    mkdirSync(this.#path)
+    mkdirSync(this.path)
   }
 
-  get #path(): string {
+  get path(): string {
     return join(this.#root, String(this.#generation))
   }
 
   open(): Journal {
-    this.#journal = openForTest(this.#path, {
+    this.#journal = openForTest(this.path, {
       limits: this.#options.limits,
       onDamage: damage => this.#options.onDamage(JSON.stringify(damage)),
     })
@@ -124,7 +124,7 @@ export class FileDisk implements Disk {
     this.#begin()
     write()
     // A checkpoint syncs what it moves and empties the log.
-    if (this.#safe !== undefined && walSize(this.#path) < this.#safe.walBytes) this.synced()
+    if (this.#safe !== undefined && walSize(this.path) < this.#safe.walBytes) this.synced()
   }
 
   synced(): void {
@@ -133,11 +133,11 @@ export class FileDisk implements Disk {
   }
 
   crash(): void {
-    const from = this.#path
+    const from = this.path
     const safe = this.#options.lies ? { walBytes: 0, marks: this.#marks } : this.#safe
     this.#generation++
-    copyJournal(from, this.#path)
-    const bytes = walSize(this.#path)
+    copyJournal(from, this.path)
+    const bytes = walSize(this.path)
     let marks: readonly Buffer[] = [...this.#marks, this.#markOf(from)]
     if (safe !== undefined && bytes > safe.walBytes) {
       const left = this.#random.between(safe.walBytes, bytes)
@@ -146,9 +146,9 @@ export class FileDisk implements Disk {
         marks = safe.marks
       }
     }
-    writeFileSync(join(this.#path, 'high-water'), this.#torn(this.#random.pick(marks), marks.at(-1)!))
+    writeFileSync(join(this.path, 'high-water'), this.#torn(this.#random.pick(marks), marks.at(-1)!))
     // Written and never synced: most often it is there, and tells the next process that this one was killed.
-    if (this.#random.chance(0.9)) copyFileSync(join(from, HOLDER), join(this.#path, HOLDER))
+    if (this.#random.chance(0.9)) copyFileSync(join(from, HOLDER), join(this.path, HOLDER))
     this.#journal?.close()
     rmSync(from, { recursive: true, force: true })
     this.#safe = undefined
@@ -160,20 +160,20 @@ export class FileDisk implements Disk {
   }
 
   #begin(): void {
-    this.#safe ??= { walBytes: walSize(this.#path), marks: [...this.#marks, this.#mark()] }
+    this.#safe ??= { walBytes: walSize(this.path), marks: [...this.#marks, this.#mark()] }
   }
 
   /** The end of the log never came, or came without a piece in the middle. */
   #lose(left: number, bytes: number): void {
-    if (this.#random.chance(0.7)) return tearWal(this.#path, left)
-    const file = join(this.#path, 'journal.db-wal')
+    if (this.#random.chance(0.7)) return tearWal(this.path, left)
+    const file = join(this.path, 'journal.db-wal')
     const content = readFileSync(file)
     content.fill(0, left, Math.min(bytes, left + this.#random.between(1, 8192)))
     writeFileSync(file, content)
   }
 
   #mark(): Buffer {
-    return this.#markOf(this.#path)
+    return this.#markOf(this.path)
   }
 
   #markOf(path: string): Buffer {

@@ -1,12 +1,14 @@
-/** The runtime in both of its forms, each simulated in its own way. */
+/** The simulations: the runtime in both of its forms, and the removal of data. */
+
 import { simulateCluster } from './cluster/cluster-simulation.js'
+import { simulateRemoval } from './removal.js'
 import { type SimulationOptions, type SimulationResult, simulate } from './simulation.js'
 
-export type Kind = 'embedded' | 'cluster'
+export type Kind = 'embedded' | 'cluster' | 'removal'
 
 export const simulations: Readonly<Record<Kind, (options: SimulationOptions) => Promise<SimulationResult>>> =
-  { embedded: simulate, cluster: simulateCluster }
+  { embedded: simulate, cluster: simulateCluster, removal: simulateRemoval }
 
 export function kindOf(name: string | undefined): Kind {
-  return name === 'cluster' ? name : 'embedded'
+  return name === 'cluster' || name === 'removal' ? name : 'embedded'
 }

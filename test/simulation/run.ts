@@ -1,7 +1,7 @@
 /**
  * The simulation as a program: `--seed 123` shows one run step by step; `--seeds 1000 --from 1` runs many, on
  * two processes, and says how to see each that failed. `--cluster` simulates members on streams instead of one runtime on
- * a disk. `--sabotage <name>` breaks a promise on purpose.
+ * a disk, `--removal` retention, pruning, erasure and compaction. `--sabotage <name>` breaks a promise on purpose.
  */
 import { parseArgs } from 'node:util'
 import { simulations } from './kinds.js'
@@ -15,11 +15,12 @@ const { values } = parseArgs({
     from: { type: 'string', default: '1' },
     workers: { type: 'string', default: '2' },
     sabotage: { type: 'string' },
+    removal: { type: 'boolean', default: false },
     cluster: { type: 'boolean', default: false },
   },
 })
 
-const kind = values.cluster ? 'cluster' : 'embedded'
+const kind = values.cluster ? 'cluster' : values.removal ? 'removal' : 'embedded'
 if (values.seed !== undefined) {
   const sabotage = sabotages.find(one => one.name === values.sabotage)
   const result = await simulations[kind]({

@@ -21,7 +21,7 @@ export interface JournalDeps {
   readonly random: Random
   readonly process: Owner
   readonly disk: Disk
-  readonly truth: Truth
+  readonly truth: Pick<Truth, 'add' | 'perhaps'>
   writeFault(): WriteFault
   settleFault(): SettleFault
   /** The process dies now; the disk has been left as it is found, when `isDone`. */

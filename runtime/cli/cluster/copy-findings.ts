@@ -83,7 +83,8 @@ async function digestsOf(
 
 /** Only records that both copies have are compared: another one has changed since. */
 function differs(one: CopyDigest, other: CopyDigest): boolean {
-  if (one.digest !== other.digest) return true
+  // Copies take removed entries out of their commits at different times.
+  if (one.entries === other.entries && one.digest !== other.digest) return true
   return Object.entries(one.records).some(
     ([address, digest]) => other.records[address] !== undefined && other.records[address] !== digest,
   )

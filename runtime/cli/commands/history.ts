@@ -48,6 +48,8 @@ async function history(actor: Address, flags: Flags): Promise<void> {
       let last = flags.after
       const first = await api.history({ address: actor, after: last, limit: 1 })
       if (first.length === 0 && !flags.follow) await assertBorn(api, actor)
+      if (!flags.json && (first[0]?.seq ?? 0) > last + 1)
+        printLine(`entries before ${first[0]!.seq} are no longer kept`)
       if (!flags.json) printLine(entryLineHead(terminalColumns()))
       const past = (limit?: number) =>
         pagesOf<JournalEntry>(entry => api.history({ address: actor, after: entry?.seq ?? last }), limit)

@@ -18,6 +18,7 @@ import type { ListedActor, ListFilter, ListQuery } from '../../../actors/journal
 import type { Limits } from '../../../actors/limits.js'
 import { positionOf } from '../../../actors/list-order.js'
 import { ListenerList } from '../../../actors/listener-list.js'
+import type { CompactReply, EraseReply } from '../../../actors/views.js'
 import {
   type ActorView,
   type AskReply,
@@ -201,6 +202,16 @@ export class RemoteService implements ActorService {
         throw isUnknown ? new UnavailableError(error.message) : error
       })
     return appliedIn(await this.#reconnecting.retry(request), this.#deps.bindings)
+  }
+
+  /** Not repeated: by then the address may be another actor's. */
+  async erase(request: Input<'erase'>): Promise<EraseReply> {
+    await this.#passed(request.address)
+    return this.#deps.api.erase(request)
+  }
+
+  compact(): Promise<CompactReply> {
+    return this.#deps.api.compact()
   }
 
   async select(address: Address, selector: string): Promise<unknown> {

@@ -19,6 +19,8 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
     limits: service.limits,
     types: service.types,
     revisions: service.revisions,
+    erase: request => service.erase(request),
+    compact: () => service.compact(),
     mintId: () => service.mintId(),
     submit: command => service.submit(command),
     follow: (address, listener) => service.follow(address, listener),

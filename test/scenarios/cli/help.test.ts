@@ -43,6 +43,8 @@ const commands = [
     'verify',
     'quarantine',
     'release',
+    'erase',
+    'compact',
     'backup',
     'restore',
     'export',

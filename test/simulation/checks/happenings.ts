@@ -56,6 +56,7 @@ const EVERYWHERE = [
 ] as const
 
 export const EXPECTED: Readonly<Record<Kind, readonly string[]>> = {
+  removal: ['expired', 'pruned', 'erased', 'compacted', 'death inside a commit', 'death inside settling'],
   embedded: [
     ...EVERYWHERE,
     'death before a commit was written',

@@ -1,0 +1,56 @@
+/** `perdure erase` and `perdure compact`: remove an actor's bytes, and unused space, from the files. */
+import { Command } from 'commander'
+import type { Address } from '../../../actors/address.js'
+import { address } from '../arguments.js'
+import { serversOf } from '../cluster-flags.js'
+import { printJson, printLine } from '../output.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
+import { withHelp } from '../with-help.js'
+
+interface Flags extends SourceFlags {
+  readonly wait?: boolean
+  readonly json?: boolean
+}
+
+export function eraseCommand(): Command {
+  const command = new Command('erase')
+    .summary('delete an actor and every byte of it')
+    .description(
+      'End an actor, and delete it with its children, history, events and dead letters. Returns when the files of its runtime hold ' +
+        'nothing of it. Backups and what it has sent to others are not covered. Cannot be undone. Works on a stopped runtime too.',
+    )
+    .argument('<actor>', 'TYPE/KEY', address)
+    .option('--wait', 'in a cluster: also clean standbys, images and streams, and wait for that')
+    .action(erase)
+  return withHelp(withSourceOptions(command), [
+    'erase customer/ann',
+    'erase customer/ann --wait --nats nats://localhost:4222',
+  ])
+}
+
+export function compactCommand(): Command {
+  const command = new Command('compact')
+    .summary('return unused space of the journal to the disk')
+    .description(
+      'Write the journal anew without its free space, while the runtime continues to work. Needs room for a copy of the live data. ' +
+        'Works on a stopped runtime too.',
+    )
+    .action(compact)
+  return withHelp(withSourceOptions(command), ['compact', 'compact --path ./data --json'])
+}
+
+async function erase(actor: Address, flags: Flags): Promise<void> {
+  const reply = await withApi(flags, api => api.erase({ address: actor, ...(flags.wait && { wait: true }) }))
+  if (flags.json) return printJson(reply)
+  printLine(reply.existed ? `${actor} is erased` : `${actor} does not exist; anything left of it is erased`)
+  if (serversOf(flags) !== undefined && !flags.wait)
+    printLine('images and streams still hold it: repeat with --wait')
+  printLine('not covered: backups, and what it has sent to other actors and programs')
+}
+
+async function compact(flags: Flags): Promise<void> {
+  const reply = await withApi(flags, api => api.compact())
+  if (flags.json) return printJson(reply)
+  const [before, after] = [reply.bytesBefore, reply.bytesAfter].map(bytes => bytes.toLocaleString('en'))
+  printLine(`compacted from ${before} to ${after} bytes`)
+}

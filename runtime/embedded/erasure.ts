@@ -1,0 +1,42 @@
+/** Erases an actor in the shard that owns it: ends it, removes it by a commit, and compacts the journal. Each step may be repeated. */
+import { type Address, parentOf } from '../../actors/address.js'
+import { InvalidEventError } from '../../actors/errors.js'
+import type { Journal } from '../../actors/journal.js'
+import type { EraseReply } from '../../actors/views.js'
+import type { ActorService } from '../client/service.js'
+import type { ShardHost } from '../engine/shard-host.js'
+
+export const ERASED = 'erased'
+
+/** @throws InvalidEventError for a child, whose data is also in its parent's history. */
+export function assertErasable(address: Address): void {
+  if (parentOf(address) !== undefined)
+    throw new InvalidEventError(
+      address,
+      'a root actor: its children are erased with it',
+      'the address of a child',
+    )
+}
+
+/** Also for an actor that does not exist: retention, or an erasure that was interrupted, may have left bytes of it. */
+export async function eraseActor(
+  address: Address,
+  { host, journal }: { readonly host: ShardHost; readonly journal: Journal },
+  service: Pick<ActorService, 'submit' | 'mintId'>,
+): Promise<EraseReply> {
+  assertErasable(address)
+  host.retention.assertCanErase(address)
+  // Through the inbox, so that it follows the commands sent before. It stops activities and tells those who wait for the actor.
+  const order = { type: 'terminate', reason: ERASED } as const
+  await service
+    .submit({ kind: 'operator', commandId: service.mintId(), target: address, order })
+    .catch((error: unknown) => {
+      // An actor that cannot be loaded, for lack of its version or of a whole record, runs nothing.
+      if (host.isOver || host.read(address)?.record.status === 'active') throw error
+    })
+  if (host.refusal !== undefined) throw host.refusal
+  const existed = journal.stateOf(address) !== undefined
+  await host.retention.erase(address)
+  if (journal.hasErasure) await journal.compact()
+  return { existed }
+}

@@ -1,0 +1,97 @@
+/** Erasure, retention and pruning reach every copy in a cluster, and the cluster goes on from what is left. */
+
+import assert from 'node:assert/strict'
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { limits } from '../../../actors/limits.js'
+import { namesOf } from '../../../cluster/names.js'
+import { verifyJournal } from '../../../runtime/engine/verify.js'
+import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
+import { HealingWorld } from '../../support/healing-world.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { filesWith, person, personWith } from '../../support/person.js'
+import { until } from '../../support/until.js'
+
+const SHARDS = { shards: 2 }
+const LIMITS = {
+  leaseMs: 10_000,
+  imageLookMs: 50,
+  imageEntriesMin: 5,
+  imageEntriesPerActor: 1,
+  commandsPurgeMs: 50,
+}
+
+function balanced(members: readonly ClusterMember[]): Promise<true> {
+  const isAsWanted = ({ membership, owned, shards }: ClusterMember) =>
+    membership.members().length === members.length &&
+    shards.length === SHARDS.shards &&
+    owned.toSorted().join() === [...membership.wanted().own].sort().join()
+  return until(async () => members.every(isAsWanted) || undefined)
+}
+
+test('after an erasure with wait no file of a member or of the server has a byte of the actor', async t => {
+  const world = await HealingWorld.open(t, [person])
+  const { streams } = await managerOf(await connectionTo(t, world.server.url))
+  const keys = ['ann', 'bob', 'cy', 'dee', 'secret-key']
+  const note = (member: ClusterMember) =>
+    Promise.all(keys.map(key => member.actor(person, key).send({ type: 'NOTE', text: `${key} writes` })))
+  await note(await world.start('a', SHARDS, LIMITS))
+  await world.stop('a')
+  for (const shard of [0, 1].map(number => join(world.path('a'), `shard-${number}`)))
+    cpSync(shard, `${shard}.set-aside-1`, { recursive: true })
+  const [a, b] = [await world.start('a', SHARDS, LIMITS), await world.start('b', SHARDS, LIMITS)]
+  await balanced([a, b])
+  for (let round = 1; round < 5; round++) await note(a)
+  await assert.rejects(b.actor(person, 'secret-key').send({ type: 'FAIL', text: 'secret-failure' }))
+  const { imagesStream, eventsStream } = namesOf()
+  const imaged = await until(async () => (await streams.info(imagesStream)).state.last_seq || undefined)
+  const places = [world.path('a'), world.path('b'), world.server.storeDir]
+  await until(async () => places.every(place => filesWith(place, 'secret-').length > 0) || undefined)
+
+  assert.deepEqual(await b.actor(person, 'secret-key').erase({ wait: true }), { existed: true })
+  assert.deepEqual(
+    places.flatMap(place => filesWith(place, 'secret-')),
+    [],
+  )
+  assert.ok((await streams.info(imagesStream)).state.first_seq > imaged)
+  assert.equal((await streams.info(eventsStream)).state.messages, 4 * 5, "the others' events stay")
+  assert.deepEqual(await a.api.deadLetters(), [])
+  for (const { journal } of [...a.shards, ...b.shards])
+    assert.deepEqual(verifyJournal(journal!, a.bindings, limits).differences, [])
+
+  // Images are compressed: a new member shows what is in them.
+  await world.stopAll()
+  await world.server.kill()
+  await world.server.restart()
+  const c = await world.start('c', SHARDS, LIMITS)
+  await balanced([c])
+  for (const key of keys.slice(0, -1))
+    assert.equal((await c.actor(person, key).ask({ type: 'NOTE', text: '' })).snapshot.context.notes, 6)
+  await world.stopAll()
+  assert.deepEqual(
+    [world.path('c'), ...places].flatMap(place => filesWith(place, 'secret-')),
+    [],
+  )
+  assert.deepEqual(world.errors, [])
+})
+
+test('standbys remove expired actors and old entries as the owner does', async t => {
+  const brief = personWith({ retainMs: 0, keep: { entries: 2 } })
+  const world = await HealingWorld.open(t, [brief])
+  const start = (id: string) => world.start(id, SHARDS, { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20 })
+  const [a, b] = [await start('a'), await start('b')]
+  await balanced([a, b])
+  await a.actor(brief, 'ann').send({ type: 'LEAVE' })
+  for (let n = 0; n < 6; n++) await a.actor(brief, 'bob').send({ type: 'NOTE', text: `${n}` })
+  for (const { shards } of [a, b]) {
+    const seqs = (address: string) =>
+      shards.flatMap(({ journal }) => journal!.entries(address, 0, 9).map(one => one.seq))
+    await until(
+      async () => (seqs('person/ann').length === 0 && seqs('person/bob').join() === '6,7') || undefined,
+    )
+  }
+  await assert.rejects(b.actor(brief, 'bob').getSnapshot({ atSeq: 2 }), /begins with entry 6/)
+  assert.ok((await b.compact()).bytesAfter > 0)
+  await world.stopAll()
+})

@@ -1,0 +1,39 @@
+/** A process that is killed during an erasure loses nothing, and the next one completes the erasure without being asked. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { limits } from '../../actors/limits.js'
+import type { SqliteJournal } from '../../journal/index.js'
+import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
+import { verifyJournal } from '../../runtime/engine/verify.js'
+import { createRuntime } from '../../runtime/index.js'
+import { ChildProgram } from '../support/child-program.js'
+import { temporaryDirectory } from '../support/journal-files.js'
+import { filesWith, person } from '../support/person.js'
+import { until } from '../support/until.js'
+
+const PROGRAM = new URL('../support/erasing-program.js', import.meta.url)
+const STEPS = {
+  'before the copy is made': ['mkdtempSync', 'after'],
+  'when the copy is complete': ['chmodSync', 'before'],
+  'when the write-ahead log is removed': ['renameSync', 'before'],
+  'when the copy has replaced the file': ['renameSync', 'after'],
+}
+
+for (const [step, call] of Object.entries(STEPS))
+  test(`killed ${step}`, async t => {
+    const { path, remove } = temporaryDirectory()
+    t.after(remove)
+    const child = new ChildProgram(PROGRAM, [path, ...call])
+    let acknowledged = 0
+    for await (const line of child.output) acknowledged = Number(line)
+    assert.equal(await child.ended(), 'SIGKILL')
+
+    await using runtime = (await createRuntime({ actors: [person], path })) as EmbeddedRuntime
+    const journal = runtime.shard.journal as SqliteJournal
+    assert.equal(await runtime.actor(person, 'secret-key').getSnapshot(), undefined)
+    assert.ok((await runtime.actor(person, 'bob').getSnapshot())!.context.notes >= acknowledged)
+    await until(async () => !journal.hasErasure || undefined)
+    assert.deepEqual(filesWith(path, 'secret-'), [])
+    assert.equal(journal.verifyChain(), journal.position)
+    assert.deepEqual(verifyJournal(journal, runtime.bindings, limits).differences, [])
+  })

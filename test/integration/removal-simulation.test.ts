@@ -1,0 +1,17 @@
+/** Some seeds of the simulation of retention, pruning, erasure and compaction. */
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { EXPECTED } from '../simulation/checks/happenings.js'
+import { simulateRemoval } from '../simulation/removal.js'
+import { replayCommand } from '../simulation/seeds.js'
+
+test('removal among crashes loses nothing and leaves nothing', async () => {
+  const seen = new Set<string>()
+  for (let seed = 1; seed <= 6; seed++) {
+    const { failure, counts } = await simulateRemoval({ seed })
+    assert.equal(failure, undefined, `${failure}\n  ${replayCommand(seed, 'removal')}`)
+    for (const what of Object.keys(counts)) seen.add(what)
+  }
+  for (const what of EXPECTED.removal) assert.ok(seen.has(what), `never happened: ${what}`)
+})

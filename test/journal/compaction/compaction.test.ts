@@ -1,0 +1,104 @@
+/** Compaction by a copy, beside commits and readers; and the reuse of space without it. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import Database from 'better-sqlite3'
+import { fileBytes } from '../../../journal/files/directory.js'
+import { MemoryJournal, openJournal, type WriterOptions } from '../../../journal/index.js'
+import { atOnce } from '../../../journal/query.js'
+import { slowTest } from '../../support/effort.js'
+import { assertAlike } from '../../support/journal-alike.js'
+import { CommitMaker, remove } from '../../support/journal-commits.js'
+import { openForTest, temporaryDirectory } from '../../support/journal-files.js'
+import { until } from '../../support/until.js'
+
+const BY_COPY = {
+  ownThread: true,
+  limits: { compactInPlaceBytesMax: 1, unsettledSegmentsMax: 4, copyHeldCommitsMax: 8 },
+}
+const ROOTS = Array.from({ length: 200 }, (_, n) => `order/${n}`)
+
+async function filled(t: TestContext, options: Partial<WriterOptions>) {
+  const { path, remove } = temporaryDirectory()
+  const [journal, model, maker] = [
+    openForTest(join(path, 'data'), options),
+    new MemoryJournal(),
+    new CommitMaker(),
+  ]
+  t.after(() => {
+    journal.close()
+    remove()
+  })
+  const commit = maker.make(
+    ROOTS.map(address => ({ address, index: { owes: true }, event: { type: 'x'.repeat(5_000) } })),
+  )
+  for (const one of [journal, model]) await one.append(commit)
+  return { journal, model, maker, path, file: join(path, 'data', 'journal.db') }
+}
+
+for (const durability of ['full', 'normal'] as const)
+  slowTest(`commits, removals, lists and a backup continue during it (durability ${durability})`, async t => {
+    const { journal, model, maker, path } = await filled(t, { ...BY_COPY, durability })
+    const [listing, owing] = [journal.listing({ after: 'order/1', limit: 500 }), journal.owing()]
+    assert.equal(listing.next().done, false)
+    assert.equal(owing.next(2).length, 2)
+    let isDone = false
+    const done = Promise.all([journal.compact(), journal.backup(join(path, 'backup'))]).finally(() => {
+      isDone = true
+    })
+    for (let sequence = 1; !isDone; sequence++) {
+      const removals = { roots: ['order/0'], bases: [], isErasure: false }
+      const commit = maker.make(
+        [{ address: 'order/0' }, { address: 'order/1' }],
+        sequence % 7 === 0 ? { removals } : {},
+      )
+      for (const one of [journal, model]) await one.append(commit, { incarnation: 1, sequence, hash: '' })
+      await new Promise(resolve => setTimeout(resolve, 1))
+    }
+    await done
+    assert.equal(atOnce(listing).length, ROOTS.length - 2)
+    assert.equal(owing.next(500).length, ROOTS.length - 2)
+    assertAlike(journal, model, ROOTS.slice(0, 3))
+    journal.close()
+    const again = openForTest(join(path, 'data'))
+    assertAlike(again, model, ROOTS.slice(0, 3))
+    assert.deepEqual([again.verifyChain(), again.logPosition], [model.position, model.logPosition])
+    again.close()
+  })
+
+slowTest('the file shrinks by itself when most of it is free', async t => {
+  const { journal, file } = await filled(t, {
+    ...BY_COPY,
+    limits: { ...BY_COPY.limits, compactFreeBytesMin: 1 },
+  })
+  const { bytesAfter } = await journal.compact()
+  await remove(journal, { roots: ROOTS.slice(1) })
+  journal.settle()
+  await until(async () => fileBytes(file) < bytesAfter / 4 || undefined)
+  assert.equal(journal.entries('order/0', 0, 9).length, 1)
+})
+
+slowTest('it is refused while another connection has the file open, and the journal goes on', async t => {
+  const { journal, maker, path } = await filled(t, BY_COPY)
+  const reader = openJournal({ path: join(path, 'data'), readOnly: true })
+  await assert.rejects(journal.compact(), { code: 'DirectoryHeld', message: /another program has it open/ })
+  await journal.append(maker.make([{ address: 'order/1' }]))
+  assert.equal(reader.position, ROOTS.length + 1)
+  reader.close()
+  await journal.compact()
+})
+
+test('removed commits leave one row; the chain still shows a changed byte or a missing commit', async t => {
+  const { journal, maker, file } = await filled(t, {})
+  for (let n = 0; n < 30; n++) await journal.append(maker.make([{ address: 'order/1' }]))
+  await remove(journal, { roots: ROOTS.slice(1) })
+  journal.settle()
+  assert.equal(journal.verifyChain(), maker.position)
+  const db = new Database(file)
+  assert.deepEqual(db.prepare('SELECT number FROM segment').pluck().all(), [1, 32])
+  db.exec("UPDATE segment_entries SET bytes = CAST(bytes || 'x' AS BLOB)")
+  assert.throws(() => journal.verifyChain(), /do not match their hash/)
+  db.exec('DELETE FROM segment WHERE number = 1')
+  assert.throws(() => journal.verifyChain(), /before it is gone/)
+  db.close()
+})

@@ -1,0 +1,29 @@
+/** `perdure erase` and `perdure compact`, with a runtime and without. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createRuntime } from '../../../runtime/index.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { filesWith, person } from '../../support/person.js'
+import { perdure } from './terminal.js'
+
+test('erase leaves nothing of an actor and says what it does not cover', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  await using runtime = await createRuntime({ actors: [person], path })
+  await runtime.actor(person, 'ann').send({ type: 'NOTE', text: 'secret-ann' })
+  assert.match(
+    (await perdure(path, 'erase', 'person/ann')).stdout,
+    /^person\/ann is erased\nnot covered: backups/,
+  )
+  // Enough for a compaction by a copy.
+  for (let n = 0; n < 8; n++)
+    await runtime.actor(person, 'bob').send({ type: 'NOTE', text: 'secret-bob'.repeat(20_000) })
+  await runtime.stop()
+  assert.deepEqual(filesWith(path, 'secret-ann'), [])
+
+  assert.deepEqual(JSON.parse((await perdure(path, 'erase', 'person/bob', '--json')).stdout), {
+    existed: true,
+  })
+  assert.deepEqual(filesWith(path, 'secret-bob'), [])
+  assert.match((await perdure(path, 'compact')).stdout, /^compacted from \d{3},\d{3} to \d{3},\d{3} bytes\n$/)
+})
