@@ -22,6 +22,7 @@ import { idleBench } from './idle.js'
 import { journalBench } from './journal.js'
 import { maintenanceBench } from './maintenance.js'
 import { orderBench } from './order.js'
+import { queuesBench, workersBench } from './queues.js'
 import { recoveryBench } from './recovery.js'
 import { jsonLine, table } from './report.js'
 import { retentionBench } from './retention.js'
@@ -41,6 +42,8 @@ const benches: readonly Bench[] = [
   conversationBench,
   journalBench,
   searchBench,
+  queuesBench,
+  workersBench,
   retentionBench,
   maintenanceBench,
   groupsBench,

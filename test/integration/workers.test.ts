@@ -14,6 +14,7 @@ import {
   activity,
   createRuntime,
   createWorker,
+  type RuntimeOptions,
   type WorkerOptions,
 } from '../../runtime/index.js'
 import { gate, historyOf, listeningLogger } from '../support/engine-world.js'
@@ -22,13 +23,13 @@ import { hasPython, startPythonWorker } from '../support/python-worker.js'
 import { queuedJob, startJobs, type Work } from '../support/queued-job.js'
 import { until } from '../support/until.js'
 
-async function world(t: TestContext, options: ActivityOptions = {}) {
-  const job = queuedJob({ queue: 'mail', attemptMs: PATIENCE_MS, ...options })
+async function world(t: TestContext, options: ActivityOptions = {}, own?: Work) {
+  const job = queuedJob({ queue: 'mail', attemptMs: PATIENCE_MS, ...options }, own)
   const path = mkdtempSync(join(tmpdir(), 'perdure-workers-'))
   const logger = listeningLogger()
   const limits = { ...patient, queueRefreshMs: 50 }
-  const start = () =>
-    createRuntime({ actors: [job], path, queues: 'elsewhere', metrics: true, logger, limits })
+  const start = (more: Partial<RuntimeOptions> = {}) =>
+    createRuntime({ actors: [job], path, queues: 'elsewhere', metrics: true, logger, limits, ...more })
   const server = createServer((request, response) => {
     if (request.url!.startsWith('/private/') && request.headers.authorization !== 'secret')
       return response.writeHead(401).end()
@@ -166,6 +167,22 @@ test('an attempt that a worker hands off frees its place and is completed by its
       body: '{"output":1}',
     })
   assert.deepEqual(await outputs(), [1, 1])
+})
+
+test('an attempt that the runtime had begun goes to a worker after a restart that leaves queues to workers', async t => {
+  const begun = gate()
+  const w = await world(t, {}, ({ signal }) => {
+    begun.open()
+    return delay(PATIENCE_MS, undefined, { signal })
+  })
+  await w.runtime.stop()
+  w.runtime = await w.start({ queues: undefined })
+  await startJobs(w.runtime, w.job, 1)
+  await begun.opened
+  await w.runtime.stop()
+  w.runtime = await w.start()
+  await using _worker = await w.worker(async ({ attempt }) => attempt)
+  assert.equal(await w.runtime.actor(w.job, '0').output(), 1)
 })
 
 test('a worker that cannot work says why at its start', async t => {

@@ -1,15 +1,17 @@
 /**
  * `perdure start`: runs a runtime with the definitions of a module until it is stopped.
  */
+
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command, Option } from 'commander'
 import { behaviour, type Definition } from '../../../actors/definition.js'
 import { SetupError } from '../../../actors/errors.js'
+import type { QueueSettings } from '../../../actors/queues.js'
 import type { AnyDefinition } from '../../../machines/index.js'
 import type { InspectOptions } from '../../console/options.js'
 import { packageVersion } from '../../package-version.js'
-import { each, port, shownActors, someText, wholeNumber } from '../arguments.js'
+import { each, json, port, shownActors, someText, wholeNumber } from '../arguments.js'
 import { type ClusterFlags, clusterNameOption, natsOption, serversOf } from '../cluster-flags.js'
 import { definitionsOf } from '../definitions.js'
 import { withNewVersions } from '../dev-versions.js'
@@ -27,6 +29,7 @@ interface Flags extends ClusterFlags {
   readonly acceptLogLoss?: boolean
   readonly http?: number
   readonly metrics?: boolean
+  readonly queues?: QueueSettings
   /** A port, or true for the default port of Stately's tools. */
   readonly stately?: number | true
   readonly inspect?: InspectOptions['actors']
@@ -80,6 +83,11 @@ export function withRuntimeOptions(command: Command): Command {
     .option('--http <port>', 'serve the HTTP API on 127.0.0.1; 0 for a free port', port)
     .option('--metrics', "count, and serve Prometheus' format at /metrics beside the HTTP API")
     .option(
+      '--queues <how>',
+      "'elsewhere' leaves all queues to workers; or options by queue, as JSON",
+      text => (text === 'elsewhere' ? text : json(text)),
+    )
+    .option(
       '--stately [port]',
       "show running actors in Stately's inspector and on a web page, on 127.0.0.1 (default port: 8080)",
       port,
@@ -112,6 +120,7 @@ async function start(module: string, flags: Flags): Promise<void> {
       path,
       ...(cluster === undefined ? {} : { cluster }),
       metrics: flags.metrics === true,
+      queues: flags.queues,
       onFailed: error => failed(error),
       ...inspecting(flags, actors),
     })
