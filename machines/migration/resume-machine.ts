@@ -4,12 +4,14 @@
  *
  * Invariant: a running activity is never stopped or started again; if the new states have no place for it, the upgrade is refused.
  */
+
 import type { Address } from '../../actors/address.js'
 import { copyKnown, encode } from '../../actors/codec.js'
 import type { OldActor, Resumed } from '../../actors/definition.js'
 import type { Effect } from '../../actors/effect.js'
 import { childInstance } from '../../actors/instance.js'
 import type { ActorLogic, Source, StepContext } from '../../actors/logic.js'
+import { isQueued } from '../../actors/queues.js'
 import type { Child, Invocation, Timer } from '../../actors/record.js'
 import { Reference } from '../../actors/reference.js'
 import { WorkInProgressError } from '../../actors/revision.js'
@@ -194,7 +196,7 @@ function pairWork({ from, to, record, step, resolve }: Change, stored: readonly 
 function kindOf(source: Source | undefined): string | undefined {
   if (source?.kind === 'each') return `each ${kindOf(source.of)}`
   if (source?.kind !== 'activity') return source?.kind
-  return `activity ${source.policy.once} ${source.policy.queue}`
+  return `activity ${source.policy.once} ${source.policy.queue} ${isQueued(source.policy)}`
 }
 
 function pairDelays(

@@ -82,6 +82,8 @@ for (const mode of ['embedded', 'cluster'])
       'approval',
     )
     assert.equal((await third.actor(alone, 'o-1').start({ cents: 5 })).created, true)
+    await third.actor(alone, 'o-1').send({ type: 'ADD' })
+    assert.equal((await third.actor(alone, 'o-1').getSnapshot({ atSeq: 3 }))?.context.cents, 5)
   })
 
 async function byProgram(client: Client): Promise<void> {

@@ -7,6 +7,7 @@ import { familyDefinition } from './machines/family.js'
 import { jobDefinition } from './machines/job.js'
 import { mailingDefinition } from './machines/mailing.js'
 import { reminderDefinition } from './machines/reminder.js'
+import { subscriptionDefinition, tickDefinition } from './machines/subscription.js'
 import { tourDefinition } from './machines/tour.js'
 import { transferDefinition } from './machines/transfer.js'
 import type { World } from './world.js'
@@ -25,6 +26,8 @@ export function definitionsFor(world: World, snapshotEvery: number) {
     job: jobDefinition(world, snapshotEvery),
     mailing: mailingDefinition(world, snapshotEvery),
     excursion,
+    subscription: subscriptionDefinition(snapshotEvery),
+    tick: tickDefinition,
     tour: tourDefinition(world, excursion, snapshotEvery),
   }
 }

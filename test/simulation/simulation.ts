@@ -11,10 +11,12 @@ import { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import type { AttemptOrder } from '../../runtime/engine/dispatch/attempt-commands.js'
 import { checkAll } from './checks/all.js'
 import { happenings } from './checks/happenings.js'
+import { checkMaintenance } from './checks/maintenance.js'
 import { type Answer, Clients, type Given } from './clients.js'
 import { type Definitions, definitionsFor } from './definitions.js'
 import { type Disk, FileDisk, MemoryDisk } from './disk.js'
 import { MAILING_QUEUES } from './machines/mailing.js'
+import { Maintenance } from './maintenance.js'
 import { Operator } from './operator.js'
 import { type Plan, planFor } from './plan.js'
 import { QueueLoad } from './queue-load.js'
@@ -170,12 +172,16 @@ class Simulation {
   async run(): Promise<SimulationResult> {
     const { seed } = this.#options
     this.#record.trace(`seed ${seed}: ${JSON.stringify(this.#plan)}`)
+    const { count, trace, fail } = this.#record
+    const deps = { scheduler: this.#scheduler, random: new Random(seed, 'maintenance'), count, trace, fail }
+    const ownerOf = () => this.#process?.runtime
+    const maintenance = new Maintenance({ ...deps, ownerOf, hasBuiltIns: true }, this.#plan.busyMs)
     try {
       this.#start()
       await this.#runUntil(() => this.#clients.open.length === 0 && this.#isOver)
       this.#calm()
       await this.#runUntil(() => false)
-      if (this.#record.failure === undefined) this.#check()
+      if (this.#record.failure === undefined) this.#check(maintenance)
       if (this.#record.failure === undefined) this.#reopen()
     } catch (error) {
       this.#record.fail(error instanceof Error ? String(error.stack) : String(error))
@@ -341,20 +347,22 @@ class Simulation {
     this.#watch.answered(given, answer)
   }
 
-  #check(): void {
+  #check({ acknowledged }: Maintenance): void {
     const process = this.#process
     if (process === undefined) return this.#record.fail('it came to rest without a runtime')
     const { shard, service, bindings } = process.runtime
     const here = { journal: shard.journal, service, bindings, truth: this.#truth }
     for (const what of happenings(here)) this.#record.count(what)
-    checkAll({
+    const evidence = {
       shards: [here],
       of: () => here,
       limits: this.#plan.limits,
       given: this.#clients.given,
       books: this.#world.books,
       fail: this.#record.fail,
-    })
+    }
+    checkAll(evidence)
+    checkMaintenance(evidence, acknowledged)
   }
 
   /** What was found is there the next time too. */

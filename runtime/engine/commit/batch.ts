@@ -382,6 +382,13 @@ export class Batch {
 
   #takeApplied(application: Applied): void {
     const { instance, entry, sends, published, acts, leavingBytes, deadLetter } = application
+    // From such a snapshot, later states can be folded without the code of the version before.
+    const isSuccessor = instance.record.incarnation === entry.position && entry.seq > 1
+    if (
+      isRevision(entry.command) ||
+      (isSuccessor && this.#before(entry.address)?.record.version !== instance.record.version)
+    )
+      this.#snapshots.add(entry.address)
     this.instances.set(entry.address, instance)
     this.#bytes += instance.weight + leavingBytes
     this.entries.push(entry)
@@ -390,9 +397,7 @@ export class Batch {
     for (const event of published) this.published.push(event)
     for (const act of acts) this.acts.push(act)
     if (deadLetter !== undefined) this.#letters.dead.push(deadLetter)
-    // From a snapshot after a revision, later states can be folded without the code of the version before it.
-    if (entry.seq % instance.binding.behaviour.snapshotEvery === 0 || isRevision(entry.command))
-      this.#snapshots.add(entry.address)
+    if (entry.seq % instance.binding.behaviour.snapshotEvery === 0) this.#snapshots.add(entry.address)
   }
 
   /** Tells whoever sent it; what an actor sent and nobody will apply is kept as a dead letter. */

@@ -40,6 +40,11 @@ const EVERYWHERE = [
   'letter gone',
   'order quarantine',
   'order release',
+  'order reset',
+  'order fork',
+  'order upgrade',
+  'maintenance reset NotHandled',
+  'subscription reopened',
   'result held',
   'message held',
   'order handOff',
@@ -68,6 +73,8 @@ export const EXPECTED: Readonly<Record<Kind, readonly string[]>> = {
     'death after settling',
     'death the journal failed',
     'stop',
+    'maintenance batch done',
+    'maintenance TRIGGER done',
   ],
   cluster: [
     ...EVERYWHERE,
@@ -88,7 +95,8 @@ export const EXPECTED: Readonly<Record<Kind, readonly string[]>> = {
 }
 
 export function* happenings({ truth, service }: ShardEvidence): Generator<string> {
-  for (const { command, outcome } of truth.entries) {
+  for (const { command, outcome, seq } of truth.entries) {
+    if (command.kind === 'start' && seq > 1) yield 'subscription reopened'
     if (command.kind === 'operator') yield `order ${command.order.type}`
     else if (command.kind === 'result')
       yield `result ${outcome === 'held' ? outcome : command.outcome.status}`

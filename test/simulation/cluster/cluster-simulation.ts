@@ -10,8 +10,10 @@ import { shardOf } from '../../../cluster/shard-of.js'
 import { checkAll } from '../checks/all.js'
 import type { ShardEvidence } from '../checks/evidence.js'
 import { happenings } from '../checks/happenings.js'
+import { checkMaintenance } from '../checks/maintenance.js'
 import { checkBroken, checkSends, checkUnheard } from '../checks/streams.js'
 import { definitionsFor } from '../definitions.js'
+import { Maintenance } from '../maintenance.js'
 import { Operator } from '../operator.js'
 import { QueueLoad } from '../queue-load.js'
 import { Random } from '../random.js'
@@ -142,6 +144,16 @@ class ClusterSimulation {
   async run(): Promise<SimulationResult> {
     const { seed } = this.#options
     this.#record.trace(`seed ${seed}: ${JSON.stringify(this.#plan)}`)
+    const { count, trace, fail } = this.#record
+    const deps = {
+      scheduler: this.#scheduler,
+      random: new Random(seed, 'cluster maintenance'),
+      count,
+      trace,
+      fail,
+    }
+    const ownerOf = (address: string) => this.#members.operated(this.#shardOf(address))?.runtime
+    const maintenance = new Maintenance({ ...deps, ownerOf, hasBuiltIns: false }, this.#plan.busyMs)
     try {
       this.#members.begin()
       await this.#runUntil(() => this.#clients.open.length === 0 && this.#isOver)
@@ -150,7 +162,7 @@ class ClusterSimulation {
       this.#members.calm()
       for (const operator of this.#operators) operator.leave()
       await this.#runUntil(() => false)
-      if (this.#record.failure === undefined) this.#check()
+      if (this.#record.failure === undefined) this.#check(maintenance)
     } catch (error) {
       this.#record.fail(error instanceof Error ? String(error.stack) : String(error))
     }
@@ -179,7 +191,7 @@ class ClusterSimulation {
     }
   }
 
-  #check(): void {
+  #check({ acknowledged }: Maintenance): void {
     const { fail } = this.#record
     const shards: ShardEvidence[] = []
     for (const [number, truth] of this.#truths.entries()) {
@@ -194,6 +206,7 @@ class ClusterSimulation {
     const of = (address: string) => shards[this.#shardOf(address)]!
     const evidence = { shards, of, limits: this.#plan.limits, given, books: this.#books, fail }
     checkAll(evidence)
+    checkMaintenance(evidence, acknowledged)
     checkSends(evidence, this.#streams.sent)
     checkUnheard(evidence)
     checkBroken(evidence, broken)

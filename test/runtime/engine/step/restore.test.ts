@@ -36,6 +36,18 @@ suite('reset', () => {
     assertRefolds(rt)
   })
 
+  test('an ended actor that is reset does not expire', async () => {
+    const expiring = defineActor({ machine: order.machine, version: '1', retainMs: 60_000 })
+    await using rt = await engineWorld([expiring])
+    const o = rt.actor(expiring, 'o')
+    await o.start({ euros: 9 })
+    await o.send({ type: 'CANCEL' })
+    await rt.advance(59_999)
+    await o.reset({ toSeq: 1, reason })
+    await rt.advance(120_000)
+    assert.equal((await o.getSnapshot())?.value, 'open')
+  })
+
   test('a timer keeps its due time, and one that has fired gets the time it had left', async () => {
     await using rt = await engineWorld([order])
     const o = rt.actor(order, 'o')

@@ -1,0 +1,111 @@
+/** Checks subscriptions against a model that is folded from their commands, and the outcome of the schedule and the batches. */
+import { isDeepStrictEqual } from 'node:util'
+import type { Address } from '../../../actors/address.js'
+import type { JournalEntry } from '../../../actors/commit.js'
+import {
+  BATCH_TYPE,
+  type BatchContext,
+  SCHEDULE_TYPE,
+  type ScheduleContext,
+} from '../../../machines/index.js'
+import { UNMIGRATABLE_NOTES } from '../machines/subscription.js'
+import { SCHEDULE } from '../maintenance.js'
+import { actorsOf, type Evidence, entriesOf } from './evidence.js'
+
+interface Model {
+  readonly version: string
+  readonly notes: readonly unknown[]
+  readonly isEnded: boolean
+}
+
+export function checkMaintenance(evidence: Evidence, acknowledged: readonly string[]): void {
+  const { shards, fail } = evidence
+  const ids = shards.flatMap(({ truth }) =>
+    truth.entries.filter(one => one.outcome !== 'held').map(one => one.command.commandId),
+  )
+  const times = (id: string): number => ids.filter(one => one === id).length
+  for (const id of acknowledged) if (times(id) !== 1) fail(`${id} was answered, and has ${times(id)} entries`)
+  for (const { id, context, value } of actorsOf<object>(evidence, 'subscription')) {
+    const { version, notes, isEnded } = modelAt(evidence, id, Number.POSITIVE_INFINITY)
+    const expected = [isEnded ? 'ended' : 'idle', { [version === '1' ? 'remarks' : 'notes']: notes }]
+    if (!isDeepStrictEqual([value, context], expected))
+      fail(`${id} is ${JSON.stringify([value, context])}: expected ${JSON.stringify(expected)}`)
+    if (new Set(notes).size < notes.length && !id.includes('fork')) fail(`${id} has a note twice: ${notes}`)
+    const query = { type: 'subscription', version, where: { notes: notes.length }, limit: 1_000 }
+    if (
+      !evidence
+        .of(id)
+        .journal.list(query)
+        .some(({ address }) => address === id)
+    )
+      fail(`${id} is not found by its version and attributes`)
+    checkBills(evidence, id)
+  }
+  for (const { id, key, status, context } of actorsOf<BatchContext>(evidence, BATCH_TYPE)) {
+    const { matched, applied, failed } = context
+    if (status !== 'done' || matched !== applied + failed)
+      fail(`${id} is ${status}: ${JSON.stringify(context)}`)
+    if (times(id) > matched || (key === 'note' && times(id) < applied))
+      fail(`${id} made ${times(id)} entries: ${JSON.stringify(context)}`)
+  }
+  for (const { context } of actorsOf<ScheduleContext>(evidence, SCHEDULE_TYPE)) checkTicks(evidence, context)
+}
+
+function modelAt(evidence: Evidence, address: Address, seq: number): Model {
+  const entries = entriesOf(evidence, address).filter(one => one.seq <= seq && one.outcome === 'applied')
+  return entries.reduce((model, entry) => modelAfter(evidence, model, entry), {
+    version: '',
+    notes: [],
+    isEnded: true,
+  } as Model)
+}
+
+function modelAfter(evidence: Evidence, model: Model, { address, command }: JournalEntry): Model {
+  if (command.kind === 'start') {
+    if (!model.isEnded) evidence.fail(`${address} was started again while it was active`)
+    return { version: command.version!, notes: [], isEnded: false }
+  }
+  if (command.kind === 'message') {
+    const { type, text } = command.event
+    return type === 'NOTE'
+      ? { ...model, notes: [...model.notes, text] }
+      : { ...model, isEnded: type === 'END' }
+  }
+  if (command.kind !== 'operator') return model
+  const { order } = command
+  if (order.type === 'reset') return modelAt(evidence, address, order.toSeq)
+  if (order.type === 'fork') return modelAt(evidence, order.of, order.atSeq!)
+  if (order.type !== 'upgrade') return model
+  if (model.notes.length === UNMIGRATABLE_NOTES)
+    evidence.fail(`${address} was upgraded although migrate throws`)
+  return { ...model, version: '2' }
+}
+
+/** Only an event or a `rerun` makes a new idempotency key. */
+function checkBills(evidence: Evidence, address: Address): void {
+  const attempts = [...evidence.of(address).truth.owed.keys()].filter(name => name.startsWith(`${address}:`))
+  const bills = new Set(attempts.map(name => name.split(' ')[0])).size
+  const allowed = entriesOf(evidence, address).filter(({ command, outcome }) => {
+    if (command.kind === 'message') return command.event.type === 'BILL' && outcome === 'applied'
+    return command.kind === 'operator' && 'rerun' in command.order && command.order.rerun
+  }).length
+  if (bills > allowed)
+    evidence.fail(`${address} was billed ${bills} times: at most ${allowed} were asked for`)
+}
+
+/** Each tick up to the pause, and each trigger, has started one actor once. */
+function checkTicks(evidence: Evidence, { after }: ScheduleContext): void {
+  const entries = entriesOf(evidence, SCHEDULE).filter(one => one.outcome === 'applied')
+  const triggers = entries.filter(
+    ({ command }) => command.kind === 'message' && command.event.type === 'TRIGGER',
+  )
+  const expected = new Set(triggers.map(({ at }) => at))
+  for (let at = (Math.floor(entries[0]!.at / 2_000) + 1) * 2_000; at <= after; at += 2_000) expected.add(at)
+  const started = evidence
+    .of(SCHEDULE)
+    .truth.entries.flatMap(({ address, command }) =>
+      address.startsWith('tick/') && command.kind === 'start' ? (command.input as { at: number }).at : [],
+    )
+  if (!isDeepStrictEqual(started.sort(), [...expected].sort()))
+    evidence.fail(`the schedule started ${started}: expected ${[...expected].sort()}`)
+}
