@@ -70,7 +70,8 @@ export function readWorkflowState(bytes: Uint8Array): {
       receives,
       context,
       events,
-      ...(output !== undefined && { output }),
+      // Also when it is undefined, as in the state before it was stored: digests tell the two apart.
+      ...(status === 'done' && { output }),
       ...(error !== undefined && error !== null && { error }),
     },
   }

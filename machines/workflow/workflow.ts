@@ -52,7 +52,9 @@ export type WorkflowOptions<
   Named,
   Found = None,
   Previous extends readonly AnyDefinition[] = readonly AnyDefinition[],
-> = DefinitionOptions<NoInfer<Input>, Event, Previous> & {
+> = Omit<DefinitionOptions<NoInfer<Input>, Event, Previous>, 'schemas'> & {
+  /** Schemas that an input or event must match before it is stored. The type of the input is that of `run`'s parameter. */
+  readonly schemas?: DefinitionOptions<unknown, Event>['schemas']
   readonly type: string
   /** The input with which `upgrade` begins an actor of an older version again, once it only waits for events and timers. */
   readonly migrate?: (old: OldSnapshot<Previous>) => NoInfer<Input>

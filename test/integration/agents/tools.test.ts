@@ -242,3 +242,20 @@ for (const [ending, stopAt] of [
     const withoutIds = (requests: unknown) => JSON.stringify(requests).replace(/"call_\w+"/g, '""')
     assert.equal(withoutIds(world.server.requests), withoutIds(server.requests))
   })
+
+test('a workflow that returns nothing gives the result null, and its record replays', async () => {
+  const pause = workflow({
+    type: 'pause',
+    schemas: { input: z.object({ prompt: z.string() }) },
+    *run({ sleep }, input: { prompt: string }) {
+      yield* sleep(input.prompt.length)
+    },
+  })
+  await using world = await agentWorld([callsTools(['delegate', { prompt: 'Wait' }]), says('Done')], () => ({
+    tools: { delegate },
+    actors: { delegate: pause },
+  }))
+  await world.say('Go', 'tool')
+  await world.runtime.advance(4)
+  assert.equal(world.server.prompts[1]?.at(-1)?.content, 'null')
+})
