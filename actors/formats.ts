@@ -22,6 +22,7 @@
  *    Actors of the built-in type `perdure:group`.
  *    `Commit.removals`.
  *    The task state `offered`, `Task.lease`, the orders `claim` and `unclaim`, and the requests `poll`, `report` and `queue` between members.
+ *    The state of an agent without recorded steps, and its pages of messages (machines/agent/agent-logic.ts).
  */
 export const CURRENT_FORMAT = 4
 

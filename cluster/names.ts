@@ -43,6 +43,8 @@ export interface Names {
   owner(shard: number, verb: string): string
   /** Where a new owner of a shard announces itself. */
   begins(shard: number | '*'): string
+  /** Events that the running activities of an actor emit. Below `b`, where members may already publish. */
+  live(address: Address): string
   /** A request that only this member answers. */
   member(id: string, verb: string): string
   /** A public request about an actor: `ask`, `get`, `history`. */
@@ -99,6 +101,7 @@ export function namesOf(name = 'perdure'): Names {
     reply: (client, token) => `${name}.r.${client}.${token}`,
     owner: (shard, verb) => `${name}.o.${shard}.${verb}`,
     begins: shard => `${name}.b.${shard}`,
+    live: address => `${name}.b.live.${rootTokens(address)}`,
     member: (id, verb) => `${name}.m.${id}.${verb}`,
     request: (verb, address) => `${name}.${verb}.${rootTokens(address)}`,
     attempt: (verb, token) => `${name}.${verb}.${token}`,

@@ -36,6 +36,7 @@ import type { ClusterLayout } from '../streams/stream-plans.js'
 import { readAnswer } from '../wire/answer.js'
 import { type WrittenCommand, writtenCommand } from '../wire/command-message.js'
 import { CommandAnswer, type CommandAnswerDeps } from './command-answer.js'
+import { LiveEvents } from './live-events.js'
 import { type Outgoing, OutgoingCommands, type Unstored } from './outgoing-commands.js'
 import { assertConnected, Owners } from './owners.js'
 import { OwnershipNotices } from './ownership-notices.js'
@@ -73,6 +74,7 @@ const WAITING_MAX = /^maximum (bytes|messages) exceeded/
 export class ClusterClient {
   readonly requests: Requests
   readonly ownershipNotices: OwnershipNotices
+  readonly liveEvents: LiveEvents
   readonly owners: Owners
   readonly #deps: ClusterClientDeps
   readonly #outgoing: OutgoingCommands
@@ -97,6 +99,7 @@ export class ClusterClient {
     })
     this.#outgoing = new OutgoingCommands({ ...deps, requests: this.requests })
     this.ownershipNotices = new OwnershipNotices(connection.nc, layout.names)
+    this.liveEvents = new LiveEvents(connection.nc, layout.names)
     this.#answerDeps = { requests: this.requests, ownershipNotices: this.ownershipNotices, clock }
     this.owners = new Owners({ ...deps, requests: this.requests, ownershipNotices: this.ownershipNotices })
     connection.onChange(state => {
@@ -313,6 +316,7 @@ export class ClusterClient {
     const end = () => void messages.close()
     if (signal.aborted) end()
     else onAbort(signal, end)
+    this.liveEvents.subscribe(address, listener, signal)
   }
 
   eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {

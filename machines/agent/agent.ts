@@ -81,8 +81,15 @@ function asWorkflow(settings: Settings): AnyDefinition {
   })
 }
 
-function modelOptions({ maxRetries, timeout }: Settings): ActivityOptions {
+function modelOptions({
+  model,
+  maxRetries,
+  timeout,
+  modelCallConcurrency: concurrency,
+}: Settings): ActivityOptions {
+  const name = typeof model === 'string' ? model : `${model.provider}/${model.modelId}`
   return {
+    ...(concurrency !== undefined && { concurrency, limitKey: `model:${name}` }),
     retry: { attempts: maxRetries + 1, initialMs: 1_000, nonRetryable: [REJECTED] },
     attemptMs: getStepTimeoutMs(timeout) ?? ATTEMPT_MS,
   }

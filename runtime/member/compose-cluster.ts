@@ -265,6 +265,7 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
       cluster.acceptLogLoss === true ? commandsFromStart(taken, { connection, layout, shard }) : [],
     follow: (after, take) => followCommits(deps, shard, after, take),
     send: command => sendLate(deps, shard, command),
+    emit: (address, event) => client.liveEvents.publish(address, event),
     claim: (epoch, after, known) => log.claim(shard, epoch, after, known),
     inboxes: failed => {
       const sends = inbox('sends', failed)

@@ -77,6 +77,8 @@ export interface ShardStreams {
   positionsAfterNewLog(taken: readonly InboxPosition[]): Promise<readonly InboxPosition[]>
   /** Sends a command to the shard through its second inbox: the result of a detached attempt, or that none will come. */
   send(command: Command): Promise<void>
+  /** Sends an event of a running activity to its listeners in all processes. */
+  readonly emit?: Followers['tellLive']
   /** Other positions for streams that were lost, if an operator has accepted the loss; else nothing. */
   positionsAfterLoss(taken: readonly InboxPosition[]): Promise<readonly InboxPosition[]>
   /** @param failed called once when reading cannot continue. */
@@ -313,7 +315,10 @@ export class MemberShard {
       this.#deps
     const send = (from: MemberSession) => (command: Command) =>
       detachedAttempts.send(from.life, command, late => streams.send(late))
-    const followers = new Followers(error => logger.warn({ error: toErrorValue(error) }, 'a listener threw'))
+    const followers = new Followers(
+      error => logger.warn({ error: toErrorValue(error) }, 'a listener threw'),
+      streams.emit,
+    )
     const inbox = new MemberInbox(new MemoryInbox(limits), inboxes.streams)
     const copied = new ReplicatedLog(this.number, log, journal, this.#deps)
     const host = new ShardHost({

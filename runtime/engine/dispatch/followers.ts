@@ -28,9 +28,14 @@ export class Followers {
   /** Every waiting call is registered here. */
   #ends = new ListenerList<Listener<PerdureError>>()
   readonly #onError: (error: unknown) => void
+  readonly #forward: Followers['tellLive'] | undefined
 
-  /** @param onError called when a listener throws or rejects; the other listeners are still called. */
-  constructor(onError: (error: unknown) => void) {
+  /**
+   * @param onError called when a listener throws or rejects; the other listeners are still called.
+   * @param forward gets all events of running activities, for listeners in other processes.
+   */
+  constructor(onError: (error: unknown) => void, forward?: Followers['tellLive']) {
+    this.#forward = forward
     this.#onError = onError
   }
 
@@ -87,6 +92,11 @@ export class Followers {
 
   tellLive(address: Address, event: ActorEvent): void {
     this.#tell(this.#live.get(address), event)
+    try {
+      this.#forward?.(address, event)
+    } catch (error) {
+      this.#onError(error)
+    }
   }
 
   #tell<Item>(listeners: Listeners<Item> | undefined, item: Item): void {

@@ -7,11 +7,12 @@ import { tool } from 'ai'
 import { z } from 'zod'
 import { limits } from '../../../actors/limits.js'
 import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
-import { agent } from '../../../machines/agent/index.js'
+import { agent, chatMessages } from '../../../machines/agent/index.js'
 import type { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../../runtime/engine/verify.js'
 import { createRuntime } from '../../../runtime/index.js'
+import { agentWorld } from '../../support/agent-world.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { sourceRoot } from '../../support/source-root.js'
 
@@ -71,3 +72,20 @@ test('a conversation keeps its messages through an upgrade, and goes back by a r
     ['New', 'One', 'xxxxx', 'Two', 'xxxxx', 'Three'],
   )
 })
+
+for (const how of ['expired', 'erased'])
+  test(`an ${how} conversation takes all its messages with it, and a pruned history none`, async () => {
+    const settings = { idleMs: 3_600_000, retainMs: 0, keep: { entries: 2 } }
+    await using world = await agentWorld(
+      () => says('x'.repeat(70_000)),
+      () => settings,
+    )
+    for (const message of ['One', 'Two', 'Three']) await world.say(message)
+    await world.runtime.advance(600_000)
+    assert.equal((await chatMessages(world.actor)).length, 6)
+    const stored = () => world.runtime.engine.shard.journal.list({ limit: 100 })
+    assert.ok(stored().length > 1)
+    if (how === 'expired') await world.runtime.advance(3_600_000)
+    else await world.actor.erase()
+    assert.deepEqual(stored(), [])
+  })

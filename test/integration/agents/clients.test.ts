@@ -1,0 +1,77 @@
+/** Streams and limits of agents, through every kind of client. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
+import { agent, chatMessages, chatStream } from '../../../machines/agent/index.js'
+import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { localWorld, remoteWorld } from '../../contracts/client-worlds.js'
+import { haltAfter, StreamReader } from '../../support/agent-world.js'
+import { clusterWorld } from '../../support/cluster-world.js'
+import { until } from '../../support/until.js'
+
+let nats: NatsServer
+before(async () => {
+  nats = await startNatsServer()
+})
+after(() => nats.stop())
+
+const worlds = {
+  embedded: localWorld,
+  'through the socket': remoteWorld,
+  'in a cluster': clusterWorld(() => nats.url),
+}
+
+for (const [where, open] of Object.entries(worlds))
+  test(`${where}: early and late readers get the answer whole and once across a restart`, async () => {
+    const halt = haltAfter(2)
+    const long = 'x'.repeat(100_000)
+    await using server = await startModelServer([
+      says(long),
+      says('The first attempt', haltAfter(2)),
+      says('A second attempt ends', halt),
+    ])
+    const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
+    await using world = await open([definition])
+    const chat = world.client.actor(definition, 'c')
+    await chat.ask({ type: 'MESSAGE', message: 'One' }, { until: 'idle' })
+    await chat.send({ type: 'MESSAGE', message: 'Two' })
+    const early = new StreamReader(chatStream(chat))
+    await early.shows('The first')
+    const late = new StreamReader(chatStream(chat))
+    await late.shows('The first')
+    await world.crash()
+    await early.shows('A second')
+    halt.resume()
+    await late.shows('A second attempt ends')
+    const streamed = [await early.message, await late.message]
+    const stored = (await chatMessages(chat))[3]
+    assert.deepEqual(streamed, [stored, stored])
+    assert.deepEqual(
+      server.prompts[2]?.map(one => one.content),
+      ['One', long, 'Two'],
+    )
+  })
+
+for (const where of ['embedded', 'in a cluster'] as const)
+  test(`${where}: agents of different types share the modelCallConcurrency of their model`, async () => {
+    const open: (() => unknown)[] = []
+    let most = 0
+    await using server = await startModelServer(() => (response, request) => {
+      most = Math.max(
+        most,
+        open.push(() => says('Hi')(response, request)),
+      )
+    })
+    const definitions = ['a', 'b'].map(type =>
+      agent({ type, version: '1', model: modelAt(server.url), modelCallConcurrency: 2 }),
+    )
+    await using world = await worlds[where](definitions)
+    const actors = definitions.flatMap(one => ['1', '2', '3'].map(key => world.client.actor(one, key)))
+    for (const actor of actors) await actor.start({ prompt: 'Hello' })
+    for (let left = actors.length; left > 0; left--) {
+      await until(() => open.length >= Math.min(2, left) || undefined)
+      open.shift()!()
+    }
+    for (const actor of actors) assert.equal((await actor.output()).text, 'Hi')
+    assert.equal(most, 2)
+  })
