@@ -64,7 +64,7 @@ class RemovalSimulation {
       settleSliceEntriesMax: random.pick([1, 128]),
     }
     this.#random = random
-    this.#plan = { ...plan, limits }
+    this.#plan = { ...plan, limits, settleFaults: { none: 6, inside: 3, after: 1 } }
     this.#scheduler = new Scheduler(START_MS, random)
     this.#record = new RunRecord(this.#scheduler, START_MS, onTrace)
     this.#disk = new FileDisk({ random, limits, lies: false, onDamage: this.#record.fail })

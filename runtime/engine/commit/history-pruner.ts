@@ -5,7 +5,7 @@
  * It passes over the actors in the background. Invariants: an actor's last entry stays; so does a history that does not replay as it was
  * committed, and entries whose events a consumer group has not read.
  */
-import { type Address, parentOf } from '../../../actors/address.js'
+import { type Address, parentOf, typeOf } from '../../../actors/address.js'
 import { toErrorValue } from '../../../actors/codec.js'
 import type { Behaviour } from '../../../actors/definition.js'
 import type { ListedActor, Shares } from '../../../actors/journal.js'
@@ -138,6 +138,8 @@ export class HistoryPruner {
     const upTo = present && this.#lastToPrune(present, keep, unread)
     if (present === undefined || upTo === undefined) return
     const from = journal.recordAt(address, upTo)
+    // The version that it had before an upgrade may be retired. A later entry will have a snapshot of a newer one.
+    if (from !== undefined && !bindings.hasVersion(typeOf(address), from.version)) return
     const refold = new Refold(address, from && revive(from, bindings.of(from)), this.#deps)
     for (const entry of entriesOf(
       journal,
