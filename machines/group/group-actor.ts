@@ -36,7 +36,7 @@ interface Redeliver extends EventReference {
 
 export type GroupEvent =
   | ({ readonly type: 'CREATE' } & Create)
-  | ({ readonly type: 'SYNC' } & Sync)
+  | ({ readonly type: 'SYNC'; readonly at: number } & Sync)
   | ({ readonly type: 'REDELIVER' } & Redeliver)
   | { readonly type: 'REMOVE' }
 
@@ -64,10 +64,13 @@ export function groupActor(): AnyDefinition {
     if (!mayUse(context, 4)) throw new Error('consumer groups need all members of the cluster to be upgraded')
     return logic.initial(input, context)
   }
+  // The entry's time replaces the consumer's. In event time the entry has none, and all consumers are on one machine.
   const step: ActorLogic['step'] = (state, stimulus, context) =>
     logic.step(
       state,
-      stimulus.type === 'event' ? { ...stimulus, event: { ...stimulus.event, at: context.at } } : stimulus,
+      stimulus.type === 'event' && context.at > 0
+        ? { ...stimulus, event: { ...stimulus.event, at: context.at } }
+        : stimulus,
       context,
     )
   return { ...definition, [behaviour]: { ...definition[behaviour], logic: { ...logic, initial, step } } }

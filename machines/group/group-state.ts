@@ -29,6 +29,8 @@ export interface GroupState {
   readonly pending: readonly PendingEvent[]
   readonly leases: readonly Lease[]
   readonly lastLease: number
+  /** Time of the last `SYNC`. */
+  readonly syncedAt?: number
   readonly handled: number
   readonly deadLettered: number
 }
@@ -83,7 +85,7 @@ export interface Sync {
 export function applySync(state: GroupState, sync: Sync, now: number): GroupState {
   if (state.source === undefined || sync.generation !== state.generation) return state
   const renewed = withRenewal(withResults(state, sync.results, now), sync, now)
-  return withNewLeases(withRange(renewed, sync.read), sync, now)
+  return { ...withNewLeases(withRange(renewed, sync.read), sync, now), syncedAt: now }
 }
 
 function withResults(state: GroupState, results: readonly EventResult[], now: number): GroupState {

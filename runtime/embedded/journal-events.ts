@@ -41,6 +41,7 @@ async function* pages(
   const stops = [followers.onEnd(wakeup.notify), signal && onAbort(signal, wakeup.notify)]
   try {
     yield { events: [], offset: start }
+    let hasCaughtUp = false
     for (let offset = start, sent = start; signal?.aborted !== true; await turn()) {
       if (positionOf(offset) > journal().position) {
         const stop = followers.onEveryStep(() => {
@@ -53,7 +54,11 @@ async function* pages(
       }
       const page = readPage(journal(), type, offset)
       offset = page.offset
-      if (page.events.length === 0 && positionOf(offset) - positionOf(sent) < SKIPPED_MAX) continue
+      // A reader that looks for a removed event learns from this page that it is gone.
+      const catchesUp: boolean = !hasCaughtUp && positionOf(offset) > journal().position
+      hasCaughtUp ||= catchesUp
+      if (page.events.length === 0 && !catchesUp && positionOf(offset) - positionOf(sent) < SKIPPED_MAX)
+        continue
       sent = offset
       yield page
     }

@@ -1,4 +1,5 @@
 /** Published events, wherever the runtime is: consumer groups, and streams that continue after an id. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -8,11 +9,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, afterEach, before, beforeEach, suite, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
+import { connect as natsConnect } from '@nats-io/transport-node'
 import { EventSourceParserStream } from 'eventsource-parser/stream'
 import type { EventPage } from '../../actors/event-log.js'
 import type { DeadLetterView } from '../../actors/views.js'
 import { type Client, type ConsumerGroup, connect, createRuntime, type Runtime } from '../../runtime/index.js'
 import { ChildProgram } from '../support/child-program.js'
+import { managerOf } from '../support/nats/nats-world.js'
 import { type News, newsroom, publish } from '../support/newsroom.js'
 import { PATIENCE_MS, patient } from '../support/patience.js'
 import { until } from '../support/until.js'
@@ -223,6 +226,24 @@ function failures(w: World): void {
 }
 
 function restarts(w: World): void {
+  test('a pending event that is no longer stored becomes a dead letter', async () => {
+    await publish(w.client, 'lost', 1)
+    const consumer = w.group.consume(() => {
+      void consumer.stop()
+      throw new Error('later')
+    }, steady)
+    await consumer.closed
+    if (w.servers === undefined) {
+      await w.client.actor(newsroom, 'lost').erase()
+    } else {
+      const connection = await natsConnect({ servers: w.servers })
+      await (await managerOf(connection)).streams.purge('PERDURE_EVENTS')
+      await connection.close()
+    }
+    w.group.consume(() => {}, steady)
+    await w.letter(1, 'no longer stored')
+  })
+
   test('a stop lets the running handler finish; a consumer elsewhere continues after the restart', async () => {
     await publish(w.client, 'stopping', 1, 2)
     const got: string[] = []

@@ -187,7 +187,7 @@ export class GroupConsumer implements Consumer {
     if (this.#isDone()) return false
     const concurrency = this.#phase === 'running' ? this.#deps.concurrency : 0
     const elapsed = this.#deps.service.clock.elapsed()
-    const now = newest.at + elapsed - seenAt
+    const now = Math.max(newest.at, state.syncedAt ?? 0) + elapsed - seenAt
     const dueInMs = available(state, this.#id).map(({ dueAt = now }) => dueAt - now)
     const reports =
       buffer.hasNews &&
@@ -207,6 +207,7 @@ export class GroupConsumer implements Consumer {
     const results = this.#results.slice(0, PENDING_MAX)
     const seen = await sendToGroup(service, address, {
       type: 'SYNC',
+      at: service.clock.now(),
       consumer: this.#id,
       generation,
       concurrency,

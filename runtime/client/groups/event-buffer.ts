@@ -8,6 +8,7 @@ import {
   isAfter,
   type LoggedEvent,
   offsetBefore,
+  parseOffset,
   SKIPPED_MAX,
 } from '../../../actors/event-log.js'
 import { Wakeup } from '../../../actors/wakeup.js'
@@ -48,8 +49,10 @@ export class EventBuffer {
   #bytes = 0
   #state: GroupState
   #offset: string
-  /** How much was read and not wanted since the group's offset last moved, in events or entries. */
+  /** Entries and unwanted events that were read since the group's offset last moved. */
   #skipped = 0
+  /** After a gap, reading may never arrive at a pending event. */
+  #hasGap = false
 
   constructor(state: GroupState, deps: BufferDeps) {
     this.#deps = deps
@@ -96,7 +99,8 @@ export class EventBuffer {
   /** A pending event; undefined if the log no longer has it. @throws UnavailableError when the log cannot be read */
   async get(offset: string, signal: AbortSignal): Promise<LoggedEvent | undefined> {
     const id = eventIdOf(offset)
-    while (isAfter(offset, this.#offset) && !this.#closing.signal.aborted) await this.#wakeup.wait()
+    while (isAfter(offset, this.#offset) && !this.#hasGap && !this.#closing.signal.aborted)
+      await this.#wakeup.wait()
     const buffered = this.#pending.get(id)
     if (buffered !== undefined) return buffered.logged
     const { service, source } = this.#deps
@@ -115,9 +119,10 @@ export class EventBuffer {
     const { service, source, onPage } = this.#deps
     const { signal } = this.#closing
     for await (const page of service.eventLog({ type: source.type, after: this.#offset, signal })) {
-      if (page.events.length === 0 && page.offset !== this.#offset) this.#skipped += SKIPPED_MAX
+      this.#skipped += parseOffset(page.offset)[0] - parseOffset(this.#offset)[0]
       for (const logged of page.events) this.#add(logged)
       this.#offset = page.offset
+      this.#hasGap ||= page.gap === true
       this.update(this.#state)
       onPage(page)
       while (this.#isFull() && !signal.aborted) await this.#wakeup.wait()

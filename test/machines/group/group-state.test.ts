@@ -44,7 +44,7 @@ test('the offset stops at the last event for which there is room', () => {
 test('a result under an expired lease is ignored', () => {
   const moved = sync(sync(empty, 'a', 0, range(0, 1)), 'b', 10)
   assert.deepEqual(
-    sync(moved, 'a', 11, { results: [{ lease: 1, offset: '1.1', outcome: 'handled' }] }),
+    sync(moved, 'a', 10, { results: [{ lease: 1, offset: '1.1', outcome: 'handled' }] }),
     moved,
   )
 })

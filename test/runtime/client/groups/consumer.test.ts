@@ -1,5 +1,9 @@
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
+import { createRuntime } from '../../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { newsroom, publish } from '../../../support/newsroom.js'
 import { until } from '../../../support/until.js'
@@ -67,6 +71,22 @@ test('an ended actor is kept until the group has handled its events', async () =
   await w.reaches('handled', 1)
   await w.runtime.advance(120_000)
   assert.equal(await actor.getSnapshot(), undefined)
+})
+
+test('in event time a retry waits in real time', async t => {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-groups-'))
+  t.after(() => rmSync(path, { recursive: true, force: true }))
+  await using runtime = await createRuntime({
+    actors: [newsroom],
+    path,
+    time: 'event',
+    control: false,
+    logger: { warn() {}, error() {} },
+  })
+  const group = await runtime.consumerGroup('readers', newsroom)
+  group.consume(({ attempt }) => assert.equal(attempt, 2), { retry: { initialMs: 10 } })
+  await runtime.replay(newsroom, 'a', { type: 'PUBLISH', news: [{ type: 'rumour' }] }, { at: 5 })
+  await until(async () => (await group.status()).handled || undefined)
 })
 
 test('invalid options are refused by name', async () => {
