@@ -21,6 +21,7 @@ import { historyBench } from './history.js'
 import { idleBench } from './idle.js'
 import { journalBench } from './journal.js'
 import { maintenanceBench } from './maintenance.js'
+import { migrateBench } from './migrate.js'
 import { orderBench } from './order.js'
 import { queuesBench, workersBench } from './queues.js'
 import { recoveryBench } from './recovery.js'
@@ -42,6 +43,7 @@ const benches: readonly Bench[] = [
   conversationBench,
   journalBench,
   searchBench,
+  migrateBench,
   queuesBench,
   workersBench,
   retentionBench,
