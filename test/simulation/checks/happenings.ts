@@ -43,8 +43,6 @@ const EVERYWHERE = [
   'order reset',
   'order fork',
   'order upgrade',
-  'maintenance reset NotHandled',
-  'subscription reopened',
   'result held',
   'message held',
   'order handOff',
@@ -75,6 +73,8 @@ export const EXPECTED: Readonly<Record<Kind, readonly string[]>> = {
     'stop',
     'maintenance batch done',
     'maintenance TRIGGER done',
+    'maintenance reset NotHandled',
+    'subscription reopened',
   ],
   cluster: [
     ...EVERYWHERE,

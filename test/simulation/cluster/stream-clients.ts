@@ -87,6 +87,8 @@ export class StreamClients {
         scheduler.schedule(random.between(0, 2_000), () => streams.publish(id, { command }))
       return
     }
+    // A refusal of an earlier copy says nothing about this one: the actor may exist by now.
+    if (one.refused === 'NotFound') delete one.refused
     const [sentStep, asked] = [scheduler.steps, {}]
     const stopWaiting = scheduler.schedule(random.between(500, 8_000), () => {
       // Nobody remembers what killed before its actor was born: it would kill for ever.
