@@ -3,7 +3,7 @@
  * without it.
  */
 
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Address, parentOf } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
@@ -94,6 +94,13 @@ export function openAtRest(path: string) {
     return openJournal({ path, readOnly: true })
   } catch (error) {
     if (!(error instanceof SetupError) || error.code !== 'JournalMissing') throw error
+    const shard = existsSync(path) ? readdirSync(path).find(name => /^shard-\d+$/.test(name)) : undefined
+    if (shard !== undefined)
+      throw new SetupError(
+        'JournalMissing',
+        `${path} is the directory of a cluster's member: name one of its shards, such as ${join(path, shard)}`,
+        error.details,
+      )
     throw new SetupError(
       'JournalMissing',
       `${error.message}: name the data directory with --path or PERDURE_PATH, or make one with 'perdure start <module> --path ${path}'`,

@@ -261,7 +261,7 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
     compact: () => compactAll(requests),
     backup: async () => {
       throw new UnavailableError(
-        'a cluster is not copied as one: each member copies the journals it keeps (perdure backup on its directory)',
+        'a cluster is not copied as one: back up each shard of a member, as in perdure backup TO --path DIR/shard-0',
         undefined,
         false,
       )
