@@ -117,6 +117,7 @@ async function bundleTypes() {
     },
     plugins: [dts({ dtsOnly: true, tsconfig: false, generator: 'oxc' })],
     external: /^[^./]/,
+    checks: { bundlerTimings: false },
   })
   const { output } = await types.write({ dir: OUT, chunkFileNames: 'types-[hash].d.ts' })
   await types.close()

@@ -10,8 +10,8 @@ import { sabotages } from './sabotage.js'
 import { replayCommand, runSeeds } from './seeds.js'
 import type { SimulationResult } from './simulation.js'
 
-/** How many runs, after which everything that can happen must have happened. */
-const SEEDS = { embedded: 150, cluster: 120 }
+/** Seeds run in rounds until everything that can happen has happened. `npm run soak` runs thousands. */
+const SEEDS = { round: 40, max: 240 }
 const KINDS = ['embedded', 'cluster'] as const
 /** Runs within which a broken promise must be noticed. */
 const SEEDS_TO_NOTICE = 60
@@ -19,16 +19,21 @@ const SEEDS_TO_NOTICE = 60
 suite('the simulation', () => {
   // In a short run those that are seen twice stand for them.
   for (const kind of isFull ? KINDS : [])
-    test(`${SEEDS[kind]} seeds keep every promise: ${kind}`, async t => {
-      // One process: the other tests have the rest of the machine.
-      const summary = await runSeeds({ from: 1, count: SEEDS[kind], workers: 1, kind })
-      const failures = summary.failures.map(
-        ({ seed, failure }) => `${failure}\n  ${replayCommand(seed, kind)}`,
-      )
-      assert.equal(failures.length, 0, failures.join('\n'))
-      assert.equal(summary.seeds, SEEDS[kind])
-      t.diagnostic(`${summary.entries} entries, ${summary.crashes} deaths, ${summary.seconds} s`)
-      const missing = EXPECTED[kind].filter(what => summary.counts[what] === undefined)
+    test(`random runs keep every promise: ${kind}`, async t => {
+      let missing = [...EXPECTED[kind]]
+      for (let from = 1; missing.length > 0 && from <= SEEDS.max; from += SEEDS.round) {
+        // One process: the other tests have the rest of the machine.
+        const summary = await runSeeds({ from, count: SEEDS.round, workers: 1, kind })
+        const failures = summary.failures.map(
+          ({ seed, failure }) => `${failure}\n  ${replayCommand(seed, kind)}`,
+        )
+        assert.equal(failures.length, 0, failures.join('\n'))
+        assert.equal(summary.seeds, SEEDS.round)
+        missing = missing.filter(what => summary.counts[what] === undefined)
+        t.diagnostic(
+          `from seed ${from}: ${summary.crashes} deaths, ${summary.seconds} s; not yet: ${missing}`,
+        )
+      }
       assert.deepEqual(missing, [], 'what never happened was not tested')
     })
 

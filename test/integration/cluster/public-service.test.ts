@@ -79,12 +79,14 @@ test('an order is started, asked, looked at, and its history read', async t => {
   assert.equal(page.body.next, 2)
   const past = await requested(nc, 'whole.history.parcel.p-1', undefined, { 'Perdure-After': '1000' })
   assert.deepEqual(past.body, { ok: true, entries: [] })
+  // Another parcel, since the first ends by itself after a second.
+  await requested(nc, 'whole.ask.parcel.p-0', { type: '$start', input: { to: 'ann' } })
   const end = { type: '$terminate', reason: 'enough' }
   for (const duplicate of [false, true]) {
-    const ended = await requested(nc, 'whole.ask.parcel.p-1', end, { 'Nats-Msg-Id': 'parcel/p-1/end-1' })
+    const ended = await requested(nc, 'whole.ask.parcel.p-0', end, { 'Nats-Msg-Id': 'parcel/p-0/end-1' })
     assert.deepEqual([ended.body.ok, ended.body.id, ended.body.duplicate], [true, 'end-1', duplicate])
   }
-  const dead = await requested(nc, 'whole.get.parcel.p-1')
+  const dead = await requested(nc, 'whole.get.parcel.p-0')
   assert.equal((dead.body.snapshot as View).status, 'stopped')
 })
 
