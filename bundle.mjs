@@ -1,10 +1,10 @@
 /**
- * Bundles what the package ships into `dist/bundle`: `perdure`, `perdure/testing`, `perdure/agents`, the command line and the programs it
- * starts. A start then loads a fifth of the files. Modules that several of them need stand in chunks, so that a process
- * has each of them once; dependencies stay packages of their own. The types are made of those that tsc leaves in `dist`:
- * what a user's compiler reads names no package that only the inside needs.
+ * Bundles the package into `dist/bundle`: `perdure`, `perdure/testing`, `perdure/agents`, the command line and the
+ * programs it starts. Startup then loads a fifth of the files. Shared modules go into chunks, so a process loads each
+ * once; dependencies stay external. Types are bundled from tsc's output in `dist`, so they refer to no package that is
+ * only used internally.
  *
- * Does nothing when no source has changed since the last time.
+ * Does nothing if no source has changed since the last run.
  */
 import {
   existsSync,
@@ -35,7 +35,7 @@ const PROGRAMS = {
   'member-process': 'examples/orders/cluster/member-process.ts',
   'reaper-process': 'runtime/testing/nats-server/reaper-process.ts',
 }
-/** Modules that say which file a thread runs, and the name under which its source map is kept. */
+/** Modules that name a worker thread's entry file, mapped to the name of the thread's source map. */
 const THREADS = {
   'journal/threads/program.ts': 'journal-thread.js',
   'cluster/members/heartbeat-program.ts': 'heartbeat-thread.js',
@@ -50,10 +50,10 @@ const SOURCES = [
   'package.json',
   'bundle.mjs',
 ]
-/** As old as the newest source that may be in the bundle; written last. */
+/** Written last, with the build's start time: sources modified later may be missing from the bundle. */
 const MARK = join(OUT, '.made')
 const OPTIONS = { bundle: true, platform: 'node', target: 'node20', sourcemap: true, logLevel: 'warning' }
-/** Keeps a text out of the source map. */
+/** Keeps an embedded program out of the source map. */
 const NO_SOURCE =
   '\n//# sourceMappingURL=data:application/json,{"version":3,"sources":["thread"],"sourcesContent":[""],"mappings":"AAAA"}'
 
@@ -61,7 +61,7 @@ process.chdir(dirname(fileURLToPath(import.meta.url)))
 writeScope()
 if (!isFresh()) await bundle()
 
-/** What is compiled file by file, for the tests, is one copy of Perdure: its examples' `perdure` is there too. */
+/** Makes `perdure` resolve to the compiled files within `dist`, so that tests and examples load one copy. */
 function writeScope() {
   const exports = {
     '.': './runtime/index.js',
@@ -107,7 +107,7 @@ async function bundle() {
   utimesSync(MARK, begun, begun)
 }
 
-/** Answers the names of the files. */
+/** Returns the names of the files written. */
 async function bundleTypes() {
   const types = await rolldown({
     input: {
@@ -153,7 +153,7 @@ function replaceModules({ onLoad, onResolve }) {
   }))
 }
 
-/** In place of a thread's file its text, with all that it needs but native modules. */
+/** Bundles a worker thread into one string, with all dependencies except native modules. */
 async function textOfThread(name, entry) {
   const { outputFiles } = await build({
     ...OPTIONS,
@@ -163,7 +163,7 @@ async function textOfThread(name, entry) {
     sourcemap: 'external',
     external: ['better-sqlite3', 'msgpackr-extract'],
     minifyWhitespace: true,
-    // The text is told where it stands (actors/here.ts).
+    // The program gets its location from actors/here.ts.
     logOverride: { 'empty-import-meta': 'silent' },
     write: false,
   })

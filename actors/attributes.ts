@@ -1,9 +1,8 @@
 /**
- * What an actor is searched by: values that its definition names, and what is asked of them. The one meaning that both
- * journals give a condition.
+ * Search attributes and the conditions on them, evaluated in the same way by both journals.
  *
- * Values are compared with their like: numbers by size, texts by their code points, false before true. A date is its ISO
- * text, so that one stored as a text is found by a date and the other way round.
+ * Only values of the same type are compared: numbers numerically, strings by code point, false before true. A date
+ * counts as its ISO string, so a date matches a stored string and vice versa.
  */
 
 /** A date is compared as its ISO 8601 text. */
@@ -11,25 +10,25 @@ export type AttributeValue = string | number | boolean | Date
 
 export type Attributes = Readonly<Record<string, AttributeValue>>
 
-/** All that is said of it holds. */
+/** All given operators must match. */
 export interface Comparison<Value = AttributeValue> {
   readonly gt?: Value
   readonly gte?: Value
   readonly lt?: Value
   readonly lte?: Value
-  /** One of them. */
+  /** Equal to any of these values. */
   readonly in?: readonly Value[]
 }
 
 export type Condition = AttributeValue | Comparison
 
-/** By the names of attributes. */
+/** Conditions by attribute name. */
 export type Where = Readonly<Record<string, Condition>>
 
-/** What a definition says of an actor; what is undefined or null is not there. */
+/** What a definition's `attributes` function returns. Undefined and null values are omitted. */
 export type AttributesSaid = Readonly<Record<string, AttributeValue | undefined | null>>
 
-/** Of attributes of those types. */
+/** Conditions typed for the given attributes. */
 export type WhereOf<Found> = {
   readonly [Name in keyof Found]?: NonNullable<Found[Name]> | Comparison<NonNullable<Found[Name]>>
 }
@@ -41,20 +40,20 @@ export function comparable(value: AttributeValue): Comparable {
 }
 
 /**
- * Those that are there, as they are stored. @throws Error for what is no attribute
- * @param bounds how many there may be, and characters of a name or a text
+ * Validates attributes and returns them in stored form, without undefined and null values.
+ * @throws Error for an invalid value, too many attributes, or a name or string that is too long
  */
 export function storedAttributes(
-  said: unknown,
+  given: unknown,
   {
     attributesMax,
     attributeCharsMax,
   }: { readonly attributesMax: number; readonly attributeCharsMax: number },
 ): Attributes {
-  if (typeof said !== 'object' || said === null)
-    throw new Error(`attributes: expected an object, found ${String(said)}`)
+  if (typeof given !== 'object' || given === null)
+    throw new Error(`attributes: expected an object, found ${String(given)}`)
   const stored: Record<string, AttributeValue> = {}
-  for (const [name, value] of Object.entries(said as AttributesSaid)) {
+  for (const [name, value] of Object.entries(given as AttributesSaid)) {
     if (value === undefined || value === null) continue
     if (!isAttributeValue(value))
       throw new Error(
@@ -84,7 +83,7 @@ function shown(value: unknown): string {
 
 const COMPARISONS = new Set(['gt', 'gte', 'lt', 'lte', 'in'])
 
-/** What is wrong with conditions that come from outside; undefined where nothing is. */
+/** Validates untrusted conditions. Returns what was expected, or undefined if they are valid. */
 export function whereProblem(where: unknown): string | undefined {
   if (typeof where !== 'object' || where === null || Array.isArray(where))
     return 'an object, as in {"customer":"ann","total":{"gt":100}}'
@@ -100,12 +99,12 @@ export function whereProblem(where: unknown): string | undefined {
   return undefined
 }
 
-/** A condition, written out. */
+/** Expands a plain value to `{ in: [value] }`. */
 export function comparisonOf(condition: Condition): Comparison {
   return typeof condition === 'object' && !(condition instanceof Date) ? condition : { in: [condition] }
 }
 
-export function fitsWhere(where: Where, attributes: Attributes = {}): boolean {
+export function matchesWhere(where: Where, attributes: Attributes = {}): boolean {
   for (const name in where) {
     const value = Object.hasOwn(attributes, name) ? attributes[name] : undefined
     if (value === undefined || !fits(comparisonOf(where[name]!), comparable(value))) return false
@@ -123,7 +122,7 @@ function fits({ gt, gte, lt, lte, in: these }: Comparison, value: Comparable): b
   )
 }
 
-/** Below 0 when the first comes first; undefined for two that are not alike. */
+/** Negative if `one` sorts first; undefined if the types differ. */
 function order(one: Comparable, bound: AttributeValue): number | undefined {
   const other = comparable(bound)
   if (typeof one !== typeof other) return undefined
@@ -131,7 +130,7 @@ function order(one: Comparable, bound: AttributeValue): number | undefined {
   return Number(one) - Number(other)
 }
 
-/** By code points, as the bytes of UTF-8 are ordered: JavaScript's own order differs beyond U+FFFF. */
+/** Compares by code point, which is UTF-8 byte order. JavaScript's own order differs above U+FFFF. */
 export function compareTexts(one: string, other: string): number {
   const length = Math.min(one.length, other.length)
   for (let at = 0; at < length; at++) {
@@ -141,7 +140,7 @@ export function compareTexts(one: string, other: string): number {
   return one.length - other.length
 }
 
-/** Halves of a pair stand for what comes after all single ones. */
+/** Surrogates sort after all other code units. */
 function rank(unit: number): number {
   return unit >= 0xd800 && unit < 0xe000 ? unit + 0x10000 : unit
 }

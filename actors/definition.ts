@@ -1,4 +1,7 @@
-/** A definition as the engine sees it: a logic with a type, a version and policies. Made by `defineActor` and `workflow`. */
+/**
+ * A definition as the engine sees it: a logic with a type, a version and policies. Made by `defineActor` and
+ * `workflow`.
+ */
 
 import type { ActorEvent } from './command.js'
 import type { Effect } from './effect.js'
@@ -11,7 +14,6 @@ export const behaviour: unique symbol = Symbol.for('perdure.behaviour')
 
 export interface Behaviour {
   readonly type: string
-  /** What it was made from. */
   readonly kind: 'machine' | 'store' | 'workflow'
   /** The given version, or the fingerprint. */
   readonly version: string
@@ -22,15 +24,15 @@ export interface Behaviour {
   /** Hash of structure and source code of the functions. */
   readonly sources: string
   readonly logic: ActorLogic
-  /** Of a store: the types of events it takes. */
+  /** Stores only: the event types that the store accepts. */
   readonly storeEvents?: readonly string[]
-  /** How its machine is stepped; absent if it is no machine. */
+  /** How the machine is executed; absent for other kinds. */
   readonly executor?: Executor
-  /** Makes the input for an actor that gets a message before it was started; absent: such a message is refused. */
+  /** Returns the input for an actor that gets a message before it was started. If absent, such a message is refused. */
   readonly create?: (key: string) => unknown
   /** Named functions of a state that other actors and clients may call. */
   readonly selectors: Readonly<Record<string, (snapshot: ActorSnapshot, nowMs: number) => unknown>>
-  /** What its actors are searched by. */
+  /** Computes the search attributes of an actor. */
   readonly attributes?: SearchedBy
   /** Older versions, for actors that were started on them. */
   readonly previous: readonly Behaviour[]
@@ -38,14 +40,14 @@ export interface Behaviour {
   /** Which ended actors a start replaces; absent: none. */
   readonly reopen?: 'ended' | 'failed'
   readonly unhandled: 'ignore' | 'refuse'
-  /** What asks it to come to an end. Absent: its logic is asked. */
+  /** The event that requests cancellation. If absent, the logic's own `cancel` is used. */
   readonly cancelEvent?: ActorEvent
   readonly snapshotEvery: number
-  /** How long an actor is kept after its end; undefined: for ever. */
+  /** How long an actor is kept after it has ended; undefined: forever. */
   readonly retainMs?: number
   /** The part of a history that is kept: the newest `entries`, and all entries younger than `ms`. Absent: all. */
   readonly keep?: { readonly entries?: number; readonly ms?: number }
-  /** Return what is wrong with an input or an event, or undefined. They run before a command is accepted, not in a step. */
+  /** Validators return a problem, or undefined. They run before a command is accepted, not in a step. */
   checkInput(input: unknown): Promise<string | undefined> | string | undefined
   checkEvent(event: ActorEvent): Promise<string | undefined> | string | undefined
 }
@@ -71,13 +73,13 @@ export interface Resumed extends Pick<ActorRecord, 'state' | 'invocations' | 'ti
 }
 
 export interface SearchedBy {
-  /** Code of the definition: to be run within a step, or as one is. */
+  /** User code: call it within a step or another deterministic window. */
   of(snapshot: ActorSnapshot): unknown
-  /** What changes with the code. */
+  /** Changes when the code of `of` changes. */
   readonly fingerprint: string
 }
 
-/** By plans compiled from the machine, or by XState's own interpreter, with the reason. */
+/** Compiled plans, or XState's own interpreter with the reason why the machine was not compiled. */
 export type Executor = { readonly kind: 'compiled' } | { readonly kind: 'reference'; readonly reason: string }
 
 /** What `defineActor` returns, without its types. */

@@ -3,7 +3,7 @@
  * meant for programs; `retryable` tells whether the same call may succeed later without a change.
  */
 
-import { nearestFirst } from './likeness.js'
+import { nearestFirst } from './similar-names.js'
 
 /** Codes of errors about one request to one actor. */
 export const requestErrorCodes = [

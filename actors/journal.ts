@@ -62,7 +62,7 @@ export interface Journal extends CommitLog {
   /** Losses that are not counted in records yet, oldest first. */
   losses(): readonly Loss[]
   /** A cursor over all actors with work to do. */
-  owing(): WorkCursor
+  pendingWork(): WorkCursor
   /**
    * An actor's entries after `after`, in order: at most `limit`, and none after the one that reaches `bytesMax` encoded bytes (default: `pageBytesMax`).
    * Only an empty page is the end.
@@ -109,14 +109,14 @@ export interface Journal extends CommitLog {
   /** Size of all files. */
   bytes(): number
   /** Commits that are durable but not written into tables yet. */
-  unsettled(): Unsettled
+  backlog(): JournalBacklog
   /**
    * Copies the journal as of one commit into a new or empty directory, without stopping work. After a failure nothing remains.
    * @throws SetupError when that fails; the signal's reason.
    */
   backup(directory: string, options?: { readonly signal?: AbortSignal }): Promise<BackedUp>
   /** To be called in a pause between commits: brings the tables up to date, now or soon after. Reads do not depend on it. */
-  settle(): void
+  materialize(): void
   /** Writes everything to the files, for processes that read them. */
   flush(): void
   close(): void
@@ -162,7 +162,7 @@ export interface StoredCommit extends Omit<Commit, 'records' | 'pending' | 'remo
   readonly records: readonly ActorRecord[]
 }
 
-export interface Unsettled {
+export interface JournalBacklog {
   readonly segments: number
   readonly bytes: number
   /** `at` of the oldest of them; undefined when there is none. */

@@ -3,14 +3,14 @@
  * values (docs/limits.md).
  */
 
-import { type CareLimits, careLimits } from './care-limits.js'
 import { type ClusterLimits, clusterLimits } from './cluster-limits.js'
 import { SetupError } from './errors.js'
 import { type ImageLimits, imageLimits } from './image-limits.js'
 import { type PatchLimits, patchLimits } from './patch-limits.js'
 import { type QueueLimits, queueLimits } from './queues.js'
+import { type SafeguardLimits, safeguardLimits } from './safeguard-limits.js'
 
-export interface Limits extends QueueLimits, CareLimits, ClusterLimits, ImageLimits, PatchLimits {
+export interface Limits extends QueueLimits, SafeguardLimits, ClusterLimits, ImageLimits, PatchLimits {
   /** Encoded bytes of a type, key or child id, which is one token of a NATS subject. */
   readonly addressTokenBytesMax: number
   /** Characters of a command id. */
@@ -127,7 +127,7 @@ export interface Limits extends QueueLimits, CareLimits, ClusterLimits, ImageLim
   /** Commits that may wait to be written into tables, and their bytes; beyond that commits write tables first. */
   readonly unsettledSegmentsMax: number
   readonly unsettledBytesMax: number
-  /** The same for all journals that one thread writes, including states restored from differences. */
+  /** Bytes that may wait in all journals of one writer thread together, including states restored from patches. */
   readonly unsettledSharedBytesMax: number
   /** Entries written into tables at a time, which a new commit may have to wait for. */
   readonly settleSliceEntriesMax: number
@@ -329,7 +329,7 @@ export const limits: Limits = {
   remoteAwayMsMax: 20_000,
   remoteRetryInitialMs: 25,
   remoteRetryMsMax: 1_000,
-  ...careLimits,
+  ...safeguardLimits,
   ...clusterLimits,
   ...imageLimits,
   ...patchLimits,

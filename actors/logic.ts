@@ -108,7 +108,7 @@ export interface StartSource {
   readonly actorType: string
 }
 
-/** The same task for each item of an array. Its output is a settled result for each item, in order. */
+/** Runs one task for each item of an array. Its output is a settled result for each item, in order. */
 export interface EachSource {
   readonly kind: 'each'
   readonly of: TaskSource
@@ -127,7 +127,7 @@ export interface ActivityCall {
   readonly signal: AbortSignal
   /** From 1. Repetitions after a crash count. */
   readonly attempt: number
-  /** The same for all attempts of one invocation, and different from that of any other. */
+  /** Unique to the invocation, and stable across its attempts. */
   readonly idempotencyKey: string
   /** Reports that the attempt is alive, with details for the next attempt. */
   heartbeat(details?: unknown): void

@@ -87,7 +87,7 @@ export interface Timer {
   readonly instance?: InstanceId
   /** Position of the entry that has set it. Among timers due at the same moment, the one set first fires first. */
   readonly position?: number
-  /** The same where that does not say it: stands in its stead. */
+  /** Orders the timer instead of `position` where that would give the wrong order (place.ts). */
   readonly place?: Place
 }
 

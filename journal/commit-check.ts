@@ -1,8 +1,8 @@
-/** What every implementation asks of a commit before it takes it. */
+/** Checks that every journal implementation applies to a commit before appending it. */
 import type { Address } from '../actors/address.js'
 import type { Commit } from '../actors/commit.js'
 
-/** @throws Error when it is no commit that may follow `position`: the engine's mistake, nothing is written. */
+/** @throws Error if the commit cannot follow `position`. That is a bug in the engine; nothing is written. */
 export function checkCommit(commit: Commit, position: number, hasLetter: (id: string) => boolean): void {
   if (commit.first !== position + 1)
     throw new Error(`a commit begins at position ${commit.first}: expected ${position + 1}`)

@@ -1,4 +1,4 @@
-/** One page of a history while it is gathered: never more entries than asked for, and few past its bytes. */
+/** Collects one page of history. The entry limit is strict; the byte limit may be exceeded by the last entry. */
 import type { JournalEntry } from '../actors/commit.js'
 
 export class EntryPage {

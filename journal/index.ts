@@ -1,4 +1,4 @@
-/** The room's face: all that the runtime may import from here. */
+/** Everything that the runtime may import from `journal/`. */
 export { restoreJournal } from './backup/backup.js'
 export { type Holder, holdJournals } from './files/hold.js'
 export { ImageFiles } from './image/image-files.js'

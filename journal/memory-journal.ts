@@ -1,8 +1,8 @@
 /**
- * The journal in memory: what a runtime without a path has, and what the SQLite one is tested against. It is
- * deliberately dumb: it keeps what it is given and searches it from end to end.
+ * The in-memory journal, and the reference model against which the SQLite journal is tested. Deliberately simple: it
+ * keeps every commit and searches linearly.
  *
- * Invariant: nothing it took or gave is shared with the caller.
+ * Invariant: it shares no objects with its callers.
  */
 
 import { type Address, idOf, parentOf, rootOf } from '../actors/address.js'
@@ -19,6 +19,7 @@ import type {
   DueActor,
   EndedActor,
   Journal,
+  JournalBacklog,
   KeptLetter,
   ListedActor,
   ListFilter,
@@ -27,7 +28,6 @@ import type {
   Shares,
   StoredCommit,
   StoredRecord,
-  Unsettled,
   WorkCursor,
 } from '../actors/journal.js'
 import { limits } from '../actors/limits.js'
@@ -36,7 +36,7 @@ import type { StateAt } from '../actors/logged-commit.js'
 import type { ActorRecord } from '../actors/record.js'
 import { checkCommit } from './commit-check.js'
 import { EntryPage } from './entry-page.js'
-import { type JournalPlace, nowhere, placeAfter } from './journal-place.js'
+import { emptyMetadata, type JournalMetadata, metadataAfter } from './journal-metadata.js'
 import { letterId } from './letter-id.js'
 import { byAddress, byKind, listedActor, matches } from './query.js'
 import { keptSnapshots } from './snapshots.js'
@@ -56,7 +56,7 @@ export class MemoryJournal implements Journal {
   #fingerprints = new Map<string, string>()
   #attributes = new Map<string, AttributesEntered>()
   #position = 0
-  #place: JournalPlace = nowhere
+  #metadata: JournalMetadata = emptyMetadata
 
   readonly wasKilled = false
   readonly historyFrom = 1
@@ -74,7 +74,7 @@ export class MemoryJournal implements Journal {
     this.#pending = pending
     this.#position += kept.entries.length
     this.#commits.push({ ...rest, records: records.map(change => change.record), last: this.#position })
-    this.#place = placeAfter(this.#place, kept, at)
+    this.#metadata = metadataAfter(this.#metadata, kept, at)
     const settled = new Set(kept.settledLetters.map(letter => letter.id))
     this.#letters = this.#letters.filter(letter => !settled.has(letter.id))
     kept.deadLetters.forEach((letter, ordinal) => {
@@ -93,15 +93,15 @@ export class MemoryJournal implements Journal {
   }
 
   taken(): readonly InboxPosition[] {
-    return this.#place.taken
+    return this.#metadata.taken
   }
 
   losses(): readonly Loss[] {
-    return this.#place.losses
+    return this.#metadata.losses
   }
 
   get logPosition(): LogPosition | undefined {
-    return this.#place.log
+    return this.#metadata.log
   }
 
   read(address: Address): StoredRecord | undefined {
@@ -129,7 +129,7 @@ export class MemoryJournal implements Journal {
     return earliest === Number.POSITIVE_INFINITY ? undefined : earliest
   }
 
-  owing(): WorkCursor {
+  pendingWork(): WorkCursor {
     let after: Address = ''
     const next = (limit: number) => {
       const page = [...this.#actors.values()]
@@ -290,7 +290,7 @@ export class MemoryJournal implements Journal {
     return 0
   }
 
-  unsettled(): Unsettled {
+  backlog(): JournalBacklog {
     return { segments: 0, bytes: 0, since: undefined }
   }
 
@@ -300,7 +300,7 @@ export class MemoryJournal implements Journal {
     })
   }
 
-  settle(): void {}
+  materialize(): void {}
 
   flush(): void {}
 

@@ -1,11 +1,10 @@
-/** What a list query asks of one actor: the one meaning that every implementation gives it. */
+/** Matching and ordering for list queries, shared by all journal implementations. */
 import { encodeToken, parentOf } from '../actors/address.js'
-import { fitsWhere } from '../actors/attributes.js'
+import { matchesWhere } from '../actors/attributes.js'
 import type { RecordIndex } from '../actors/commit.js'
 import type { ActorCount, ListedActor, ListFilter, Shares } from '../actors/journal.js'
 import type { ActorRecord } from '../actors/record.js'
 
-/** Whether an actor is among those asked for. */
 export function matches(query: ListFilter, actor: ListedActor): boolean {
   if (query.type !== undefined && !actor.address.startsWith(`${encodeToken(query.type)}/`)) return false
   if (query.roots === true && parentOf(actor.address) !== undefined) return false
@@ -15,11 +14,10 @@ export function matches(query: ListFilter, actor: ListedActor): boolean {
   if (query.retrying !== undefined && query.retrying !== (actor.retrying === true)) return false
   if (query.tag !== undefined && !actor.tags.includes(query.tag)) return false
   if (query.idleSince !== undefined && actor.at > query.idleSince) return false
-  if (query.where !== undefined && !fitsWhere(query.where, actor.attributes)) return false
+  if (query.where !== undefined && !matchesWhere(query.where, actor.attributes)) return false
   return query.state === undefined || statePaths(actor.value).includes(query.state)
 }
 
-/** An actor as lists show it. */
 export function listedActor(
   { address, status, version, seq, at }: Pick<ActorRecord, 'address' | 'status' | 'version' | 'seq' | 'at'>,
   { value, tags, quarantined, retrying, attributes }: RecordIndex,
@@ -34,7 +32,7 @@ export function listedActor(
   }
 }
 
-/** All shares at once, for whoever needs the answer now. */
+/** Runs an incremental query to completion, synchronously. */
 export function atOnce<Result>(shares: Shares<Result>): Result {
   for (;;) {
     const share = shares.next()
@@ -52,14 +50,14 @@ export function statePaths(value: unknown): string[] {
   ])
 }
 
-/** Addresses in the order of their UTF-16 units; they are ASCII, so it is SQLite's order of bytes as well. */
+/** Compares UTF-16 units. Addresses are ASCII, so this is also SQLite's byte order. */
 export function byAddress(a: { readonly address: string }, b: { readonly address: string }): number {
   return compare(a.address, b.address)
 }
 
 type Kind = Pick<ActorCount, 'type' | 'version' | 'status'>
 
-/** By type, version and status, as an index would have it. */
+/** Orders by type, version and status, like the SQL index. */
 export function byKind(a: Kind, b: Kind): number {
   return (
     compare(encodeToken(a.type), encodeToken(b.type)) ||

@@ -1,15 +1,15 @@
 /**
- * Which persisted snapshots of an actor are kept: the last two, against damage, and far back the first of each
- * so many entries, which is what a look into the past folds from.
+ * Retention of persisted snapshots. The newest two are kept for recovery from damage, and one per block of entries as a
+ * starting point for reading past states.
  */
 
-/** The newest that are kept, whatever their seq. */
+/** Number of newest snapshots that are always kept. */
 export const SNAPSHOTS_KEPT = 2
 
-/** Of each so many entries, but the first so many, the first persisted snapshot stays. */
+/** The first snapshot in each block of this many entries is kept, except in the first block. */
 export const MILESTONE_ENTRIES = 10_000
 
-/** Those to keep, of snapshots in order of their seq. */
+/** @param all sorted by seq. */
 export function keptSnapshots<Snapshot extends { readonly seq: number }>(
   all: readonly Snapshot[],
 ): readonly Snapshot[] {

@@ -16,7 +16,7 @@ export interface ActivityArguments<Input, Live extends EventObject = EventObject
   signal: AbortSignal
   /** Starts at 1. An attempt that is repeated after a crash has the next number. */
   attempt: number
-  /** The same for all attempts of an invocation, and unique to that invocation. */
+  /** Unique to the invocation, and stable across its attempts. */
   idempotencyKey: string
   /** Reports that the attempt is still running. The details are passed to the next attempt. */
   heartbeat(details?: unknown): void

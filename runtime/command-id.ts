@@ -1,7 +1,7 @@
-/** Ids of commands that nobody named: for whoever gives one, in this process or for a runtime elsewhere. */
+/** Generates ids for commands whose sender gave none, in local and remote clients. */
 import { randomUUID } from 'node:crypto'
 
-/** A command id nobody had before, in any process. */
+/** Unique across processes. */
 export function mintCommandId(): string {
   return randomUUID()
 }

@@ -1,6 +1,4 @@
-/**
- * The composition root: the one place where the engine meets the real clock, minted ids and the process.
- */
+/** The composition root: wires the engine to the real clock, id generation and the process. */
 
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
@@ -32,47 +30,52 @@ import { visibleLines } from './visible-text.js'
 const DEFAULT_PATH = './data'
 
 export interface RuntimeOptions {
-  /** What actors there may be. */
+  /** The actor definitions to run. */
   readonly actors: readonly AnyDefinition[]
-  /** The data directory; made when missing, held exclusively. `./data` when absent. */
+  /** The data directory, created if missing and locked exclusively. Default: `./data`. */
   readonly path?: string
-  /** Other bounds than the defaults. */
+  /** Overrides for the default limits. */
   readonly limits?: Partial<Limits>
-  /** Where warnings and failures go: a pino logger, or one like it. JSON lines on stderr when absent. */
+  /** A pino-compatible logger for warnings and errors. Default: JSON lines on stderr. */
   readonly logger?: HostLogger
-  /** Start although the journal has lost its end, and go on from what is left. */
+  /** Start even if the journal has lost its last commits, and continue without them. */
   readonly acceptLoss?: boolean
-  /** Told when the journal failed under the running runtime. It takes nothing more; stop it, and start a new one. */
+  /** Called if the journal fails. The runtime then accepts no more commands: stop it and start a new one. */
   readonly onFailed?: (error: Error) => void
-  /** Count for Prometheus; `runtime.metrics()` then answers its text format. Off when absent. */
+  /** Collect metrics, which `runtime.metrics()` returns in Prometheus text format. Default: off. */
   readonly metrics?: boolean
-  /** Make OpenTelemetry spans, by that tracer, or by the one of the registered SDK; their context is journaled. Off when absent. */
+  /**
+   * Create OpenTelemetry spans with the given tracer, or with that of the registered SDK if `true`. Trace context is
+   * stored in the journal. Default: off.
+   */
   readonly tracing?: boolean | Tracer
   /**
-   * Make an actor again of its entries now and then and compare: once a second at the most, in at most 1 % of all time
-   * (`verifyEveryMs`, `verifyPercentMax`). A difference is logged and counted; with `quarantine` its actor rests too. On,
-   * and telling only, when absent; `false` for off.
+   * Periodically replay a sampled actor and compare it with its committed state: at most once per second and 1% of the
+   * time (`verifyEveryMs`, `verifyPercentMax`). A difference is logged and counted; with `quarantine` the actor is also
+   * quarantined. Default: on, without quarantine.
    */
   readonly verify?: boolean | VerifyOptions
-  /** Let the command line and other processes of this user in (`connect`), by a socket in the data directory. On when absent. */
+  /**
+   * Open a socket in the data directory for the command line and this user's other processes (`connect`). Default: on.
+   */
   readonly control?: boolean
   /** Limits of queues, and which of them only workers may run; `'elsewhere'` for all. Absent: a queue without a worker runs here. */
   readonly queues?: QueueSettings
-  /** Be one member of a cluster instead: actors are sharded over its members, by NATS JetStream. Embedded when absent. */
+  /** Run as a member of a cluster, which shards actors over NATS JetStream. Default: embedded. */
   readonly cluster?: ClusterSettings
-  /** Show chosen actors to Stately's inspector, and on a page of its own. Off when absent. */
+  /** Show selected actors in Stately's inspector and on a built-in page. Default: off. */
   readonly inspect?: InspectOptions
   /**
-   * `'event'`: events bring the time at which they happened, for input that is read from a file or a queue (`EventTimeRuntime`).
-   * Embedded only. The machine's clock when absent.
+   * `'event'`: each event carries its own timestamp, for input read from a file or queue (`EventTimeRuntime`). Embedded
+   * only. Default: the system clock.
    */
   readonly time?: 'event'
 }
 
 /**
- * Starts a runtime on a data directory: embedded, or a member of a cluster.
- * @throws SetupError for definitions that cannot be meant, a directory held or not writable, a journal that
- * is newer, damaged or shorter than it was.
+ * Starts a runtime on a data directory, embedded or as a cluster member.
+ * @throws SetupError for invalid definitions, a locked or unwritable directory, or a journal that is too new, damaged
+ *   or truncated.
  */
 export function createRuntime(options: RuntimeOptions & { readonly time: 'event' }): Promise<EventTimeRuntime>
 export function createRuntime(options: RuntimeOptions): Promise<Runtime>
@@ -87,10 +90,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   )
 }
 
-/**
- * Embedded, with the disk in a thread of its own or not. Without it a runtime starts in a fraction of the time, and
- * whoever runs it waits for its disk.
- */
+/** Without `ownThread` the runtime starts much faster, but disk writes block the calling thread. */
 export async function createEmbeddedRuntime(
   options: RuntimeOptions,
   disk: { readonly ownThread: boolean },
@@ -107,7 +107,7 @@ export async function createEmbeddedRuntime(
   return runtime
 }
 
-/** Nothing of NATS is loaded where no cluster is asked for. */
+/** Imports the cluster code lazily, so that embedded programs do not load NATS. */
 async function createMemberRuntime(options: RuntimeOptions, cluster: ClusterSettings): Promise<Runtime> {
   const { actors, path = DEFAULT_PATH, inspect } = options
   const { createMember } = await import('./member/compose-cluster.js')
@@ -140,7 +140,7 @@ async function createMemberRuntime(options: RuntimeOptions, cluster: ClusterSett
   return member
 }
 
-/** Lets in those who may write in the data directory, to all there is. */
+/** Grants full access to any process that can write to the data directory. */
 function openControl(
   runtime: Pick<EmbeddedRuntime, 'api' | 'handlerDeps'>,
   { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
@@ -150,7 +150,7 @@ function openControl(
   return openControlSocket({ directory: path ?? DEFAULT_PATH, handler, clock, limits, logger })
 }
 
-/** Loaded only where wanted. What cannot be inspected as asked does not run. */
+/** Imports the inspector lazily. If it cannot start, the runtime is stopped. */
 async function beginInspection(
   inspect: InspectOptions,
   runtime: Pick<EmbeddedRuntime, 'bindings' | 'inspectUrl' | 'stop'>,
@@ -209,7 +209,7 @@ function verifyOf({ verify = true }: RuntimeOptions): { verify?: VerifyOptions }
   return { verify: verify === true ? {} : verify }
 }
 
-/** Loaded only where wanted: who does not count does not wait for it to load. */
+/** Imported lazily, to keep startup fast without metrics. */
 async function metricsFor({ metrics, actors }: RuntimeOptions): Promise<{ metrics?: EngineMetrics }> {
   if (metrics !== true) return {}
   const { EngineMetrics } = await import('./observe/metrics/engine-metrics.js')
@@ -225,12 +225,12 @@ async function tracingFor({ tracing }: RuntimeOptions, logger: HostLogger): Prom
   return { tracing: new Tracing(tracing === true ? trace.getTracer('perdure') : tracing, onFault) }
 }
 
-/** This process, as the next one that wants its directory is told. */
+/** Identifies this process as the holder of a directory lock. */
 export function thisProcess() {
   return { pid: process.pid, host: hostname(), program: process.argv.slice(0, 3).join(' ') }
 }
 
-/** Warnings and failures as JSON lines on stderr, in pino's form. */
+/** Logs warnings and errors to stderr as JSON lines in pino's format. */
 export function quietLogger(): HostLogger {
   const clock = new SystemClock()
   const write = (level: number, facts: object, msg: string) => {
@@ -243,7 +243,7 @@ export function quietLogger(): HostLogger {
   }
 }
 
-/** Ids in the order they are asked for: what a test wants. */
+/** Deterministic ids for tests. */
 export function sequentialIds(prefix: string): () => string {
   let last = 0
   return () => `${prefix}-${++last}`

@@ -1,6 +1,4 @@
-/**
- * Composes a client of a runtime in another process: its wire, its definitions, this process's clock.
- */
+/** Builds a client for a runtime in another process from a transport, the definitions and the local clock. */
 
 import { resolve } from 'node:path'
 import { type Limits, limitsWith } from '../actors/limits.js'
@@ -14,7 +12,7 @@ import { Bindings } from './engine/step/bindings.js'
 import type { HostLogger } from './observe/observer.js'
 import { SystemClock } from './system-clock.js'
 
-/** Where the runtime is: on a data directory of this machine, or a cluster. */
+/** Selects the runtime: by a local data directory, or by the servers of a cluster. */
 export type ConnectOptions = ConnectCommon & (ConnectPath | ConnectServers)
 
 interface ConnectPath {
@@ -23,29 +21,31 @@ interface ConnectPath {
   readonly servers?: undefined
 }
 
-/** The servers of NATS that a cluster stands on, and what lets this client in there. */
+/** The cluster's NATS servers and the credentials for them. */
 interface ConnectServers extends ClusterOptions {
   readonly path?: undefined
 }
 
 interface ConnectCommon {
-  /** The actors this client means to speak to, with the versions whose states it can read. */
+  /** The definitions this client uses, including all versions whose states it must read. */
   readonly actors: readonly AnyDefinition[]
-  /** Other bounds than the defaults. */
+  /** Overrides for the default limits. */
   readonly limits?: Partial<Limits>
-  /** Where is said that a listener threw. JSON lines on stderr when absent. */
+  /** Receives errors thrown by listeners. Default: JSON lines on stderr. */
   readonly logger?: HostLogger
 }
 
 /**
- * A client of the runtime that runs on a data directory, in this process or another, or of a cluster. Its handles are
- * a runtime's own: predicates are judged here, over every state; selectors are answered there. A runtime that is
- * stopped or killed, or a shard whose owner is, is waited for (`limits.remoteAwayMsMax`): commands are given again under
- * their ids, what is followed goes on after the last state heard. What an actor `emit`s meanwhile is not heard.
- * @throws PerdureError `Unavailable` when no runtime runs there, no server or no member answers, or none of a type's
- * versions is known to both; `NotFound` for a type it does not have. SetupError for definitions that cannot be meant,
- * for one whose structure differs from what runs there under the same version, and for a cluster that lets nobody in
- * or is not there.
+ * Connects to a cluster, or to the runtime on a data directory, in this process or another. Handles work like those of
+ * a runtime: predicates are evaluated in the client for every state, selectors in the runtime.
+ *
+ * If the runtime or a shard's owner stops or is killed, the client waits up to `limits.remoteAwayMsMax`. It then
+ * resends commands with the same ids, and resumes subscriptions after the last state received. Events that an actor
+ * `emit`s meanwhile are missed.
+ * @throws PerdureError `Unavailable` if no runtime, server or member responds, or the two sides share no version of a
+ *   type; `NotFound` for a type that the runtime does not have.
+ * @throws SetupError for invalid definitions, a definition whose structure differs from the runtime's under the same
+ *   version, or a cluster that denies access or does not exist.
  */
 export async function connect(options: ConnectOptions): Promise<Client> {
   const bindings = new Bindings(options.actors, { builtIn: builtInDefinitions() })
@@ -54,11 +54,11 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   const logger = options.logger ?? quietLogger()
   const deps = { bindings, clock, limits, logger, mintId: mintCommandId }
   if (options.servers !== undefined) {
-    // An embedded program loads nothing of NATS.
+    // Imported lazily, so that embedded programs do not load NATS.
     const { connectToCluster } = await import('./member/connect-cluster.js')
     return connectToCluster({ ...deps, cluster: options })
   }
-  // A program that runs actors and asks none elsewhere loads nothing of this either.
+  // Imported lazily too, for programs that never connect.
   const [{ controlApi }, { assertUnderstood, RemoteClient }, { RemoteService }] = await Promise.all([
     import('./api/control/control-api.js'),
     import('./client/remote/remote-client.js'),

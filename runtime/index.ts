@@ -1,6 +1,4 @@
-/**
- * `perdure`: what a program imports.
- */
+/** The public exports of `perdure`. */
 export { PerdureError, type RequestErrorCode, SetupError, type SetupErrorCode } from '../actors/errors.js'
 export type { QueueOptions } from '../actors/queues.js'
 export type {

@@ -1,7 +1,7 @@
-/** The version of this package, as its package.json says. */
+/** Reads this package's version from its package.json. */
 import { existsSync, readFileSync } from 'node:fs'
 
-/** Looked for upwards, since the compiled files lie at a depth of their own. */
+/** Searches upwards, because the depth of the compiled files varies. */
 export function packageVersion(): string {
   for (let directory = new URL('.', import.meta.url); ; directory = new URL('..', directory)) {
     const file = new URL('package.json', directory)

@@ -1,32 +1,32 @@
 /**
- * The real clock. `now` follows the wall clock when that runs ahead. When that is set back, `now` goes on by the steady clock,
- * so that whoever waits for a time waits no longer, and comes back to the wall clock by a thousandth of what passes.
+ * The real clock. `now` follows the wall clock forwards. If the wall clock is set back, `now` continues on the
+ * monotonic clock, so that waits do not get longer, and runs 0.1% slow until the two agree again.
  */
 import type { Clock } from '../actors/clock.js'
 
 /**
- * A longer delay is reached in steps of that: Node's timers take no more than 2^31 ms, and they stand still
- * while the machine sleeps. When it wakes, what the wall clock says is due is noticed within one step.
+ * Longer delays are split into steps, because Node's timers are limited to 2^31 ms and pause while the machine sleeps.
+ * After a wake-up, alarms that are due by the wall clock fire within one step.
  */
 const TIMER_STEP_MS_MAX = 30_000
-/** How fast `now` goes while it is ahead of the wall clock: so little slower that a wait of an hour takes 4 s more. */
+/** The rate of `now` while it is ahead of the wall clock. A wait of one hour takes 4 s longer. */
 const AHEAD_PACE = 0.999
-/** Node's timers go by whole milliseconds, and may ring by a part of one too soon. */
+/** Node's timers have millisecond resolution and may fire a fraction early. */
 const EARLY_MS = 1
 
 /**
- * Alarms of one and the same delay: they are due in the order in which they were set, so one of Node's timers
- * serves them all. Most are time-outs that are taken back long before they are due.
+ * Alarms with the same delay are due in insertion order, so they share one Node timer. Most are timeouts that are
+ * cancelled long before they are due.
  *
- * A chain, and no set: a set under such traffic copies itself every few hundred alarms, and what it leaves behind keeps
- * alive all they speak of until the next full collection (measured with the ends of waits in followers.ts: 11.5 → 8.6 %
- * of all that is allocated outlived two collections).
+ * A linked list, because a `Set` with this much churn rehashes every few hundred alarms, and its old tables retain the
+ * callbacks until the next full collection (measured with the timeouts in followers.ts: the share of allocations that
+ * survive two collections fell from 11.5% to 8.6%).
  */
-interface Line {
+interface AlarmList {
   readonly delayMs: number
   first: Alarm | undefined
   last: Alarm | undefined
-  /** Number of the alarm set last. */
+  /** Sequence number of the newest alarm. */
   made: number
   timer: NodeJS.Timeout | undefined
 }
@@ -34,19 +34,19 @@ interface Line {
 interface Alarm {
   readonly due: number
   readonly dueElapsed: number
-  /** Within its line, from 1. */
+  /** Sequence number within its list, from 1. */
   readonly number: number
-  /** Undefined once it rang or was taken back. */
+  /** Undefined once it has fired or was cancelled. */
   task: (() => void) | undefined
   before: Alarm | undefined
   after: Alarm | undefined
 }
 
 export class SystemClock implements Clock {
-  /** The wall clock as it was last followed, and the steady one at that moment. */
+  /** The last accepted wall clock reading, and the monotonic time of that reading. */
   #wall = Date.now()
   #elapsed = performance.now()
-  readonly #lines = new Map<number, Line>()
+  readonly #lists = new Map<number, AlarmList>()
 
   now(): number {
     return this.#nowAt(performance.now())
@@ -67,10 +67,10 @@ export class SystemClock implements Clock {
 
   after(delayMs: number, task: () => void): () => void {
     const elapsed = performance.now()
-    const line = this.#lines.get(delayMs) ?? this.#begin(delayMs)
-    const { last } = line
+    const list = this.#lists.get(delayMs) ?? this.#begin(delayMs)
+    const { last } = list
     const due = this.#nowAt(elapsed) + delayMs
-    const number = ++line.made
+    const number = ++list.made
     const alarm: Alarm = {
       due,
       dueElapsed: elapsed + delayMs,
@@ -79,11 +79,11 @@ export class SystemClock implements Clock {
       before: last,
       after: undefined,
     }
-    if (last === undefined) line.first = alarm
+    if (last === undefined) list.first = alarm
     else last.after = alarm
-    line.last = alarm
+    list.last = alarm
     return () => {
-      if (taken(line, alarm) !== undefined && line.first === undefined) this.#end(line)
+      if (unlink(list, alarm) !== undefined && list.first === undefined) this.#end(list)
     }
   }
 
@@ -96,51 +96,51 @@ export class SystemClock implements Clock {
     setImmediate(task)
   }
 
-  #begin(delayMs: number): Line {
-    const line: Line = { delayMs, first: undefined, last: undefined, made: 0, timer: undefined }
-    this.#lines.set(delayMs, line)
-    this.#arm(line, delayMs)
-    return line
+  #begin(delayMs: number): AlarmList {
+    const list: AlarmList = { delayMs, first: undefined, last: undefined, made: 0, timer: undefined }
+    this.#lists.set(delayMs, list)
+    this.#arm(list, delayMs)
+    return list
   }
 
-  #arm(line: Line, leftMs: number): void {
+  #arm(list: AlarmList, leftMs: number): void {
     const waitMs = Math.min(TIMER_STEP_MS_MAX, Math.max(EARLY_MS, leftMs))
-    line.timer = setTimeout(() => this.#ring(line), waitMs)
+    list.timer = setTimeout(() => this.#fire(list), waitMs)
   }
 
-  /** Lets ring what is due of a line, and waits for the next. */
-  #ring(line: Line): void {
-    // Not those that are set by what rings: they have their own turn.
-    const last = line.made
+  /** Fires the due alarms of a list and rearms its timer. */
+  #fire(list: AlarmList): void {
+    // Alarms set by these callbacks wait for a later turn.
+    const last = list.made
     let leftMs = 0
     try {
-      for (let alarm = line.first; alarm !== undefined && alarm.number <= last; alarm = line.first) {
+      for (let alarm = list.first; alarm !== undefined && alarm.number <= last; alarm = list.first) {
         const elapsed = performance.now()
         leftMs = Math.min(alarm.due - this.#nowAt(elapsed), alarm.dueElapsed - elapsed)
         if (leftMs >= EARLY_MS) break
-        taken(line, alarm)?.()
+        unlink(list, alarm)?.()
       }
     } finally {
-      // One that throws takes none of the others with it.
-      clearTimeout(line.timer)
-      if (line.first !== undefined) this.#arm(line, leftMs)
-      else this.#end(line)
+      // Rearm even if a callback throws, so that the other alarms still fire.
+      clearTimeout(list.timer)
+      if (list.first !== undefined) this.#arm(list, leftMs)
+      else this.#end(list)
     }
   }
 
-  #end(line: Line): void {
-    clearTimeout(line.timer)
-    if (this.#lines.get(line.delayMs) === line) this.#lines.delete(line.delayMs)
+  #end(list: AlarmList): void {
+    clearTimeout(list.timer)
+    if (this.#lists.get(list.delayMs) === list) this.#lists.delete(list.delayMs)
   }
 }
 
-/** Takes an alarm out of its line. Answers its task, undefined when it was out already. */
-function taken(line: Line, alarm: Alarm): (() => void) | undefined {
+/** Removes an alarm from its list. Returns its task, or undefined if it was already removed. */
+function unlink(list: AlarmList, alarm: Alarm): (() => void) | undefined {
   const { task, before, after } = alarm
   if (task === undefined) return undefined
-  if (before === undefined) line.first = after
+  if (before === undefined) list.first = after
   else before.after = after
-  if (after === undefined) line.last = before
+  if (after === undefined) list.last = before
   else after.before = before
   alarm.task = undefined
   alarm.before = undefined

@@ -1,28 +1,28 @@
 /**
- * Text of others as a terminal may be given it: what would move the cursor, colour or reverse what follows, or not be
- * seen at all, is written as its escape. The escapes are those of JSON, so that JSON stays what it was.
+ * Escapes untrusted text for terminals: characters that move the cursor, change colour or direction, or are invisible.
+ * It uses JSON escapes, so JSON text keeps its meaning.
  *
- * Invariant: what has been escaped once stays as it is.
+ * Invariant: escaping is idempotent.
  */
 
-/** All but printable ASCII and ends of lines: most texts have nothing of it. */
+/** Fast check for anything but printable ASCII and newlines, which most text passes. */
 const SUSPICIOUS = /[^\n\x20-\x7e]/
 
 /**
- * Controls, ends of lines and paragraphs, and what no font draws: marks of direction, zero-width characters, tags. Not
- * what joins or chooses the signs of an emoji or an ideograph, where it stands beside one.
+ * Control characters, line and paragraph separators, and invisible characters such as direction marks, zero-width
+ * characters and tags. Joiners and variation selectors are allowed within an emoji or after an ideograph.
  */
 const UNSEEN =
   /(?!(?<=\p{Extended_Pictographic}\p{Emoji_Modifier}?\uFE0F?)\u200D(?=\p{Extended_Pictographic}))(?!(?<=[\p{Extended_Pictographic}\p{Ideographic}])\p{Variation_Selector})[\p{Cc}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}\uFFF9-\uFFFB]/gu
 
 const SHORT: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' }
 
-/** In one line. */
+/** Escapes newlines too. */
 export function visible(text: string): string {
   return text.includes('\n') || SUSPICIOUS.test(text) ? text.replace(UNSEEN, escapeOf) : text
 }
 
-/** With the ends of its lines as they are. */
+/** Keeps newlines. */
 export function visibleLines(text: string): string {
   return SUSPICIOUS.test(text) ? text.replace(UNSEEN, one => (one === '\n' ? one : escapeOf(one))) : text
 }

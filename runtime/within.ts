@@ -1,14 +1,14 @@
-/** Patience: what is waited for, and for how long at most. */
+/** Waits for work with a timeout. */
 import type { Clock } from '../actors/clock.js'
 
-/** Resolves with whether the work ended within that time; it is left alone otherwise. */
+/** Resolves with whether `work` finished in time. A timeout does not cancel it. */
 export async function within(clock: Clock, ms: number, work: () => Promise<void>): Promise<boolean> {
   let cancel = () => {}
-  const patience = new Promise<boolean>(resolve => {
+  const timeout = new Promise<boolean>(resolve => {
     cancel = clock.after(ms, () => resolve(false))
   })
   try {
-    return await Promise.race([work().then(() => true), patience])
+    return await Promise.race([work().then(() => true), timeout])
   } finally {
     cancel()
   }

@@ -1,14 +1,14 @@
 /**
- * Runs the compiled tests: `node test/run.mjs fast` (the loop while working: no servers, under a minute) or `all`.
- * Further arguments narrow it to sources that begin so, and `--repeat N` runs them so many times:
- * `node test/run.mjs all test/journal --repeat 20`.
+ * Runs the compiled tests: `node test/run.mjs fast` (no servers, under a minute) or `all`. Further arguments select
+ * tests by path prefix, and `--repeat N` repeats them: `node test/run.mjs all test/journal --repeat 20`.
  *
- * The sources say which tests there are, so what an earlier build left behind is never run; a test that was not compiled
- * is a failure, and so is a file or a run without a test. A test is slow by its folder, not by its name; how hard it tries
- * is told by `PERDURE_TEST_EFFORT` (test/support/effort.ts): `fast` is short, `all` is full. What `fast` writes it writes
- * into memory where it can; `all` has the disk. What tests write and what they measured stands in
- * `dist/test-output-all.log`, and on the terminal where a part of them was chosen. What took longest the last time begins first, so that no long file is
- * left over at the end.
+ * Tests are discovered from the sources, so stale build output never runs. An uncompiled test is a failure, and so is a
+ * file or a run without tests. A test's folder decides whether it is slow. `PERDURE_TEST_EFFORT`
+ * (test/support/effort.ts) is `short` for `fast` and `full` for `all`. `fast` keeps temporary files in memory where
+ * possible; `all` uses the disk.
+ *
+ * Test output and measurements go to `dist/test-output-<suite>.log`, and also to the terminal if a prefix is given. The
+ * files that took longest in the previous run start first, so that none of them is left for the end.
  */
 import { existsSync, readdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
@@ -20,9 +20,9 @@ import { Summary } from './runner/summary.mjs'
 
 const SHARED_MEMORY_BYTES_MIN = 2 ** 30
 const SLOW = ['test/scenarios/', 'test/integration/']
-/** On a new checkout nobody knows yet what takes long: it is there. */
+/** Started first on a fresh checkout, which has no timings yet. */
 const LONG = ['test/simulation/', 'test/scenarios/', 'test/contracts/']
-/** Whose tests mostly wait: for servers, for leases to run out. */
+/** These tests mostly wait, for servers or for leases to expire. */
 const WAITING = 'test/integration/'
 const SUITES = {
   fast: {
@@ -39,7 +39,7 @@ const suite = SUITES[name]
 if (suite === undefined) fail(`no suite '${name}': expected one of ${Object.keys(SUITES).join(', ')}`)
 
 process.chdir(join(dirname(fileURLToPath(import.meta.url)), '..'))
-// Some tests run the bundle, which `tsc` alone leaves as it was.
+// Some tests run the bundle, which `tsc` does not update.
 await import('../bundle.mjs')
 const sources = readdirSync('test', { recursive: true })
   .map(path => posix.join('test', path.replaceAll('\\', '/')))
@@ -90,8 +90,8 @@ function readArguments() {
 }
 
 /**
- * Two processes more than there are cores, since many files wait more than they work. Those that do so most are spread: each
- * second process takes them first, the others last, so that the processor is neither idle nor fought for.
+ * Uses two more processes than cores, because many files mostly wait. Every second process takes those files first and
+ * the others take them last, which evens out the CPU load.
  */
 function queuesOf(jobs) {
   const waiting = jobs.filter(({ source }) => source.startsWith(WAITING))
@@ -105,7 +105,7 @@ function compiledOf(source) {
   return join('dist', source.replace(/\.ts$/, '.js'))
 }
 
-/** Where no sync waits for a disk, if there is such a place with room. */
+/** A memory-backed directory, where fsync is free, if one with enough space exists. */
 function inMemory() {
   const path = '/dev/shm'
   if (!existsSync(path)) return tmpdir()
@@ -113,7 +113,7 @@ function inMemory() {
   return bavail * bsize >= SHARED_MEMORY_BYTES_MIN ? path : tmpdir()
 }
 
-/** Milliseconds by source. */
+/** Milliseconds by source file. */
 function readTimes(path) {
   try {
     return JSON.parse(readFileSync(path, 'utf8'))
@@ -122,7 +122,7 @@ function readTimes(path) {
   }
 }
 
-/** What is not known yet may well be long. */
+/** A file without a timing is assumed to be slow. */
 function lastTime({ source }) {
   return lastTimes[source] ?? Infinity
 }

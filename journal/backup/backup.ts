@@ -1,12 +1,12 @@
 /**
- * A journal's backup and its restore, each into a directory that is there whole or not at all.
+ * Backup and restore of a journal. Each runs in a worker thread and creates its target directory atomically.
  *
- * Both are done in a thread of their own. A backup may be made while a runtime works: it is of one commit, holds
- * up no other, and is no kill: what runs on it later starts as after a stop in good order. While it is made the
- * write-ahead log cannot be emptied, and grows by what is committed meanwhile.
+ * A backup can be taken while a runtime is running. It is consistent as of one commit and blocks no commits, and a
+ * runtime started on it behaves as after a clean shutdown. During a backup the write-ahead log cannot be truncated, so
+ * it grows with each commit.
  *
- * What is restored goes on from the backup's position: attempts of activities that were owed then are made again
- * under their keys, whatever became of them since. Beside the original it would be a second life of the same actors.
+ * A restored journal continues from the backup's position: activities that were pending then run again with the same
+ * idempotency keys, whatever happened since. Running it beside the original duplicates every actor.
  */
 
 import type { BackedUp } from '../../actors/journal.js'
@@ -14,28 +14,28 @@ import { limits } from '../../actors/limits.js'
 import { assertNotHeld } from '../files/hold.js'
 import { inWorker } from '../threads/in-worker.js'
 import { readByThread } from '../threads/reading-threads.js'
+import { atomicDirectory } from './atomic-directory.js'
 import { readManifest } from './manifest.js'
 import type { Task } from './tasks.js'
-import { wholeDirectory } from './whole-directory.js'
 
 export interface CopyOptions {
-  /** Ends it early; nothing is left then. */
+  /** Aborts the copy and removes its files. */
   readonly signal?: AbortSignal
 }
 
 /**
- * Copies the journal in a directory, held or not, as of its last commit when this began.
+ * Copies the journal in a directory, locked or not, as of its last commit at the time of the call.
  * @throws SetupError `DirectoryNotEmpty`, `DirectoryUnwritable`, `JournalTruncated`, `JournalCorrupt`, `JournalFull`;
- * the signal's reason.
+ *   the signal's reason.
  */
 export function backupJournal(from: string, to: string, options: CopyOptions = {}): Promise<BackedUp> {
   return copy('backup', from, to, options)
 }
 
 /**
- * Makes a data directory of a backup, once every byte and every commit of it is checked.
- * @throws SetupError `JournalMissing` when there is no backup, `JournalCorrupt` or `JournalTruncated` when it is
- * damaged, `DirectoryHeld`, `DirectoryNotEmpty`, `DirectoryUnwritable`, `JournalFull`; the signal's reason.
+ * Creates a data directory from a backup, after verifying its checksum and every commit.
+ * @throws SetupError `JournalMissing` if there is no backup, `JournalCorrupt` or `JournalTruncated` if it is damaged,
+ *   `DirectoryHeld`, `DirectoryNotEmpty`, `DirectoryUnwritable`, `JournalFull`; the signal's reason.
  */
 export async function restoreJournal(
   backup: string,
@@ -49,7 +49,7 @@ export async function restoreJournal(
 
 function copy(kind: Task['kind'], from: string, to: string, { signal }: CopyOptions): Promise<BackedUp> {
   const { backupStepPages: stepPages, backupSyncBytes: syncBytes } = limits
-  return wholeDirectory(to, unfinished => {
+  return atomicDirectory(to, unfinished => {
     signal?.throwIfAborted()
     const task: Task = { kind, from, to: unfinished, stepPages, syncBytes }
     return readByThread(from, inWorker<BackedUp>('copy', task, `a ${kind}`, signal))

@@ -1,14 +1,14 @@
-/** What a backup says of itself, in a file beside it: whoever restores it can tell whether it is what was made. */
+/** `backup.json`, the manifest against which a restore verifies the backup. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SetupError } from '../../actors/errors.js'
 
 export interface Manifest {
-  /** Position of the last entry in it. */
+  /** Position of the last entry. */
   readonly position: number
   /** Number of commits. */
   readonly commits: number
-  /** Of journal.db. */
+  /** Size of journal.db. */
   readonly bytes: number
   readonly sha256: string
 }
@@ -23,7 +23,7 @@ export function writeManifest(directory: string, manifest: Manifest): string {
   return file
 }
 
-/** @throws SetupError `JournalMissing` when there is no backup, `JournalCorrupt` when it does not say what it is. */
+/** @throws SetupError `JournalMissing` if there is no backup, `JournalCorrupt` if the manifest is invalid. */
 export function readManifest(directory: string): Manifest {
   const file = manifestFile(directory)
   if (!existsSync(file))
@@ -37,7 +37,7 @@ export function readManifest(directory: string): Manifest {
     if ([position, commits, bytes].every(Number.isSafeInteger) && /^[0-9a-f]{64}$/.test(sha256))
       return { position, commits, bytes, sha256 }
   } catch {
-    // Said below.
+    // Reported below.
   }
-  throw new SetupError('JournalCorrupt', `${file} is damaged: it does not say what the backup is`, { file })
+  throw new SetupError('JournalCorrupt', `${file} is damaged: it is not a valid backup manifest`, { file })
 }

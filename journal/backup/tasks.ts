@@ -1,9 +1,8 @@
 /**
- * The work of a backup and of a restore, as it is done in a thread of its own: nothing here is waited for by
- * the thread that steps.
+ * The part of backup and restore that runs in a worker thread, so that it never blocks the engine.
  *
- * A backup is copied page by page within one read transaction, so it is of one commit boundary, whatever is
- * committed meanwhile; then everything in it is read and checked before anybody calls it a backup.
+ * A backup copies pages within one read transaction, so it ends at a commit boundary despite concurrent commits. The
+ * whole copy is verified before the manifest is written.
  */
 
 import { createHash } from 'node:crypto'
@@ -14,18 +13,18 @@ import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js
 import { HighWaterFile, type HighWaterMark, readHighWater } from '../files/high-water.js'
 import { contentsOf } from '../segment/segment.js'
 import { type Connection, connect } from '../sqlite/database.js'
-import { checkHighWater, endOf, unsettledSegments } from '../sqlite/load.js'
+import { checkHighWater, endOf, unmaterializedSegments } from '../sqlite/load.js'
 import { SegmentTable } from '../sqlite/segment-table.js'
 import { readManifest, writeManifest } from './manifest.js'
 
 export interface Task {
   readonly kind: 'backup' | 'restore'
-  /** Directories. */
+  /** Source and target directory. */
   readonly from: string
   readonly to: string
-  /** Pages that are copied at once. */
+  /** Pages copied per step. */
   readonly stepPages: number
-  /** Bytes after which what is written is synced: a backlog would hold up the syncs of commits. */
+  /** The copy is synced after this many bytes, because a large unsynced backlog would delay the fsync of commits. */
   readonly syncBytes: number
 }
 
@@ -38,7 +37,7 @@ export async function runTask(task: Task): Promise<BackedUp> {
 async function backup(task: Task): Promise<BackedUp> {
   const from = journalFiles(task.from)
   const to = journalFiles(task.to)
-  // Before the database: a mark read after it could be of a commit made in between.
+  // Read before the database: a later mark could belong to a commit made in between.
   const mark = readHighWater(from.highWater)
   const db = reader(from)
   let end: HighWaterMark
@@ -53,7 +52,7 @@ async function backup(task: Task): Promise<BackedUp> {
   }
   const copy = connect(to.journal, { readOnly: false, durability: 'full', bytesMax: undefined })
   try {
-    // One file, which can be read from a disk that cannot be written to.
+    // Leaves a single file, which can be opened on a read-only disk.
     copy.pragma('journal_mode = DELETE')
     assertWhole(copy, to, end)
     assertSound(copy)
@@ -113,7 +112,7 @@ async function copyPages(db: Connection, file: string, { stepPages, syncBytes }:
   })
 }
 
-/** Every commit from the first to the last follows from the one before, and what rows lack is there. */
+/** Verifies the whole hash chain, and that all segments not yet materialized are readable. */
 function assertWhole(db: Connection, files: JournalFiles, end: HighWaterMark): void {
   const segments = new SegmentTable(db, files.journal)
   let number = segments.base()?.number ?? 0
@@ -124,10 +123,9 @@ function assertWhole(db: Connection, files: JournalFiles, end: HighWaterMark): v
       `${files.journal} ends with commit ${number}: expected ${end.number}`,
       { file: files.journal },
     )
-  for (const segment of unsettledSegments(db, segments)) contentsOf(segment)
+  for (const segment of unmaterializedSegments(db, segments)) contentsOf(segment)
 }
 
-/** The tables hold together as SQLite sees them. */
 function assertSound(db: Connection): void {
   const [found] = db.pragma('quick_check(1)') as { quick_check: string }[]
   if (found?.quick_check !== 'ok')

@@ -1,4 +1,4 @@
-/** The thread that a backup, a restore or the copy for a compaction is done in: one task, one answer, then it ends. */
+/** Worker thread for a backup, a restore or a compaction's copy: runs one task, posts the result and exits. */
 
 import { parentPort, workerData } from 'node:worker_threads'
 import { type CompactTask, makeCopy } from '../compaction/compact-copy.js'
@@ -7,7 +7,7 @@ import type { ThreadData } from '../threads/start-thread.js'
 import { runTask, type Task } from './tasks.js'
 
 const task = (workerData as ThreadData).task as Task | CompactTask
-// What may fail for want of room is what is written.
+// Disk errors are attributed to the target, since only that can run out of space.
 void answerOf(task.to, async () => (task.kind === 'compact' ? makeCopy(task) : runTask(task))).then(answer =>
   parentPort?.postMessage(answer),
 )

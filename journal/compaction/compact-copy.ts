@@ -1,6 +1,6 @@
 /**
- * The copy that replaces a journal's file: made by `VACUUM INTO`, then brought up to date with the commits that came meanwhile. The
- * journal's writer keeps those commits whole until the compaction ends.
+ * The copy that replaces a journal's file: made by `VACUUM INTO`, then brought up to date with the commits that came
+ * meanwhile. The journal's writer keeps those commits whole until the compaction ends.
  *
  * Invariant: the journal's own file is complete until the rename, and the copy is complete and synced before it.
  */
@@ -10,7 +10,7 @@ import { journalFiles, syncDirectory, syncFile } from '../files/directory.js'
 import type { Segment } from '../segment/segment.js'
 import { type Connection, checkpoint, connect } from '../sqlite/database.js'
 import { endOf, wholeSegments } from '../sqlite/load.js'
-import { PlaceFact } from '../sqlite/place-fact.js'
+import { MetadataRow } from '../sqlite/metadata-row.js'
 import { SegmentTable } from '../sqlite/segment-table.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
 import { Writer } from '../sqlite/writer/writer.js'
@@ -41,7 +41,7 @@ export function makeCopy({ from, to, upTo, limits }: CompactTask): void {
     db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
     clearErasureMark(db, upTo)
     const [original, copied] = [new SegmentTable(source, source.name), new SegmentTable(db, db.name)]
-    const writer = new Writer({ ...files, db, durability: 'normal', limits, tell: () => {} })
+    const writer = new Writer({ ...files, db, durability: 'normal', limits, notify: () => {} })
     try {
       for (let isBehind = true; isBehind && existsSync(to); ) {
         const round: Segment[] = []
@@ -108,7 +108,7 @@ function completeCopy(source: Connection, file: string): void {
       })
     db.transaction(() => {
       for (const segment of wholeSegments(original, end.number)) copied.insert(segment)
-      new PlaceFact(db).write(new PlaceFact(source).read())
+      new MetadataRow(db).write(new MetadataRow(source).read())
       const insert = db.prepare('INSERT OR IGNORE INTO fingerprint VALUES (?, ?, ?)')
       for (const row of source.prepare('SELECT * FROM fingerprint').raw().all()) insert.run(row)
     })()

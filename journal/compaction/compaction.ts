@@ -1,9 +1,10 @@
 /**
- * Compacts a journal while it is in use: its file is written anew with only the rows that exist. That returns free pages to the file
- * system, and leaves nothing of deleted rows, which SQLite keeps in free pages and in the unused parts of others.
+ * Compacts a journal while it is in use, by rewriting its file with only the live rows. That returns free pages to the
+ * file system, and leaves nothing of deleted rows, which SQLite keeps in free pages and in the unused parts of others.
  *
  * 1. The writer applies all removals committed so far to rows and segments.
- * 2. A small file is vacuumed in place. A large one is copied in another thread (compact-copy.ts), while commits continue.
+ * 2. A small file is vacuumed in place. A large one is copied in another thread (compact-copy.ts), while commits
+ *    continue.
  * 3. The copy replaces the file. Only this step makes commits wait, and it does not depend on the size of the file.
  */
 import { mkdtempSync, readdirSync, rmSync, statfsSync } from 'node:fs'
@@ -14,7 +15,7 @@ import { SetupError, UnavailableError } from '../../actors/errors.js'
 import type { AttributesEntry, Compacted } from '../../actors/journal.js'
 import { type JournalFiles, journalFiles } from '../files/directory.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
-import type { Writing } from '../sqlite/writer/orders.js'
+import type { JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { inWorker } from '../threads/in-worker.js'
 import { readingThreads } from '../threads/reading-threads.js'
 import { type CompactTask, inUse } from './compact-copy.js'
@@ -30,13 +31,13 @@ const SPACE_FACTOR = 1.2
 export interface CompactionDeps {
   readonly files: JournalFiles
   readonly limits: JournalLimits
-  readonly writing: Writing
+  readonly writing: JournalWriter
   /** Number of the last commit. */
   end(): number
   space(): FileSpace
   /** Whether the files may hold bytes of an erased actor. */
   hasErasure(): boolean
-  settle(): void
+  materialize(): void
   /** Replaces the journal's file by the one in that directory. */
   replace(directory: string): void
   onFailed(error: unknown): void
@@ -49,7 +50,7 @@ export class Compaction {
   readonly #deps: CompactionDeps
   #running: { readonly upTo: number; readonly done: Promise<Compacted> } | undefined
   #onCleaned: (() => void) | undefined
-  /** Entered while the copy is made. They are in no commit, so the new file gets them afterwards. */
+  /** Attributes backfilled during the copy. They are in no commit, so they are written to the new file afterwards. */
   #attributes: AttributesEntry[] | undefined
   #retry: NodeJS.Timeout | undefined
   #isStopped = false
@@ -60,8 +61,8 @@ export class Compaction {
     this.#removeCopies()
   }
 
-  /** Number of the commit up to which a compaction waits for rows; 0: none waits. */
-  get settlesUpTo(): number {
+  /** The commit number up to which a compaction waits for materialization; 0 if none waits. */
+  get materializesUpTo(): number {
     return this.#running?.upTo ?? 0
   }
 
@@ -155,7 +156,7 @@ export class Compaction {
       this.#onCleaned = resolve
       this.#onFailed = reject
       this.#deps.writing.beginCompaction(upTo)
-      this.#deps.settle()
+      this.#deps.materialize()
     })
     this.#assertRunning()
   }

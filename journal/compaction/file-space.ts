@@ -1,7 +1,7 @@
-/** What tells whether a journal needs a compaction: its free pages, and the mark that an erasure leaves until its bytes are gone. */
+/** The two reasons for a compaction: free pages, and the mark that an erasure leaves until its bytes are gone. */
 import type { Connection } from '../sqlite/database.js'
 
-/** Name of the fact that holds the number of the last settled commit with an erasure. */
+/** Name of the fact that holds the number of the last materialized commit with an erasure. */
 export const ERASURE_FACT = 'erasure'
 
 export interface FileSpace {
@@ -19,7 +19,7 @@ export function hasErasureMark(db: Connection): boolean {
   return db.prepare('SELECT 1 FROM fact WHERE name = ?').get(ERASURE_FACT) !== undefined
 }
 
-/** The files hold nothing that was erased up to the commit of that number. */
+/** Call once the files contain no data that was erased up to commit `upTo`. */
 export function clearErasureMark(db: Connection, upTo: number): void {
   db.prepare('DELETE FROM fact WHERE name = ? AND value <= ?').run(ERASURE_FACT, upTo)
 }

@@ -1,4 +1,4 @@
-/** A journal's directory: the names of the files in it, and how it is made and kept. */
+/** The file names in a journal's directory, and helpers to create and sync it. */
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readdirSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { translated } from '../sqlite/database.js'
@@ -8,7 +8,7 @@ export interface JournalFiles {
   readonly journal: string
   readonly highWater: string
   readonly hold: string
-  /** Who holds it, for people and for messages. */
+  /** Names the process that holds the lock, for operators and error messages. */
   readonly holder: string
 }
 
@@ -22,10 +22,10 @@ export function journalFiles(directory: string): JournalFiles {
   }
 }
 
-/** Of a directory that is made: what a journal holds is not for every user of the machine. */
+/** Mode of a new directory: other users must not read the journal. */
 export const OWNER_ONLY = 0o700
 
-/** @throws SetupError `DirectoryUnwritable` when there can be no such directory. */
+/** @throws SetupError `DirectoryUnwritable` if the directory cannot be created. */
 export function makeDirectory(directory: string): void {
   try {
     const topmost = mkdirSync(dirname(directory), { recursive: true })
@@ -37,12 +37,12 @@ export function makeDirectory(directory: string): void {
   }
 }
 
-/** Makes a name just created in a directory survive a power failure. */
+/** Syncs the parent directory, so that a new directory entry survives a power failure. */
 export function syncDirectory(file: string): void {
   syncFile(dirname(file))
 }
 
-/** Makes what any process wrote to a file survive a power failure. No file, nothing to do. */
+/** Syncs a file, including writes of other processes. Ignores a missing file. */
 export function syncFile(file: string): void {
   if (!existsSync(file)) return
   const fd = openSync(file, 'r')
@@ -53,7 +53,7 @@ export function syncFile(file: string): void {
   }
 }
 
-/** 0 for a file that is not there. */
+/** 0 for a missing file. */
 export function fileBytes(file: string): number {
   return statSync(file, { throwIfNoEntry: false })?.size ?? 0
 }

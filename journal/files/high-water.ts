@@ -1,11 +1,11 @@
 /**
- * How far the journal must reach: the last durable commit, in a small file beside it. SQLite takes a WAL that
- * lost its tail for one that never had it; this file knows better.
+ * The high-water mark: the last durable commit, recorded in a small file beside the journal. It detects a WAL that has
+ * lost its tail, which SQLite cannot. Two checksummed slots are written alternately, so a torn write leaves the
+ * previous mark intact.
  *
- * Two slots are written in turn, each with a checksum, so a torn write leaves the one before. Invariants: a
- * mark is written only after what it marks is durable, so it is never ahead of the journal; a mark on the
- * disk may lag, since it is synced every so many commits and not with each: a power failure then costs
- * detection of a loss that the same failure would have to have caused in data already synced.
+ * Invariant: a mark is written only after its commit is durable, so it is never ahead of the journal. The mark on disk
+ * may lag, because it is not synced with every commit. That hides a loss only if the same power failure also destroys
+ * data that was already synced.
  */
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
@@ -25,10 +25,10 @@ const HASH_BYTES = 32
 const HASH_AT = 20
 const CHECKSUM_AT = HASH_AT + HASH_BYTES
 const MARK_BYTES = CHECKSUM_AT + 4
-/** Apart by more than a disk sector, so that one torn write cannot reach both. */
+/** The slots are in different disk sectors, so one torn write cannot damage both. */
 const SLOT_BYTES = 4096
 
-/** The newest whole mark; `missing` without a file, `damaged` when neither slot can be read. */
+/** The newest valid mark; `missing` without a file, `damaged` if neither slot is valid. */
 export function readHighWater(file: string): HighWaterMark | 'missing' | 'damaged' {
   if (!existsSync(file)) return 'missing'
   const bytes = readFileSync(file)
@@ -49,7 +49,7 @@ export class HighWaterFile {
   #unsynced = 0
   #slot = 0
 
-  /** Begins the file anew at `mark`, in both slots and synced. */
+  /** Writes `mark` to both slots and syncs them. */
   constructor(file: string, mark: HighWaterMark, syncEvery: number) {
     const isNew = !existsSync(file)
     this.#fd = openSync(file, isNew ? 'w+' : 'r+')

@@ -1,8 +1,7 @@
 /**
- * The exclusive hold of a data directory: a second runtime on the same files would be a second writer.
- *
- * The hold is a lock of the operating system on `hold.db` (SQLite's, kept for life), so a killed process
- * gives it up at that instant and nothing stale is left to remove; `holder.json` only says who it is.
+ * The exclusive lock on a data directory, which keeps out a second writer. It is an operating system lock on `hold.db`,
+ * taken through SQLite, so a killed process releases it immediately and leaves no stale lock. `holder.json` only
+ * identifies the holder.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import type Database from 'better-sqlite3'
@@ -11,24 +10,27 @@ import { translated } from '../sqlite/database.js'
 import { openDatabase } from '../sqlite/native.js'
 import { type JournalFiles, journalFiles, makeDirectory } from './directory.js'
 
-/** Who holds a directory, as the message to the next one says it. */
+/** The process that holds the lock, as named in a `DirectoryHeld` error. */
 export interface Holder {
   readonly pid: number
   readonly host: string
   /** Milliseconds since 1970. */
   readonly since: number
-  /** What the program calls itself. */
+  /** Program name, for messages. */
   readonly program: string
 }
 
 export interface Hold {
-  /** Whether the holder before this one never let go. */
+  /** Whether the previous holder exited without releasing the lock. */
   readonly wasKilled: boolean
-  /** Lets go. `inGoodOrder`: whoever comes next need not be told of a kill, not even of the one before this hold. */
-  release(inGoodOrder: boolean): void
+  /** Releases the lock. Unless `isClean`, the next holder sees the same `wasKilled` as this one. */
+  release(isClean: boolean): void
 }
 
-/** Holds a directory of journals as if it were one, that nobody else runs on it. @throws as `holdDirectory` */
+/**
+ * Locks a directory that contains several journals.
+ * @throws as `holdDirectory`
+ */
 export function holdJournals(directory: string, holder: Holder): Hold {
   return holdDirectory(journalFiles(directory), holder)
 }
@@ -46,14 +48,14 @@ export function holdDirectory(files: JournalFiles, holder: Holder): Hold {
   }
   return {
     wasKilled,
-    release(inGoodOrder) {
-      if (inGoodOrder || !wasKilled) rmSync(files.holder, { force: true })
+    release(isClean) {
+      if (isClean || !wasKilled) rmSync(files.holder, { force: true })
       lock.close()
     },
   }
 }
 
-/** @throws SetupError `DirectoryHeld` when a runtime has it. */
+/** @throws SetupError `DirectoryHeld` if a runtime holds the lock. */
 export function assertNotHeld(directory: string): void {
   const files = journalFiles(directory)
   if (existsSync(files.hold)) takeLock(files).close()
@@ -63,7 +65,7 @@ function takeLock(files: JournalFiles): Database.Database {
   let lock: Database.Database | undefined
   try {
     lock = openDatabase(files.hold, { timeout: 0 })
-    // Kept in memory: a rollback journal left by a killed holder would have to be rolled back by the next.
+    // A rollback journal on disk would be left behind by a killed holder, for the next one to roll back.
     lock.pragma('journal_mode = MEMORY')
     lock.exec('BEGIN EXCLUSIVE')
     return lock

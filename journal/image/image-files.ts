@@ -1,6 +1,6 @@
 /**
- * Images of journals as files, made and opened in a thread of their own: no commit and no step waits for it. What is asked
- * for at once it does side by side; then it waits for more, as shards come one after the other, until it is told to rest.
+ * Packs and unpacks journal images in a worker thread, so that they block no commit or step. Tasks run concurrently.
+ * The thread stays alive until `rest` is called, because shards tend to be processed one after another.
  */
 
 import type { Worker } from 'node:worker_threads'
@@ -25,9 +25,9 @@ export class ImageFiles {
   readonly #waiting = new Map<number, Waiting>()
 
   /**
-   * Packs what the shard in a directory goes on from into a file, as of its last commit, whoever works on it meanwhile.
-   * @throws SetupError `JournalCorrupt`, `JournalFull`, `DirectoryUnwritable`: there is no file then. Error when it was
-   * closed meanwhile: there may be part of one, and of `<file>.db`.
+   * Packs a shard's state as of its last commit into a file. The journal may be in use meanwhile.
+   * @throws SetupError `JournalCorrupt`, `JournalFull`, `DirectoryUnwritable`; no file is left.
+   * @throws Error if `close` was called meanwhile; a partial file and `<file>.db` may be left.
    */
   async pack(directory: string, file: string): Promise<ImageFacts> {
     return (await readByThread(
@@ -37,22 +37,22 @@ export class ImageFiles {
   }
 
   /**
-   * Makes the journal of an image in an empty directory.
-   * @throws SetupError `JournalCorrupt` when it is not what its facts say, `JournalTooNew` when a later release made it,
-   * `JournalFull`.
+   * Creates a journal from an image in an empty directory.
+   * @throws SetupError `JournalCorrupt` if the image does not match `facts`, `JournalTooNew` if a later release made
+   *   it, `JournalFull`.
    */
   async unpack(file: string, facts: ImageFacts, directory: string): Promise<void> {
     await this.#do({ kind: 'open', file, to: directory, facts }, 'the opening of an image')
   }
 
-  /** Ends the thread unless something is under way: what comes next begins another. */
+  /** Terminates the thread if it is idle. The next task starts a new one. */
   rest(): void {
     if (this.#waiting.size > 0) return
     void this.#worker?.terminate()
     this.#worker = undefined
   }
 
-  /** Ends what is under way. Resolves when no file is read or written any more. */
+  /** Aborts running tasks. Resolves when all file access has stopped. */
   async close(): Promise<void> {
     await this.#worker?.terminate()
   }
@@ -81,7 +81,7 @@ export class ImageFiles {
     worker.on('message', ({ number, ...answer }: ImageAnswer) => {
       const waiting = this.#waiting.get(number)
       this.#waiting.delete(number)
-      // No process is kept alive for what may come.
+      // An idle thread must not keep the process alive.
       if (this.#waiting.size === 0) worker.unref()
       waiting?.settle(answer)
     })

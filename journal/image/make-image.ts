@@ -1,9 +1,9 @@
 /**
- * Makes an image of a journal, beside whoever works on it: what a shard goes on from is copied within one read
- * transaction into a new database, which is then packed.
+ * Creates an image of a journal that may be in use: the shard's state is copied to a new database within one read
+ * transaction, then compressed.
  *
- * Every table is named, as copied or as left behind: one that is not stops the making, so that a later schema cannot
- * leave anything out in silence. A record that is damaged stops it too: an image has no older one to fall back to.
+ * Every table must be listed as copied or omitted; an unlisted one is an error, so a schema change cannot silently lose
+ * data. A damaged record is an error too, because an image has no snapshot to fall back on.
  */
 import { createHash } from 'node:crypto'
 import { createReadStream, createWriteStream, rmSync } from 'node:fs'
@@ -15,8 +15,8 @@ import type { ImageFacts } from '../../actors/image.js'
 import { fileBytes, journalFiles } from '../files/directory.js'
 import { type Connection, connect } from '../sqlite/database.js'
 import { writeImageBase } from '../sqlite/image-base.js'
-import { endOf, settledFact } from '../sqlite/load.js'
-import { PlaceFact } from '../sqlite/place-fact.js'
+import { endOf, materializedFact } from '../sqlite/load.js'
+import { MetadataRow } from '../sqlite/metadata-row.js'
 import { migrate, schemaVersion } from '../sqlite/schema.js'
 import { SegmentTable } from '../sqlite/segment-table.js'
 
@@ -24,11 +24,11 @@ export interface MakeTask {
   readonly kind: 'make'
   /** The journal's directory. */
   readonly from: string
-  /** What is made. */
+  /** The image file to write. */
   readonly file: string
 }
 
-/** Tables that are copied whole: page by page, as long as nothing is asked of a row and no trigger waits for one. */
+/** Tables that are copied in full. SQLite does that in bulk if there is no filter and no trigger. */
 const COPIED = [
   'fact',
   'fingerprint',
@@ -39,17 +39,17 @@ const COPIED = [
   'actor_by_attribute',
   'dead_letter',
 ]
-/** Tables of which some rows are; `@settled` is the number of the last commit that is in rows. */
+/** Row filters by table. `@settled` is the number of the last materialized commit. */
 const COPIED_IN_PART: Readonly<Record<string, string>> = {
-  // Of the last settled commit there is the hash that the next one follows.
+  // Includes the last materialized commit, whose hash the next one is chained to.
   segment: 'number >= @settled',
   segment_entries: 'number > @settled',
   segment_records: 'number > @settled',
 }
-/** History, and what only helps to fold it again. */
+/** History, and the snapshots that only serve to replay it. */
 const LEFT = ['page', 'snapshot', 'history_base', 'removed_entry', 'segment_to_check']
 
-/** Packing costs more than it saves beyond this: records are short and alike. */
+/** Higher compression levels cost more than they save: records are short and similar. */
 const LEVEL = 1
 
 export async function makeImage({ from, file }: MakeTask): Promise<ImageFacts> {
@@ -59,7 +59,7 @@ export async function makeImage({ from, file }: MakeTask): Promise<ImageFacts> {
     const db = connect(copy, { readOnly: false, durability: 'normal', bytesMax: undefined })
     let facts: Omit<ImageFacts, 'bytes' | 'journalBytes' | 'journalSha256'>
     try {
-      // Nobody else sees it before it is whole: nothing to be rolled back, nothing to be synced.
+      // The file is private until it is complete, so it needs neither rollback nor syncs.
       db.pragma('journal_mode = OFF')
       db.pragma('synchronous = OFF')
       migrate(db, copy, false)
@@ -78,7 +78,7 @@ export async function makeImage({ from, file }: MakeTask): Promise<ImageFacts> {
   }
 }
 
-/** Where it lies unpacked meanwhile. */
+/** Path of the temporary uncompressed database. */
 function unpackedName(file: string): string {
   return `${file}.db`
 }
@@ -103,7 +103,7 @@ function copyState(
       `no image can be made: the record of ${damaged} is damaged, and an image has no older one`,
       { file, address: damaged },
     )
-  const number = db.prepare('SELECT value FROM live.fact WHERE name = ?').pluck().get(settledFact.number)
+  const number = db.prepare('SELECT value FROM live.fact WHERE name = ?').pluck().get(materializedFact.number)
   const settled = (number as number | undefined) ?? 0
   withoutTriggers(db, () => {
     for (const table of COPIED) db.exec(`INSERT INTO main.${table} SELECT * FROM live.${table}`)
@@ -113,7 +113,7 @@ function copyState(
   writeImageBase(db, settled)
   const segments = new SegmentTable(db, file)
   const end = endOf(segments.newest())
-  const { log } = new PlaceFact(db).read()
+  const { log } = new MetadataRow(db).read()
   if (log === undefined)
     throw new SetupError('JournalCorrupt', 'no image can be made: the journal was never in a cluster', {
       file,
@@ -129,7 +129,7 @@ function copyState(
   }
 }
 
-/** What they keep up to date is copied as it is. */
+/** Tables maintained by triggers are copied too, so the triggers must not fire. */
 function withoutTriggers(db: Connection, copy: () => void): void {
   const triggers = db.prepare("SELECT name, sql FROM main.sqlite_schema WHERE type = 'trigger'").all() as {
     readonly name: string
@@ -151,7 +151,7 @@ function assertTablesKnown(db: Connection): void {
     throw new Error(`tables that an image neither copies nor leaves: ${unknown.join(', ')}`)
 }
 
-/** Answers the hash of what was packed, in hex. */
+/** Returns the SHA-256 of the uncompressed file, in hex. */
 async function pack(from: string, to: string): Promise<string> {
   const hash = createHash('sha256')
   const hashed = new PassThrough()

@@ -1,9 +1,8 @@
 /**
- * Makes a journal of an image that has arrived: unpacked, held against what it must be, marked as far as it goes.
+ * Creates a journal from an image: decompresses it, verifies it and writes its high-water mark.
  *
- * Invariants: nothing is taken on trust: not one byte, nor where the chain, the entries and the log stand; an older
- * schema is brought up to date, a newer one refused. Live actors get a base record as they are, from which
- * what comes can be folded again.
+ * Size, checksum, chain hash, entry position and log position are all verified. An older schema is migrated, a newer
+ * one refused. Each active actor gets a base record, onto which later entries can be folded.
  */
 import { createHash } from 'node:crypto'
 import { createReadStream, createWriteStream } from 'node:fs'
@@ -16,14 +15,14 @@ import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js
 import { HighWaterFile } from '../files/high-water.js'
 import { contentsOf } from '../segment/segment.js'
 import { type Connection, connect } from '../sqlite/database.js'
-import { endOf, unsettledSegments } from '../sqlite/load.js'
-import { PlaceFact } from '../sqlite/place-fact.js'
+import { endOf, unmaterializedSegments } from '../sqlite/load.js'
+import { MetadataRow } from '../sqlite/metadata-row.js'
 import { migrate, schemaVersion } from '../sqlite/schema.js'
 import { SegmentTable } from '../sqlite/segment-table.js'
 
 export interface OpenTask {
   readonly kind: 'open'
-  /** The image, packed. */
+  /** The compressed image. */
   readonly file: string
   /** A directory for the journal. */
   readonly to: string
@@ -44,12 +43,12 @@ export async function openImage({ file, to, facts }: OpenTask): Promise<void> {
       position: end.position,
       commits: end.number,
       chain: end.hash.toString('hex'),
-      sequence: new PlaceFact(db).read().log?.sequence,
+      sequence: new MetadataRow(db).read().log?.sequence,
     }
     for (const [what, value] of Object.entries({ ...facts, sequence: facts.log.sequence }))
       if (what in found && found[what as keyof typeof found] !== value)
         throw damaged(files, `${what} ${String(value)}`, String(found[what as keyof typeof found]))
-    for (const segment of unsettledSegments(db, segments)) contentsOf(segment)
+    for (const segment of unmaterializedSegments(db, segments)) contentsOf(segment)
     keepBases(db)
     new HighWaterFile(files.highWater, end, 1).close()
   } finally {
@@ -58,7 +57,7 @@ export async function openImage({ file, to, facts }: OpenTask): Promise<void> {
   syncFile(files.journal)
 }
 
-/** Said before anything is unpacked: of a schema that is not known, not even where it ends can be read. */
+/** Checked before unpacking: with an unknown schema, not even the last commit can be read. */
 function assertReadable(schema: number, { journal }: JournalFiles): void {
   if (schema > schemaVersion)
     throw new SetupError(
@@ -82,7 +81,7 @@ async function unpack(file: string, files: JournalFiles, facts: ImageFacts): Pro
     transform(chunk: Buffer, _encoding, done) {
       bytes += chunk.length
       hash.update(chunk)
-      // However little it is packed: no more is written than there must be.
+      // Stops at the declared size, however far the input would expand.
       done(bytes > facts.journalBytes ? damaged(files, `${facts.journalBytes} bytes`, 'more') : null, chunk)
     },
   })

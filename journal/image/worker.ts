@@ -1,4 +1,4 @@
-/** The thread that images are made and opened in: an answer to each task, by its number. */
+/** Worker thread that packs and unpacks images. Each result carries the number of its task. */
 import { parentPort } from 'node:worker_threads'
 import { journalFiles } from '../files/directory.js'
 import { answerOf } from '../threads/answer.js'

@@ -1,9 +1,9 @@
 /**
- * A commit as bytes, to travel: the two byte strings of its segment, and what a segment leaves to the journal around
- * it. A record may say only what changed of its state; with it goes what the state before is known by.
+ * The wire format of a commit: the two buffers of its segment, plus the fields that a journal stores outside the
+ * segment. A record's state may be a patch, sent with the digest of its base state.
  *
- * Invariants: what is unpacked and appended elsewhere makes the journal there say what it says here; what changed is
- * applied to the very state it was made against, or not at all.
+ * Invariants: appending the unpacked commit to a replica gives the same journal contents. A patch is applied to its
+ * exact base state or not at all.
  */
 import { hash } from 'node:crypto'
 import type { Address } from '../../actors/address.js'
@@ -39,48 +39,47 @@ import {
 
 const frames = new FrameWriter()
 
-/** What stands before the two byte strings; the last only where a commit has it. */
+/** Precedes the two buffers. */
 type Head = [first: number, at: number, taken: unknown[][] | undefined, losses?: [number, Address][]]
 
-/** The head and the two byte strings. */
+/** The head, the entries and the records. */
 const WHOLE_PARTS = 3
 
-/** What stands behind them where there are patches: by the index of its record, the digest of the state each was made against. */
+/** Follows the buffers if there are patches: the digest of each base state, by record index. */
 type Digests = [index: number, digest: string][]
 
 /**
- * What bytes with patches in them begin with. Others begin with how many parts they have: whoever knows of no patches
- * finds this too many, and reads nothing.
+ * Prefix of a commit with patches. Other commits begin with their frame count, so a release without patch support reads
+ * this as an impossible count and rejects the commit.
  */
 const WITH_PATCHES = Buffer.from([0x02, 0xff, 0xff, 0xff])
 
-/** Of a SHA-256, in hex: 128 bits are enough to tell states apart. */
+/** Hex digits of a SHA-256: 128 bits are enough to distinguish states. */
 const DIGEST_CHARS = 32
 
-/** To and from bytes. */
 export const commitForm = { writer: () => new CommitWriter(), unpack: commitOf }
 
-/** For the commits of one shard, each after the one before. */
+/** Packs the commits of one shard, in order. */
 class CommitWriter {
-  /** Of what was packed; what became of that makes no difference but to how soon a state is whole again. */
+  /** Counts commits that later fail too, which only affects how soon a full state is written again. */
   readonly #chains = new PatchChains()
 
-  /** @throws UnserialisableError when something in it cannot be restored. */
+  /** @throws UnserialisableError if a value in the commit cannot be serialized. */
   pack(commit: Commit, before: StatesBefore = () => undefined): Buffer {
     const bases = new Map<Address, StateAt>()
     const baseOf: StatesBefore = address => {
-      const base = this.#chains.mayGoOn(address) ? before(address) : undefined
+      const base = this.#chains.mayProceed(address) ? before(address) : undefined
       if (base !== undefined) bases.set(address, base)
       return base
     }
     const head = encode([commit.first, commit.at, commit.taken?.map(placeRow), ...lossRows(commit)])
-    const room = frameHeadBytes(WHOLE_PARTS) + head.length
-    const { whole, ...packed } = packCommit(commit, baseOf, room)
+    const headroom = frameHeadBytes(WHOLE_PARTS) + head.length
+    const { whole, ...packed } = packCommit(commit, baseOf, headroom)
     keepPacked(commit, packed)
     const digests = this.#count(commit, packed.records, bases)
     if (digests.length === 0) {
-      whole.set(head, room - head.length)
-      return writeFrameHead(whole, [room, room + packed.entries.length, whole.length])
+      whole.set(head, headroom - head.length)
+      return writeFrameHead(whole, [headroom, headroom + packed.entries.length, whole.length])
     }
     frames.begin(WHOLE_PARTS + 1)
     frames.to.writeBytes(head)
@@ -102,14 +101,14 @@ class CommitWriter {
         this.#chains.wrotePatch(address, stateBytes(recordAt(packed, index)))
         digests.push([index, digestOf(base)])
       } else if (state.length >= limits.patchedStateBytesMin) this.#chains.wroteWhole(address, state.length)
-      // Once it has ended a copy may forget it before others do.
+      // Replicas forget an ended actor at different times, so its state cannot be the base of a patch.
       if (status !== 'active') this.#chains.forget(address)
     })
     return digests
   }
 }
 
-/** @throws Error when they are no commit. */
+/** @throws Error if the bytes are not a commit. */
 function commitOf(bytes: Buffer): LoggedCommit {
   const hasPatches = bytes.subarray(0, WITH_PATCHES.length).equals(WITH_PATCHES)
   const parts = hasPatches ? bytes.subarray(WITH_PATCHES.length) : bytes
@@ -141,7 +140,7 @@ function commitOf(bytes: Buffer): LoggedCommit {
   }
 }
 
-/** A record that says what changed of the state before, which has that digest. */
+/** Decodes a patched record. `digest` identifies its base state. */
 function recordOn(
   bytes: Buffer,
   digest: string,

@@ -23,7 +23,7 @@ function fields<T>() {
   ): readonly string[] => names
 }
 
-/** Of any command: what is always there, and after the body what seldom is, so that it can be left out. */
+/** Required command fields precede the body. Rare ones follow it, where they can be omitted. */
 const head = ['kind', 'commandId', 'target'] as const
 const rest = ['sender', 'at', 'trace', 'attempts'] as const
 export const commandFields = {
@@ -138,7 +138,7 @@ export const invocationFields = fields<Invocation>()(
   'tasks',
   'trace',
 )
-/** The actor last: as a rule the target of the command that holds the token, and left out. */
+/** `actor` is last so that it can be omitted: it is usually the command's target. */
 export const tokenFields = fields<InvocationToken>()('incarnation', 'id', 'epoch', 'task', 'attempt', 'actor')
 export const recordFields = fields<ActorRecord>()(
   'address',
@@ -164,7 +164,7 @@ export const recordFields = fields<ActorRecord>()(
 
 export const TARGET_AT = head.indexOf('target')
 
-/** How many fields there are to write: what is absent at the end is left out. */
+/** Number of fields to write. Trailing absent fields are omitted. */
 export function lengthOf(names: readonly string[], value: object): number {
   const source = value as Record<string, unknown>
   let length = names.length

@@ -1,45 +1,44 @@
-/** Several byte strings as one, so that any of them can be had without touching the others. */
+/** Joins several buffers into one, with random access to each part. */
 import { plainWriter } from '../../actors/codec.js'
 
 const COUNT_BYTES = 4
 const END_BYTES = 4
 
-/** Writes parts one after another: count, where each part ends, then the parts. */
+/** Layout: the number of parts, the end offset of each, then the parts. */
 export class FrameWriter {
   readonly to = plainWriter()
   #ends = 0
 
-  /** @param count how many parts there will be. */
+  /** @param count number of parts that will follow. */
   begin(count: number): void {
     this.to.truncate(0)
     this.to.setUint32(this.to.reserve(COUNT_BYTES), count)
     this.#ends = this.to.reserve(count * END_BYTES)
   }
 
-  /** The part at hand is whole. */
   endPart(): void {
     this.to.setUint32(this.#ends, this.to.length)
     this.#ends += END_BYTES
   }
 
-  /** All parts, once the last is whole. */
+  /** Returns the joined buffer. Call it after the last `endPart`. */
   finish(): Buffer {
     return this.to.since(0)
   }
 
-  /** The same, into bytes that have room for it; answers where. */
+  /** Copies the joined buffer into `target` at an offset, and returns a view of the copy. */
   finishIn(target: Buffer, at: number): Buffer {
     this.to.copySince(0, target, at)
     return target.subarray(at, at + this.to.length)
   }
 }
 
-/** What stands before so many parts. */
+/** Size of the header for `count` parts. */
 export function frameHeadBytes(count: number): number {
   return COUNT_BYTES + count * END_BYTES
 }
 
-/** Writes that before parts which are there already, by where they end; answers all of it. */
+/** Writes the header in front of parts that are already in `joined`, and returns `joined`. */
 export function writeFrameHead(joined: Buffer, ends: readonly number[]): Buffer {
   joined.writeUInt32LE(ends.length, 0)
   ends.forEach((end, index) => void joined.writeUInt32LE(end, COUNT_BYTES + index * END_BYTES))

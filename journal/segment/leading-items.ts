@@ -1,15 +1,11 @@
 /**
- * The first items of a list in its stored form, without reading the rest: who a record is of, not what is in it.
- *
- * Owns: texts and numbers as the plain writer writes them. Whatever else it meets it leaves to who decodes the whole.
+ * Decodes the first items of a stored list without reading the rest, such as the address of a record. Handles only
+ * strings and numbers as `PlainWriter` encodes them; otherwise the caller must decode the whole list.
  */
 
 type Item = string | number
 
-/**
- * Answers undefined when the bytes from `from` on are no list of so many items, or one of these is neither text nor
- * number.
- */
+/** Undefined unless the bytes at `from` are a list that begins with `count` strings or numbers. */
 export function leadingItems(bytes: Buffer, count: number, from = 0): readonly Item[] | undefined {
   reader.begin(bytes, from)
   if (reader.listLength() < count) return undefined
@@ -72,5 +68,5 @@ class Reader {
   }
 }
 
-/** Nothing else runs between two items: one is enough, and none is made for each of the many. */
+/** Shared to avoid an allocation per call, which is safe because decoding is synchronous. */
 const reader = new Reader()

@@ -1,14 +1,14 @@
 /**
- * How many records in a row a log was given of each actor as what changed, so that its state stands there whole again
- * before that many are too many to put together.
+ * Counts the consecutive patches sent to the log for each actor, so that a full state is written before the chain gets
+ * too long to apply.
  *
- * Invariants: an actor it does not know is written whole; what it knows is bounded, and who is forgotten is written whole.
+ * Invariant: the number of tracked actors is bounded. An untracked actor is written in full.
  */
 import type { Address } from '../../actors/address.js'
 import { limits } from '../../actors/limits.js'
 
 interface Chain {
-  /** Bytes of the state that stands whole at its beginning. */
+  /** Size of the full state at the start of the chain. */
   readonly wholeBytes: number
   patches: number
   patchBytes: number
@@ -17,14 +17,14 @@ interface Chain {
 export class PatchChains {
   readonly #chains = new Map<Address, Chain>()
 
-  /** Whether the next record of the actor may say only what changed. */
-  mayGoOn(address: Address): boolean {
+  /** Whether the actor's next record may be a patch. */
+  mayProceed(address: Address): boolean {
     const chain = this.#chains.get(address)
     return chain !== undefined && chain.patches < limits.logPatchesMax && chain.patchBytes < chain.wholeBytes
   }
 
   wroteWhole(address: Address, bytes: number): void {
-    // The one that was begun longest ago makes room.
+    // Evicts the oldest chain if the map is full.
     this.#chains.delete(address)
     if (this.#chains.size >= limits.logPatchedActorsMax)
       this.#chains.delete(this.#chains.keys().next().value!)

@@ -1,34 +1,34 @@
 /**
- * Bytes as what changed since others: runs copied from those, and what is new between them. For states that are large
- * and change little; who made them, and of what, makes no difference.
+ * Binary diffs for large states that change little. A patch consists of runs copied from the base and literal bytes
+ * between them. It does not depend on how the state is encoded.
  *
- * Invariant: applied to the very bytes it was made against a patch gives the bytes it was made of. That they are those
- * is for who keeps both to know.
+ * Invariant: applying a patch to its base gives the target exactly. The caller must ensure that the base is the right
+ * one.
  */
 
-/** Before the runs: the length of what it makes, and how many runs there are. */
+/** Header: the target's length and the number of runs. */
 const HEAD_BYTES = 8
-/** Of each run: where it begins and how long it is there, and how many new bytes follow it. */
+/** Per run: its offset and length in the base, and the number of literal bytes after it. */
 const RUN_BYTES = 12
-/** A patch that says more is not worth the folding. */
+/** A patch with more runs is not worth applying. */
 const RUNS_MAX = 64
-/** What must be alike to be taken for the same place. */
+/** Bytes that must match to resynchronize base and target. */
 const ANCHOR_BYTES = 32
-/** How many places to go on from are tried after a difference, each twice as far from it as the one before. */
+/** Anchors tried after a mismatch, at doubling distances. */
 const ANCHORS_MAX = 12
-/** How far behind a difference is looked. */
+/** How far after a mismatch the target is searched. */
 const WINDOW_BYTES = 16 * 1024
-/** Compared at once, out of JavaScript: first many, then few, the last one by one. */
+/** Block sizes for native comparison, largest first. The remainder is compared byte by byte. */
 const BLOCKS_BYTES = [8 * 1024, 256]
 
 interface Run {
   readonly from: number
   readonly length: number
-  /** New bytes behind it: up to where, in what is made. */
+  /** Offset in the target at which the literal bytes after this run end. */
   readonly end: number
 }
 
-/** Undefined when it would not be half as long as what it makes. */
+/** Undefined if the patch would be more than half the size of `after`. */
 export function patchOf(before: Buffer, after: Buffer): Buffer | undefined {
   const runs = runsOf(before, after)
   if (runs === undefined) return undefined
@@ -51,7 +51,7 @@ export function patchOf(before: Buffer, after: Buffer): Buffer | undefined {
   return patch
 }
 
-/** What a patch makes of the bytes it was made against. */
+/** Applies a patch to its base. */
 export function patched(before: Buffer, patch: Buffer): Buffer {
   const after = Buffer.allocUnsafeSlow(patch.readUInt32LE(0))
   const runs = patch.readUInt32LE(4)
@@ -74,7 +74,7 @@ function runsOf(before: Buffer, after: Buffer): Run[] | undefined {
   let from = 0
   for (let at = 0; at < after.length; ) {
     if (runs.length === RUNS_MAX) return undefined
-    const length = alike(before, from, after, at)
+    const length = commonLength(before, from, after, at)
     const next = at + length === after.length ? undefined : resume(before, from + length, after, at + length)
     const end = next?.at ?? after.length
     runs.push({ from, length, end })
@@ -84,8 +84,8 @@ function runsOf(before: Buffer, after: Buffer): Run[] | undefined {
   return runs
 }
 
-/** How many bytes are the same from there on. */
-function alike(before: Buffer, from: number, after: Buffer, at: number): number {
+/** Length of the common run at the two offsets. */
+function commonLength(before: Buffer, from: number, after: Buffer, at: number): number {
   const most = Math.min(before.length - from, after.length - at)
   let length = 0
   for (const block of BLOCKS_BYTES)
@@ -98,7 +98,7 @@ function alike(before: Buffer, from: number, after: Buffer, at: number): number 
   return length
 }
 
-/** Where both go on alike after a difference, looked for near it first. */
+/** Finds the offsets at which base and target match again after a mismatch, nearest first. */
 function resume(
   before: Buffer,
   from: number,
@@ -111,7 +111,7 @@ function resume(
     if (anchor + ANCHOR_BYTES > before.length) return undefined
     const found = window.indexOf(before.subarray(anchor, anchor + ANCHOR_BYTES))
     if (found === -1) continue
-    // What is before it may be alike as well.
+    // Extend the match backwards.
     let back = 0
     while (back < found && back < anchor && before[anchor - back - 1] === after[at + found - back - 1]) back++
     return { from: anchor - back, at: at + found - back }

@@ -1,11 +1,13 @@
 /**
- * Entries and records written as they stand: as a rule all in them is plain. Then no rows are made only to be written,
- * fields are written one by one, since looking one up by its name costs as much as writing it, and what is in them takes
- * the form of rows too: names of fields were a sixth of the bytes. Measured on the order bench, a command's entry and
- * record together, hashed: 3.6 → 2.4 µs, 640 → 535 bytes.
+ * Fast path for encoding entries and records that contain only plain values, as most do. It allocates no intermediate
+ * rows and accesses fields directly, since a lookup by name costs as much as writing the field. Nested objects are
+ * written as rows too: their field names were a sixth of the bytes. Measured on the order bench, for one command's
+ * entry and record including hashing: 3.6 → 2.4 µs, 640 → 535 bytes.
  *
- * Owns: what a result may leave out, which rows.ts gives back. Invariant: each function answers false at the
- * first thing that is not plain; whoever called it takes back what was written and writes the longer form.
+ * Result commands omit some fields, which rows.ts restores.
+ *
+ * Invariant: each function returns false at the first value that is not plain. The caller then truncates the output and
+ * writes the long form.
  */
 import type { InvocationToken, Outcome, ResultCommand } from '../../actors/command.js'
 import type { JournalEntry } from '../../actors/commit.js'
@@ -27,7 +29,7 @@ import {
 import { RecentWindows } from './recent-windows.js'
 
 const SENDER_AT = commandFields.result.indexOf('sender')
-/** Stands for the target as the sender. */
+/** Written as the sender when that equals the target. */
 export const ITSELF = true
 const VALUE_AT = entryFields.indexOf('value')
 const RECENT_AT = recordFields.indexOf('recent')
@@ -59,7 +61,7 @@ function writePlainCommand(to: PlainWriter, entry: JournalEntry): boolean {
   const length = command.kind === 'result' ? resultLength(command) : lengthOf(names, command)
   to.list(length)
   if (!to.text(command.kind) || !to.text(command.commandId)) return false
-  if (!to.item(isTargetSaid(entry) ? null : command.target)) return false
+  if (!to.item(isTargetImplied(entry) ? null : command.target)) return false
   if (command.kind !== 'result') return writeFields(to, names, command, TARGET_AT + 1, length)
   const { sender, target, token, outcome } = command
   return (
@@ -70,7 +72,7 @@ function writePlainCommand(to: PlainWriter, entry: JournalEntry): boolean {
   )
 }
 
-/** As `lengthOf`, which asks by name. */
+/** Equivalent to `lengthOf`, without lookups by name. */
 function entryLength({ value, error, digest, format, patches }: JournalEntry): number {
   if (patches !== undefined) return entryFields.length
   if (format !== undefined) return entryFields.length - 1
@@ -100,15 +102,15 @@ function writeToken(to: PlainWriter, token: InvocationToken, target: string): bo
   )
 }
 
-/** The output alone, in a list, of what is done; anything else as it is. */
+/** A successful outcome is written as `[output]`, any other as an object. */
 function writeOutcome(to: PlainWriter, outcome: Outcome): boolean {
   if (outcome.status !== 'done') return to.item(outcome)
   to.list(1)
   return to.item(outcome.output)
 }
 
-/** As a rule the target is the entry's own address: not written twice. */
-export function isTargetSaid({ address, command }: JournalEntry): boolean {
+/** The target is usually the entry's own address, and is then omitted. */
+export function isTargetImplied({ address, command }: JournalEntry): boolean {
   return command.target === address
 }
 
@@ -161,7 +163,7 @@ function writeTasks(to: PlainWriter, tasks: readonly Task[]): boolean {
   to.list(tasks.length)
   for (const task of tasks) {
     const { input, attempt, state, dueAt, output, error, heartbeat, away, deaths } = task
-    // Where none is due, nothing ends either; where no process ended with it, it was begun with nobody.
+    // `endsAt` implies `dueAt`, and `begunWith` implies `deaths`, so neither needs a check.
     const isUsual =
       dueAt === undefined &&
       output === undefined &&
@@ -179,7 +181,7 @@ function writeTasks(to: PlainWriter, tasks: readonly Task[]): boolean {
   return true
 }
 
-/** In this thread; those of one record are told by the commands themselves. */
+/** Shared by all journals of this thread: a cached window is validated by the identity of its commands. */
 const windows = new RecentWindows(writeRemembered)
 
 function writeRecent(to: PlainWriter, { address, recent }: ActorRecord): boolean {
@@ -209,7 +211,7 @@ function writeRows(to: PlainWriter, names: readonly string[], values: readonly o
   return true
 }
 
-/** A row has no room for a field that is there and undefined: what has one is written as it is. */
+/** A row cannot represent a field that is explicitly undefined, so such a value is written as an object. */
 function writeRow(to: PlainWriter, names: readonly string[], value: object): boolean {
   if (holdsUndefined(value)) return to.item(value)
   const length = lengthOf(names, value)
@@ -222,7 +224,7 @@ function holdsUndefined(value: object): boolean {
   return false
 }
 
-/** Writes the fields from one index up to another, if all of them are plain. */
+/** Writes the fields in `[from, end)`. */
 function writeFields(
   to: PlainWriter,
   names: readonly string[],

@@ -1,22 +1,23 @@
 /**
- * The commands that busy actors remember, as they were written last: of a window of many, which each record holds whole,
- * only the newest are written anew. Measured, stepping and packing alone, 256 actors with 64 each: 57 → 25 µs a command.
+ * Caches the encoded `recent` commands of busy actors. Every record contains the whole window, but only its newest
+ * commands need encoding. Measured for stepping and packing alone, 256 actors with 64 commands each: 57 → 25 µs per
+ * command. On a cache miss the whole window is encoded.
  *
- * Owns no truth: a window that is not here is written anew. Invariant: what is taken from here was made of the very same
- * commands in the same order. They only go at the front and come at the end, one in the middle goes once in a while; so
- * two windows that have the first and the last of so many in common have all between them.
+ * Invariant: cached bytes are reused only for identical commands in the same order. Commands are only added at the end,
+ * and removed from the front or occasionally the middle. So two equally long ranges with the same first and last
+ * command are equal.
  */
 import type { Address } from '../../actors/address.js'
 import { limits } from '../../actors/limits.js'
 import type { PlainWriter } from '../../actors/plain-writer.js'
 import type { RecentCommand } from '../../actors/record.js'
 
-/** How much more room than it needs a window is given: what is gone at the front stays until the end is reached. */
+/** Spare capacity of a buffer. Bytes dropped from the front are reclaimed only when the end is reached. */
 const ROOM_FACTOR = 2
 
 interface Window {
   commands: readonly RecentCommand[]
-  /** Where in `bytes` each of them begins. */
+  /** Offset of each command in `bytes`. */
   starts: readonly number[]
   bytes: Buffer
   end: number
@@ -26,12 +27,12 @@ export class RecentWindows {
   readonly #write: (to: PlainWriter, command: RecentCommand) => boolean
   readonly #windows = new Map<Address, Window>()
 
-  /** @param write writes one of them, if it is plain. */
+  /** @param write encodes one command; returns false if it is not plain. */
   constructor(write: (to: PlainWriter, command: RecentCommand) => boolean) {
     this.#write = write
   }
 
-  /** Writes them one after another, if all are plain. */
+  /** Writes the commands in order. Returns false if one is not plain. */
   write(to: PlainWriter, address: Address, commands: readonly RecentCommand[]): boolean {
     if (commands.length < limits.keptWindowCommandsMin) return this.#writeNew(to, commands, 0)
     const window = this.#windows.get(address)
@@ -51,7 +52,7 @@ export class RecentWindows {
     const start = to.length
     const starts: number[] = []
     if (!this.#writeNew(to, commands, 0, starts, -start)) return false
-    // Who began longest ago makes room.
+    // Evict the oldest window.
     if (this.#windows.size >= limits.keptWindowsMax && !this.#windows.has(address))
       this.#windows.delete(this.#windows.keys().next().value!)
     const window: Window = { commands, starts, bytes: Buffer.alloc(0), end: 0 }
@@ -60,7 +61,7 @@ export class RecentWindows {
     return true
   }
 
-  /** @param offset of the places noted in `starts`, from those in what is written. */
+  /** @param offset added to the writer's position to get the offsets recorded in `starts`. */
   #writeNew(
     to: PlainWriter,
     commands: readonly RecentCommand[],
@@ -76,14 +77,14 @@ export class RecentWindows {
   }
 }
 
-/** How many of its commands are gone, where all others are the first of these; -1 where they are not. */
+/** Number of commands dropped from the front of the window; -1 if the rest is not a prefix of `commands`. */
 function goneSince({ commands: known }: Window, commands: readonly RecentCommand[]): number {
   const gone = known.indexOf(commands[0]!)
   const last = known.length - 1
   return gone !== -1 && commands[last - gone] === known[last] ? gone : -1
 }
 
-/** Keeps what was written since `start`. */
+/** Caches the bytes written since `start`. */
 function append(window: Window, to: PlainWriter, start: number): void {
   const length = to.length - start
   if (window.end + length > window.bytes.length) makeRoom(window, length)

@@ -1,8 +1,8 @@
 /**
- * Entries, commands and records as rows of values: no field names in the bytes, and each row decodes alone.
+ * Encodes entries, commands and records as rows of values, without field names. Each row decodes independently.
  *
- * Owns: how rows are read, in every form they ever had, and the long form of what is not plain (plain-rows.ts has
- * the short one). Invariant: an absent optional field comes back absent.
+ * Reads every form that was ever stored, and writes the long form for values that are not plain (plain-rows.ts writes
+ * the short one). Invariant: an absent optional field is still absent after decoding.
  */
 import type { Attributes } from '../../actors/attributes.js'
 import { decode, writeKnown } from '../../actors/codec.js'
@@ -36,7 +36,7 @@ import {
 } from './fields.js'
 import { leadingItems } from './leading-items.js'
 import { patched, patchOf } from './patch.js'
-import { ITSELF, isTargetSaid, writePlainEntry, writePlainRecord } from './plain-rows.js'
+import { ITSELF, isTargetImplied, writePlainEntry, writePlainRecord } from './plain-rows.js'
 
 type Row = readonly unknown[]
 
@@ -105,13 +105,13 @@ export function writeEntry(to: PlainWriter, entry: JournalEntry): void {
   if (writePlainEntry(to, entry)) return
   to.truncate(start)
   const command = pack(commandFields[entry.command.kind], entry.command)
-  if (isTargetSaid(entry)) command[TARGET_AT] = null
+  if (isTargetImplied(entry)) command[TARGET_AT] = null
   const row = pack(entryFields, entry)
   row[COMMAND_AT] = command
   writeKnown(to, row)
 }
 
-/** Gives back to a result what `writePlainCommand` left out, if it did. */
+/** Restores the fields of a result that `writePlainCommand` omitted. */
 function restore(command: Record<string, unknown>): void {
   const { token, outcome, sender, target } = command
   if (Array.isArray(token)) command.token = { actor: target, ...unpack(tokenFields, token) }
@@ -131,13 +131,13 @@ export function unpackEntry(bytes: Uint8Array): JournalEntry {
 
 const RECORD_HEAD_BYTES = 4
 
-/** Set in the length of one whose state is a patch. */
+/** Flag in a record's length prefix: its state is a patch. */
 const PATCHED = 0x8000_0000
 const SEQ_BYTES = 8
 
 /**
- * Writes a record: the length of all but the state, that, then the state as its logic encoded it; or the number of an
- * entry before and what changed since, where the state after that is given and has much in common with this one.
+ * Writes a length prefix, all fields except the state, then the encoded state. If `before` is given and similar enough,
+ * the state is written as `before.seq` and a patch.
  */
 export function writeRecord(to: PlainWriter, record: ActorRecord, before?: StateAt): void {
   const lengthAt = to.reserve(RECORD_HEAD_BYTES)
@@ -166,33 +166,32 @@ function viewOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
   return Buffer.from(buffer, byteOffset, length)
 }
 
-/** Whether a record's state is there only as what changed. */
 export function isPatched(bytes: Buffer): boolean {
   return bytes.readUInt32LE(0) >= PATCHED
 }
 
-/** How many bytes its state takes there, whole or as what changed. */
+/** Stored size of the state, whether full or a patch. */
 export function stateBytes(bytes: Buffer): number {
   return bytes.length - stateAt(bytes)
 }
 
-/** The state of a record that is whole; a view, not a copy. */
+/** The state of an unpatched record; a view, not a copy. */
 export function stateIn(bytes: Buffer): Buffer {
   return bytes.subarray(stateAt(bytes))
 }
 
-/** The state of a record that is patched; undefined when what is given is not what it was made against. */
+/** The state of a patched record; undefined if `before` is not its base. */
 export function statePatched(bytes: Buffer, before: StateAt): Buffer | undefined {
   if (patchedSeq(bytes) !== before.seq) return undefined
   return patched(viewOf(before.state), bytes.subarray(stateAt(bytes) + SEQ_BYTES))
 }
 
-/** Of a record that is patched: the number of the entry whose state it was made against. */
+/** The seq of a patched record's base state. */
 export function patchedSeq(bytes: Buffer): number {
   return bytes.readDoubleLE(stateAt(bytes))
 }
 
-/** A record that is patched, whole. */
+/** Replaces the patch in a record with the full state. */
 export function wholeRecord(bytes: Buffer, state: Uint8Array): Buffer {
   const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), state])
   whole.writeUInt32LE(stateAt(bytes) - RECORD_HEAD_BYTES, 0)
@@ -203,20 +202,20 @@ function stateAt(bytes: Buffer): number {
   return RECORD_HEAD_BYTES + (bytes.readUInt32LE(0) % PATCHED)
 }
 
-/** A record that is whole. */
+/** Decodes an unpatched record. */
 export function unpackRecord(bytes: Buffer): ActorRecord {
-  // A copy of its own: the row's buffer would be kept alive by it, and is a Buffer where a Uint8Array is promised.
+  // Copied: a view would retain the row's buffer, and would be a Buffer instead of a plain Uint8Array.
   return unpackWith(bytes, new Uint8Array(stateIn(bytes)))
 }
 
-/** A record whose state is that, whatever is there of it. */
+/** Decodes a record, using `state` instead of the stored state. */
 export function unpackWith(bytes: Buffer, state: Uint8Array): ActorRecord {
   const record = unpackAround(bytes)
   record.state = state
   return record as unknown as ActorRecord
 }
 
-/** All of a record but its state. */
+/** Decodes all fields except the state. */
 function unpackAround(bytes: Buffer): Record<string, unknown> {
   const record = unpack(recordFields, decode(bytes.subarray(RECORD_HEAD_BYTES, stateAt(bytes))) as Row)
   record.recent = unpackAll(recentFields, record.recent)
@@ -228,16 +227,16 @@ function unpackAround(bytes: Buffer): Record<string, unknown> {
   return record
 }
 
-/** What of an entry says whose it is. */
+/** The fields that identify an entry. */
 export type EntryHead = Pick<JournalEntry, 'address' | 'seq'>
 
-/** What of a record its row shows. */
+/** The record fields that are also columns of the `actor` table. */
 export type RecordHead = Pick<ActorRecord, 'address' | 'version' | 'seq' | 'position' | 'at' | 'status'>
 
 const ENTRY_HEAD_FIELDS = entryFields.indexOf('seq') + 1
 const RECORD_HEAD_FIELDS = recordFields.indexOf('status') + 1
 
-/** There are as many as there are commands: each is made in one piece, not field by field. */
+/** Called for every command, so the result is built as one literal. */
 export function entryHead(bytes: Buffer): EntryHead {
   const leading = leadingItems(bytes, ENTRY_HEAD_FIELDS)
   const [address, seq] = (leading ?? pack(entryFields, unpackEntry(bytes))) as [string, number]
@@ -260,7 +259,7 @@ function pack(names: readonly string[], value: object): unknown[] {
   return row
 }
 
-/** Values that are rows, or were written before they were, or with something in them that is not plain. */
+/** Items are rows, or objects if they come from an older release or were not plain. */
 function unpackAll(names: readonly string[], values: unknown): unknown[] {
   return (values as unknown[]).map(value => (Array.isArray(value) ? unpack(names, value) : value))
 }

@@ -1,7 +1,8 @@
 /**
- * A commit in its stored form, a segment: two byte strings and a hash that chains it to the one before.
- * Entries are kept as history; records only until they are settled into rows, which is why they are apart
- * and why the chain covers the hash of each: it can still be verified when one is gone.
+ * A segment is the stored form of a commit: two buffers, and a hash that chains it to the previous segment.
+ *
+ * Entries are kept as history, records only until they are materialized. They are therefore stored and hashed
+ * separately, so the chain can still be verified when either is deleted.
  */
 import { hash } from 'node:crypto'
 import { decode, writeKnown } from '../../actors/codec.js'
@@ -33,7 +34,7 @@ import {
   writeRecord,
 } from './rows.js'
 
-/** What is known of a segment when its bytes are gone. */
+/** The part of a segment that remains when its buffers are deleted. */
 export interface SegmentStub {
   /** From 1, without gaps. */
   readonly number: number
@@ -43,11 +44,11 @@ export interface SegmentStub {
   readonly at: number
   readonly entriesHash: Buffer
   readonly recordsHash: Buffer
-  /** Over the hash of the segment before and all of the above. */
+  /** Covers the previous segment's hash and all fields above. */
   readonly hash: Buffer
 }
 
-/** A commit as bytes, before it is hashed and chained: what whoever does not write needs of it. */
+/** An encoded commit without hashes, which only the writer computes. */
 export interface PackedSegment {
   readonly number: number
   readonly first: number
@@ -59,7 +60,6 @@ export interface PackedSegment {
 
 export type Segment = SegmentStub & PackedSegment
 
-/** One record of a segment. */
 export interface SegmentRecord {
   /** As `writeRecord` wrote it. */
   readonly bytes: Buffer
@@ -67,7 +67,7 @@ export interface SegmentRecord {
   readonly persistSnapshot: boolean
 }
 
-/** What is asked of a segment without opening what is in it: the commit it was made of has it, and so have its bytes. */
+/** What a memtable needs of a segment. A `Commit` has this shape; `contentsOf` derives it from the bytes. */
 export interface SegmentContents {
   readonly entries: readonly EntryHead[]
   readonly records: readonly RecordContents[]
@@ -77,13 +77,16 @@ export interface SegmentContents {
 }
 
 export interface RecordContents {
-  /** With its state, where that is at hand. */
+  /** Includes the state if it is already in memory. */
   readonly record: RecordHead & { readonly state?: Uint8Array }
   readonly index: RecordIndex
   readonly persistSnapshot: boolean
 }
 
-/** The parts of a segment's records: pending commands, all indexes, each record; then, if there are any, the removals and their base records. */
+/**
+ * Frames of the `records` buffer: pending commands, all indexes, one per record, then any removals and their base
+ * records.
+ */
 const PENDING_AT = 0
 const INDEXES_AT = 1
 const FIRST_RECORD_AT = 2
@@ -92,9 +95,9 @@ const FIRST_RECORD_AT = 2
 export const chainStart = Buffer.alloc(32)
 
 /**
- * The stored form of a commit.
- * @param statesBefore those that whoever reads it has as well; what is not there is written whole.
- * @throws UnserialisableError when something in it cannot be restored.
+ * Encodes a commit for storage.
+ * @param statesBefore base states for patches, which readers must have too. Other states are written in full.
+ * @throws UnserialisableError if a value in the commit cannot be serialized.
  */
 export function packSegment(number: number, commit: Commit, statesBefore?: StatesBefore): PackedSegment {
   const last = commit.first + commit.entries.length - 1
@@ -104,30 +107,29 @@ export function packSegment(number: number, commit: Commit, statesBefore?: State
 
 type PackedCommit = Pick<PackedSegment, 'entries' | 'records'>
 
-/** Of commits that are written to a log and to the journal here: for as long as they are held. */
+/** Avoids encoding a commit twice when it goes to both the log and the local journal. */
 const packed = new WeakMap<Commit, PackedCommit>()
 
-/** Its bytes are these: it need not be packed again. */
+/** Caches the encoding of a commit for `packSegment`. */
 export function keepPacked(commit: Commit, bytes: PackedCommit): void {
   packed.set(commit, bytes)
 }
 
 /**
- * The two byte strings of it alone, one behind the other in `whole`: of two large buffers more packing a commit took a
- * tenth longer.
- * @param room bytes before them, for whoever has more to say.
- * @throws UnserialisableError when something in it cannot be restored.
+ * Encodes entries and records into one buffer, `whole`: two more large allocations made packing 10% slower.
+ * @param headroom bytes reserved at the start for the caller's header.
+ * @throws UnserialisableError if a value in the commit cannot be serialized.
  */
 export function packCommit(
   commit: Commit,
   statesBefore?: StatesBefore,
-  room = 0,
+  headroom = 0,
 ): PackedCommit & { readonly whole: Buffer } {
   writeEntries(entryFrames, commit)
   writeRecords(recordFrames, commit, statesBefore)
-  const whole = Buffer.allocUnsafeSlow(room + entryFrames.to.length + recordFrames.to.length)
-  const entries = entryFrames.finishIn(whole, room)
-  return { entries, records: recordFrames.finishIn(whole, room + entries.length), whole }
+  const whole = Buffer.allocUnsafeSlow(headroom + entryFrames.to.length + recordFrames.to.length)
+  const entries = entryFrames.finishIn(whole, headroom)
+  return { entries, records: recordFrames.finishIn(whole, headroom + entries.length), whole }
 }
 
 const entryFrames = new FrameWriter()
@@ -167,7 +169,7 @@ function writeRecords(
   )
   frames.endPart()
   for (const { record, persistSnapshot } of records) {
-    // A persisted snapshot stands alone.
+    // A persisted snapshot must be readable without a base, so it is never a patch.
     const isLarge = record.state.length >= limits.patchedStateBytesMin && !persistSnapshot
     writeRecord(to, record, isLarge ? statesBefore(record.address) : undefined)
     frames.endPart()
@@ -201,8 +203,8 @@ export function keptIndexes(entries: Buffer): number[] {
 }
 
 /**
- * A settled segment's entries with only those at some indexes, and the events that they published. Dead letters and commands to
- * other shards are left out: the first are in their table, the second were sent.
+ * Rewrites a materialized segment's entries, keeping only those at the given indexes and their published events. Omits
+ * dead letters, which are in their table, and commands to other shards, which were sent.
  * @param first position of the segment's first entry.
  */
 export function withEntriesAt(entries: Buffer, first: number, indexes: readonly number[]): Buffer {
@@ -221,7 +223,7 @@ export function withEntriesAt(entries: Buffer, first: number, indexes: readonly 
 
 const noneBefore: StatesBefore = () => undefined
 
-/** The segment with its hashes: chained to the one before, whose hash is given. */
+/** Computes a segment's hashes. `before` is the chain hash of the previous segment. */
 export function sealSegment(packed: PackedSegment, before: Buffer): Segment {
   const facts = {
     ...packed,
@@ -251,12 +253,11 @@ export function entryAt(entries: Buffer, index: number): JournalEntry {
   return unpackEntry(entryBytesAt(entries, index))
 }
 
-/** The same as it is stored. */
 export function entryBytesAt(entries: Buffer, index: number): Buffer {
   return frameAt(entries, index)
 }
 
-/** How many bytes that entry takes. */
+/** Stored size of an entry. */
 export function entryBytes(entries: Buffer, index: number): number {
   return frameAt(entries, index).length
 }
@@ -276,7 +277,7 @@ export function tailOf(entries: Buffer): SegmentTail {
   }
 }
 
-/** The bytes of the commands the segment left to be stepped. */
+/** The encoded pending commands of a segment. */
 export function pendingBytes(records: Buffer): Buffer {
   return frameAt(records, PENDING_AT)
 }

@@ -1,6 +1,7 @@
 /**
- * Chooses the index for a list: by kind, by attribute or by the minute of the last entry, whichever has the fewest rows for it.
- * The result may contain actors that do not match, since the caller checks each of them, but never misses one that does.
+ * Chooses the index for a list: by kind, by attribute or by the minute of the last entry, whichever has the fewest rows
+ * for it. The result may contain actors that do not match, since the caller checks each of them, but never misses one
+ * that does.
  */
 
 import { type Address, encodeToken } from '../../actors/address.js'
@@ -13,12 +14,12 @@ import { type AddressSource, addressesIn, type IndexRange, SecondaryIndex } from
 import type { Connection, Statement } from './database.js'
 
 /**
- * Reading the row of an actor takes as long as reading so many entries of an index. An index that is not in address order is
- * read completely for each page; without one, rows are read in address order until enough of them match.
+ * Cost of reading one actor row, in index entries. An index that is not in address order is read completely for each
+ * page; without one, rows are read in address order until enough of them match.
  */
-const INDEXED_A_ROW = 40
+const INDEX_ENTRIES_PER_ROW = 40
 
-/** As `actor_kind` has it. */
+/** A row of `actor_kind`. */
 interface KindRow {
   readonly id: number
   readonly type: string
@@ -32,14 +33,14 @@ interface KindRow {
   readonly count: number
 }
 
-/** One way to find the rows, and how many rows it has; Infinity: too many. */
-interface Way {
+/** A way to find candidate rows, and their number; Infinity if there are too many. */
+interface AccessPath {
   readonly size: number
   readonly source: AddressSource
 }
 
 export class ActorIndex {
-  readonly #place: Statement
+  readonly #backfillProgress: Statement
   #isPartial = true
   readonly #kinds: Statement
   readonly #kindOf: Statement
@@ -48,7 +49,7 @@ export class ActorIndex {
   readonly #byAttribute: SecondaryIndex
 
   constructor(db: Connection) {
-    this.#place = db.prepare("SELECT 1 FROM fact WHERE name = 'kinds'").pluck()
+    this.#backfillProgress = db.prepare("SELECT 1 FROM fact WHERE name = 'kinds'").pluck()
     this.#kinds = db.prepare('SELECT * FROM actor_kind WHERE count > 0')
     this.#kindOf = db.prepare('SELECT kind FROM actor WHERE address = ?').pluck()
     this.#addresses = db
@@ -61,7 +62,7 @@ export class ActorIndex {
 
   /** Whether all rows have a kind. Once they have, new ones do too. */
   #hasKinds(): boolean {
-    if (this.#isPartial) this.#isPartial = this.#place.get() !== undefined
+    if (this.#isPartial) this.#isPartial = this.#backfillProgress.get() !== undefined
     return !this.#isPartial
   }
 
@@ -85,10 +86,10 @@ export class ActorIndex {
   source(filter: ListFilter, limit: number): AddressSource {
     const { type } = filter
     const all = sum(this.#kindsOf(type === undefined ? {} : { type }).map(({ count }) => count))
-    const sizeMax = Math.sqrt(INDEXED_A_ROW * Math.min(limit, all) * all)
-    let best: Way = { size: sizeMax, source: this.#all(filter) }
-    for (const way of [...this.#waysByKind(filter, sizeMax), ...this.#waysByAttribute(filter, sizeMax)])
-      if (way.size < best.size) best = way
+    const sizeMax = Math.sqrt(INDEX_ENTRIES_PER_ROW * Math.min(limit, all) * all)
+    let best: AccessPath = { size: sizeMax, source: this.#all(filter) }
+    for (const path of [...this.#pathsByKind(filter, sizeMax), ...this.#pathsByAttribute(filter, sizeMax)])
+      if (path.size < best.size) best = path
     return best.source
   }
 
@@ -105,12 +106,12 @@ export class ActorIndex {
 
   /** All addresses, or those of a type. */
   #all({ type }: ListFilter): AddressSource {
-    // '0' is what follows '/' in ASCII: the range of all addresses below the type. Addresses are ASCII.
+    // Addresses are ASCII, where '0' follows '/', so this range contains all addresses of the type.
     const [from, to] = type === undefined ? ['', '\x7f'] : [`${encodeToken(type)}/`, `${encodeToken(type)}0`]
     return addressesIn((after, limit) => this.#addresses.all(after, from, to, limit) as Address[])
   }
 
-  #waysByKind(filter: ListFilter, sizeMax: number): Way[] {
+  #pathsByKind(filter: ListFilter, sizeMax: number): AccessPath[] {
     if (!this.#hasKinds()) return []
     const kinds = this.#kindsOf(filter)
     const upTo = (minute: number) => kinds.map(({ id }) => ({ name: id, from: 0, to: minute }))
@@ -122,7 +123,7 @@ export class ActorIndex {
   }
 
   /** One for each attribute of the filter. Attributes are indexed by type, so there is none without a type. */
-  #waysByAttribute({ type, where = {} }: ListFilter, sizeMax: number): Way[] {
+  #pathsByAttribute({ type, where = {} }: ListFilter, sizeMax: number): AccessPath[] {
     if (type === undefined) return []
     return Object.entries(where).map(([attribute, condition]) => {
       const name = `${encodeToken(type)}/${attribute}`
@@ -163,16 +164,16 @@ function rangesOf({ in: these, gt, gte, lt, lte }: Comparison): Omit<IndexRange,
   if (these !== undefined) return these.map(one => ({ from: lowest(one), to: highest(one) }))
   const [low, high] = [gt ?? gte, lt ?? lte]
   const like = low ?? high
-  if (like === undefined) return [{ from: Number.NEGATIVE_INFINITY, to: BEHIND_TEXTS }]
+  if (like === undefined) return [{ from: Number.NEGATIVE_INFINITY, to: AFTER_ALL_TEXT }]
   const [first, last] =
     typeof comparable(like) === 'string'
-      ? ['', BEHIND_TEXTS]
+      ? ['', AFTER_ALL_TEXT]
       : [Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY]
   return [{ from: low === undefined ? first : lowest(low), to: high === undefined ? last : highest(high) }]
 }
 
-/** SQLite has numbers before texts, and texts before bytes. */
-const BEHIND_TEXTS = Buffer.alloc(0)
+/** SQLite sorts numbers before text, and text before blobs. */
+const AFTER_ALL_TEXT = Buffer.alloc(0)
 
 /** SQLite may read the decimal digits of a fraction as the neighbouring number. */
 const FRACTION_OFF = 2 ** -50

@@ -1,8 +1,8 @@
 /**
- * Settled actors: their records, each with its checksum, and the lists that are asked without opening them.
+ * Reads the `actor` table: checksummed records, and the columns that lists use without decoding a record.
  *
- * Invariant: a record that does not match its checksum is never given out; it is reported, and an older
- * persisted snapshot takes its place, said to be stale.
+ * Invariant: a record that fails its checksum is never returned. It is reported, and an older persisted snapshot is
+ * returned instead, marked as stale.
  */
 
 import { crc32 } from 'node:zlib'
@@ -17,7 +17,7 @@ import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../snapshots.js'
 import { readAttributes } from './attribute-text.js'
 import { type Connection, type Statement, statementCache } from './database.js'
 
-/** Something found damaged and worked around. */
+/** Damage that was detected and worked around. */
 export interface Damage {
   readonly what: 'record' | 'snapshot' | 'high-water' | 'segment' | 'compaction'
   readonly address?: Address
@@ -25,14 +25,14 @@ export interface Damage {
   readonly reason: string
 }
 
-/** One that owes work; its record is opened when it is asked for. */
-export interface OwingRow {
+/** An actor with pending work. Its record is decoded on demand. */
+export interface PendingWorkRow {
   readonly address: Address
-  /** @throws SetupError `JournalCorrupt` when no copy of it is whole */
+  /** @throws SetupError `JournalCorrupt` if the record and all its snapshots are damaged */
   read(): StoredRecord
 }
 
-/** What roots are counted by. */
+/** The key by which root actors are counted. */
 export type ActorKind = Omit<ActorCount, 'count'>
 
 interface ListedRow extends Pick<ListedActor, 'address' | 'status' | 'version' | 'seq' | 'at'> {
@@ -54,12 +54,15 @@ interface RecordRow extends StoredRow {
 }
 
 const EVERY_SNAPSHOT = { before: Number.MAX_SAFE_INTEGER, newest: SNAPSHOTS_KEPT }
-/** `hidden` is a function of ours: whether a newer commit than the rows has the actor. */
+/** `hidden` is registered by `SqliteJournal`: whether a memtable shadows the actor's row. */
 const VISIBLE = 'NOT hidden(address)'
-/** An address with nothing below its key. */
+/** Matches addresses without a child path. */
 const IS_ROOT = "instr(substr(address, instr(address, '/') + 1), '/') = 0"
 
-/** The rows of a table that are of some roots or their children. Takes the roots as a JSON array; '0' follows '/' in ASCII. */
+/**
+ * SQL for the rows that belong to given roots or their children. Takes the roots as a JSON array; '0' follows '/' in
+ * ASCII.
+ */
 export function inFamilies(table: string): string {
   return `json_each(?) AS root CROSS JOIN ${table} ON address = root.value
     OR (address > root.value || '/' AND address < root.value || '0')`
@@ -71,11 +74,11 @@ export class ActorTable {
   readonly #record: Statement
   readonly #snapshots: Statement
   readonly #lastSeq: Statement
-  readonly #owing: Statement
+  readonly #pendingWork: Statement
   readonly #addresses: Statement
   readonly #newest: Statement
   readonly #listed: Statement
-  /** One a shape of query: a handful. */
+  /** Statements by SQL text; there are only a few. */
   readonly #prepare: (sql: string) => Statement
 
   constructor(db: Connection, file: string, report: (damage: Damage) => void) {
@@ -92,7 +95,7 @@ export class ActorTable {
        ORDER BY seq DESC LIMIT ${SNAPSHOTS_KEPT}`,
     )
     this.#lastSeq = db.prepare('SELECT last FROM page WHERE actor = ? ORDER BY seq DESC LIMIT 1').pluck()
-    this.#owing = db.prepare(
+    this.#pendingWork = db.prepare(
       'SELECT no, address, seq, checksum, record FROM actor WHERE owes = 1 AND address > ? ORDER BY address LIMIT ?',
     )
     this.#addresses = db
@@ -105,12 +108,11 @@ export class ActorTable {
     )
   }
 
-  /** The next addresses after one, in order. */
   addresses(after: Address, limit: number): Address[] {
     return this.#addresses.all(after, limit) as Address[]
   }
 
-  /** How many there are at the most. */
+  /** An upper bound on the number of rows. */
   addressesMax(): number {
     return (this.#newest.get() as number | null) ?? 0
   }
@@ -124,14 +126,14 @@ export class ActorTable {
     const record = opened(row, address)
     if (typeof record !== 'string') return { record }
     const older = this.older(address, row.seq, record)
-    // Where its history ends, which a damaged row is not to be asked.
+    // The seq of a damaged row cannot be trusted, so it is taken from the history.
     const seq = (this.#lastSeq.get(row.no) as number | undefined) ?? row.seq
     return { record: older, stale: { seq, reason: record } }
   }
 
   /**
-   * The newest persisted snapshot, where the record at a seq is damaged, which is reported.
-   * @throws SetupError `JournalCorrupt` when there is none.
+   * Reports a damaged record and returns the newest intact snapshot.
+   * @throws SetupError `JournalCorrupt` if there is none.
    */
   older(address: Address, seq: number, reason: string): ActorRecord {
     this.#report({ what: 'record', address, seq, reason })
@@ -152,13 +154,13 @@ export class ActorTable {
     return this.snapshotAt(address, seq)
   }
 
-  /** Rows that owe work, hidden ones too: whoever asks knows those, and they must not be looked through again and again. */
-  owing(after: Address, limit: number): OwingRow[] {
-    const rows = this.#owing.all(after, limit) as (RecordRow & { readonly address: Address })[]
+  /** Includes shadowed rows. The caller filters them, so that its cursor moves past them only once. */
+  pendingWork(after: Address, limit: number): PendingWorkRow[] {
+    const rows = this.#pendingWork.all(after, limit) as (RecordRow & { readonly address: Address })[]
     return rows.map(row => ({ address: row.address, read: () => this.#open(row, row.address) }))
   }
 
-  /** Roots of a type that ended at or before `until`, oldest first, as far as no newer commit has them. */
+  /** Root actors of a type that ended at or before `until`, oldest first, without shadowed rows. */
   ended(type: string, until: number, limit: number, from: number): EndedActor[] {
     return this.#prepare(
       `SELECT address, at, position FROM actor
@@ -182,13 +184,12 @@ export class ActorTable {
       .all(JSON.stringify(roots)) as number[]
   }
 
-  /** Ids of the settled dead letters of these roots and their children. */
+  /** Ids of the materialized dead letters of these roots and their children. */
   lettersOf(roots: readonly Address[]): string[] {
     const sql = `SELECT segment AS "commit", ordinal FROM ${inFamilies('dead_letter')}`
     return (this.#prepare(sql).all(JSON.stringify(roots)) as LetterPlace[]).map(letterId)
   }
 
-  /** An actor's row as lists show it. */
   listed(address: Address): ListedActor | undefined {
     const row = this.#listed.get(address) as ListedRow | undefined
     if (row === undefined) return undefined
@@ -203,14 +204,14 @@ export class ActorTable {
     })
   }
 
-  /** What an actor's row is counted as. */
+  /** The kind under which the actor's row is counted. */
   kind(address: Address): ActorKind | undefined {
     const sql = 'SELECT version, status FROM actor WHERE address = ?'
     const row = this.#prepare(sql).get(address) as Omit<ActorKind, 'type'> | undefined
     return row && { type: idOf(address).type, ...row }
   }
 
-  /** The rows of roots, counted; what commits have hidden since is in it. */
+  /** Counts the rows of root actors, including shadowed ones. */
   counts(): ActorCount[] {
     const rows = this.#prepare(
       `SELECT type, version, status, sum(count) AS count FROM
@@ -220,7 +221,7 @@ export class ActorTable {
     return rows.map(row => ({ ...row, type: decodeToken(row.type) }))
   }
 
-  /** The newest whole one at or before `seq`, of the `newest` persisted snapshots whose seq is below `before`. */
+  /** The latest intact snapshot at or before `seq`, among the `newest` snapshots whose seq is below `before`. */
   snapshotAt(
     address: Address,
     seq: number,
@@ -241,13 +242,13 @@ export class ActorTable {
   #corrupt(address: Address, reason: string): SetupError {
     return new SetupError(
       'JournalCorrupt',
-      `${this.#file}: the record of ${address} is damaged (${reason}), and no persisted snapshot of it is whole`,
+      `${this.#file}: the record of ${address} is damaged (${reason}), and it has no intact persisted snapshot`,
       { file: this.#file, address, reason },
     )
   }
 }
 
-/** The record, or what is wrong with it. */
+/** Returns the record, or a description of its damage. */
 function opened(row: StoredRow, address: Address): ActorRecord | string {
   if (crc32(row.record) !== row.checksum) return 'it does not match its checksum'
   const record = unpackRecord(row.record)

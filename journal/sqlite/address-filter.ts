@@ -1,53 +1,52 @@
 /**
- * Who is surely not in a journal, without asking its rows: every birth asks for somebody who is not there, and a look
- * into SQLite is the dearest part of one. A Bloom filter over the addresses of all that are or were there.
+ * A Bloom filter over all addresses that are or were in the journal. Creating an actor looks up an absent address, and
+ * that SQLite query is the most expensive part of creation.
  *
- * It is made by those who ask in vain: each has a share of the rows read into it, and makes it anew once it is too small.
- * A journal that nobody is born in has none.
+ * It is built lazily: each failed lookup loads a batch of rows, and starts a rebuild if the filter has become too
+ * small. A journal without failed lookups has no filter.
  *
- * Invariant: once it is whole nobody is missing who is in rows or not settled yet. Rows are only made of commits, so
- * they were there when it was begun and are read, or were not settled then, or are of a commit that came since: the one
- * adds its own. That is so for whoever writes the journal, and not for who reads beside him.
+ * Invariant: a complete filter has no false negatives. Every actor was in a row or a memtable when the build began, or
+ * was added by a later commit. This holds only for the writer, so read-only journals have no filter.
  */
 import type { Address } from '../../actors/address.js'
 import type { ActorTable } from './actor-table.js'
 
-/** As it is begun, at least; of those it is made for, one in 400 asks in vain. */
-const BITS_AN_ADDRESS = 16
-/** One in 30 does: it is made anew. */
-const BITS_AN_ADDRESS_MIN = 8
+/** Minimum for a new filter: about one false positive in 400. */
+const BITS_PER_ADDRESS = 16
+/** Below this, at about one false positive in 30, the filter is rebuilt. */
+const BITS_PER_ADDRESS_MIN = 8
 const PROBES = 3
 const BYTES_MIN = 4 * 1024
-/** Rows read for one who asked in vain: some 60 µs. */
-const SHARE = 128
+/** Rows loaded per failed lookup: about 60 µs. */
+const ROWS_PER_MISS = 128
 
-const BITS_A_WORD = 32
+const BITS_PER_WORD = 32
 
 export class AddressFilter {
   readonly #rows: Pick<ActorTable, 'addresses' | 'addressesMax'>
-  readonly #unsettled: () => Iterable<{ readonly address: Address }>
+  readonly #unmaterialized: () => Iterable<{ readonly address: Address }>
   readonly #bytesMax: number
   #words: Uint32Array | undefined
   #count = 0
-  /** The last row that was read; undefined once all are. */
+  /** The last address loaded; undefined once the filter is complete. */
   #readTo: Address | undefined
-  #isGivenUp = false
+  #isDisabled = false
 
   constructor(
     rows: Pick<ActorTable, 'addresses' | 'addressesMax'>,
-    unsettled: () => Iterable<{ readonly address: Address }>,
+    unmaterialized: () => Iterable<{ readonly address: Address }>,
     bytesMax: number,
   ) {
     this.#rows = rows
-    this.#unsettled = unsettled
+    this.#unmaterialized = unmaterialized
     this.#bytesMax = bytesMax
   }
 
-  /** False when it may be there, and for as long as that is not known. */
+  /** False if the actor may exist, or the filter is incomplete. */
   isAbsent(address: Address): boolean {
     const words = this.#words
     if (words === undefined || this.#readTo !== undefined) return false
-    const mask = words.length * BITS_A_WORD - 1
+    const mask = words.length * BITS_PER_WORD - 1
     const hash = hashOf(address)
     const step = stepOf(hash)
     for (let probe = 0, at = hash; probe < PROBES; probe++, at = (at + step) | 0) {
@@ -57,11 +56,11 @@ export class AddressFilter {
     return false
   }
 
-  /** Somebody of a commit that is known from now on. */
+  /** Must be called for every record of every new commit. */
   add(address: Address): void {
     const words = this.#words
     if (words === undefined) return
-    const mask = words.length * BITS_A_WORD - 1
+    const mask = words.length * BITS_PER_WORD - 1
     const hash = hashOf(address)
     const step = stepOf(hash)
     let isNew = false
@@ -76,46 +75,46 @@ export class AddressFilter {
     if (isNew) this.#count++
   }
 
-  /** Rows were asked for somebody who is not there. */
+  /** Call after a table lookup that found nothing. */
   missed(): void {
-    if (this.#isGivenUp) return
+    if (this.#isDisabled) return
     try {
-      this.#readOn()
+      this.#loadMore()
     } catch {
-      // Rows that cannot be read: who is among them finds that out, and not whoever is born meanwhile.
-      this.#isGivenUp = true
+      // Unreadable rows must fail reads of their own actors, not the creation of others.
+      this.#isDisabled = true
       this.#words = undefined
     }
   }
 
-  #readOn(): void {
+  #loadMore(): void {
     if (this.#words === undefined || this.#isTooSmall) this.#begin()
     if (this.#readTo === undefined) return
-    const addresses = this.#rows.addresses(this.#readTo, SHARE)
+    const addresses = this.#rows.addresses(this.#readTo, ROWS_PER_MISS)
     for (const address of addresses) this.add(address)
-    this.#readTo = addresses.length < SHARE ? undefined : addresses.at(-1)
+    this.#readTo = addresses.length < ROWS_PER_MISS ? undefined : addresses.at(-1)
   }
 
   get #isTooSmall(): boolean {
     const bytes = this.#words!.byteLength
     return (
-      this.#readTo === undefined && bytes < this.#bytesMax && bytes * 8 < this.#count * BITS_AN_ADDRESS_MIN
+      this.#readTo === undefined && bytes < this.#bytesMax && bytes * 8 < this.#count * BITS_PER_ADDRESS_MIN
     )
   }
 
   #begin(): void {
-    const unsettled = [...this.#unsettled()]
-    const addresses = this.#rows.addressesMax() + unsettled.length
+    const unmaterialized = [...this.#unmaterialized()]
+    const addresses = this.#rows.addressesMax() + unmaterialized.length
     let bytes = BYTES_MIN
-    while (bytes * 8 < addresses * BITS_AN_ADDRESS && bytes < this.#bytesMax) bytes *= 2
+    while (bytes * 8 < addresses * BITS_PER_ADDRESS && bytes < this.#bytesMax) bytes *= 2
     this.#words = new Uint32Array(bytes / Uint32Array.BYTES_PER_ELEMENT)
     this.#count = 0
     this.#readTo = ''
-    for (const { address } of unsettled) this.add(address)
+    for (const { address } of unmaterialized) this.add(address)
   }
 }
 
-/** Not the hash that shards go by: all that are here have that in part. */
+/** Independent of the sharding hash, some of whose bits are equal for all addresses of a shard. */
 function hashOf(address: Address): number {
   let hash = 0x2545f491
   for (let index = 0; index < address.length; index++) {
@@ -126,7 +125,7 @@ function hashOf(address: Address): number {
   return hash ^ (hash >>> 16)
 }
 
-/** How far it is from one place that is looked at to the next, by what the place itself does not say: odd. */
+/** Odd stride between probes, remixed so that it is independent of the first probe. */
 function stepOf(hash: number): number {
   return (Math.imul(hash ^ (hash >>> 15), 0x9e3779b1) >>> 3) | 1
 }

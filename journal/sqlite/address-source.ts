@@ -36,7 +36,7 @@ export interface IndexRange {
   readonly to: unknown
 }
 
-interface Place {
+interface Cursor {
   readonly value: unknown
   readonly no: number
 }
@@ -86,12 +86,11 @@ export class SecondaryIndex {
   }
 
   source(ranges: readonly IndexRange[]): AddressSource {
-    const goThrough = (range: IndexRange, after: Address, length: number) =>
-      this.#goThrough(range, after, length)
+    const scan = (range: IndexRange, after: Address, length: number) => this.#scan(range, after, length)
     return function* (after, length) {
       let first: Address[] = []
       for (const range of ranges)
-        for (const found of goThrough(range, after, length)) {
+        for (const found of scan(range, after, length)) {
           first = [...new Set([...first, ...found])].sort().slice(0, length)
           yield
         }
@@ -102,24 +101,24 @@ export class SecondaryIndex {
   /** The rows of a range in the order of their values, a share at a time. */
   *byValue(range: IndexRange, isDescending: boolean): Generator<readonly SortKey[]> {
     const next = isDescending ? this.#descending : this.#ascending
-    let place: Place | undefined = isDescending
+    let cursor: Cursor | undefined = isDescending
       ? { value: range.to, no: Number.MAX_SAFE_INTEGER }
       : { value: range.from, no: -1 }
-    while (place !== undefined) {
-      const rows = next.all({ ...range, ...place }) as (Place & SortKey)[]
+    while (cursor !== undefined) {
+      const rows = next.all({ ...range, ...cursor }) as (Cursor & SortKey)[]
       yield rows
-      place = rows[SORTED_ROWS - 1]
+      cursor = rows[SORTED_ROWS - 1]
     }
   }
 
   /** The first addresses of each share of a range. */
-  *#goThrough(range: IndexRange, after: Address, length: number): Generator<Address[]> {
-    for (let place: Place | undefined = { value: range.from, no: -1 }; place !== undefined; ) {
-      const next = this.#after.get({ ...range, ...place }) as Place | undefined
-      const last: Place = next ?? { value: range.to, no: Number.MAX_SAFE_INTEGER }
+  *#scan(range: IndexRange, after: Address, length: number): Generator<Address[]> {
+    for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined; ) {
+      const next = this.#after.get({ ...range, ...cursor }) as Cursor | undefined
+      const last: Cursor = next ?? { value: range.to, no: Number.MAX_SAFE_INTEGER }
       const to = { lastValue: last.value, lastNo: last.no }
-      yield this.#between.all({ ...range, ...place, ...to, after, length }) as Address[]
-      place = next
+      yield this.#between.all({ ...range, ...cursor, ...to, after, length }) as Address[]
+      cursor = next
     }
   }
 }

@@ -1,4 +1,4 @@
-/** Attributes as the rows of actors have them: a JSON object, in which a date is `{"$date":"2026-01-01T00:00:00.000Z"}`. */
+/** Encoding of the `attributes` column: a JSON object, with dates as `{"$date":"2026-01-01T00:00:00.000Z"}`. */
 import type { Attributes } from '../../actors/attributes.js'
 
 export function writeAttributes(attributes: Attributes): string {

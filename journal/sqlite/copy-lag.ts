@@ -1,6 +1,6 @@
 /**
- * How far the file of a copy is behind what is known here: commits that a log made durable are known at once, and
- * written when the writer comes to it. Bounded, in commits and bytes: who appends more waits.
+ * Tracks how far a replica's file lags behind its memtables. Commits that are already durable in the log are visible
+ * immediately and written later. The lag is bounded in commits and bytes; beyond that, `append` waits.
  */
 import { isJournalFull } from '../../actors/errors.js'
 import type { Limits } from '../../actors/limits.js'
@@ -22,7 +22,7 @@ export class CopyLag {
   readonly #limits: LagLimits
   #behind: Behind[] = []
   #bytes = 0
-  /** There was no room for what is behind. */
+  /** Whether the last write was refused, as on a full disk. */
   #isRefused = false
   #waiting: Waiting | undefined
 
@@ -34,7 +34,7 @@ export class CopyLag {
     return this.#behind.length === 0
   }
 
-  /** Twice what the writer holds: while that is written, as much may come. */
+  /** The bound is twice the write buffer, so one buffer can fill while another is written. */
   get isLong(): boolean {
     const { copyHeldCommitsMax, copyHeldBytesMax } = this.#limits
     return (
@@ -48,14 +48,14 @@ export class CopyLag {
     this.#bytes += bytes
   }
 
-  /** Resolves once it is long no more. @throws what the writer says when there is no room still. */
+  /** Resolves when the lag is within bounds again. Rejects with the writer's error if the disk is still full. */
   shorter(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#waiting = { resolve, reject }
     })
   }
 
-  /** All up to the commit of that number is in the file. */
+  /** All commits up to `number` are in the file. */
   written(number: number): void {
     this.#isRefused = false
     this.#behind = this.#behind.filter(one => one.number > number)
@@ -64,8 +64,8 @@ export class CopyLag {
   }
 
   /**
-   * What is behind was not written. Answers why nothing more can be: nothing for want of room, for then it is tried
-   * again, and nothing where nothing was behind.
+   * Records a refused write, and returns the error if it is fatal. Returns undefined if there is no lag, or if the disk
+   * is full, in which case the write is retried.
    */
   refused(error: unknown): unknown {
     if (this.isNone) return undefined
@@ -73,8 +73,8 @@ export class CopyLag {
     return isJournalFull(error) ? undefined : error
   }
 
-  /** Whoever waits does so no more. */
-  lost(error: unknown): void {
+  /** Rejects the waiting `append`, if any. */
+  reject(error: unknown): void {
     this.#end()?.reject(error)
   }
 

@@ -1,36 +1,36 @@
 /**
- * The SQLite connection: how it is opened, what it is set to, and what its failures are called here.
+ * Opens and configures SQLite connections, and translates their errors.
  *
- * Invariant: no SQLite error leaves the room under its own name when it has a name of ours.
+ * Invariant: a SQLite error that has a `SetupError` equivalent never leaves `journal/` untranslated.
  */
 import { statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type Database from 'better-sqlite3'
 import { isJournalFull, SetupError } from '../../actors/errors.js'
+import { diskFullCode } from './disk-full.js'
 import { openDatabase } from './native.js'
-import { noRoomCode } from './room.js'
 
 export type Connection = Database.Database
 export type Statement = Database.Statement
 
-/** `full`: a commit is on the disk when append resolves. `normal`: when the next checkpoint is. */
+/** `full`: a commit is on disk when `append` resolves. `normal`: after the next checkpoint. */
 export type Durability = 'full' | 'normal'
 
-/** Older ones lose commits when a checkpoint and a write meet (the WAL-reset bug, mended in 3.51.3). */
+/** Older versions can lose commits when a checkpoint races with a write (the WAL-reset bug, fixed in 3.51.3). */
 const SQLITE_VERSION_MIN = [3, 51, 3] as const
 const BUSY_MS_MAX = 5_000
 const CACHE_KIB = 32 * 1024
-/** Rows here are one actor each, some hundred bytes, and segments of tens of kilobytes: twice SQLite's page. */
+/** Twice SQLite's default: actor rows have a few hundred bytes, segments tens of kilobytes. */
 const PAGE_BYTES = 8192
 
 export interface ConnectionOptions {
   readonly readOnly: boolean
   readonly durability: Durability
-  /** How large the database may grow, its write-ahead log aside. */
+  /** Maximum size of the database, excluding the write-ahead log. */
   readonly bytesMax: number | undefined
 }
 
-/** @throws SetupError when the file cannot be opened, or is none of ours. */
+/** @throws SetupError if the file cannot be opened or is not a database. */
 export function connect(file: string, options: ConnectionOptions): Connection {
   return translating(file, () => {
     const inode = options.readOnly ? inodeOf(file) : undefined
@@ -64,7 +64,7 @@ function makeWritable(db: Connection, { durability, bytesMax }: ConnectionOption
   const mode = db.pragma('journal_mode = WAL', { simple: true })
   if (mode !== 'wal') throw new Error(`SQLite's journal mode is '${mode}': expected 'wal'`)
   db.pragma(`synchronous = ${durability}`)
-  // Checkpoints are ours to time: one in the middle of a commit would be part of its latency.
+  // The writer schedules checkpoints itself: an automatic one would add to a commit's latency.
   db.pragma('wal_autocheckpoint = 0')
   if (bytesMax === undefined) return
   const pageBytes = db.pragma('page_size', { simple: true }) as number
@@ -82,9 +82,9 @@ function checkVersion(db: Connection): void {
 }
 
 /**
- * Moves what is in the WAL into the database and empties the WAL: what is left in it is then never older than
- * the database, so that losing any part of its end leaves a whole journal. Answers whether
- * it was done: not while somebody reads, and not without room, which is no failure of the commits in the WAL.
+ * Checkpoints and truncates the WAL. The WAL then never holds pages older than the database, so losing any part of its
+ * tail leaves a consistent journal. Returns false if a reader is active or the disk is full; the commits in the WAL are
+ * unaffected.
  */
 export function checkpoint(db: Connection): boolean {
   db.pragma('busy_timeout = 0')
@@ -107,7 +107,7 @@ export function statementCache(db: Connection): (sql: string) => Statement {
   }
 }
 
-/** Runs `work`, giving its failures our names. `file` is what they are about. */
+/** Runs `work` and translates its errors, attributing them to `file`. */
 export function translating<T>(file: string, work: () => T): T {
   try {
     return work()
@@ -116,7 +116,7 @@ export function translating<T>(file: string, work: () => T): T {
   }
 }
 
-/** The name a failure of the disk or of SQLite has here; the error itself when it has none. */
+/** Converts a file system or SQLite error to a `SetupError`. Other errors are returned unchanged. */
 export function translated(error: unknown, file: string): unknown {
   const code = (error as { code?: unknown } | null)?.code
   if (error instanceof SetupError || typeof code !== 'string') return error
@@ -124,12 +124,12 @@ export function translated(error: unknown, file: string): unknown {
   const details = { file, reason: code }
   if (/^SQLITE_(CORRUPT|NOTADB|FORMAT)/.test(code))
     return new SetupError('JournalCorrupt', `${file} is damaged: ${because}`, details, error)
-  const noRoom = noRoomCode(error, file)
-  if (noRoom !== undefined)
+  const fullCode = diskFullCode(error, file)
+  if (fullCode !== undefined)
     return new SetupError(
       'JournalFull',
-      `no room for ${file}: nothing was written, and it may be tried again once there is (${noRoom}: ${because})`,
-      { file, reason: noRoom },
+      `no room for ${file}: nothing was written, and it may be tried again once there is (${fullCode}: ${because})`,
+      { file, reason: fullCode },
       error,
     )
   if (

@@ -1,6 +1,6 @@
 /**
- * Who is due when, earliest first, for actors that are not settled yet. An actor that is written again is
- * not looked for in here: it is pushed again, and what no longer holds is dropped when it comes up.
+ * Min-heap of due times for the actors in a memtable. Deletion is lazy: an updated actor is pushed again, and outdated
+ * items are dropped when they reach the top.
  */
 import TinyQueue from 'tinyqueue'
 import type { Address } from '../../actors/address.js'
@@ -8,11 +8,11 @@ import type { DueActor } from '../../actors/journal.js'
 
 export class DueHeap {
   readonly #items = new TinyQueue<DueActor>([], (a, b) => (isBefore(a, b) ? -1 : 1))
-  readonly #holds: (item: DueActor) => boolean
+  readonly #isCurrent: (item: DueActor) => boolean
 
-  /** `holds`: whether the actor is still due then. */
-  constructor(holds: (item: DueActor) => boolean) {
-    this.#holds = holds
+  /** @param isCurrent whether the actor is still due at the item's time. */
+  constructor(isCurrent: (item: DueActor) => boolean) {
+    this.#isCurrent = isCurrent
   }
 
   push(item: DueActor): void {
@@ -20,11 +20,11 @@ export class DueHeap {
   }
 
   peek(): DueActor | undefined {
-    while (this.#items.length > 0 && !this.#holds(this.#items.peek()!)) this.#items.pop()
+    while (this.#items.length > 0 && !this.#isCurrent(this.#items.peek()!)) this.#items.pop()
     return this.#items.peek()
   }
 
-  /** Up to `limit` that are due by `until`, earliest first; they stay. */
+  /** Up to `limit` actors that are due by `until`, earliest first. Does not remove them. */
   upTo(until: number, limit: number): DueActor[] {
     const found = new Map<Address, DueActor>()
     while (found.size < limit) {
@@ -38,7 +38,7 @@ export class DueHeap {
   }
 }
 
-/** The order every implementation answers in: earliest first, then by address. */
+/** The order used by all journal implementations: earliest first, then by address. */
 export function isBefore(a: DueActor, b: DueActor): boolean {
   return a.dueAt < b.dueAt || (a.dueAt === b.dueAt && a.address < b.address)
 }

@@ -1,13 +1,12 @@
 /**
- * Who is due, among settled actors that no later commit has touched.
- *
- * Between two settlings rows stand still, but for hidden ones, and only ever more are hidden by newer commits, so
- * the earliest one not hidden is kept: a question asked with every turn of the engine does not go to the file.
+ * Finds due actors among the rows that no memtable shadows. Between materializations visible rows do not change and the
+ * set of shadowed rows only grows. The earliest visible row can therefore be cached, which saves a query in every turn
+ * of the engine.
  */
 import type { Address } from '../../actors/address.js'
 import type { DueActor } from '../../actors/journal.js'
 import type { Connection, Statement } from './database.js'
-import type { DueKind } from './unsettled.js'
+import type { DueKind } from './mem-tables.js'
 
 const BATCH_ROWS = 64
 const START: DueActor = { address: '', dueAt: Number.NEGATIVE_INFINITY }
@@ -15,9 +14,9 @@ const START: DueActor = { address: '', dueAt: Number.NEGATIVE_INFINITY }
 export class DueTable {
   readonly #after: Statement
   readonly #isHidden: (address: Address) => boolean
-  /** The last row known to be hidden, with all before it; rows after it are not looked at yet. */
+  /** This row and all earlier ones are known to be shadowed. */
   #passed = START
-  /** The earliest row not hidden, once looked for. */
+  /** The earliest visible row; undefined until it is looked up. */
   #first: DueActor | 'none' | undefined
 
   constructor(db: Connection, kind: DueKind, isHidden: (address: Address) => boolean) {
@@ -30,7 +29,7 @@ export class DueTable {
     this.#isHidden = isHidden
   }
 
-  /** Rows have changed. */
+  /** Call when rows have changed. */
   reset(): void {
     this.#passed = START
     this.#first = undefined

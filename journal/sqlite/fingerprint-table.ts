@@ -1,4 +1,4 @@
-/** Which structure each version of a type was first run with. */
+/** Stores the fingerprint with which each version of a type was first run. */
 import type { Connection, Statement } from './database.js'
 
 export class FingerprintTable {
@@ -14,7 +14,7 @@ export class FingerprintTable {
     return this.#find.get(type, version) as string | undefined
   }
 
-  /** Answers how many it wrote. */
+  /** Returns the number of rows written. */
   record(type: string, version: string, fingerprint: string): number {
     return this.#insert.run(type, version, fingerprint).changes
   }

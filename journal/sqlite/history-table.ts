@@ -1,6 +1,6 @@
 /**
- * Actors' histories: found through their pages, read from the segments, so that what comes back is what was
- * appended and not what people are shown; and behind them what is in no pages yet.
+ * Reads actor histories. Pages only locate the entries, because their JSON is meant for display; the entries themselves
+ * are decoded from the segments. Entries from the memtables follow.
  */
 
 import type { Address } from '../../actors/address.js'
@@ -8,28 +8,28 @@ import type { JournalEntry } from '../../actors/commit.js'
 import { EntryPage } from '../entry-page.js'
 import { entryAt, entryBytes } from '../segment/segment.js'
 import type { Connection, Statement } from './database.js'
+import type { MemTables } from './mem-tables.js'
 import type { SegmentTable } from './segment-table.js'
-import type { Unsettled } from './unsettled.js'
 
-/** Some consecutive entries of one actor. */
+/** Consecutive entries of one actor. */
 export interface PageRow {
   readonly seq: number
   readonly last: number
   readonly entries: string
 }
 
-/** As history-json.ts writes it; only the first two are read. */
+/** Written by history-json.ts. Only the first two items are read. */
 export type PageEntry = readonly [seq: number, position: number, ...rest: unknown[]]
 
 export class HistoryTable {
   readonly #segments: SegmentTable
   readonly #number: Statement
   readonly #pages: Statement
-  readonly #unsettled: () => Unsettled
+  readonly #memTables: () => MemTables
 
-  constructor(db: Connection, segments: SegmentTable, unsettled: () => Unsettled) {
+  constructor(db: Connection, segments: SegmentTable, memTables: () => MemTables) {
     this.#segments = segments
-    this.#unsettled = unsettled
+    this.#memTables = memTables
     this.#number = db.prepare('SELECT no FROM actor WHERE address = ?').pluck()
     this.#pages = db.prepare(
       `SELECT seq, last, entries FROM page WHERE actor = @no AND seq >=
@@ -41,11 +41,11 @@ export class HistoryTable {
   /** Entries after a seq: at most `limit`, and none after the one that reaches `bytesMax`. */
   entries(address: Address, afterSeq: number, limit: number, bytesMax: number): readonly JournalEntry[] {
     const page = new EntryPage(limit, bytesMax)
-    const unsettled = this.#unsettled().entriesOf(address)
-    const after = Math.max(afterSeq, this.#unsettled().baseOf(address)?.seq ?? 0)
-    if (!this.#unsettled().isRemoved(address))
-      this.#fill(page, address, after, unsettled[0]?.seq ?? Number.POSITIVE_INFINITY)
-    for (const { seq, segment, index } of unsettled) {
+    const inMemory = this.#memTables().entriesOf(address)
+    const after = Math.max(afterSeq, this.#memTables().baseOf(address)?.seq ?? 0)
+    if (!this.#memTables().isRemoved(address))
+      this.#fill(page, address, after, inMemory[0]?.seq ?? Number.POSITIVE_INFINITY)
+    for (const { seq, segment, index } of inMemory) {
       if (page.isFull) break
       if (seq > after) page.add(entryAt(segment.entries, index), entryBytes(segment.entries, index))
     }

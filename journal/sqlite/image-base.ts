@@ -1,9 +1,9 @@
-/** Where the chain of a journal begins that began with an image: after the last commit that the image had settled. */
+/** In a journal created from an image, the hash chain starts after the image's last materialized commit. */
 import type { Connection } from './database.js'
 
 const NAME = 'image'
 
-/** Number of that commit; 0: the chain begins with the first. */
+/** The number of that commit; 0 if the chain is complete. */
 export function readImageBase(db: Connection): number {
   return (db.prepare('SELECT value FROM fact WHERE name = ?').pluck().get(NAME) as number | undefined) ?? 0
 }

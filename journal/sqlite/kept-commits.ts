@@ -1,4 +1,4 @@
-/** Commits read back from the file, in order, as far as they are kept. */
+/** Decodes the retained commits of a journal, in order. */
 import type { StoredCommit } from '../../actors/journal.js'
 import { entryAt, keptIndexes, tailOf } from '../segment/segment.js'
 import type { KeptSegment } from './segment-table.js'

@@ -1,6 +1,6 @@
 /**
- * Settled dead letters as they are read: a row each until somebody redrives or drops it. Rows are named as letters
- * are; those of the first release, which had no names, count as of commit 0.
+ * Reads materialized dead letters. Each has a row, keyed by commit and ordinal, until it is redriven or dropped.
+ * Letters of the first release had no ids and are assigned to commit 0.
  */
 import { decode } from '../../actors/codec.js'
 import type { KeptLetter } from '../../actors/journal.js'
@@ -12,7 +12,7 @@ interface LetterRow extends LetterPlace {
   readonly bytes: Buffer
 }
 
-/** Before the first. */
+/** Sorts before every letter. */
 const START: LetterPlace = { commit: -1, ordinal: 0 }
 const COLUMNS = 'segment AS "commit", ordinal, bytes'
 
@@ -32,7 +32,7 @@ export class LetterTable {
     this.#count = db.prepare('SELECT count(*) FROM dead_letter WHERE segment < ?').pluck()
   }
 
-  /** After one, of commits before the number `before`: oldest first, without end. */
+  /** Iterates over the letters after an id whose commit number is below `before`, oldest first. */
   *between(after: string | undefined, before: number): IterableIterator<KeptLetter> {
     const place = after === undefined ? START : letterPlace(after)
     if (place === undefined) return
@@ -45,7 +45,7 @@ export class LetterTable {
     return row && letterOf(row)
   }
 
-  /** Those of commits before the number `before`. */
+  /** Counts the letters whose commit number is below `before`. */
   count(before: number): number {
     return this.#count.get(before) as number
   }

@@ -1,20 +1,20 @@
-/** Dead letters as of the last commit: those in rows without those settled since, then those not in rows yet. */
+/** Dead letters as of the last commit: those in the table, then those in the memtables, without removed ones. */
 import type { KeptLetter } from '../../actors/journal.js'
 import { letterPlace } from '../letter-id.js'
 import type { LetterTable } from './letter-table.js'
-import type { Unsettled } from './unsettled.js'
+import type { MemTables } from './mem-tables.js'
 
 /**
- * Rows may be ahead of what is known to be settled. So a row counts only when its letter came before all that is
- * unsettled here, and one that is gone from here takes off the count only where its row is still there.
+ * The table may be ahead of the writer's last report. So a row counts only if it predates all memtables, and a removal
+ * in a memtable lowers the count only if the row still exists.
  */
 export class Letters {
   readonly #table: LetterTable
-  readonly #unsettled: () => Unsettled
+  readonly #memTables: () => MemTables
 
-  constructor(table: LetterTable, unsettled: () => Unsettled) {
+  constructor(table: LetterTable, memTables: () => MemTables) {
     this.#table = table
-    this.#unsettled = unsettled
+    this.#memTables = memTables
   }
 
   page(after: string | undefined, limit: number): KeptLetter[] {
@@ -27,30 +27,30 @@ export class Letters {
   }
 
   *#after(after: string | undefined): IterableIterator<KeptLetter> {
-    const unsettled = this.#unsettled()
-    for (const letter of this.#table.between(after, unsettled.firstNumber))
-      if (!unsettled.isLetterSettled(letter.id)) yield letter
-    for (const letter of unsettled.deadLetters())
-      if (!unsettled.isLetterSettled(letter.id) && (after === undefined || letter.id > after)) yield letter
+    const memTables = this.#memTables()
+    for (const letter of this.#table.between(after, memTables.firstNumber))
+      if (!memTables.isLetterRemoved(letter.id)) yield letter
+    for (const letter of memTables.deadLetters())
+      if (!memTables.isLetterRemoved(letter.id) && (after === undefined || letter.id > after)) yield letter
   }
 
   find(id: string): KeptLetter | undefined {
     const place = letterPlace(id)
-    const unsettled = this.#unsettled()
-    if (place === undefined || unsettled.isLetterSettled(id)) return undefined
-    if (place.commit >= unsettled.firstNumber) return unsettled.deadLetter(id)
+    const memTables = this.#memTables()
+    if (place === undefined || memTables.isLetterRemoved(id)) return undefined
+    if (place.commit >= memTables.firstNumber) return memTables.deadLetter(id)
     return this.#table.find(place)
   }
 
-  /** Asks more than once: to be called within a transaction. */
+  /** Runs several queries: call it within a transaction. */
   count(): number {
-    const unsettled = this.#unsettled()
-    const before = unsettled.firstNumber
-    const gone = [...unsettled.settledLetters()].filter(id => {
+    const memTables = this.#memTables()
+    const before = memTables.firstNumber
+    const gone = [...memTables.settledLetters()].filter(id => {
       const place = letterPlace(id)
       return place !== undefined && place.commit < before && this.#table.find(place) !== undefined
     })
-    const kept = unsettled.deadLetters().filter(letter => !unsettled.isLetterSettled(letter.id))
+    const kept = memTables.deadLetters().filter(letter => !memTables.isLetterRemoved(letter.id))
     return this.#table.count(before) - gone.length + kept.length
   }
 }

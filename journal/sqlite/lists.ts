@@ -1,7 +1,6 @@
 /**
- * Lists and counts actors as of the last commit: those in tables, and those whose commits are not in tables yet.
- *
- * A list made in shares contains each matching actor once. An actor that changes meanwhile is judged by its state when it is
+ * Lists and counts actors as of the last commit: those in tables, and those whose commits are not in tables yet. A list
+ * made in shares contains each matching actor once. An actor that changes meanwhile is judged by its state when it is
  * read.
  */
 
@@ -19,13 +18,13 @@ import { byAddress, listedActor, matches } from '../query.js'
 import { actorCounts } from './actor-counts.js'
 import type { ActorIndex } from './actor-index.js'
 import type { ActorTable } from './actor-table.js'
-import type { UnsettledActor } from './mem-table.js'
+import type { MemTableActor } from './mem-table.js'
+import type { MemTables } from './mem-tables.js'
 import { orderedPage } from './ordered-list.js'
-import type { Unsettled } from './unsettled.js'
 
 /** Number of rows, and of actors that are not in tables yet, that one share reads. */
 const SHARE_ROWS = 48
-const SHARE_UNSETTLED = 1_024
+const SHARE_MEM_TABLE_ACTORS = 1_024
 /** Number of addresses read at a time; some of them may not match. */
 const STRETCH_MIN = 256
 const STRETCH_MAX = 16_384
@@ -33,12 +32,12 @@ const STRETCH_MAX = 16_384
 export class Lists {
   readonly #table: ActorTable
   readonly #index: ActorIndex
-  readonly #unsettled: () => Unsettled
+  readonly #memTables: () => MemTables
 
-  constructor(table: ActorTable, index: ActorIndex, unsettled: () => Unsettled) {
+  constructor(table: ActorTable, index: ActorIndex, memTables: () => MemTables) {
     this.#table = table
     this.#index = index
-    this.#unsettled = unsettled
+    this.#memTables = memTables
   }
 
   *listing({ after = '', limit, orderBy, ...filter }: ListQuery): Shares<ListedActor[]> {
@@ -51,7 +50,7 @@ export class Lists {
 
   *#ordered(filter: ListFilter, order: AttributeOrder, limit: number): Shares<ListedActor[]> {
     return yield* orderedPage(order, limit, {
-      unsettled: yield* this.#unsettledThatFit(filter, ''),
+      inMemory: yield* this.#matchesInMemTables(filter, ''),
       indexed: this.#index.inOrder(filter, order),
       matching: address => {
         const actor = this.#now(address)
@@ -76,16 +75,16 @@ export class Lists {
     return count
   }
 
-  /** Asks more than once: to be called within a transaction. */
+  /** Runs several queries: call it within a transaction. */
   counts(): ActorCount[] {
-    return actorCounts(this.#table, this.#unsettled())
+    return actorCounts(this.#table, this.#memTables())
   }
 
-  /** Roots of a type that ended at or before `until`, those that ended first before the others. */
+  /** Root actors of a type that ended at or before `until`, oldest first. */
   ended(type: string, until: number, limit: number, from: number): EndedActor[] {
-    const recent = this.#unsettled().hasEnded(until) ? [...this.#unsettled().actors()] : []
-    const unsettled = recent.filter(actor => actor.at >= from && hasEnded(actor, type, until))
-    return [...unsettled, ...this.#table.ended(type, until, limit, from)]
+    const recent = this.#memTables().hasEnded(until) ? [...this.#memTables().actors()] : []
+    const inMemory = recent.filter(actor => actor.at >= from && hasEnded(actor, type, until))
+    return [...inMemory, ...this.#table.ended(type, until, limit, from)]
       .sort((a, b) => a.at - b.at || byAddress(a, b))
       .slice(0, limit)
       .map(({ address, at, position }) => ({ address, at, position }))
@@ -97,15 +96,15 @@ export class Lists {
     { after, limit }: { readonly after: Address; readonly limit: number },
     take: (actor: ListedActor) => boolean,
   ): Shares<void> {
-    const unsettled = yield* this.#unsettledThatFit(filter, after)
+    const inMemory = yield* this.#matchesInMemTables(filter, after)
     const rows = this.#index.source(filter, limit)
     const length = Math.min(STRETCH_MAX, Math.max(STRETCH_MIN, 2 * limit))
     let [next, looked] = [0, 0]
     for (let from = after; ; ) {
       const { addresses, end } = yield* rows(from, length)
       const begin = next
-      while (next < unsettled.length && (end === undefined || unsettled[next]! <= end)) next++
-      for (const address of inOrder(addresses, unsettled.slice(begin, next))) {
+      while (next < inMemory.length && (end === undefined || inMemory[next]! <= end)) next++
+      for (const address of inOrder(addresses, inMemory.slice(begin, next))) {
         const actor = this.#now(address)
         if (actor !== undefined && matches(filter, actor) && !take(actor)) return
         if (++looked % SHARE_ROWS === 0) yield
@@ -115,29 +114,29 @@ export class Lists {
     }
   }
 
-  *#unsettledThatFit(filter: ListFilter, after: Address): Shares<Address[]> {
+  *#matchesInMemTables(filter: ListFilter, after: Address): Shares<Address[]> {
     const found: Address[] = []
     let looked = 0
-    for (const actor of this.#unsettled().actors()) {
+    for (const actor of this.#memTables().actors()) {
       if (actor.address > after && matches(filter, listedActor(actor, actor.index))) found.push(actor.address)
-      if (++looked % SHARE_UNSETTLED === 0) yield
+      if (++looked % SHARE_MEM_TABLE_ACTORS === 0) yield
     }
     return found.sort()
   }
 
   #now(address: Address): ListedActor | undefined {
-    const unsettled = this.#unsettled().find(address)
-    if (unsettled !== undefined) return listedActor(unsettled, unsettled.index)
-    return this.#unsettled().isRemoved(address) ? undefined : this.#table.listed(address)
+    const inMemory = this.#memTables().find(address)
+    if (inMemory !== undefined) return listedActor(inMemory, inMemory.index)
+    return this.#memTables().isRemoved(address) ? undefined : this.#table.listed(address)
   }
 
   /** Corrects the count for actors whose rows are out of date. */
   #corrected(rows: NonNullable<ReturnType<ActorIndex['count']>>, filter: ListFilter): number {
-    const unsettled = this.#unsettled()
+    const inMemory = this.#memTables()
     let { count } = rows
-    for (const kind of this.#table.kindsOf(unsettled.removedRoots())) if (rows.kinds.has(kind)) count--
-    for (const actor of unsettled.actors()) {
-      if (!unsettled.isRemoved(actor.address) && rows.kinds.has(this.#index.kindOf(actor.address) ?? 0))
+    for (const kind of this.#table.kindsOf(inMemory.removedRoots())) if (rows.kinds.has(kind)) count--
+    for (const actor of inMemory.actors()) {
+      if (!inMemory.isRemoved(actor.address) && rows.kinds.has(this.#index.kindOf(actor.address) ?? 0))
         count--
       if (matches(filter, listedActor(actor, actor.index))) count++
     }
@@ -150,6 +149,6 @@ function inOrder(one: readonly Address[], other: readonly Address[]): readonly A
   return other.length === 0 ? one : [...new Set([...one, ...other])].sort()
 }
 
-function hasEnded({ address, status, at }: UnsettledActor, type: string, until: number): boolean {
+function hasEnded({ address, status, at }: MemTableActor, type: string, until: number): boolean {
   return status !== 'active' && at <= until && parentOf(address) === undefined && idOf(address).type === type
 }

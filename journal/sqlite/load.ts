@@ -1,6 +1,6 @@
 /**
- * What opening a journal reads and checks: that it reaches its high-water mark, that the tail of the chain
- * holds, and what is not settled yet. Nothing an actor; the rest of the chain is verified as it is read.
+ * Reads and checks done when a journal is opened: the high-water mark, and the segments that are not yet materialized.
+ * There is no work per actor. The rest of the hash chain is verified when it is read.
  */
 import { crc32 } from 'node:zlib'
 import { SetupError } from '../../actors/errors.js'
@@ -10,18 +10,16 @@ import { chainStart, type Segment, type SegmentStub } from '../segment/segment.j
 import type { Connection } from './database.js'
 import type { SegmentTable } from './segment-table.js'
 
-/** Where the journal ends. */
 export function endOf(newest: SegmentStub | undefined): HighWaterMark {
   if (newest === undefined) return { number: 0, position: 0, hash: chainStart }
   return { number: newest.number, position: newest.last, hash: newest.hash }
 }
 
 /**
- * Whether the journal is all there.
- *
- * A journal that has commits and no readable mark is refused too: a mark is made before the first commit, so
- * someone took it away, and with it the only witness. An operator who knows opens with `acceptLoss`.
- * @throws SetupError `JournalTruncated` with the positions lost.
+ * Checks that the journal reaches its high-water mark. A journal with commits but no readable mark is refused too: the
+ * mark is created before the first commit, and without it a loss cannot be ruled out. An operator can override this
+ * with `acceptLoss`.
+ * @throws SetupError `JournalTruncated` with the lost positions.
  */
 export function checkHighWater(
   files: JournalFiles,
@@ -31,7 +29,7 @@ export function checkHighWater(
   const end = endOf(segments.newest())
   if (mark === 'missing' || mark === 'damaged') {
     if (end.number === 0) return
-    // A reader may have looked for it before a writer that starts had made it; what it holds is of later than was read here.
+    // A reader may have looked before a starting writer created the mark, which may now be ahead of this read.
     if (mark === 'missing' && readHighWater(files.highWater) !== 'missing') return
     throw truncated(files, `its high-water mark is ${mark}`, { mark, position: end.position })
   }
@@ -51,33 +49,33 @@ export function checkHighWater(
   })
 }
 
-/** The settled state as the `fact` table holds it. */
-export const settledFact = { number: 'settled', pending: 'pending', pendingCrc: 'pending_crc' }
+/** Names of the `fact` rows that record the progress of materialization. */
+export const materializedFact = { number: 'settled', pending: 'pending', pendingCrc: 'pending_crc' }
 
-/** How far settling has come, and the bytes of the commands that were pending then. */
-export interface Settled {
+/** The number of the last materialized commit, and its encoded pending commands. */
+export interface Materialized {
   readonly number: number
   readonly pending: Buffer | undefined
 }
 
-export function readSettled(db: Connection): Settled {
+export function readMaterialized(db: Connection): Materialized {
   const facts = new Map<string, unknown>()
   for (const { name, value } of db.prepare('SELECT name, value FROM fact').all() as FactRow[])
     facts.set(name, value)
-  const pending = facts.get(settledFact.pending) as Buffer | undefined
-  if (pending !== undefined && crc32(pending) !== facts.get(settledFact.pendingCrc))
+  const pending = facts.get(materializedFact.pending) as Buffer | undefined
+  if (pending !== undefined && crc32(pending) !== facts.get(materializedFact.pendingCrc))
     throw new SetupError('JournalCorrupt', `${db.name}: the list of pending commands is damaged`, {
       file: db.name,
     })
-  return { number: (facts.get(settledFact.number) as number | undefined) ?? 0, pending }
+  return { number: (facts.get(materializedFact.number) as number | undefined) ?? 0, pending }
 }
 
 /**
- * What is not settled yet, each commit checked against the chain.
- * @throws SetupError `JournalCorrupt` when the tail is damaged.
+ * The segments that are not yet materialized, each verified against the hash chain.
+ * @throws SetupError `JournalCorrupt` if one is damaged.
  */
-export function* unsettledSegments(db: Connection, segments: SegmentTable): IterableIterator<Segment> {
-  yield* wholeSegments(segments, readSettled(db).number)
+export function* unmaterializedSegments(db: Connection, segments: SegmentTable): IterableIterator<Segment> {
+  yield* wholeSegments(segments, readMaterialized(db).number)
 }
 
 /** The commits after the one of that number, with their records. @throws SetupError `JournalCorrupt` */

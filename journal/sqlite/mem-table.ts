@@ -1,11 +1,10 @@
 /**
- * Segments that are durable and not yet settled into rows, and per actor what the last of them says. The
- * newest record of an actor hides the ones before: that is what makes settling cheaper than a row a command.
+ * A memtable holds segments that are durable but not yet materialized (written into tables), and the newest record of
+ * each actor in them. Only that record is materialized, which is cheaper than a row write per command. The writer and
+ * the reading side build equal memtables from the same segments: one to materialize, the other to shadow outdated rows.
  *
- * The writer has its own, to settle from, and who reads has one that hides rows: the same segments make the same.
- *
- * Invariants: bytes held are bounded by the limits on unsettled segments; an actor found here is no older than
- * its row; dropping a generation loses nothing, it is made again from the segments.
+ * Invariants: its size is bounded by the `unsettled…Max` limits. An actor in it is no older than its row. Dropping it
+ * loses nothing, since it can be rebuilt from the segments.
  */
 import { type Address, rootOf } from '../../actors/address.js'
 import type { RecordIndex, Removals } from '../../actors/commit.js'
@@ -28,11 +27,11 @@ export interface EntryPlace {
   readonly seq: number
 }
 
-/** What commits that say only what changed of a state are made against, where it is not of this generation. */
+/** Finds the base state of a patch when it is not in this memtable. */
 export interface StatesBefore {
-  /** The actor as the newest generation before this one has it. */
-  older(address: Address): UnsettledActor | undefined
-  settled(address: Address): StateAt | undefined
+  /** The actor in the newest earlier memtable that has it. */
+  older(address: Address): MemTableActor | undefined
+  materialized(address: Address): StateAt | undefined
 }
 
 export interface KeptRecord {
@@ -43,23 +42,23 @@ export interface KeptRecord {
 export class MemTable {
   readonly segments: PackedSegment[] = []
   /** Includes removed actors; `get` leaves those out. */
-  readonly actors = new Map<Address, UnsettledActor>()
-  /** By id, in the order in which they came. */
+  readonly actors = new Map<Address, MemTableActor>()
+  /** By id, in creation order. */
   readonly deadLetters = new Map<string, KeptLetter>()
-  /** Ids of letters, of this generation or before it, that are gone. */
+  /** Ids of redriven or dropped letters, from this memtable or earlier. */
   readonly settledLetters = new Set<string>()
   /** Roots that were removed with their children, each with the last position at that time. */
   readonly removed = new Map<Address, number>()
-  /** Of actors whose history was pruned, the record after the last pruned entry. */
+  /** For each actor with a pruned history, the record after the last pruned entry. */
   readonly bases = new Map<Address, KeptRecord & { readonly position: number }>()
   /** Number of the last commit with an erasure; 0: none. */
   erasure = 0
   /** The earliest time at which an actor here has ended. */
   endedSince = Number.POSITIVE_INFINITY
   /** Removed actors whose address is in use again. */
-  readonly #replaced: UnsettledActor[] = []
+  readonly #replaced: MemTableActor[] = []
   bytes = 0
-  /** Of states that are held besides: their commits have them only as what changed. */
+  /** Size of the full states that are kept for patched records, in addition to `bytes`. */
   statesBytes = 0
   readonly #before: StatesBefore
 
@@ -86,7 +85,7 @@ export class MemTable {
     if (removals !== undefined) this.#remove(removals, segment, records.length)
   }
 
-  get(address: Address): UnsettledActor | undefined {
+  get(address: Address): MemTableActor | undefined {
     const actor = this.actors.get(address)
     return actor === undefined || this.removes(address, actor.position) ? undefined : actor
   }
@@ -96,23 +95,23 @@ export class MemTable {
     return base === undefined || this.removes(address, base.position) ? undefined : base
   }
 
-  /** Whether the actor that had the address at a position was removed in this generation. By default: any earlier actor. */
+  /** Whether this memtable removes the actor that had the address at `position`. By default: any earlier actor. */
   removes(address: Address, position = 0): boolean {
     return this.removed.size > 0 && position <= (this.removed.get(rootOf(address)) ?? -1)
   }
 
-  keptActors(): UnsettledActor[] {
+  keptActors(): MemTableActor[] {
     return [...this.actors.values()].filter(actor => !this.removes(actor.address, actor.position))
   }
 
-  removedActors(): UnsettledActor[] {
+  removedActors(): MemTableActor[] {
     if (this.removed.size === 0) return []
     return [...this.#replaced, ...this.actors.values()].filter(actor =>
       this.removes(actor.address, actor.position),
     )
   }
 
-  /** Settles those of the letters that are for the roots or their children. */
+  /** Marks the letters for these roots and their children as removed. */
   settleLettersOf(roots: readonly Address[], letters: Iterable<KeptLetter>): void {
     const removed = new Set(roots)
     for (const { id, command } of letters)
@@ -138,37 +137,37 @@ export class MemTable {
     const state = isPatched(bytes) ? this.#stateOf(record, bytes, actor) : undefined
     if (state !== undefined) this.statesBytes += state.length
     if (actor === undefined) {
-      actor = new UnsettledActor(this.segments, record, index, segment, at)
+      actor = new MemTableActor(this.segments, record, index, segment, at)
       this.actors.set(record.address, actor)
     } else {
-      this.statesBytes -= actor.become(record, index, segment, at)
+      this.statesBytes -= actor.update(record, index, segment, at)
     }
     if (state !== undefined) actor.holdState(state)
     if (persistSnapshot) actor.keepSnapshot()
   }
 
-  /** Undefined when what it was made against is damaged. */
+  /** Undefined if the patch's base state is damaged. */
   #stateOf(
     record: RecordContents['record'],
     bytes: Buffer,
-    before: UnsettledActor | undefined,
+    before: MemTableActor | undefined,
   ): Uint8Array | undefined {
     if (record.state !== undefined) return record.state
     const base = (before ?? this.#before.older(record.address))?.stateAt
     const made = base && statePatched(bytes, base)
     if (made !== undefined) return made
-    // A row may be ahead of the commits it is asked for: then it is of this one, or of one that is still to come.
-    const row = this.#before.settled(record.address)
+    // The row may be ahead, and already hold this record or a later one.
+    const row = this.#before.materialized(record.address)
     if (row === undefined) return undefined
     return row.seq === record.seq ? row.state : statePatched(bytes, row)
   }
 }
 
 /**
- * An actor as its last commit left it, and where its entries are. There are as many of these as anything in memory, and
- * they live long: nothing is made for a commit but numbers, and what can be read off the segment is not held besides.
+ * An actor's newest record and the locations of its entries. These objects are numerous and long-lived, so a commit
+ * adds only numbers to them, and data that can be read from the segment is not copied.
  */
-export class UnsettledActor implements RecordHead {
+export class MemTableActor implements RecordHead {
   readonly address: Address
   version: string
   seq: number
@@ -176,14 +175,14 @@ export class UnsettledActor implements RecordHead {
   at: number
   status: RecordHead['status']
   index: RecordIndex
-  /** Those that are to be kept, oldest first. */
+  /** Snapshots to persist, oldest first. */
   snapshots: readonly KeptRecord[] = []
   readonly #segments: readonly PackedSegment[]
-  /** Of each entry its seq, the ordinal of its segment here, and its index in that. */
+  /** Three numbers per entry: its seq, the index of its segment in the memtable, and its index in the segment. */
   readonly #places: number[] = []
   #segment: PackedSegment
   #recordAt: number
-  /** Its state, where its record says only what changed. */
+  /** The full state, if the record holds a patch. */
   #state: Uint8Array | undefined
 
   constructor(
@@ -205,8 +204,8 @@ export class UnsettledActor implements RecordHead {
     this.#recordAt = at
   }
 
-  /** Answers how many bytes of a state it held, and lets go of. */
-  become(record: RecordHead, index: RecordIndex, segment: PackedSegment, at: number): number {
+  /** Replaces the record. Returns the size of the full state that this releases. */
+  update(record: RecordHead, index: RecordIndex, segment: PackedSegment, at: number): number {
     this.version = record.version
     this.seq = record.seq
     this.position = record.position
@@ -229,18 +228,18 @@ export class UnsettledActor implements RecordHead {
   }
 
   keepSnapshot(): void {
-    // Never patched: it stands alone.
+    // A snapshot is never a patch.
     this.snapshots = keptSnapshots([...this.snapshots, { seq: this.seq, record: this.#bytes }])
   }
 
-  /** Its record's bytes, whole; undefined when they say only what changed of a state that is damaged. */
+  /** The encoded record with its full state; undefined if it is a patch on a damaged base. */
   get record(): Buffer | undefined {
     const bytes = this.#bytes
     if (!isPatched(bytes)) return bytes
     return this.#state && wholeRecord(bytes, this.#state)
   }
 
-  /** Its state; undefined when it is not to be had. */
+  /** Undefined if the record is a patch on a damaged base. */
   get stateAt(): StateAt | undefined {
     const { seq } = this
     const bytes = this.#bytes
@@ -253,14 +252,14 @@ export class UnsettledActor implements RecordHead {
   }
 
   get entryCount(): number {
-    return this.#places.length / NUMBERS_A_PLACE
+    return this.#places.length / NUMBERS_PER_ENTRY
   }
 
-  /** Its entries here, oldest first, from one on. */
+  /** The entries with indexes in `[from, to)`, oldest first. */
   entries(from = 0, to = this.entryCount): EntryPlace[] {
     const places: EntryPlace[] = []
-    const end = Math.min(to, this.entryCount) * NUMBERS_A_PLACE
-    for (let at = from * NUMBERS_A_PLACE; at < end; at += NUMBERS_A_PLACE) {
+    const end = Math.min(to, this.entryCount) * NUMBERS_PER_ENTRY
+    for (let at = from * NUMBERS_PER_ENTRY; at < end; at += NUMBERS_PER_ENTRY) {
       const segment = this.#segments[this.#places[at + 1]!]!
       places.push({ seq: this.#places[at]!, segment, index: this.#places[at + 2]! })
     }
@@ -268,4 +267,4 @@ export class UnsettledActor implements RecordHead {
   }
 }
 
-const NUMBERS_A_PLACE = 3
+const NUMBERS_PER_ENTRY = 3

@@ -1,13 +1,13 @@
 /**
- * The package that brings SQLite as a native module, loaded with the first database that is opened. Why it cannot run is
- * told by name, and before it would end the process.
+ * Opens databases with better-sqlite3, whose native module is loaded on first use. An unusable installation is reported
+ * as a `SetupError` before it can crash the process.
  */
 import { createRequire } from 'node:module'
 import Database from 'better-sqlite3'
 import { SetupError } from '../../actors/errors.js'
 import { here } from '../../actors/here.js'
 
-/** On older ones version 13 and later ends the process with the first database. */
+/** On older Node versions, better-sqlite3 13 and later crashes the process when a database is opened. */
 const NODE_MIN_OF_13 = 22
 
 /** @throws SetupError `NativeModuleMissing` */
@@ -32,7 +32,7 @@ export function openDatabase(file: string, options: Database.Options): Database.
   }
 }
 
-/** @param installed version of better-sqlite3; undefined when it cannot be told. */
+/** @param installed version of better-sqlite3; undefined if unknown. */
 export function assertFits(node: string, installed: string | undefined): void {
   if (installed === undefined || majorOf(installed) < 13 || majorOf(node) >= NODE_MIN_OF_13) return
   throw missing(

@@ -1,6 +1,6 @@
 /**
- * Opening a journal: hold the directory, bring the schema up to date, see that nothing is missing, begin.
- * Whatever fails on the way leaves nothing open and nothing changed but a migration.
+ * Opens a journal: locks the directory, migrates the schema, checks for lost commits and starts the writer. A failure
+ * leaves nothing open, and nothing changed except for a completed migration.
  */
 import { existsSync } from 'node:fs'
 import { SetupError } from '../../actors/errors.js'
@@ -15,48 +15,45 @@ import { migrate } from './schema.js'
 import { SegmentTable } from './segment-table.js'
 import { type OpenedFiles, SqliteJournal } from './sqlite-journal.js'
 import type { JournalLimits } from './writer/backlog.js'
-import { DirectWriting } from './writer/direct-writing.js'
+import { DirectWriter } from './writer/direct-writer.js'
 import type { JournalThread } from './writer/journal-thread.js'
-import type { Report } from './writer/orders.js'
-import { ThreadWriting } from './writer/thread-writing.js'
+import type { Report } from './writer/journal-writer.js'
+import { ThreadWriter } from './writer/thread-writer.js'
 
 interface CommonOptions {
   /** The data directory: one shard's files and nothing else. */
   readonly path: string
-  /** Told of what was found damaged and worked around. */
+  /** Called for damage that was detected and worked around. */
   readonly onDamage?: (damage: Damage) => void
-  /** Go on although commits are known to be lost, or cannot be known not to be. For an operator to say. */
+  /** Operator override: open the journal even if commits are, or may be, lost. */
   readonly acceptLoss?: boolean
   readonly limits?: Partial<JournalLimits>
 }
 
 export interface WriterOptions extends CommonOptions {
-  /** Who holds the directory from now on. */
+  /** Recorded as the holder of the directory's lock. */
   readonly holder: Holder
   /**
-   * `full` unless something else, like a stream, makes commits durable: then one that says where it stands there is
-   * known here at once, and a thread writes it with others, soon after.
+   * Use `full` unless an external log makes commits durable. With `normal` and a writer thread, a commit that has a log
+   * position is visible immediately and is written soon afterwards, in a group.
    */
   readonly durability?: Durability
-  /** Bytes the journal may grow to, its write-ahead log aside; past it a commit is refused, `JournalFull`. */
+  /** Maximum size, excluding the write-ahead log. Beyond it commits are refused with `JournalFull`. */
   readonly bytesMax?: number
-  /**
-   * Whether a thread of its own writes, so that the thread that appends waits for no disk. Without it everything
-   * is done before a call returns.
-   */
+  /** Write in a dedicated thread, so that the caller never blocks on the disk. Otherwise writes are synchronous. */
   readonly ownThread?: boolean
-  /** A thread that writes other journals besides: instead of one of its own. */
+  /** A writer thread shared with other journals, used instead of a dedicated one. */
   readonly sharedThread?: JournalThread
 }
 
 export interface ReaderOptions extends CommonOptions {
-  /** Beside a writer or without one; takes no hold and writes nothing. */
+  /** Takes no lock and writes nothing, so it works while a writer is running. */
   readonly readOnly: true
 }
 
 /**
  * @throws SetupError `JournalMissing` (for a reader), `DirectoryHeld`, `DirectoryUnwritable`, `JournalTooNew`,
- * `JournalTooOld` (for a reader), `JournalTruncated` (with the positions lost), `JournalCorrupt`, `JournalFull`.
+ *   `JournalTooOld` (for a reader), `JournalTruncated` (with the positions lost), `JournalCorrupt`, `JournalFull`.
  */
 export function openJournal(options: WriterOptions | ReaderOptions): SqliteJournal {
   const files = journalFiles(options.path)
@@ -73,17 +70,17 @@ export function openJournal(options: WriterOptions | ReaderOptions): SqliteJourn
   }
 }
 
-/** What is open, to be closed in the opposite order. */
+/** Closes resources in reverse order of opening. */
 class Closing {
   readonly #steps: (() => void)[] = []
-  /** Whether opening came to its end. */
+  /** Whether the journal was opened successfully. */
   isWhole = false
 
   add(step: () => void): void {
     this.#steps.push(step)
   }
 
-  /** All of it, even when a part of it fails. */
+  /** Runs all steps, even if one throws. */
   close(): void {
     const step = this.#steps.pop()
     if (step === undefined) return
@@ -108,7 +105,7 @@ function openFiles(
     })
   const hold: Hold | undefined = readOnly ? undefined : holdDirectory(files, options.holder)
   if (hold !== undefined) closing.add(() => hold.release(closing.isWhole))
-  // Before the database: a mark read after it could be of a commit made in between.
+  // Read before the database: a later mark could belong to a commit made in between.
   const mark = readHighWater(files.highWater)
   const open = () =>
     connect(files.journal, { readOnly, durability, bytesMax: readOnly ? undefined : options.bytesMax })
@@ -118,18 +115,18 @@ function openFiles(
   const segments = new SegmentTable(db, files.journal)
   const bounds = { ...limits, ...options.limits }
   const hasThread = !readOnly && (options.ownThread === true || options.sharedThread !== undefined)
-  const begin = (tell: (report: Report) => void) => {
+  const begin = (notify: (report: Report) => void) => {
     if (options.acceptLoss !== true) checkHighWater(files, mark, segments)
     if (readOnly) return undefined
-    // A holder killed between its write and its sync left commits that can be read and are not on the disk
-    // yet. From here on they count: they are marked, and what follows from them is let out. Emptying the WAL
-    // besides leaves no frames behind its end that the same bytes written again would bring back to life.
+    // A writer killed between write and fsync leaves commits that are readable but not on disk. Sync them now, before
+    // they are marked and their effects are dispatched. Truncating the WAL also removes stale frames past its end,
+    // which would become valid again if the same bytes were rewritten before them.
     if (!checkpoint(db)) syncFile(`${files.journal}-wal`)
     const deps = { durability, limits: bounds }
-    if (!hasThread) return new DirectWriting({ ...files, ...deps, db, tell })
-    // Here it is only read from now on.
+    if (!hasThread) return new DirectWriter({ ...files, ...deps, db, notify })
+    // The writer thread has its own connection.
     db.pragma('query_only = ON')
-    return new ThreadWriting({ ...deps, files, bytesMax: options.bytesMax }, tell, options.sharedThread)
+    return new ThreadWriter({ ...deps, files, bytesMax: options.bytesMax }, notify, options.sharedThread)
   }
   return {
     files,

@@ -10,7 +10,7 @@ export interface OrderedSources {
   /** Rows of the attribute's index in the order of their values; those with equal values in any order. */
   readonly indexed: Iterable<readonly SortKey[]>
   /** Actors that may match and are not in the index yet. */
-  readonly unsettled: readonly Address[]
+  readonly inMemory: readonly Address[]
   /** The actor as it is now, if it matches. */
   matching(address: Address): ListedActor | undefined
   eachMatching(take: (actor: ListedActor) => void): Shares<void>
@@ -39,10 +39,10 @@ export function* orderedPage(
 function* readIndex(
   order: AttributeOrder,
   page: Page,
-  { indexed, unsettled, matching }: OrderedSources,
+  { indexed, inMemory, matching }: OrderedSources,
 ): Shares<void> {
   let read = 0
-  for (const address of unsettled) {
+  for (const address of inMemory) {
     page.add(matching(address))
     if (++read % SHARE_ACTORS === 0) yield
   }

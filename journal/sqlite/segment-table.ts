@@ -1,19 +1,18 @@
 /**
- * The commits on disk: written, found by position, walked in order. Whatever is read here is verified
- * against its hash first.
+ * Stores segments, finds them by position and iterates over them. Everything read is verified against its hash.
  *
- * In a journal that began with an image the chain begins with the last commit that the image had settled: of that one
- * there is the hash, and of those before it nothing.
+ * In a journal created from an image, the chain starts at the image's last materialized commit. Only the hash of that
+ * commit is stored, and nothing of earlier ones.
  *
- * The chain keeps the hashes of commits as they were made. `kept_hash` covers what removal has changed since: the remaining bytes of a
- * segment, or the gap between a segment without entries and the row before it.
+ * The chain keeps the original hashes of commits. `kept_hash` covers what removal has changed since: the remaining
+ * bytes of a segment, or the gap between a segment without entries and the row before it.
  */
 import { SetupError } from '../../actors/errors.js'
 import { chainHash, chainStart, type Segment, type SegmentStub, sha256 } from '../segment/segment.js'
 import { type Connection, type Statement, statementCache } from './database.js'
 import { readImageBase } from './image-base.js'
 
-/** Segments whose entries are kept at hand: reading a history goes through few of them again and again. */
+/** Segments whose entries are cached. Reading a history visits the same few segments repeatedly. */
 const ENTRIES_CACHED_MAX = 8
 const COLUMNS = 'number, first, last, at, entries_hash AS entriesHash, records_hash AS recordsHash, hash'
 
@@ -27,7 +26,7 @@ interface LinkedStub extends SegmentStub {
   readonly beforeHash: Buffer | null
 }
 
-/** A segment as far as it is kept: entries until they are pruned, records until they are settled. */
+/** Entries are kept until they are pruned, records until they are materialized. */
 export interface KeptSegment {
   readonly stub: SegmentStub
   readonly entries: Buffer | undefined
@@ -79,12 +78,12 @@ export class SegmentTable {
   }
 
   insert(segment: Segment): void {
-    this.insertSettled(segment)
+    this.insertMaterialized(segment)
     this.#insertRecords.run(segment.number, segment.records)
   }
 
-  /** Of one that is in rows by the end of the same transaction, so that its records are needed no more. */
-  insertSettled(segment: Segment): void {
+  /** Omits the records. For a segment that is materialized in the same transaction. */
+  insertMaterialized(segment: Segment): void {
     const { number, first, last, at, entriesHash, recordsHash, hash } = segment
     this.#insert.run(number, first, last, at, last - first + 1, entriesHash, recordsHash, hash)
     this.#insertEntries.run(number, segment.entries)
@@ -94,7 +93,7 @@ export class SegmentTable {
     return this.#byNumber.get(number) as SegmentStub | undefined
   }
 
-  /** The commit that the chain begins after, when it does not begin with the first. */
+  /** The commit after which the chain starts; undefined if the chain is complete. */
   base(): SegmentStub | undefined {
     return this.#base === 0 ? undefined : this.stub(this.#base)
   }
@@ -125,8 +124,8 @@ export class SegmentTable {
   }
 
   /**
-   * Segments from a number on, in order, as far as they are kept.
-   * @throws SetupError `JournalCorrupt` naming the positions at the first that does not hold.
+   * Iterates over the retained segments from number `from`.
+   * @throws SetupError `JournalCorrupt` with the positions of the first segment that fails verification.
    */
   *walkFrom(from: number): IterableIterator<KeptSegment> {
     for (let stub = this.next(from); stub !== undefined; stub = this.next(stub.number + 1))
@@ -137,7 +136,10 @@ export class SegmentTable {
     return { stub, entries: this.readEntries(stub), records: this.#readRecords(stub) }
   }
 
-  /** The first segment from a number on. @throws SetupError `JournalCorrupt` when it does not follow from the row before it. */
+  /**
+   * The first segment from a number on.
+   * @throws SetupError `JournalCorrupt` when it does not follow from the row before it.
+   */
   next(from: number): LinkedStub | undefined {
     const stub = this.#linked.get(Math.max(from, this.#base + 1)) as LinkedStub | undefined
     if (stub === undefined) return undefined
@@ -161,10 +163,10 @@ export class SegmentTable {
     this.#mark(stub, 0, null)
   }
 
-  /** Of the settled segments without entries around that one, deletes all but the last. Returns its number. */
-  mergeEmpty(number: number, settled: number): number {
+  /** Deletes all but the last of the empty materialized segments around `number`. Returns the number of the last. */
+  mergeEmpty(number: number, materialized: number): number {
     const from = this.#endOfEmpty('DESC', this.#base + 1, number)
-    const to = this.#endOfEmpty('ASC', number, settled)
+    const to = this.#endOfEmpty('ASC', number, materialized)
     if (from === undefined || to === undefined || from === to) return number
     const [first, last] = [this.next(from)!, this.next(to)!]
     this.#deleteEntries(from, to)
@@ -208,7 +210,6 @@ export class SegmentTable {
     return bytes
   }
 
-  /** What is thrown when the bytes of a segment are not those that were committed. */
   corrupt({ number, first, last }: SegmentStub, reason: string): SetupError {
     return new SetupError(
       'JournalCorrupt',

@@ -1,12 +1,12 @@
 /**
- * The journal in one SQLite file: segments are the truth, rows are made from them in the background.
+ * The SQLite journal. Segments are the source of truth; tables are materialized from them in the background.
  *
- * A commit is one transaction, and one sync, that writes its segment; `append` resolves after it. The writing is
- * done in writer/, here or in a thread of its own; this class asks for it, hears how it went, and answers.
+ * A commit writes its segment in one transaction with one fsync, and then `append` resolves. The code in writer/ does
+ * the writing, in this thread or another. This class sends it requests, handles its reports and serves reads.
  *
- * Invariants: while a commit is on its way every answer is as of the one before; what is in rows already and not
- * known to be is hidden by what is unsettled here; a reader (`readOnly`) writes nothing and sees what was durable
- * when it asked.
+ * Invariants: while a commit is being written, reads reflect the previous one. Rows that are materialized but not yet
+ * reported are shadowed by the memtables. A read-only journal writes nothing, and each read sees what was durable when
+ * it began.
  */
 
 import type { Address } from '../../actors/address.js'
@@ -42,53 +42,53 @@ import { Compaction } from '../compaction/compaction.js'
 import { fileSpace, hasErasureMark } from '../compaction/file-space.js'
 import { directoryBytes, type JournalFiles } from '../files/directory.js'
 import type { HighWaterMark } from '../files/high-water.js'
-import { type JournalPlace, nowhere, placeAfter } from '../journal-place.js'
+import { emptyMetadata, type JournalMetadata, metadataAfter } from '../journal-metadata.js'
 import { atOnce } from '../query.js'
 import { packSegment, pendingBytes, type SegmentStub, tailOf, unpackPending } from '../segment/segment.js'
 import type { Damage } from './actor-table.js'
 import { ActorsWithWork } from './actors-with-work.js'
-import type { CommitFlight, MadeCommit } from './commit-flight.js'
 import { CopyLag } from './copy-lag.js'
 import { type Connection, translating } from './database.js'
 import { keptCommits } from './kept-commits.js'
-import { endOf, readSettled } from './load.js'
+import { endOf, readMaterialized } from './load.js'
+import type { DueKind } from './mem-tables.js'
+import type { PendingCommit, PreparedCommit } from './pending-commit.js'
 import { Tables } from './tables.js'
-import type { DueKind } from './unsettled.js'
 import type { JournalLimits } from './writer/backlog.js'
-import type { MaintenanceTask, Report, Writing } from './writer/orders.js'
+import type { JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
 
-/** What a journal works on, and how to let go of it. */
+/** The resources of an open journal. */
 export interface OpenedFiles {
   readonly files: JournalFiles
   readonly db: Connection
   /** Closes the connection and opens the file that has the journal's name now. */
   reconnect(): Connection
   readonly wasKilled: boolean
-  /** Of a log that has its commits, written by a thread. */
+  /** Whether commits are already durable in a log, and a thread writes them here later. */
   readonly isCopy: boolean
   readonly limits: JournalLimits
   readonly onDamage: (damage: Damage) => void
   /**
-   * Once the tail is known to be whole: checks it against the high-water mark, and begins to write; a reader gets
-   * nothing to write with.
+   * Checks the high-water mark and starts the writer; returns undefined for a read-only journal. Call it after the last
+   * segments have been verified.
    * @throws SetupError `JournalTruncated`.
    */
-  begin(tell: (report: Report) => void): Writing | undefined
+  begin(notify: (report: Report) => void): JournalWriter | undefined
   close(): void
 }
 
 export class SqliteJournal implements Journal {
   readonly #opened: OpenedFiles
-  readonly #writing: Writing | undefined
+  readonly #writing: JournalWriter | undefined
   readonly #compaction: Compaction | undefined
   #tables: Tables
   #end: Omit<HighWaterMark, 'hash'> = endOf(undefined)
-  #flight: CommitFlight | undefined
+  #pendingCommit: PendingCommit | undefined
   readonly #lag: CopyLag
-  /** Why nothing can be written any more. */
+  /** The fatal error after which all writes are refused. */
   #failure: unknown
   #dataVersion: unknown
-  #place: JournalPlace = nowhere
+  #metadata: JournalMetadata = emptyMetadata
   #isOpen = true
   readonly historyFrom: number
 
@@ -99,9 +99,9 @@ export class SqliteJournal implements Journal {
     this.#tables = new Tables(db, onDamage, limits)
     this.historyFrom = (this.#tables.segments.base()?.last ?? 0) + 1
     this.#lag = new CopyLag(limits)
-    // Of one state of the file: beside a reader that opens, a writer may be at work.
+    // One transaction, because a writer may be committing while a reader opens the file.
     db.transaction(() => this.#load())()
-    this.#writing = opened.begin(report => this.#hear(report))
+    this.#writing = opened.begin(report => this.#handle(report))
     this.#compaction =
       this.#writing &&
       new Compaction({
@@ -111,7 +111,7 @@ export class SqliteJournal implements Journal {
         end: () => this.#end.number,
         space: () => fileSpace(this.#tables.db),
         hasErasure: () => this.hasErasure,
-        settle: () => this.settle(),
+        materialize: () => this.materialize(),
         replace: directory => this.#replaceFile(directory),
         onFailed: error => onDamage({ what: 'compaction', reason: (error as Error).message }),
       })
@@ -128,63 +128,71 @@ export class SqliteJournal implements Journal {
 
   append(commit: Commit, at?: LogPosition): Promise<void> {
     if (at !== undefined && this.#opened.isCopy) return this.#copy(commit, at)
-    return new Promise((landed, lost) => {
-      if (this.#flight !== undefined)
+    return new Promise((resolve, reject) => {
+      if (this.#pendingCommit !== undefined)
         throw new Error(
-          `a commit begins at position ${commit.first} while that at ${this.#flight.segment.first} is on its way`,
+          `a commit begins at position ${commit.first} while that at ${this.#pendingCommit.segment.first} is being written`,
         )
       const writing = this.#writer()
-      const made = this.#made(commit, at)
-      this.#flight = { ...made, landed, lost }
+      const prepared = this.#prepare(commit, at)
+      this.#pendingCommit = { ...prepared, resolve, reject }
       try {
-        writing.commit(made.segment, made.place === this.#place ? undefined : made.place, false)
+        writing.commit(
+          prepared.segment,
+          prepared.metadata === this.#metadata ? undefined : prepared.metadata,
+          false,
+        )
       } catch (error) {
-        this.#flight = undefined
+        this.#pendingCommit = undefined
         throw error
       }
     })
   }
 
-  /** Known at once: the log has it. It is written soon, and read again from there when the process ends before. */
+  /**
+   * The commit is durable in the log, so it is visible immediately and written later. If the process exits before that,
+   * it is read from the log again.
+   */
   async #copy(commit: Commit, at: LogPosition): Promise<void> {
     const writing = this.#writer()
     if (this.#lag.isLong && this.#failure === undefined) {
       writing.write()
       await this.#lag.shorter()
     }
-    const made = this.#made(commit, at)
-    writing.commit(made.segment, made.place, true)
-    this.#lag.sent(made.segment)
-    this.#know(made)
-    if (this.#tables.unsettled.statesBytes >= this.#opened.limits.unsettledStatesBytesMax) writing.write()
+    const prepared = this.#prepare(commit, at)
+    writing.commit(prepared.segment, prepared.metadata, true)
+    this.#lag.sent(prepared.segment)
+    this.#makeVisible(prepared)
+    if (this.#tables.memTables.statesBytes >= this.#opened.limits.unsettledStatesBytesMax) writing.write()
   }
 
-  #made(commit: Commit, at: LogPosition | undefined): MadeCommit {
+  #prepare(commit: Commit, at: LogPosition | undefined): PreparedCommit {
     if (this.#failure !== undefined) throw this.#failure
     checkCommit(commit, this.#end.position, id => this.#tables.letters.find(id) !== undefined)
-    const before = (address: Address) => this.#tables.unsettled.find(address)?.stateAt
+    const before = (address: Address) => this.#tables.memTables.find(address)?.stateAt
     const segment = packSegment(this.#end.number + 1, commit, before)
-    return { segment, commit, place: placeAfter(this.#place, commit, at) }
+    return { segment, commit, metadata: metadataAfter(this.#metadata, commit, at) }
   }
 
   pending(): readonly Command[] {
     return this.#read(() => {
-      const newest = this.#tables.unsettled.newestSegment()
-      const bytes = newest === undefined ? readSettled(this.#tables.db).pending : pendingBytes(newest.records)
+      const newest = this.#tables.memTables.newestSegment()
+      const bytes =
+        newest === undefined ? readMaterialized(this.#tables.db).pending : pendingBytes(newest.records)
       return bytes === undefined ? [] : unpackPending(bytes)
     })
   }
 
   taken(): readonly InboxPosition[] {
-    return this.#read(() => this.#place.taken)
+    return this.#read(() => this.#metadata.taken)
   }
 
   losses(): readonly Loss[] {
-    return this.#read(() => this.#place.losses)
+    return this.#read(() => this.#metadata.losses)
   }
 
   get logPosition(): LogPosition | undefined {
-    return this.#read(() => this.#place.log)
+    return this.#read(() => this.#metadata.log)
   }
 
   read(address: Address): StoredRecord | undefined {
@@ -203,9 +211,9 @@ export class SqliteJournal implements Journal {
     return this.#read(() => this.#tables.due.earliest(kind))
   }
 
-  owing(): WorkCursor {
+  pendingWork(): WorkCursor {
     let [tables, after] = [this.#tables, '']
-    const open = () => new ActorsWithWork(tables.actors, tables.records, () => tables.unsettled, after)
+    const open = () => new ActorsWithWork(tables.actors, tables.records, () => tables.memTables, after)
     let cursor = this.#read(open)
     const next = (limit: number) => {
       if (tables !== this.#tables) {
@@ -216,7 +224,7 @@ export class SqliteJournal implements Journal {
       after = page.at(-1)?.record.address ?? after
       return page
     }
-    return { next: limit => this.#readAsOne(() => next(limit)) }
+    return { next: limit => this.#readInTransaction(() => next(limit)) }
   }
 
   entries(address: Address, after: number, limit: number, bytesMax = limits.pageBytesMax) {
@@ -232,7 +240,7 @@ export class SqliteJournal implements Journal {
   }
 
   count(query: ListFilter): number {
-    return this.#readAsOne(() => atOnce(this.#tables.lists.counting(query)))
+    return this.#readInTransaction(() => atOnce(this.#tables.lists.counting(query)))
   }
 
   listing(query: ListQuery): Shares<readonly ListedActor[]> {
@@ -244,7 +252,7 @@ export class SqliteJournal implements Journal {
   }
 
   counts(): readonly ActorCount[] {
-    return this.#readAsOne(() => this.#tables.lists.counts())
+    return this.#readInTransaction(() => this.#tables.lists.counts())
   }
 
   attributesEntered(type: string, version: string): AttributesEntered | undefined {
@@ -265,7 +273,7 @@ export class SqliteJournal implements Journal {
   }
 
   countDeadLetters(): number {
-    return this.#readAsOne(() => this.#tables.letters.count())
+    return this.#readInTransaction(() => this.#tables.letters.count())
   }
 
   commits(after: number): IterableIterator<StoredCommit> {
@@ -285,7 +293,7 @@ export class SqliteJournal implements Journal {
     let stub = this.#read(() =>
       this.#tables.segments.next(this.#tables.segments.at(after)?.number ?? Number.MAX_SAFE_INTEGER),
     )
-    // A commit in flight is in the file already, but not visible to its writer.
+    // A commit may be in the file before the writer has reported it. It must stay invisible until then.
     while (stub !== undefined && stub.number <= this.#end.number) {
       const current = stub
       if (stub.first > after || stub.last > after) yield this.#read(() => read(current))
@@ -305,7 +313,7 @@ export class SqliteJournal implements Journal {
   }
 
   get hasErasure(): boolean {
-    return this.#read(() => this.#tables.unsettled.hasErasure || hasErasureMark(this.#tables.db))
+    return this.#read(() => this.#tables.memTables.hasErasure || hasErasureMark(this.#tables.db))
   }
 
   async compact(): Promise<Compacted> {
@@ -332,7 +340,7 @@ export class SqliteJournal implements Journal {
     return directoryBytes(this.#opened.files.directory)
   }
 
-  /** Reads every commit that is kept and checks it against the chain; answers how many positions hold. */
+  /** Verifies every retained commit against the hash chain. Returns the last position. */
   verifyChain(): number {
     let last = this.#tables.segments.base()?.last ?? 0
     const segments = this.#tables.segments.walkFrom(1)
@@ -343,8 +351,8 @@ export class SqliteJournal implements Journal {
     }
   }
 
-  unsettled() {
-    return this.#read(() => this.#tables.unsettled.load())
+  backlog() {
+    return this.#read(() => this.#tables.memTables.load())
   }
 
   backup(directory: string, options?: CopyOptions): Promise<BackedUp> {
@@ -352,9 +360,9 @@ export class SqliteJournal implements Journal {
     return backupJournal(this.#opened.files.directory, directory, options)
   }
 
-  settle(): void {
-    // With a commit on its way there is no pause.
-    if (this.#writing !== undefined && this.#flight === undefined) this.#writer().settle()
+  materialize(): void {
+    // The journal is not idle while a commit is being written.
+    if (this.#writing !== undefined && this.#pendingCommit === undefined) this.#writer().materialize()
   }
 
   flush(): void {
@@ -369,23 +377,23 @@ export class SqliteJournal implements Journal {
       else this.#writing.close(() => this.#opened.close())
     } finally {
       this.#isOpen = false
-      this.#lose(new Error(`${this.#opened.files.directory} was closed`))
+      this.#failCommit(new Error(`${this.#opened.files.directory} was closed`))
     }
   }
 
-  /** What the writer tells, in the order in which it happened. */
-  #hear(report: Report): void {
+  /** Reports arrive in the order of the writer's actions. */
+  #handle(report: Report): void {
     switch (report.kind) {
       case 'committed':
         this.#lag.written(report.number)
-        return this.#land()
+        return this.#completeCommit()
       case 'refused':
         this.#failure ??= this.#lag.refused(report.error)
-        return this.#lose(report.error)
+        return this.#failCommit(report.error)
       case 'begun':
-        return this.#tables.unsettled.close()
-      case 'settled':
-        this.#tables.unsettled.drop(report.number)
+        return this.#tables.memTables.close()
+      case 'materialized':
+        this.#tables.memTables.drop(report.number)
         return this.#tables.due.reset()
       case 'freed':
         return this.#compaction?.runIfDue()
@@ -398,34 +406,35 @@ export class SqliteJournal implements Journal {
       case 'failed':
         this.#failure ??= report.error
         this.#compaction?.fail(report.error)
-        return this.#lose(report.error)
+        return this.#failCommit(report.error)
     }
   }
 
-  #land(): void {
-    const flight = this.#flight
-    if (flight === undefined) return
-    this.#flight = undefined
-    this.#know(flight)
-    // A compaction does not wait for a pause. A writer in this thread has settled when it was asked.
-    const isAwaited = this.#writing?.reopen !== undefined && this.#compaction!.settlesUpTo > 0
-    if (isAwaited && this.#tables.unsettled.firstNumber <= this.#compaction!.settlesUpTo) this.settle()
-    flight.landed()
+  #completeCommit(): void {
+    const pendingCommit = this.#pendingCommit
+    if (pendingCommit === undefined) return
+    this.#pendingCommit = undefined
+    this.#makeVisible(pendingCommit)
+    // A compaction does not wait for idle time. A writer in this thread has already materialized on request.
+    const isAwaited = this.#writing?.reopen !== undefined && this.#compaction!.materializesUpTo > 0
+    if (isAwaited && this.#tables.memTables.firstNumber <= this.#compaction!.materializesUpTo)
+      this.materialize()
+    pendingCommit.resolve()
   }
 
-  #know({ segment, commit, place }: MadeCommit): void {
-    this.#tables.unsettled.add(segment, commit)
-    this.#tables.records.know(commit)
+  #makeVisible({ segment, commit, metadata }: PreparedCommit): void {
+    this.#tables.memTables.add(segment, commit)
+    this.#tables.records.noteCommit(commit)
     this.#end = { number: segment.number, position: segment.last }
-    this.#place = place
+    this.#metadata = metadata
     if (commit.removals?.isErasure === true) this.#compaction?.runIfDue()
   }
 
-  #lose(error: unknown): void {
-    const flight = this.#flight
-    this.#flight = undefined
-    flight?.lost(error)
-    this.#lag.lost(error)
+  #failCommit(error: unknown): void {
+    const pendingCommit = this.#pendingCommit
+    this.#pendingCommit = undefined
+    pendingCommit?.reject(error)
+    this.#lag.reject(error)
   }
 
   #run(maintenanceTask: MaintenanceTask): number {
@@ -441,29 +450,29 @@ export class SqliteJournal implements Journal {
   #load(): void {
     this.#tables.load()
     this.#end = endOf(this.#tables.segments.newest())
-    this.#place = this.#tables.placeFact.read()
+    this.#metadata = this.#tables.metadataRow.read()
     this.#dataVersion = this.#tables.db.pragma('data_version', { simple: true })
   }
 
   /**
-   * A reader sees one state of the file for the length of a question, and what was committed until then. Beside a
-   * writer rows only ever change for actors that are hidden: most questions need no state of their own.
+   * A read-only journal runs each query in a transaction. A writable one rarely needs that, because rows change only
+   * for actors that the memtables shadow.
    */
-  #read<T>(question: () => T): T {
+  #read<T>(work: () => T): T {
     this.#assertOpen()
-    if (this.#writing === undefined) return this.#readAsOne(question)
-    return translating(this.#opened.files.journal, question)
+    if (this.#writing === undefined) return this.#readInTransaction(work)
+    return translating(this.#opened.files.journal, work)
   }
 
-  /** Of one state of the file, for questions that go there more than once. */
-  #readAsOne<T>(question: () => T): T {
+  /** For reads that need one consistent view across several statements. */
+  #readInTransaction<T>(work: () => T): T {
     this.#assertOpen()
     return translating(this.#opened.files.journal, () =>
       this.#tables.db.transaction(() => {
         const isReader = this.#writing === undefined
         if (isReader && this.#tables.db.pragma('data_version', { simple: true }) !== this.#dataVersion)
           this.#load()
-        return question()
+        return work()
       })(),
     )
   }
@@ -472,13 +481,13 @@ export class SqliteJournal implements Journal {
   *#inShares<Result>(begin: () => Shares<Result>): Shares<Result> {
     for (let tables = this.#tables, shares = begin(); ; ) {
       if (tables !== this.#tables) [tables, shares] = [this.#tables, begin()]
-      const share = this.#readAsOne(() => shares.next())
+      const share = this.#readInTransaction(() => shares.next())
       if (share.done === true) return share.value
       yield
     }
   }
 
-  #writer(): Writing {
+  #writer(): JournalWriter {
     this.#assertOpen()
     if (this.#writing === undefined)
       throw new Error(`${this.#opened.files.directory} is open for reading: nothing can be written`)

@@ -3,7 +3,7 @@ import type { Limits } from '../../actors/limits.js'
 import { contentsOf } from '../segment/segment.js'
 import { ActorIndex } from './actor-index.js'
 import { ActorTable, type Damage } from './actor-table.js'
-import { AttributePlace } from './attribute-place.js'
+import { AttributeProgress } from './attribute-progress.js'
 import type { Connection } from './database.js'
 import { Due } from './due.js'
 import { FingerprintTable } from './fingerprint-table.js'
@@ -11,12 +11,12 @@ import { HistoryTable } from './history-table.js'
 import { LetterTable } from './letter-table.js'
 import { Letters } from './letters.js'
 import { Lists } from './lists.js'
-import { unsettledSegments } from './load.js'
-import { PlaceFact } from './place-fact.js'
+import { unmaterializedSegments } from './load.js'
+import { MaterializedStates } from './materialized-states.js'
+import { MemTables } from './mem-tables.js'
+import { MetadataRow } from './metadata-row.js'
 import { Records } from './records.js'
 import { SegmentTable } from './segment-table.js'
-import { SettledStates } from './settled-states.js'
-import { Unsettled } from './unsettled.js'
 
 export class Tables {
   readonly db: Connection
@@ -28,38 +28,38 @@ export class Tables {
   readonly lists: Lists
   readonly letters: Letters
   readonly fingerprints: FingerprintTable
-  readonly placeFact: PlaceFact
-  readonly attributePlace: AttributePlace
-  readonly #states: SettledStates
-  unsettled: Unsettled
+  readonly metadataRow: MetadataRow
+  readonly attributePlace: AttributeProgress
+  readonly #states: MaterializedStates
+  memTables: MemTables
 
   constructor(
     db: Connection,
     onDamage: (damage: Damage) => void,
     limits: Pick<Limits, 'addressFilterBytesMax'>,
   ) {
-    const unsettled = () => this.unsettled
-    db.function('hidden', { directOnly: true }, address => (this.unsettled.has(address as string) ? 1 : 0))
+    const memTables = () => this.memTables
+    db.function('hidden', { directOnly: true }, address => (this.memTables.has(address as string) ? 1 : 0))
     this.db = db
     this.segments = new SegmentTable(db, db.name)
     this.actors = new ActorTable(db, db.name, onDamage)
-    this.#states = new SettledStates(db)
-    this.unsettled = new Unsettled(this.#states, this.actors)
-    this.records = new Records(this.actors, this.#states, unsettled, db.readonly ? undefined : limits)
-    this.history = new HistoryTable(db, this.segments, unsettled)
-    this.due = new Due(db, unsettled)
-    this.lists = new Lists(this.actors, new ActorIndex(db), unsettled)
-    this.letters = new Letters(new LetterTable(db), unsettled)
+    this.#states = new MaterializedStates(db)
+    this.memTables = new MemTables(this.#states, this.actors)
+    this.records = new Records(this.actors, this.#states, memTables, db.readonly ? undefined : limits)
+    this.history = new HistoryTable(db, this.segments, memTables)
+    this.due = new Due(db, memTables)
+    this.lists = new Lists(this.actors, new ActorIndex(db), memTables)
+    this.letters = new Letters(new LetterTable(db), memTables)
     this.fingerprints = new FingerprintTable(db)
-    this.placeFact = new PlaceFact(db)
-    this.attributePlace = new AttributePlace(db)
+    this.metadataRow = new MetadataRow(db)
+    this.attributePlace = new AttributeProgress(db)
   }
 
-  /** Reads the commits that are not in rows yet. To be called in a transaction. */
+  /** Loads the commits that are not yet materialized. Call it within a transaction. */
   load(): void {
-    this.unsettled = new Unsettled(this.#states, this.actors)
-    for (const segment of unsettledSegments(this.db, this.segments))
-      this.unsettled.add(segment, contentsOf(segment))
+    this.memTables = new MemTables(this.#states, this.actors)
+    for (const segment of unmaterializedSegments(this.db, this.segments))
+      this.memTables.add(segment, contentsOf(segment))
     this.due.reset()
   }
 }

@@ -1,4 +1,4 @@
-/** Records of commits as they are walked in order: what a later one says only as what changed is put together again. */
+/** Decodes the records of consecutive commits, applying each patch to the state from an earlier commit. */
 import type { Address } from '../../actors/address.js'
 import type { StateAt } from '../../actors/logged-commit.js'
 import type { ActorRecord } from '../../actors/record.js'
@@ -8,7 +8,7 @@ import { recordsIn } from '../segment/segment.js'
 export class WalkedRecords {
   readonly #states = new Map<Address, StateAt>()
 
-  /** Of the next commit, but those made against a commit before the walk. */
+  /** Decodes the next commit's records. Omits patches whose base precedes the first commit seen. */
   next(records: Buffer): ActorRecord[] {
     return recordsIn(records).flatMap(({ bytes }) => {
       const { address, seq } = recordHead(bytes)

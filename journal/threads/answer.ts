@@ -1,4 +1,4 @@
-/** How a thread answers a task: what it has done, or why it has not, in a form that threads can send each other. */
+/** The result or error of a worker thread's task, in a form that can be posted between threads. */
 import { SetupError } from '../../actors/errors.js'
 import { translated } from '../sqlite/database.js'
 
@@ -7,7 +7,10 @@ export type Answer<Done> =
   | { readonly refused: Pick<SetupError, 'code' | 'message' | 'details'> }
   | { readonly failed: string }
 
-/** What an answer means on this side. @param what was done, for people. */
+/**
+ * Converts a posted answer to a result or an error.
+ * @param what names the task in error messages.
+ */
 export function outcomeOf<Done>(
   answer: Answer<Done>,
   what: string,
@@ -18,7 +21,10 @@ export function outcomeOf<Done>(
   return { error: new SetupError(code, message, details) }
 }
 
-/** What the thread posts. @param place what a failure of the disk is about. */
+/**
+ * Runs `work` and returns the answer to post.
+ * @param place the file to which disk errors are attributed.
+ */
 export async function answerOf<Done>(place: string, work: () => Promise<Done>): Promise<Answer<Done>> {
   try {
     return { done: await work() }

@@ -1,11 +1,11 @@
-/** One task done in a thread of its own. */
+/** Runs one task in a new worker thread. */
 import { type Answer, outcomeOf } from './answer.js'
 import { startThread, type ThreadData } from './start-thread.js'
 
 /**
- * @param job of the thread: it posts one answer.
- * @param what is done, for people.
- * @throws SetupError as the task does; the signal's reason. Nothing is written any more once it has thrown.
+ * @param job a job that posts exactly one answer.
+ * @param what names the task in error messages.
+ * @throws the task's `SetupError`, or the signal's reason. The thread has stopped writing by then.
  */
 export async function inWorker<Done>(
   job: ThreadData['job'],
@@ -29,7 +29,7 @@ export async function inWorker<Done>(
     })
   } finally {
     signal?.removeEventListener('abort', stop)
-    // It writes no more once this has resolved: what is left can be removed.
+    // Wait for the exit, so that the caller can safely remove partial output.
     await worker.terminate()
   }
 }

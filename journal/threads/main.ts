@@ -1,4 +1,4 @@
-/** What every thread of this room runs first: it loads what the thread is for. */
+/** Entry point of all journal threads: loads the module for the thread's job. */
 import { workerData } from 'node:worker_threads'
 import type { ThreadData } from './start-thread.js'
 

@@ -1,5 +1,5 @@
 /**
- * What this room's threads run: the file `main.js`; in the package its text (bundle.mjs), so that a program which is
- * bundled together with Perdure needs no file beside it.
+ * The program of the journal threads. bundle.mjs replaces this URL with the source text, so that an application bundled
+ * together with Perdure needs no extra file.
  */
 export const program: URL | string = new URL('./main.js', import.meta.url)

@@ -1,13 +1,13 @@
-/** Starts the threads of this room, in whatever form the package is run: installed, bundled, or under Yarn's PnP. */
+/** Starts journal threads, whether the package is installed, bundled or run under Yarn PnP. */
 import { createRequire } from 'node:module'
 import { Worker } from 'node:worker_threads'
 import { SetupError } from '../../actors/errors.js'
 import { here } from '../../actors/here.js'
 import { program } from './program.js'
 
-/** Of a thread, its `workerData`. */
+/** A thread's `workerData`. */
 export interface ThreadData {
-  /** `write` journals, make and open `image`s, `copy` a journal. */
+  /** `write` writes journals, `image` packs and unpacks images, `copy` copies a journal. */
   readonly job: 'write' | 'image' | 'copy'
   readonly task?: unknown
 }
@@ -18,16 +18,15 @@ export function startThread(data: ThreadData): Worker {
   return new Worker(isText ? prelude() + program : program, {
     eval: isText,
     workerData: data,
-    // What the program was started with may not suit a file of ours: `--input-type`, or what NODE_OPTIONS loads
-    // first, which is meant to be there once.
+    // Do not inherit flags: `--input-type` may not suit this program, and NODE_OPTIONS preloads should run only once.
     execArgv: [],
     env: {},
   })
 }
 
 /**
- * A text has no place from which packages are found: it takes that of this module. Checked here, since a thread that ends
- * at its start could not be heard by who waits for its first answer.
+ * Evaluated source has no path to resolve packages from, so it gets this module's. Resolution is checked here, because
+ * a caller that blocks on the first reply would not notice the thread failing at startup.
  */
 function prelude(): string {
   const { resolve } = createRequire(here)

@@ -1,7 +1,7 @@
 /** Checks an agent's settings. The compiler requires an entry here for every setting of `ToolLoopAgent`. */
 import type { OutputInterface, ToolSet } from 'ai'
 import { behaviour } from '../../actors/definition.js'
-import { nearestFirst } from '../../actors/likeness.js'
+import { nearestFirst } from '../../actors/similar-names.js'
 import { checkOptions } from '../checks/options.js'
 import { Problems } from '../checks/problems.js'
 import type { AgentSettings } from './types.js'

@@ -118,7 +118,7 @@ export class Transition {
       this.#enqueue(parts, known === undefined ? id : undefined)
       return true
     }
-    // The same message again is a duplicate, unless its answer has failed: then that continues.
+    // A repeated message is a duplicate, unless its answer has failed, in which case the answer is resumed.
     const isLast = answer === undefined && known === messages.findLast(one => one.role === 'user')
     if (!isLast || lastAnswer?.end !== 'failed') return false
     const { end: _, error: __, ...failed } = lastAnswer

@@ -1,6 +1,8 @@
 /**
- * A batch: one order to every actor that fits a query. It finds a page of them, then gives each the order, and goes on after the last of the
- * page. What was found is recorded before anything is sent: a repeated attempt gives the same actors the same commands, which apply once.
+ * The workflow of a batch operation: applies one order to every actor that matches a query, page by page.
+ *
+ * Each page is recorded before anything is sent, so a retry sends the same commands to the same actors, which
+ * deduplicate them.
  */
 import { asSchema, type Check, filterFields, hasFields, isOneOf, isText } from '../../actors/field-checks.js'
 import { activity } from '../activity.js'
@@ -15,14 +17,14 @@ import type {
   FindRequest,
 } from './types.js'
 
-/** No type of a user's: it would have to be chosen on purpose. */
+/** The prefix avoids accidental collisions with user types. */
 export const BATCH_TYPE = 'perdure:batch'
 
-/** Actors found by one step. The order is under way to all of them at once. */
+/** Actors per page. The order is sent to all of them concurrently. */
 const PAGE_ACTORS = 100
-/** Recorded steps stay few, since all of them are read when the batch is loaded. */
+/** Pages before `continueAsNew`. Bounds the recorded steps, which are all read when the batch is loaded. */
 const PAGES_MAX = 50
-/** After so many, an actor that cannot be reached counts as failed. */
+/** After this many attempts, an unreachable actor counts as failed. */
 const ATTEMPTS = 10
 
 const isEvent: Check = event =>

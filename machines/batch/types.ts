@@ -1,52 +1,52 @@
-/** What a batch is made of, as it is stored. */
+/** The stored types of a batch operation. */
 import type { Address } from '../../actors/address.js'
 import type { Where } from '../../actors/attributes.js'
 import type { ActorEvent } from '../../actors/command.js'
 import type { ActorStatus } from '../../actors/logic.js'
 
-/** The actors it is for. */
+/** Selects the target actors. */
 export interface BatchQuery {
   readonly type: string
   readonly state?: string
   readonly tag?: string
-  /** Active ones when absent: others take no order. */
+  /** Default: `active`, since ended actors accept no orders. */
   readonly status?: ActorStatus
   readonly version?: string
   readonly quarantined?: boolean
-  /** True when absent and the order is to retry. */
+  /** Defaults to true for a `retry` order. */
   readonly retrying?: boolean
   readonly idleMs?: number
   readonly where?: Where
 }
 
-/** What each of them is given. */
+/** The operation to apply to each actor. */
 export type BatchOrder =
   | { readonly send: ActorEvent }
   | { readonly terminate: string }
-  /** Begin the next attempt of its failed activities now. */
+  /** Retries the actor's failed activities now. */
   | { readonly retry: true }
   /** Move it to the newest version. */
   | { readonly upgrade: true }
 
 export interface BatchCounts {
-  /** Actors that were found up to now. */
+  /** Actors found so far. */
   matched: number
   applied: number
-  /** They refused it, had no transition for it, or could not be reached. */
+  /** Actors that refused the order, had no transition for it, or were unreachable. */
   failed: number
 }
 
 export interface BatchContext extends BatchCounts {
-  /** Why the last one that failed did. */
+  /** The reason for the most recent failure. */
   failure?: string
 }
 
 export interface BatchInput {
   readonly query: BatchQuery
   readonly order: BatchOrder
-  /** Where it goes on with no recorded steps. */
+  /** Where to resume after `continueAsNew`. */
   readonly position?: {
-    /** When the batch began: `idleMs` counts back from there. */
+    /** Start time of the batch, from which `idleMs` is measured. */
     readonly now: number
     readonly after: Address
     readonly counts: BatchContext
@@ -73,11 +73,11 @@ export interface ApplyReply {
   readonly failure?: string
 }
 
-/** How a batch reaches other actors. */
+/** The operations that a batch needs from the runtime. */
 export interface BatchReach {
   /** In address order. */
   find(request: FindRequest): Promise<readonly Address[]>
-  /** Throws while actors cannot be reached, to be called again; in the last attempt they count as failed. */
+  /** Throws for a retry while actors are unreachable. In the last attempt they count as failed instead. */
   apply(
     request: ApplyRequest,
     attempt: { readonly isLast: boolean; readonly signal: AbortSignal },

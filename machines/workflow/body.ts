@@ -63,11 +63,11 @@ interface Join {
   stop(): void
 }
 
-type GoOn = Settled | 'stop'
+type Resumption = Settled | 'stop'
 
 interface Turn {
   readonly branch: Branch
-  readonly how: GoOn
+  readonly how: Resumption
   /** Whether the branch was already stopping. */
   readonly wasStopping: boolean
 }
@@ -155,7 +155,7 @@ export class Body {
           `more than ${TURNS_MAX} steps that wait for nothing: it would never come to an end`,
         )
       const { branch, how, wasStopping } = this.#turns[turn]!
-      if (wasStopping === branch.isStopping) this.#goOn(branch, how)
+      if (wasStopping === branch.isStopping) this.#proceed(branch, how)
     }
     this.#turns.length = 0
     this.#again = undefined
@@ -207,7 +207,7 @@ export class Body {
     return outcomes
   }
 
-  #goOn(branch: Branch, how: GoOn): void {
+  #proceed(branch: Branch, how: Resumption): void {
     let next: IteratorResult<StepRequest, unknown>
     try {
       next = how === 'stop' ? branch.steps.return(STOPPED) : resumed(branch.steps, how)
@@ -289,13 +289,13 @@ export class Body {
     const results: unknown[] = new Array(steps.length)
     let begun = 0
     let ended = 0
-    let decided: GoOn | undefined = steps.length === 0 ? { ok: true, value: results } : undefined
-    const goOn = () => {
+    let decided: Resumption | undefined = steps.length === 0 ? { ok: true, value: results } : undefined
+    const proceed = () => {
       if (under.size > 0 || decided === undefined) return
       branch.waits = undefined
       this.#turn(branch, decided)
     }
-    const decide = (result: GoOn) => {
+    const decide = (result: Resumption) => {
       decided = result
       for (const other of under) this.#stop(other)
     }
@@ -317,7 +317,7 @@ export class Body {
             if (decided === undefined && ended === steps.length) decided = { ok: true, value: results }
             else if (decided === undefined && begun < steps.length) begin()
           }
-          goOn()
+          proceed()
         },
       }
       under.add(own)
@@ -325,7 +325,7 @@ export class Body {
     }
     branch.waits = { stop: () => decide('stop') }
     while (begun < Math.min(concurrency, steps.length)) begin()
-    goOn()
+    proceed()
   }
 
   /**
@@ -345,7 +345,7 @@ export class Body {
     this.#turn(branch, 'stop')
   }
 
-  #turn(branch: Branch, how: GoOn): void {
+  #turn(branch: Branch, how: Resumption): void {
     this.#turns.push({ branch, how, wasStopping: branch.isStopping })
   }
 

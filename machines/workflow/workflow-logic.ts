@@ -90,7 +90,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     if (stimulus.type === 'fatal')
       return { state: endedIn(stimulus.error, state), effects: [], handled: true }
     if (event !== undefined && !this.#receives(state, event, context)) return this.#kept(state, event)
-    return this.#goOn(state, context, body => {
+    return this.#proceed(state, context, body => {
       if (event === undefined) settle(body, stimulus)
       else body.take(event)
     })
@@ -99,10 +99,10 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   /** Stops the body's steps like those that lose a race: `finally` blocks run completely. */
   cancel(state: WorkflowState, context: StepContext): Step<WorkflowState> {
     if (state.seen.status !== 'active') return { state, effects: [], handled: false }
-    return this.#goOn(state, context, body => body.settle({ id: CANCELLED, output: undefined }))
+    return this.#proceed(state, context, body => body.settle({ id: CANCELLED, output: undefined }))
   }
 
-  #goOn(state: WorkflowState, context: StepContext, give: (body: Body) => void): Step<WorkflowState> {
+  #proceed(state: WorkflowState, context: StepContext, give: (body: Body) => void): Step<WorkflowState> {
     const running = this.#bodies.get(state) ?? this.#runAgain(state, context)
     // The body continues and then belongs to the next state.
     this.#bodies.delete(state)

@@ -42,18 +42,18 @@ interface Draft {
 /** The effects of the step, from the actions that `workshop.system` recorded. */
 export function effectsOf(workshop: Workshop): Effect[] {
   const { noted } = workshop.system
-  const stillborn: BornActor[] = []
+  const stoppedBeforeStart: BornActor[] = []
   const drafts: Draft[] = []
   let births = 0
   for (const each of noted) {
     const draft =
-      each.kind === 'birth' ? birth(workshop, each.actor) : drafted(workshop, each.action, stillborn)
+      each.kind === 'birth' ? birth(workshop, each.actor) : drafted(workshop, each.action, stoppedBeforeStart)
     if (draft === undefined) continue
     if (draft.birth !== undefined) births++
     drafts.push(draft)
   }
-  if (births > 0 && !isArranged(drafts, stillborn, workshop.children))
-    return arranged(drafts, stillborn, workshop.children, workshop.epochs)
+  if (births > 0 && !isArranged(drafts, stoppedBeforeStart, workshop.children))
+    return arranged(drafts, stoppedBeforeStart, workshop.children, workshop.epochs)
   return drafts.map(draft => draft.effect)
 }
 
@@ -61,8 +61,12 @@ export function effectsOf(workshop: Workshop): Effect[] {
  * Whether `arranged` would change nothing. This is so in nearly every step that starts a child, and the check saves 270
  * bytes a step (measured).
  */
-function isArranged(drafts: readonly Draft[], stillborn: readonly BornActor[], children: Children): boolean {
-  if (stillborn.length > 0 || drafts.length > SEARCHED_MAX) return false
+function isArranged(
+  drafts: readonly Draft[],
+  stoppedBeforeStart: readonly BornActor[],
+  children: Children,
+): boolean {
+  if (stoppedBeforeStart.length > 0 || drafts.length > SEARCHED_MAX) return false
   for (let at = 0; at < drafts.length; at++) {
     const { effect, birth, towards } = drafts[at]!
     if (towards !== undefined) return false
@@ -95,13 +99,13 @@ function speaksOf(id: string, drafts: readonly Draft[], end: number): boolean {
  */
 function arranged(
   drafts: readonly Draft[],
-  stillborn: readonly BornActor[],
+  stoppedBeforeStart: readonly BornActor[],
   children: Children,
   epochs: NewbornEpochs | undefined,
 ): Effect[] {
   const areNumbered = epochs !== undefined
   const areSorted = epochs?.areSentAfterBirths() === true
-  const dead = new Set(stillborn)
+  const dead = new Set(stoppedBeforeStart)
   const unborn = new Map<BornActor, Draft>()
   for (const draft of drafts) if (draft.birth !== undefined) unborn.set(draft.birth, draft)
   const living = new LivingIds(children)
@@ -181,12 +185,16 @@ function birth(workshop: Workshop, actor: BornActor): Draft {
   return { birth: actor, effect: { type: 'spawn', id, src, input, syncSnapshot, ...numbered } }
 }
 
-function drafted(workshop: Workshop, action: ListedAction, stillborn: BornActor[]): Draft | undefined {
+function drafted(
+  workshop: Workshop,
+  action: ListedAction,
+  stoppedBeforeStart: BornActor[],
+): Draft | undefined {
   switch (action.type) {
     case 'xstate.spawnChild':
       return checkSpawn(workshop, action.params as SpawnParams)
     case 'xstate.stopChild':
-      return stop(workshop, action.params as BornActor | Reference | undefined, stillborn)
+      return stop(workshop, action.params as BornActor | Reference | undefined, stoppedBeforeStart)
     case 'xstate.raise':
       return raised(workshop, action.params as RaiseParams)
     case 'xstate.sendTo':
@@ -227,11 +235,11 @@ function checkSpawn({ machineId }: Workshop, { id, src, actorRef }: SpawnParams)
 function stop(
   workshop: Workshop,
   child: BornActor | Reference | undefined,
-  stillborn: BornActor[],
+  stoppedBeforeStart: BornActor[],
 ): Draft | undefined {
   if (child === undefined) return undefined
   if (!(child instanceof Reference)) {
-    stillborn.push(child)
+    stoppedBeforeStart.push(child)
     return undefined
   }
   const id = child instanceof ChildReference ? child.id : childIdUnder(workshop.self, child)

@@ -66,7 +66,7 @@ function hasChildren(snapshot: OpenSnapshot): boolean {
   return snapshot[home] !== undefined
 }
 
-/** The same bytes as `codec.encode` makes of these parts. Undefined when one of them is not plain data. */
+/** Encodes these parts exactly as `codec.encode` would. Undefined if one of them is not plain data. */
 function encodeAround(snapshot: OpenSnapshot, { count, items }: Many): Uint8Array | undefined {
   const { value, context } = snapshot
   const rest = restOf({ ...snapshot, children: placeholder, [home]: snapshot[home] })!

@@ -49,7 +49,7 @@ import type { SeenActor } from '../client/service.js'
 import type { EmbeddedService, Shard } from '../embedded/embedded-service.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { assertKnownState, fitsUntil, type Versioned, versionedChild } from '../engine/until.js'
+import { assertKnownState, matchesUntil, type Versioned, versionedChild } from '../engine/until.js'
 import { counted, type ListingDeps, listed } from './listing.js'
 import { actorView, letterView, typeView } from './views.js'
 import { admitPoll, applyReports, releaseAll } from './worker-verbs.js'
@@ -138,7 +138,7 @@ export class LiveApi implements Api {
   ): Promise<{ readonly applied: AppliedCommand; readonly seen: SeenActor }> {
     const began = to.service.clock.elapsed()
     const admitted = await command
-    const fits = until === undefined ? undefined : fitsUntil(to.address, until)
+    const fits = until === undefined ? undefined : matchesUntil(to.address, until)
     const of = until === undefined ? undefined : this.#versioned(to)
     if (until !== undefined && of !== undefined) assertKnownState(to.address, until, of)
     const applied = await submitWithin(to, admitted, patience)

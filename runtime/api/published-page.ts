@@ -13,7 +13,7 @@ import { UnavailableError } from '../../actors/errors.js'
 import type { Journal } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
 import type { PublishedPage, PublishedView } from '../../actors/views.js'
-import { isBirth, pinned } from '../engine/commit/history.js'
+import { isStartEntry, pinned } from '../engine/commit/history.js'
 import { type ActorInstance, revive } from '../engine/step/actor-instance.js'
 import { replay } from '../engine/step/apply-command.js'
 import type { Bindings } from '../engine/step/bindings.js'
@@ -46,7 +46,7 @@ export async function publishedPage(
       last = entry.seq
       instance ??= before(entry, deps)
       // The state before this entry is unknown, because earlier entries were removed.
-      if (instance === undefined && !isBirth(entry)) continue
+      if (instance === undefined && !isStartEntry(entry)) continue
       const applied = appliedAgain(instance, entry, deps)
       instance = applied.instance
       if (last <= after) continue
@@ -64,7 +64,7 @@ export async function publishedPage(
 
 /** The actor before an entry; undefined when the entry created it. If earlier entries are missing, a state was kept. */
 function before(entry: JournalEntry, { journal, bindings }: PublishedDeps): ActorInstance | undefined {
-  if (isBirth(entry)) return undefined
+  if (isStartEntry(entry)) return undefined
   const base = journal().recordAt(entry.address, entry.seq - 1)
   return base && revive(base, bindings.of(base))
 }

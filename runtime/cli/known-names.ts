@@ -3,7 +3,7 @@
  */
 import { type Address, parentOf, typeOf } from '../../actors/address.js'
 import type { Api } from '../../actors/contract.js'
-import { nearestFirst } from '../../actors/likeness.js'
+import { nearestFirst } from '../../actors/similar-names.js'
 import type { TypeView } from '../../actors/views.js'
 
 const NAMES_SHOWN_MAX = 8

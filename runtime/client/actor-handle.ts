@@ -12,7 +12,7 @@ import { ownCopy } from '../../actors/own-copy.js'
 import { stepFailed } from '../../actors/restored-error.js'
 import { isWorkInProgress } from '../../actors/revision.js'
 import type { ActorDefinition } from '../../machines/index.js'
-import { assertKnownState, fitsUntil } from '../engine/until.js'
+import { assertKnownState, matchesUntil } from '../engine/until.js'
 import { eventsOf } from './actor-events.js'
 import { changesOf } from './changes.js'
 import { durableSnapshot } from './durable-snapshot.js'
@@ -139,7 +139,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     if (until === undefined) return undefined
     const { behaviour } = this.#to
     const text = typeof until === 'string' ? until : undefined
-    const fits = text === undefined ? until : fitsUntil(this.id, text)
+    const fits = text === undefined ? until : matchesUntil(this.id, text)
     if (text !== undefined) assertKnownState(this.id, text, behaviour)
     // A child's snapshot shows the version of its root.
     const isRoot = parentOf(this.id) === undefined

@@ -27,7 +27,7 @@ const definition = batchActor(() => {
   throw new UnavailableError('batches run where their runtime does')
 })
 
-/** Under one id, the start of a batch with another query or order is refused. */
+/** A fixed command id, so that restarting a batch with a different query or order is refused. */
 export const BATCH_START_ID = 'batch'
 
 /** @throws InvalidEventError for an invalid query or order; IdConflictError for another batch of that id */
@@ -69,18 +69,18 @@ async function admitOrder(
   throw new InvalidEventError(batch, `a 'migrate' in the definition of ${of.type}@${of.version}`, 'none')
 }
 
-/** What activities of built-in actors speak to other actors with. */
+/** The client through which the activities of built-in actors reach other actors. */
 export interface OwnClient {
   readonly service: ActorService
   readonly bindings: Bindings
   readonly api: Pick<Api, 'retry'>
 }
 
-/** How batches that run here reach other actors: as a client of the runtime does. */
+/** Implements the activities of batches with the runtime's own client. */
 export function batchReach({ service, bindings, api }: OwnClient): BatchReach {
   return {
     async find({ query: { idleMs, ...query }, now, after, limit }) {
-      // Of an unknown type there are none: the batch would end as if it had done its work.
+      // Throws for an unknown type, which would otherwise look like a successful empty batch.
       bindings.current(query.type)
       const found = await service.list({
         status: 'active',
@@ -100,7 +100,7 @@ export function batchReach({ service, bindings, api }: OwnClient): BatchReach {
             if ('retry' in order) return void (await api.retry({ address }))
             return await failureOf(to, order, `${BATCH_TYPE}/${batch}`)
           } catch (error) {
-            if (signal.aborted || (!isLast && isPassing(error))) return { again: error }
+            if (signal.aborted || (!isLast && isTransient(error))) return { again: error }
             return toErrorValue(error).message
           }
         }),
@@ -110,7 +110,10 @@ export function batchReach({ service, bindings, api }: OwnClient): BatchReach {
   }
 }
 
-/** Undefined once the actor has taken the order. @param id the same for each attempt, so that the order is applied once */
+/**
+ * Sends the order. Returns the reason for a failure, or undefined.
+ * @param id stable across attempts, so that the order is applied once
+ */
 async function failureOf(
   to: Recipient,
   order: Exclude<BatchOrder, { retry: true }>,
@@ -131,12 +134,12 @@ async function failureOf(
   return `${to.address}: its state has no transition for ${order.send.type}`
 }
 
-/** An actor in quarantine stays there until a person releases it. */
-function isPassing(error: unknown): boolean {
+/** Quarantine is not transient: it lasts until an operator releases the actor. */
+function isTransient(error: unknown): boolean {
   return error instanceof PerdureError && error.retryable && error.details?.quarantined === undefined
 }
 
-/** @throws what has to pass before the page is tried again */
+/** @throws the first transient error, so that the page is retried */
 function replyOf(failures: readonly (string | undefined | { readonly again: unknown })[]): ApplyReply {
   for (const one of failures) if (typeof one === 'object') throw one.again
   const failed = failures.filter(one => typeof one === 'string')

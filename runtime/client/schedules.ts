@@ -139,10 +139,10 @@ class ScheduleHandle implements Schedule {
   }
 }
 
-/** How long one look for the end of an actor takes at the most; then it is looked again. */
-const LOOK_MS = 3_600_000
+/** Timeout of one wait for an actor to end, after which the wait is repeated. */
+const WAIT_MS = 3_600_000
 
-/** How schedules that run here reach other actors: as a client of the runtime does. */
+/** Implements the activities of schedules with the runtime's own client. */
 export function scheduleReach(service: ActorService, bindings: Bindings): ScheduleReach {
   const handleOf = (type: string, key: string) =>
     new LocalActorHandle(addressOf(type, key), bindings.current(type), service)
@@ -165,7 +165,7 @@ export function scheduleReach(service: ActorService, bindings: Bindings): Schedu
       const handle = handleOf(type, key)
       if ((await handle.getSnapshot()) === undefined) return true
       try {
-        await handle.waitFor(state => statusOf(state) !== 'active', { timeoutMs: LOOK_MS, signal })
+        await handle.waitFor(state => statusOf(state) !== 'active', { timeoutMs: WAIT_MS, signal })
         return true
       } catch (error) {
         if (error instanceof TimeoutError) return false
@@ -175,7 +175,7 @@ export function scheduleReach(service: ActorService, bindings: Bindings): Schedu
   }
 }
 
-/** Every state has one, whatever its logic. */
+/** Snapshots of every logic have a status. */
 function statusOf(state: unknown): Snapshot<unknown>['status'] | undefined {
   return (state as Snapshot<unknown> | undefined)?.status
 }

@@ -8,7 +8,7 @@ import type { ActorEvent, Command } from '../../actors/command.js'
 import type { JournalEntry } from '../../actors/commit.js'
 import type { Invocation } from '../../actors/record.js'
 import { requestOf } from '../../actors/revision.js'
-import { isBirth } from '../engine/commit/history.js'
+import { isStartEntry } from '../engine/commit/history.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import {
   actorMessage,
@@ -51,7 +51,7 @@ export function messagesOf(shown: ShownEntry, redactor: Redactor): Message[] {
           },
         ]
   return [
-    ...(isBirth(entry) ? [actorMessage(instance, redactor, past)] : []),
+    ...(isStartEntry(entry) ? [actorMessage(instance, redactor, past)] : []),
     ...endedWork(shown, redactor),
     ...heard,
     ...begunWork(shown, redactor),

@@ -318,7 +318,7 @@ export class EmbeddedService implements ActorService {
   load(): Load {
     const { host, inbox, journal } = this.#open()
     const { inside, pending, held } = host.waiting
-    const unsettled = journal.unsettled()
+    const unsettled = journal.backlog()
     return {
       inboxCommands: inbox.size,
       inboxRefused: inbox.refused,

@@ -208,20 +208,20 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   #step(queue: ActorQueue, command: Command, item?: Item): void {
     const { clock, limits } = this.service
     queue.busy = true
-    const goOn = () => {
+    const proceed = () => {
       queue.busy = false
       this.#advance(queue)
     }
     this.service.submit(command).then(
       applied => {
         item?.resolve(applied)
-        goOn()
+        proceed()
       },
       (error: PerdureError) => {
         item?.reject(error)
         // Nobody else repeats a timer. It was refused for want of space, which may change.
-        if (item === undefined) clock.after(limits.journalFullRetryMs, goOn)
-        else goOn()
+        if (item === undefined) clock.after(limits.journalFullRetryMs, proceed)
+        else proceed()
       },
     )
   }

@@ -1,10 +1,11 @@
 /**
- * Proof in production: now and then one of the actors that were just committed is made again of its entries since a
- * persisted snapshot, and compared with what was committed.
+ * Verification in production: periodically replays one recently committed actor from a persisted snapshot, and compares
+ * the result with what was committed.
  *
- * Owns: whom it takes, and how little time that takes: slices of a few entries, and a share of all time at the most. Writes
- * nothing; what is found is told, and ordered to rest where that is wanted. Invariants: nobody is picked by chance, so that
- * a run can be had again; an actor whose version is not here is no difference.
+ * It works in slices of a few entries, within a bounded share of the time. It writes nothing itself: a difference is
+ * logged, and optionally leads to a quarantine order.
+ *
+ * Invariants: sampling is deterministic, so a run is reproducible. An actor whose version is not registered is skipped.
  */
 import { type Address, idOf, rootOf } from '../../actors/address.js'
 import { toErrorValue } from '../../actors/codec.js'
@@ -19,34 +20,34 @@ type SamplerDeps = Pick<
   'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'observer' | 'verify' | 'hosts'
 >
 
-/** Spreads what is picked: Knuth's multiplier, of a position. */
+/** Knuth's multiplicative hash constant, applied to a commit's position. */
 const SPREAD = 2_654_435_761
 
 export class Sampler {
   readonly #deps: SamplerDeps
   readonly #submit: (command: Command) => void
-  /** Actors whose difference was told. */
-  readonly #told = new Set<Address>()
-  /** Of those committed since the last one was taken. */
+  /** Actors whose difference was already reported. */
+  readonly #reported = new Set<Address>()
+  /** The candidate among the actors committed since the last sample. */
   #picked: Address | undefined
   #commits = 0
   #cancel: (() => void) | undefined
-  #restMs: number
+  #pauseMs: number
   #isOver = false
 
   constructor(deps: SamplerDeps, submit: (command: Command) => void) {
     this.#deps = deps
     this.#submit = submit
-    this.#restMs = deps.limits.verifyEveryMs * this.#hosts
+    this.#pauseMs = deps.limits.verifyEveryMs * this.#hosts
   }
 
-  /** A commit is durable: one of its actors may be taken. */
+  /** Offers the actors of a durable commit as candidates. */
   note({ records, first }: Commit): void {
     if (records.length === 0 || this.#isOver) return
     const at = (first * SPREAD) >>> 0
-    // Each commit since the last pick has the same chance.
+    // Reservoir sampling: each commit since the last sample is equally likely.
     if (at % ++this.#commits === 0) this.#picked = records[at % records.length]!.record.address
-    this.#cancel ??= this.#deps.clock.after(this.#restMs, () => this.#begin())
+    this.#cancel ??= this.#deps.clock.after(this.#pauseMs, () => this.#begin())
   }
 
   stop(): void {
@@ -59,20 +60,20 @@ export class Sampler {
     this.#picked = undefined
     this.#commits = 0
     const run = { ms: 0, refold: undefined as Refold | undefined }
-    if (address === undefined) return this.#rest(0)
-    this.#within(run, () => {
+    if (address === undefined) return this.#pause(0)
+    this.#timed(run, () => {
       run.refold = this.#refoldOf(address)
       return run.refold !== undefined
     })
-    if (run.refold === undefined) this.#rest(run.ms)
+    if (run.refold === undefined) this.#pause(run.ms)
     else this.#slice(address, run.refold, run)
   }
 
-  /** A few entries; then whoever else waits has a turn. */
+  /** Replays a few entries, then yields. */
   #slice(address: Address, refold: Refold, run: { ms: number }): void {
     if (this.#isOver) return
     const { journal, limits, clock } = this.#deps
-    const goesOn = this.#within(run, () => {
+    const hasMore = this.#timed(run, () => {
       if (refold.entries >= limits.verifyEntriesMax) return this.#ended(address, refold, undefined)
       // Since the last slice its history may have been pruned, or the actor removed.
       const { record } = refold
@@ -89,37 +90,40 @@ export class Sampler {
       }
       return entries.length > 0 || this.#ended(address, refold, refold.end())
     })
-    if (goesOn) clock.soon(() => this.#slice(address, refold, run))
-    else this.#rest(run.ms)
+    if (hasMore) clock.soon(() => this.#slice(address, refold, run))
+    else this.#pause(run.ms)
   }
 
-  /** Counts its time, and keeps what fails from whoever works: a journal that cannot be read says so there. */
-  #within(run: { ms: number }, work: () => boolean): boolean {
+  /** Times `work` and only logs its errors. The engine will detect an unreadable journal by itself. */
+  #timed(run: { ms: number }, work: () => boolean): boolean {
     const { clock, logger } = this.#deps
     const began = clock.elapsed()
     try {
       return work()
     } catch (error) {
-      logger.warn({ error: toErrorValue(error) }, 'an actor could not be made again to be compared')
+      logger.warn({ error: toErrorValue(error) }, 'an actor could not be replayed for verification')
       return false
     } finally {
       run.ms += clock.elapsed() - began
     }
   }
 
-  #rest(ms: number): void {
+  #pause(ms: number): void {
     const { limits, clock } = this.#deps
     const shareMs = Math.min((ms * 100) / limits.verifyPercentMax, limits.verifyRestMsMax)
-    this.#restMs = Math.max(limits.verifyEveryMs, shareMs) * this.#hosts
+    this.#pauseMs = Math.max(limits.verifyEveryMs, shareMs) * this.#hosts
     this.#cancel =
-      this.#picked === undefined || this.#isOver ? undefined : clock.after(this.#restMs, () => this.#begin())
+      this.#picked === undefined || this.#isOver ? undefined : clock.after(this.#pauseMs, () => this.#begin())
   }
 
   get #hosts(): number {
     return Math.max(1, this.#deps.hosts?.() ?? 1)
   }
 
-  /** From the snapshot before the newest one, or its birth; undefined for who is gone, or is of a version not here. */
+  /**
+   * Starts from the second newest snapshot, or the first entry. Undefined if the actor was deleted or its version is
+   * not registered.
+   */
   #refoldOf(address: Address): Refold | undefined {
     const { journal, bindings, limits } = this.#deps
     const stored = journal.read(address)
@@ -130,20 +134,20 @@ export class Sampler {
     const isNear = stored.record.seq - (older?.seq ?? 0) <= limits.verifyEntriesMax
     const base = isNear && (older ?? stored.record).version === stored.record.version ? older : newest
     if (base !== undefined && !bindings.hasVersion(idOf(address).type, base.version)) return undefined
-    // Before it there is nothing that is kept, if not its birth.
+    // Without a snapshot, the replay starts at the first retained entry.
     const instance: ActorInstance | undefined = base && revive(base, bindings.of(base))
     return new Refold(address, instance, { journal, bindings, limits })
   }
 
-  /** Answers false: there is no more of it. */
+  /** Reports the result. Returns false to end the replay. */
   #ended(actor: Address, { entries }: Refold, difference: Difference | undefined): false {
     const { observer, logger, verify, limits } = this.#deps
-    const isNew = difference !== undefined && !this.#told.has(actor)
+    const isNew = difference !== undefined && !this.#reported.has(actor)
     observer?.verified?.(entries, isNew ? difference : undefined)
     if (!isNew) return false
-    if (this.#told.size >= limits.verifyToldMax) this.#told.clear()
-    this.#told.add(actor)
-    logger.error({ ...difference }, 'an actor made again of its entries differs from what was committed')
+    if (this.#reported.size >= limits.verifyToldMax) this.#reported.clear()
+    this.#reported.add(actor)
+    logger.error({ ...difference }, 'a replayed actor differs from what was committed')
     if (verify?.quarantine === true) this.#quarantine(difference)
     return false
   }
@@ -161,7 +165,7 @@ export class Sampler {
   }
 }
 
-/** What a host samples with; undefined where it is not to. */
+/** Undefined if verification is off. */
 export function samplerFor(
   options: ShardHostOptions,
   submit: (command: Command) => void,

@@ -1,6 +1,4 @@
-/**
- * What a shard host is given, and whom it tells.
- */
+/** The dependencies and callbacks of a shard host. */
 
 import type { Address } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
@@ -21,57 +19,60 @@ import type { Bindings } from './step/bindings.js'
 
 export interface ShardHostOptions {
   readonly journal: Journal
-  /** Where its commits become durable; it brings them into the journal too. Absent: the journal itself. */
+  /** Makes commits durable and also appends them to the journal. Default: the journal itself. */
   readonly log?: CommitLog
   readonly inbox: Inbox
   readonly bindings: Bindings
   readonly clock: Clock
   readonly limits: Limits
-  /** The newest format that all who read its commits read now. Absent: the current one. */
+  /** The newest format that all readers of its commits support. Default: the current one. */
   readonly format?: () => number
   readonly logger: HostLogger
   readonly followers: Followers
-  /** `event`: actors' own times come with their commands, and someone else says when timers are due. */
+  /** `event`: commands carry their own time, and the caller decides when timers are due. */
   readonly time?: 'wall' | 'event'
-  /** Told after each commit, last of all, of the actors it touched as they are now. */
+  /** Called last after each commit, with the new instances of the actors it changed. */
   readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
-  /** Told of each attempt that begins. */
+  /** Called when an attempt starts. */
   readonly onAttempt?: (order: AttemptOrder) => void
   readonly queues?: QueueSettings
   /** Absent: this is the only shard. */
   readonly queueNetwork?: QueueNetwork
   readonly observer?: Observer
-  /** Told whether the journal has room. Absent: the log sees to that. */
+  /** Tracks whether the journal is full. If absent, the log handles that. */
   readonly storage?: StorageHealth
-  /** Make actors again of their entries now and then, and compare. Absent: never. */
+  /** Periodically replay sampled actors and compare. Default: off. */
   readonly verify?: VerifyOptions
-  /** How many hosts there are in the process now: what bounds the process they share. Absent: this one. */
+  /** The number of hosts that currently share the process-wide limits. Default: 1. */
   readonly hosts?: () => number
-  /** Whether whoever stepped here before was killed at it: commands are stepped with care. Absent: as the journal says. */
+  /** Whether the previous host was killed, which enables poison detection. Default: `journal.wasKilled`. */
   readonly wasKilled?: boolean
-  /** Shared by the shards of one process, which step with care in turns where they must. Absent: it is the only one. */
+  /** Serializes poison detection among the shards of a process. Absent for a single shard. */
   readonly poisonLock?: PoisonLock
-  /** The same for activities that may have ended earlier processes. Absent: it is the only one. */
+  /** Serializes, among shards, the restart of activities suspected of crashes. Absent for a single shard. */
   readonly suspectsLock?: PoisonLock
-  /** Shared by the shards of one member, whose commits wait for each other under load. Absent: each departs at once. */
+  /** Groups the commits of a member's shards under load. If absent, each commit is sent immediately. */
   readonly commitScheduler?: CommitScheduler
-  /** Whether an actor lives in this shard. Absent: all do. */
+  /** Whether an actor belongs to this shard. Default: all do. */
   readonly isHere?: (address: Address) => boolean
-  /** Whether the shard is this member's still: asked before anything leaves. Absent: always. */
+  /** Whether this member still owns the shard; checked before each dispatch. Default: true. */
   readonly isOurs?: () => boolean
-  /** Whether the owner before left in order: what he began and had not ended is away, in the records. */
+  /** Whether the previous owner handed over cleanly, with its running attempts recorded as `away`. */
   readonly isLeftInOrder?: boolean
-  /** Whether whoever still runs attempts elsewhere is gone. Absent: always. */
+  /** Whether the member session that runs detached attempts is lost. Default: true. */
   readonly isGone?: (at: MemberSession) => boolean
-  /** Given the order to count what ran there, to be taken after all that came from there. Absent: taken at once. */
+  /**
+   * Receives the order that counts a lost session's attempts, to queue it behind all results from that session. If
+   * absent, the order is submitted immediately.
+   */
   readonly onGone?: (order: Command) => void
-  /** Told what comes, after the host has left, of what goes on here. */
+  /** Receives the results of detached attempts after the host has stopped. */
   readonly onLate?: (command: Command) => void
-  /** Told once, when the journal failed and the host stopped. */
+  /** Called once if the journal fails and the host stops. */
   readonly onFailed?: (error: Error) => void
 }
 
 export interface VerifyOptions {
-  /** Let one that differs rest, until a person releases it. Absent: it is told of, and goes on. */
+  /** Quarantine an actor that differs, until an operator releases it. By default it is only reported. */
   readonly quarantine?: boolean
 }

@@ -1,16 +1,14 @@
 /**
- * A shard at work, and the whole of Perdure in one loop: take a batch from the inbox, step it, make one
- * commit of it, and once that is durable let out what it holds.
+ * The main loop of a shard: take commands from the inbox, step them as a batch, commit the batch, and dispatch its
+ * effects once it is durable. While one commit is being written, the next batch is stepped on top of it, and is
+ * committed when the first has completed.
  *
- * While one commit is on its way to the disk (the flight), the next batch is stepped on what it made, and
- * flies when the first has arrived.
- *
- * Invariants
- * 1. Nothing leaves before its commit is durable: answers, events, custom actions, attempts all wait for it.
- * 2. One commit is on its way at a time. Who reads sees what is durable; only the batch being filled sees more.
- * 3. A batch that could not be committed changed nothing, nor did the one stepped on it. What came from inside
- *    is stepped again later, and so is what an inbox delivers once; who else sent from outside is told.
- * 4. Recovery runs no user code: it reads positions, and has attempts that were lost made again.
+ * Invariants:
+ * 1. Replies, events, custom actions and attempts are dispatched only after their commit is durable.
+ * 2. One commit is written at a time. Readers see durable state; only the open batch sees more.
+ * 3. A batch whose commit fails changes nothing, nor does the batch on top of it. Internal commands, and those that an
+ *    inbox delivers only once, are stepped again later. Other senders get an error.
+ * 4. Recovery runs no user code: it reads positions and schedules lost attempts again.
  */
 
 import type { Address } from '../../actors/address.js'
@@ -21,27 +19,28 @@ import { CURRENT_FORMAT } from '../../actors/formats.js'
 import type { Delivery } from '../../actors/inbox.js'
 import type { BatchObserver } from '../observe/observer.js'
 import { ActorCache, activated } from './commit/actor-cache.js'
-import { AttributeWalk } from './commit/attribute-walk.js'
+import { AttributeBackfill } from './commit/attribute-backfill.js'
 import { Batch } from './commit/batch.js'
 import {
   type Base,
   BatchBuilder,
-  type Filled,
-  flightOf,
-  groundOf,
+  baseStateOf,
+  type FilledBatch,
   type InFlightCommit,
   notRemovedBy,
+  prepareCommit,
 } from './commit/batch-builder.js'
 import type { BatchDeps } from './commit/batch-deps.js'
 import type { CommitSlot } from './commit/commit-scheduler.js'
-import { sortPending } from './commit/held-commands.js'
 import { LetterBounds } from './commit/letter-bounds.js'
-import { abandon, abandonSent, assertOurs, takeBack } from './commit/lost-batches.js'
+import { abandon, abandonSent, assertOurs, rollBack } from './commit/lost-batches.js'
+import { materializeRows } from './commit/materialize-rows.js'
+import { partitionPending } from './commit/missing-versions.js'
 import { PoisonDetector } from './commit/poison-detector.js'
 import {
   asError,
   commitFailed,
-  delayForRoom,
+  delayJournalFull,
   deliveriesOf,
   ENDED,
   leaveUnknown,
@@ -49,7 +48,6 @@ import {
   refuse,
 } from './commit/refusals.js'
 import { Retention } from './commit/retention.js'
-import { settleRows } from './commit/settling.js'
 import type { ActivityRunner } from './dispatch/activity-runner.js'
 import { createDispatch } from './dispatch/create-dispatch.js'
 import type { Dispatcher } from './dispatch/dispatcher.js'
@@ -62,7 +60,7 @@ import { LostAttempts } from './recovery/lost-attempts.js'
 import type { PendingWorkScan } from './recovery/pending-work-scan.js'
 import { type Sampler, samplerFor } from './sampler.js'
 import type { ShardHostOptions } from './shard-host-options.js'
-import { letGoOn, runOut } from './shutdown.js'
+import { detach, drain } from './shutdown.js'
 import type { ActorInstance } from './step/actor-instance.js'
 
 export class ShardHost {
@@ -76,18 +74,18 @@ export class ShardHost {
   readonly #dispatcher: Dispatcher
   readonly #poisonDetector: PoisonDetector
   readonly #sampler: Sampler | undefined
-  readonly #attributeWalk: AttributeWalk
+  readonly #attributeBackfill: AttributeBackfill
   readonly #letterBounds: LetterBounds
   readonly #lostAttempts: LostAttempts
-  readonly #walk: PendingWorkScan
+  readonly #workScan: PendingWorkScan
   readonly #commitSlot: CommitSlot | undefined
-  /** What is durable: the next batch is stepped on it, or on the flight that will be. */
+  /** The durable base. While a commit is being written, the next batch uses that commit's base instead. */
   #base: Base
-  /** Pending as well, for whoever has their actors' versions. */
+  /** Pending commands whose actors' versions are not registered here. */
   #held: readonly Command[]
   /** The batch being filled. */
-  #open: Filled | undefined
-  /** The batch whose commit is on its way. */
+  #open: FilledBatch | undefined
+  /** The batch whose commit is being written. */
   #inFlightCommit: InFlightCommit | undefined
   #state: 'running' | 'stopping' | 'stopped' | 'failed' = 'running'
   #turning = false
@@ -101,7 +99,7 @@ export class ShardHost {
     this.followers = options.followers
     this.cache = new ActorCache(journal, bindings, limits, options.hosts)
     this.#lostAttempts = new LostAttempts(options)
-    const { pending, held } = sortPending(options)
+    const { pending, held } = partitionPending(options)
     this.#base = { position: journal.position, pending }
     this.#held = held
     this.#sources = new CommandSources(options)
@@ -109,15 +107,15 @@ export class ShardHost {
     const wasKilled = options.wasKilled ?? journal.wasKilled
     this.#poisonDetector = new PoisonDetector(wasKilled, pending, limits, journal, options.poisonLock)
     this.#sampler = samplerFor(options, command => this.submit(command))
-    this.#attributeWalk = new AttributeWalk(options)
+    this.#attributeBackfill = new AttributeBackfill(options)
     this.#letterBounds = new LetterBounds(options, command => this.submit(command))
     this.queues = new ShardQueues(options, this)
     const { runner, dispatcher, walk } = createDispatch(options, this.#lostAttempts, this.#sources, this)
     this.runner = runner
     this.#dispatcher = dispatcher
-    this.#walk = walk
+    this.#workScan = walk
     this.#commitSlot = options.commitScheduler?.slot({
-      depart: () => this.#go(() => this.#depart()),
+      sendCommit: () => this.#runTurn(() => this.#sendCommit()),
       gathered: () => this.#open?.batch.size ?? 0,
     })
     options.inbox.onArrival(() => this.#wake())
@@ -127,7 +125,7 @@ export class ShardHost {
     this.#wake()
   }
 
-  /** A command from inside: a result, an order of the engine. There is always room for it. */
+  /** Queues an internal command, such as a result or an order of the engine. It is never refused. */
   submit(command: Command): void {
     if (this.isOver) return this.#options.onLate?.(command)
     this.#sources.submit(command)
@@ -140,24 +138,23 @@ export class ShardHost {
     this.#wake()
   }
 
-  /** The log has no room for what is on its way, and goes on trying: whoever sent it is told. */
+  /** Notifies waiting senders that the log is full and is still retrying the commit. */
   delayed(reason: string): void {
     const waiting = [this.#inFlightCommit, this.#open].flatMap(one => one?.taken ?? [])
-    delayForRoom(deliveriesOf(waiting), reason)
+    delayJournalFull(deliveriesOf(waiting), reason)
   }
 
-  /** The actor as last committed; undefined when never born, or its version is not here. */
+  /** The actor as last committed; undefined if it does not exist or its version is not registered. */
   read(address: Address): ActorInstance | undefined {
     return activated(this.cache, address, this.#options)
   }
 
-  /** Why nothing can be sent now, or undefined. */
+  /** The error for new commands, or undefined while the host accepts them. */
   get refusal(): PerdureError | undefined {
     if (this.#state === 'running') return undefined
     return new UnavailableError(REFUSALS[this.#state])
   }
 
-  /** Whether it has ended, and will do nothing more. */
   get isOver(): boolean {
     return this.#state === 'stopped' || this.#state === 'failed'
   }
@@ -167,7 +164,7 @@ export class ShardHost {
     return !this.#turning && this.#inFlightCommit === undefined && this.#open === undefined && !this.#hasMore
   }
 
-  /** Commands that wait inside, that actors sent, and that wait for a version. */
+  /** Queued internal commands, messages between actors, and commands that wait for a version. */
   get waiting(): { readonly inside: number; readonly pending: readonly Command[]; readonly held: number } {
     return { inside: this.#sources.insideSize, pending: this.#base.pending, held: this.#held.length }
   }
@@ -179,21 +176,21 @@ export class ShardHost {
     return this.#idle.wait()
   }
 
-  /** Looks once more at all that is owed: whoever ran what is away may be gone. */
+  /** Rescans pending work, because a member that ran detached attempts may have been lost. */
   review(): void {
-    this.#walk.again()
+    this.#workScan.again()
     this.#wake()
   }
 
-  /** Steps all that was accepted, lets attempts end for up to `withinMs`, and commits what came of them. */
+  /** Steps all accepted commands, waits up to `withinMs` for running attempts, and commits their results. */
   async stop(withinMs: number): Promise<void> {
-    await this.#ending(() => runOut(this, this.#walk, this.#options.clock, withinMs))
+    await this.#ending(() => drain(this, this.#workScan, this.#options.clock, withinMs))
   }
 
-  /** Ends, and what runs goes on: `onLate` is told of its results. Answers false when that was not to be had in time. */
+  /** Stops but leaves attempts running; their results go to `onLate`. Returns false on timeout. */
   async leave(withinMs: number, at: MemberSession): Promise<boolean> {
-    this.#walk.leave()
-    return (await this.#ending(() => letGoOn(this, this.#options.clock, withinMs, at))) === true
+    this.#workScan.leave()
+    return (await this.#ending(() => detach(this, this.#options.clock, withinMs, at))) === true
   }
 
   async #ending<T>(ending: () => Promise<T>): Promise<T | undefined> {
@@ -206,7 +203,7 @@ export class ShardHost {
     return how
   }
 
-  /** Ends at once, as a crash would: nothing is committed any more. */
+  /** Stops immediately, like a crash: nothing more is committed. */
   kill(): void {
     this.#end('stopped')
     this.runner.abort('the runtime was killed')
@@ -218,7 +215,7 @@ export class ShardHost {
     this.#loopTimer.cancel()
     this.#commitSlot?.close()
     this.#sampler?.stop()
-    this.#attributeWalk.stop()
+    this.#attributeBackfill.stop()
     this.retention.stop()
     this.#letterBounds.stop()
     refuse(this.#sources.leftOutside(), 'the runtime ended before the command was taken')
@@ -229,7 +226,7 @@ export class ShardHost {
     this.#idle.tell()
   }
 
-  /** Whether there is anything to step beside what the batch at hand holds. */
+  /** Whether there is anything to step beyond the open batch. */
   get #hasMore(): boolean {
     const isRunning = this.#state === 'running'
     const pending =
@@ -237,21 +234,21 @@ export class ShardHost {
     return (
       pending > 0 ||
       this.#sources.hasWork(this.#options.clock.now(), isRunning) ||
-      (isRunning && this.#walk.canGoOn) ||
+      (isRunning && this.#workScan.canAdvance) ||
       (this.#open === undefined && this.#wantsCommit)
     )
   }
 
-  /** Whether a turn could do anything now: what cannot be stepped on a flight waits until that has arrived. */
+  /** Whether a turn would make progress. Some work must wait until the current commit is durable. */
   get #canTurn(): boolean {
     if (this.#inFlightCommit === undefined && this.#commitSlot?.isWaiting !== true)
-      return this.#open !== undefined || (this.#hasMore && !this.#isBarred)
-    if (this.#open === undefined) return !this.#poisonDetector.isInCharge && this.#hasMore
+      return this.#open !== undefined || (this.#hasMore && !this.#isBlocked)
+    if (this.#open === undefined) return !this.#poisonDetector.isActive && this.#hasMore
     return !this.#open.batch.isFull && this.#hasMore
   }
 
-  get #isBarred(): boolean {
-    return this.#poisonDetector.isBarred(() => this.#wake())
+  get #isBlocked(): boolean {
+    return this.#poisonDetector.isBlocked(() => this.#wake())
   }
 
   /** Whether a commit is needed even without commands. */
@@ -264,13 +261,13 @@ export class ShardHost {
   }
 
   #turn(): void {
-    this.#go(() => {
+    this.#runTurn(() => {
       this.#fill()
-      this.#depart()
+      this.#sendCommit()
     })
   }
 
-  #go(work: () => void): void {
+  #runTurn(work: () => void): void {
     if (this.isOver) return
     this.#turning = true
     try {
@@ -279,24 +276,24 @@ export class ShardHost {
       this.#fail(error)
     }
     this.#turning = false
-    this.#rest()
+    this.#scheduleNext()
   }
 
-  /** Steps what there is to step, as far as the batch at hand has room. */
+  /** Steps waiting commands into the open batch. */
   #fill(): void {
     const { limits, clock } = this.#options
     // The poison detector steps only on what is durable.
-    if (this.#open === undefined && this.#inFlightCommit !== undefined && this.#poisonDetector.isInCharge)
+    if (this.#open === undefined && this.#inFlightCommit !== undefined && this.#poisonDetector.isActive)
       return
     const now = clock.now()
     if (this.#state === 'running') {
       this.#sources.replenish(now, address => this.read(address))
-      this.#walk.goOn(this.#sources.insideSize === 0 && this.#base.pending.length === 0)
+      this.#workScan.advance(this.#sources.insideSize === 0 && this.#base.pending.length === 0)
     }
     const observer = this.#open === undefined ? this.#options.observer?.batch() : this.#open.observer
     const deps = this.#deps(now, observer)
-    if (this.#poisonDetector.isInCharge) {
-      if (this.#isBarred) return
+    if (this.#poisonDetector.isActive) {
+      if (this.#isBlocked) return
       this.#open = { ...this.#poisonDetector.next(deps, this.#sources), observer }
       observer?.paused()
       return
@@ -304,16 +301,17 @@ export class ShardHost {
     const batchBuilder =
       this.#open instanceof BatchBuilder ? this.#open : new BatchBuilder(new Batch(deps), limits, observer)
     this.#open = batchBuilder
-    batchBuilder.batch.timed(deps)
+    batchBuilder.batch.setTime(deps)
     observer?.resumed()
-    // What flies may arrive at any moment: it is looked for between slices. While none does one slice departs alone, and
-    // the rest is stepped meanwhile: of all that waits in one commit, what comes of it would wait for the next, in step.
+    // Step one slice per turn, so that a completed commit is noticed promptly. If none is being written, this slice is
+    // committed alone and the rest is stepped meanwhile. With everything in one commit, stepping and writing would
+    // alternate instead of overlapping.
     batchBuilder.fill(this.#sources, limits.sliceCommandsMax)
     observer?.paused()
-    this.#open = batchBuilder.isOfUse || this.#wantsCommit || this.#isFull ? batchBuilder : undefined
+    this.#open = batchBuilder.hasContent || this.#wantsCommit || this.#isFull ? batchBuilder : undefined
   }
 
-  /** Commits are tried then, though nothing be in them: who is told to send nothing meanwhile must learn when it is over. */
+  /** While the journal is full, even empty commits are attempted, to detect when commands can be accepted again. */
   get #isFull(): boolean {
     return this.#options.storage?.has('journal') === true
   }
@@ -322,13 +320,13 @@ export class ShardHost {
     const { bindings, limits, journal, time, isHere } = this.#options
     const format = this.#options.format?.() ?? CURRENT_FORMAT
     const stamp = time === 'event' ? Number.NEGATIVE_INFINITY : now
-    const ground = groundOf(this.#inFlightCommit, { base: this.#base, instances: this.cache, journal })
-    const before = { lostAttempts: this.#lostAttempts, unborn: this.#poisonDetector.unborn }
-    return { bindings, limits, format, now, stamp, observer, isHere, ...ground, ...before }
+    const baseState = baseStateOf(this.#inFlightCommit, { base: this.#base, instances: this.cache, journal })
+    const before = { lostAttempts: this.#lostAttempts, poisonLetters: this.#poisonDetector.poisonLetters }
+    return { bindings, limits, format, now, stamp, observer, isHere, ...baseState, ...before }
   }
 
-  /** Whether the batch at hand has more to step first, or has to wait for those of other shards. */
-  #isHeldBack(open: Filled): boolean {
+  /** Whether the open batch must step more first, or wait for the commits of other shards. */
+  #mustWait(open: FilledBatch): boolean {
     const { batch } = open
     // A batch of the poison detector gets nothing more to step.
     if (!(open instanceof BatchBuilder) || this.#state !== 'running' || batch.isFull) return false
@@ -336,10 +334,10 @@ export class ShardHost {
     return this.#commitSlot?.ask() === false
   }
 
-  /** Sends the batch at hand on its way, unless one is. */
-  #depart(): void {
+  /** Commits the open batch, unless a commit is already being written. */
+  #sendCommit(): void {
     const open = this.#open
-    if (open === undefined || this.#inFlightCommit !== undefined || this.#isHeldBack(open)) return
+    if (open === undefined || this.#inFlightCommit !== undefined || this.#mustWait(open)) return
     const { batch, observer } = open
     observer?.committing()
     const stepped = batch.toCommit()
@@ -350,41 +348,40 @@ export class ShardHost {
     }
     this.#open = undefined
     const { areDueTaken } = this.#sources
-    const inFlightCommit = flightOf(open, made, { base: this.#base, held: this.#held, areDueTaken })
+    const inFlightCommit = prepareCommit(open, made, { base: this.#base, held: this.#held, areDueTaken })
     if (batch.isEmpty && made.losses === undefined && made.removals === undefined && !this.#isFull) {
-      this.#arrived(inFlightCommit)
-      return this.#letOut(inFlightCommit)
+      this.#applyCommitted(inFlightCommit)
+      return this.#dispatch(inFlightCommit)
     }
     this.#inFlightCommit = inFlightCommit
-    this.#commitSlot?.departed(batch.size)
+    this.#commitSlot?.sent(batch.size)
     const { log = this.#options.journal } = this.#options
     log.append(inFlightCommit.commit).then(
-      () => this.#landed(inFlightCommit),
-      (error: unknown) => this.#lost(inFlightCommit, error),
+      () => this.#onDurable(inFlightCommit),
+      (error: unknown) => this.#onCommitFailed(inFlightCommit, error),
     )
   }
 
-  /** A commit is durable. */
-  #landed(inFlightCommit: InFlightCommit): void {
+  #onDurable(inFlightCommit: InFlightCommit): void {
     this.#inFlightCommit = undefined
-    this.#commitSlot?.landed()
+    this.#commitSlot?.completed()
     this.#options.storage?.works('journal')
-    // A kill may have come while the commit was on its way.
+    // The host may have been killed while the commit was being written.
     if (this.isOver) return abandonSent(inFlightCommit, ENDED)
     try {
       assertOurs(inFlightCommit, this.#options)
-      this.#arrived(inFlightCommit)
-      // The next is on its way while this one is let out: the disk need not wait for it.
-      this.#depart()
-      this.#letOut(inFlightCommit)
+      this.#applyCommitted(inFlightCommit)
+      // Start the next commit before dispatching this one, to keep the disk busy.
+      this.#sendCommit()
+      this.#dispatch(inFlightCommit)
     } catch (error) {
       this.#fail(error)
     }
-    this.#rest()
+    this.#scheduleNext()
   }
 
-  /** What a batch made is what there is from now on. */
-  #arrived({ batch, commit, base, holdsDue, observer }: InFlightCommit): void {
+  /** Makes the results of a durable batch the current state. */
+  #applyCommitted({ batch, commit, base, holdsDue, observer }: InFlightCommit): void {
     const now = this.#options.clock.now()
     this.#lostAttempts.committed()
     this.#poisonDetector.committed(batch)
@@ -400,24 +397,22 @@ export class ShardHost {
       this.retention.committed(commit.removals)
       this.#held = notRemovedBy(commit, this.#held)
     }
-    this.#walk.note(batch.instances.values())
+    this.#workScan.note(batch.instances.values())
     this.cache.sweep(now)
   }
 
-  /** Lets out what a durable batch holds. */
-  #letOut({ batch, commit }: InFlightCommit): void {
+  #dispatch({ batch, commit }: InFlightCommit): void {
     this.#dispatcher.dispatch(batch, this.#options.clock.now())
     this.#sampler?.note(commit)
     this.#letterBounds.committed(commit)
     this.#options.onCommitted?.(batch.instances.values())
   }
 
-  /** A commit did not become durable. */
-  #lost(inFlightCommit: InFlightCommit, error: unknown): void {
+  #onCommitFailed(inFlightCommit: InFlightCommit, error: unknown): void {
     const open = this.#open
     const reason = commitFailed(error)
     this.#inFlightCommit = undefined
-    this.#commitSlot?.landed()
+    this.#commitSlot?.completed()
     this.#open = undefined
     if (!isJournalFull(error) || this.isOver) {
       abandonSent(inFlightCommit, this.isOver ? ENDED : reason, open)
@@ -430,9 +425,9 @@ export class ShardHost {
       lostAttempts: this.#lostAttempts,
     }
     this.retention.lost(error)
-    takeBack([inFlightCommit, open], error, from)
+    rollBack([inFlightCommit, open], error, from)
     this.#options.storage?.fails('journal', error.message)
-    this.#loopTimer.leaveAlone(this.#options.limits.journalFullRetryMs)
+    this.#loopTimer.backOff(this.#options.limits.journalFullRetryMs)
   }
 
   #fail(cause: unknown): void {
@@ -444,25 +439,25 @@ export class ShardHost {
     this.#options.onFailed?.(error)
   }
 
-  /** Nothing to do for now: set the alarm for what is due next, and settle the journal meanwhile. */
-  #rest(): void {
+  /** Schedules the next turn: immediately if there is work, else at the next due time, materializing meanwhile. */
+  #scheduleNext(): void {
     if (this.isOver) return this.#idle.tell()
     const { clock, limits } = this.#options
     this.#loopTimer.cancel()
     if (this.#canTurn) return this.#wake()
     if (this.#inFlightCommit !== undefined || this.#commitSlot?.isWaiting === true) return
-    if (this.#hasMore && this.#isBarred) return
+    if (this.#hasMore && this.#isBlocked) return
     this.#idle.tell()
     const sweepAt = this.#state === 'running' ? this.retention.nextAt : Number.POSITIVE_INFINITY
     const waitMs = Math.min(this.#sources.nextAt, sweepAt) - clock.now()
-    this.#loopTimer.in(limits.settleAfterMs, () => this.#settle())
+    this.#loopTimer.in(limits.settleAfterMs, () => this.#materialize())
     this.#loopTimer.in(waitMs)
   }
 
-  #settle(): void {
+  #materialize(): void {
     if (this.isOver || this.#turning || this.#inFlightCommit !== undefined) return
     try {
-      settleRows(this.#options)
+      materializeRows(this.#options)
     } catch (error) {
       this.#fail(error)
     }

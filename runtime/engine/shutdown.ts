@@ -1,6 +1,6 @@
 /**
- * The two ways in which a shard host ends in order: what runs is waited for, or goes on without it. Both step all that
- * was accepted before.
+ * The two ways to stop a shard host cleanly: wait for running attempts, or leave them running. Both first step all
+ * accepted commands.
  */
 import type { Clock } from '../../actors/clock.js'
 import type { Command, MemberSession } from '../../actors/command.js'
@@ -17,14 +17,14 @@ interface EndingHost {
   submit(command: Command): void
 }
 
-/** What came of attempts is waited for that long, however little time they had to end. */
+/** Time allowed for committing the results of attempts, however short the grace period was. */
 const COMMIT_MS = 5_000
 
 /**
- * Tells attempts that the process stops, lets them end for up to that long, and commits what came of them. Nothing runs
- * when it resolves.
+ * Signals attempts to stop, waits up to `withinMs` for them, and commits their results. No attempt is active
+ * afterwards.
  */
-export async function runOut(
+export async function drain(
   host: EndingHost,
   walk: Pick<PendingWorkScan, 'leaveInOrder'>,
   clock: Clock,
@@ -32,7 +32,7 @@ export async function runOut(
 ): Promise<void> {
   host.runner.stop('the runtime stops')
   await within(clock, withinMs, async () => {
-    // What was accepted may have begun something.
+    // Accepted commands may have started more attempts.
     for (await host.runner.drain(); !host.isIdle && !host.isOver; await host.runner.drain())
       await host.whenIdle()
   })
@@ -46,11 +46,11 @@ export async function runOut(
 }
 
 /**
- * Commits of what runs that it goes on there, which is here. Answers whether it did in time; else nothing runs when it
- * resolves. What it committed then, or is still to land, says of attempts that they go on: whoever has the shard next is
- * told that they do not.
+ * Commits that the running attempts continue in this member's session, and returns whether that succeeded in time. If
+ * not, they are aborted. Commits made or still being written may then say that they continue, so the next owner is
+ * notified that they are lost.
  */
-export async function letGoOn(
+export async function detach(
   host: EndingHost,
   clock: Clock,
   withinMs: number,

@@ -1,4 +1,6 @@
-/** Tries `migrate` on every active actor of an older version, as `upgrade` would. Writes nothing and runs no activity. */
+/**
+ * Tries `migrate` on every active actor of an older version, as `upgrade` would. Writes nothing and runs no activity.
+ */
 import type { Address } from '../../actors/address.js'
 import { toErrorValue } from '../../actors/codec.js'
 import { CURRENT_FORMAT } from '../../actors/formats.js'

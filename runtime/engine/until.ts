@@ -1,6 +1,4 @@
-/**
- * What a state is waited for with: a text (`a.b`, `#tag`, `done`) or a predicate; and when such a wait is in vain.
- */
+/** Evaluates `until` conditions (`a.b`, `#tag`, `done` or a predicate), and detects waits that can never succeed. */
 import type { Address } from '../../actors/address.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { Behaviour } from '../../actors/definition.js'
@@ -10,28 +8,28 @@ import {
   NeverReachedError,
   type PerdureError,
 } from '../../actors/errors.js'
-import { nearestFirst } from '../../actors/likeness.js'
 import type { ActorSnapshot } from '../../actors/logic.js'
 import { stepFailed } from '../../actors/restored-error.js'
+import { nearestFirst } from '../../actors/similar-names.js'
 import { statePaths } from '../../journal/index.js'
 import { type StateNames, stateNames } from '../../machines/index.js'
 import type { ActorInstance } from './step/actor-instance.js'
 
-/** What is looked at of a state; a logic without `value` or `tags` has none. */
+/** The snapshot fields that a condition reads. Some logics have no `value` or `tags`. */
 type Judged = Partial<Pick<ActorSnapshot, 'value' | 'tags'>> & Pick<ActorSnapshot, 'status'>
 
-/** What says which states there are; of an older version, its actors may be in others. */
+/** The source of valid state names. Actors on older versions may have other states. */
 export type Versioned = Pick<Behaviour, 'version' | 'kind' | 'logic'> & {
   readonly previous: readonly Versioned[]
 }
 
-/** A state after which there may be none. */
+/** A state that may be the actor's last. */
 type Last = Pick<Judged, 'status' | 'value'> & {
   readonly version: string
   readonly seq: number
-  /** What it ended by, if it did so. */
+  /** The error that ended the actor, if any. */
   readonly error?: unknown
-  /** What a timer's step threw that left it in this state: what would have come of that does not. */
+  /** The error of a failed timer step, which left the actor in this state. */
   readonly failure?: ErrorValue | undefined
 }
 
@@ -39,8 +37,8 @@ const NAMES_SHOWN_MAX = 8
 const ENDED = { done: 'it has ended', stopped: 'it was terminated' } as const
 const NO_STATES: Pick<StateNames, 'paths' | 'tags'> = { paths: new Set(), tags: new Set() }
 
-/** @throws InvalidEventError for what can fit no state. */
-export function fitsUntil(actor: Address, until: string): (snapshot: Judged) => boolean {
+/** @throws InvalidEventError for a malformed condition. */
+export function matchesUntil(actor: Address, until: string): (snapshot: Judged) => boolean {
   if (typeof until !== 'string' || until === '' || until === '#')
     throw new InvalidEventError(actor, "'until' as a state's path 'a.b', '#tag' or 'done'", `'${until}'`)
   if (until.startsWith('#')) return ({ tags }) => tags?.has(until.slice(1)) === true
@@ -48,23 +46,23 @@ export function fitsUntil(actor: Address, until: string): (snapshot: Judged) => 
     value === until || (until === 'done' && status !== 'active') || statePaths(value).includes(until)
 }
 
-/** @throws InvalidEventError, naming the states there are, for one that no version of an actor has. */
+/** @throws InvalidEventError, listing the valid states, if no version of the actor has this one. */
 export function assertKnownState(actor: Address, until: string, of: Versioned): void {
   const versions = [of, ...of.previous]
   if (versions.some(one => mayHave(one, until))) return
   throw new InvalidEventError(actor, `'until' as ${shownNames(until, versions)}`, `'${until}'`)
 }
 
-/** What says which states a child has: known only where it lives. */
+/** The source of a child's state names, which only its shard knows. */
 export function versionedChild({ record, binding }: ActorInstance): Versioned {
   return { version: record.version, kind: 'machine', logic: binding.logic, previous: [] }
 }
 
 /**
- * The error for a state that does not fit, and after which none can; undefined when a later one may.
- * @param until as text, or undefined for a predicate
- * @param of the actor's definition, where that is at hand
- * @param commandId of the command that the wait came with: it is applied
+ * For a state that does not match: the error if no later state can match either, else undefined.
+ * @param until the condition, or undefined for a predicate
+ * @param of the actor's definition, if available
+ * @param commandId the command that came with the wait, which has been applied
  */
 export function neverAfter(
   actor: Address,
@@ -89,19 +87,19 @@ function inState(value: unknown): string {
 }
 
 function mayHave(version: Versioned, until: string): boolean {
-  // Which events a workflow will receive only its code knows.
+  // The events that a workflow waits for are not known statically.
   if (until === 'done' || (version.kind === 'workflow' && until.startsWith('#'))) return true
   const names = namesOf(version)
   if (names === undefined) return true
   return until.startsWith('#') ? names.tags.has(until.slice(1)) : names.paths.has(until)
 }
 
-/** Undefined where they are not known. */
+/** Undefined if the names are not known. */
 function namesOf({ kind, logic }: Versioned): Pick<StateNames, 'paths' | 'tags'> | undefined {
   return stateNames(logic) ?? (kind === 'store' ? NO_STATES : undefined)
 }
 
-/** Those like the one that was asked for come first. */
+/** Lists the names most similar to `until` first. */
 function shownNames(until: string, versions: readonly Versioned[]): string {
   const all = new Set<string>()
   for (const { paths, tags } of versions.flatMap(one => namesOf(one) ?? [])) {

@@ -1,6 +1,6 @@
 /**
- * Proof that a journal can be folded again: each actor is made anew from its entries by the code at hand,
- * and compared with what was committed. A difference names actor and entry. Writes nothing.
+ * Verifies a journal by replaying each actor's entries with the current code and comparing the results with what was
+ * committed. A difference names the actor and the entry. Writes nothing.
  */
 import { type Address, typeOf } from '../../actors/address.js'
 import { toErrorValue } from '../../actors/codec.js'
@@ -8,7 +8,7 @@ import type { JournalEntry } from '../../actors/commit.js'
 import { digest } from '../../actors/digest.js'
 import type { Journal } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
-import { entriesOf, isBirth, pinned } from './commit/history.js'
+import { entriesOf, isStartEntry, pinned } from './commit/history.js'
 import { type ActorInstance, revive } from './step/actor-instance.js'
 import type { Applied } from './step/application.js'
 import { replay } from './step/apply-command.js'
@@ -19,7 +19,9 @@ export interface VerifyReport {
   readonly entries: number
   /** Entries whose digest of state and effects was compared. */
   readonly digests: number
-  /** Entries that had effects, such as an activity, a message or a timer; and those of them whose digest was compared. */
+  /**
+   * Entries that had effects, such as an activity, a message or a timer; and those of them whose digest was compared.
+   */
   readonly effects: { readonly entries: number; readonly compared: number }
   readonly differences: readonly Difference[]
 }
@@ -32,7 +34,7 @@ export interface Difference {
   readonly what: string
 }
 
-/** Folds every actor of a journal anew. */
+/** Replays every actor of a journal. */
 export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limits): VerifyReport {
   let [actors, entries, digests] = [0, 0, 0]
   const effects = { entries: 0, compared: 0 }
@@ -71,7 +73,7 @@ function verifyActor(address: Address, journal: Journal, bindings: Bindings, lim
   return verified(refold.end())
 }
 
-/** One actor that is made again of its entries, and compared with each. */
+/** Replays one actor and compares the result of each entry. */
 export class Refold {
   entries = 0
   digests = 0
@@ -85,7 +87,7 @@ export class Refold {
   /** The last entry taken, while entries of a retired version are skipped. */
   #skippedTo: number | undefined
 
-  /** @param base where it begins; undefined for the first entry that is kept. */
+  /** @param base the instance to start from; undefined to start at the first retained entry. */
   constructor(
     address: Address,
     base: ActorInstance | undefined,
@@ -97,7 +99,7 @@ export class Refold {
     this.#agreedUntil = base?.record.seq ?? 0
   }
 
-  /** The entry it has come to. */
+  /** The last entry replayed. */
   get seq(): number {
     return this.#skippedTo ?? this.#instance?.record.seq ?? 0
   }
@@ -106,7 +108,7 @@ export class Refold {
     return this.#instance?.record
   }
 
-  /** The next entry. Nothing more may be taken after a difference. */
+  /** Replays the next entry. Must not be called again after a difference. */
   take(entry: JournalEntry): Difference | undefined {
     const { journal, bindings, limits } = this.#deps
     this.entries++
@@ -133,8 +135,8 @@ export class Refold {
   }
 
   /**
-   * An actor that was upgraded or started again has entries of a version that need not be registered any more. These are skipped, up to
-   * the next persisted snapshot of a registered version.
+   * An actor that was upgraded or started again has entries of a version that need not be registered any more. These
+   * are skipped, up to the next persisted snapshot of a registered version.
    */
   #skips(entry: JournalEntry): boolean {
     const { journal, bindings } = this.#deps
@@ -144,7 +146,7 @@ export class Refold {
       !bindings.hasVersion(typeOf(address), version) &&
       journal.read(address)?.record.version !== version
     let skips = isRetired(versionBegunBy(entry))
-    if (!skips && this.#instance === undefined && !isBirth(entry)) {
+    if (!skips && this.#instance === undefined && !isStartEntry(entry)) {
       const base = journal.recordAt(address, seq - 1)
       skips = isRetired(base?.version) || (this.#skippedTo !== undefined && base?.seq !== seq - 1)
     } else if (this.#skippedTo !== undefined) skips = true
@@ -165,7 +167,7 @@ export class Refold {
   }
 }
 
-/** How the record that is stored differs from the one its entries make. */
+/** Describes how the stored record differs from the replayed one. */
 function recordDifference(
   address: Address,
   journal: Journal,
@@ -175,12 +177,12 @@ function recordDifference(
     const stored = journal.read(address)
     if (stored === undefined) return undefined
     if (stored.stale !== undefined) return `its record is damaged: ${stored.stale.reason}`
-    // Left behind by the image that the journal began with: there is nothing to make it of.
+    // The journal was created from an image, which omits this actor's history.
     if (instance === undefined && stored.record.position < journal.historyFrom) return undefined
     // Pruning keeps the last entry.
     if (instance === undefined) return `none of the entries is kept that led to ${stored.record.seq}`
     const committed = revive(stored.record, instance.binding)
-    // Of the ids of commands as many as both remember: how many that are is for the limits of their time to say.
+    // Compare only as many recent command ids as both have, since that limit may have changed.
     const idsMax = Math.min(instance.record.recent.length, stored.record.recent.length)
     if (recordDigest(instance, idsMax) === recordDigest(committed, idsMax)) return undefined
     return 'the whole record differs from the one committed'
@@ -210,13 +212,13 @@ function difference(was: JournalEntry, is: JournalEntry): string | undefined {
 }
 
 function recordDigest({ record, state, binding }: ActorInstance, idsMax: number): string {
-  // What it is searched by is as the definition said then.
+  // Attributes depend on the definition at the time of the step, so they are not compared.
   const { state: _, recent, attributes: __, ...rest } = record
   const newest = recent.slice(recent.length - idsMax)
   return digest({ ...rest, recent: newest, state: binding.logic.canonical(state) })
 }
 
-/** Invocations and children have a new epoch, timers a new number; all else is in what is let out. */
+/** New invocations and children raise `epoch`, new timers raise `timer`. All other effects are dispatched. */
 function hasEffects(
   { instance: { record }, sends, published, acts }: Applied,
   before: ActorInstance | undefined,
@@ -225,7 +227,7 @@ function hasEffects(
   return sends.length + published.length + acts.length > 0 || record.epoch !== epoch || record.timer !== timer
 }
 
-/** An entry shows the state only where it changed. */
+/** An entry has a state value only if it changed. */
 function shown(value: unknown): string {
   return value === undefined ? 'as it was' : JSON.stringify(value)
 }

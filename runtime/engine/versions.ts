@@ -1,11 +1,14 @@
-/** That the definitions given are those the actors of a journal began on. */
+/** Checks that the registered definitions match those on which the journal's actors were started. */
 import type { Behaviour } from '../../actors/definition.js'
 import { SetupError } from '../../actors/errors.js'
 import type { Journal } from '../../actors/journal.js'
 import type { HostLogger } from '../observe/observer.js'
 import type { Bindings } from './step/bindings.js'
 
-/** For a start: warns besides of versions whose functions were edited. @throws SetupError as `editedVersions` does */
+/**
+ * The check at startup. Also warns about versions whose functions were edited.
+ * @throws SetupError as `editedVersions` does
+ */
 export function assertFingerprints(bindings: Bindings, journal: Journal, logger: HostLogger): void {
   for (const { type, version } of editedVersions(bindings, journal))
     logger.warn(
@@ -15,9 +18,9 @@ export function assertFingerprints(bindings: Bindings, journal: Journal, logger:
 }
 
 /**
- * Actors are pinned to versions; a version that means something else now would change lives already lived.
- * @returns those that have the same structure and other functions
- * @throws SetupError `InvalidDefinition` for another structure
+ * Actors are pinned to versions, so changing a version would change how their histories replay.
+ * @returns the versions with the same structure but different functions
+ * @throws SetupError `InvalidDefinition` if a structure differs
  */
 export function editedVersions(bindings: Bindings, journal: Journal): readonly Behaviour[] {
   const edited: Behaviour[] = []

@@ -28,7 +28,7 @@ import { queuedEvents } from '../api/event-queue.js'
 import { resumedEvents } from '../api/resumed-events.js'
 import { actorView } from '../api/views.js'
 import type { RemoteApi } from '../client/remote/watching.js'
-import { fitsUntil, neverAfter } from '../engine/until.js'
+import { matchesUntil, neverAfter } from '../engine/until.js'
 import { workerVerbs } from './cluster-queues.js'
 import { hearStates, type OpenFeed, readStates } from './feed-reader.js'
 import { ShardRequests, type ShardWire } from './shard-requests.js'
@@ -117,7 +117,7 @@ async function answerTo(
   { wire, limits, requests }: { wire: ClusterWire; limits: Limits; requests: ShardRequests },
 ): Promise<StartReply> {
   const waitMs = timeoutMs ?? limits.askTimeoutMs
-  const fits = until === undefined ? undefined : fitsUntil(command.target, until)
+  const fits = until === undefined ? undefined : matchesUntil(command.target, until)
   const began = wire.clock.elapsed()
   const options = { timeoutMs: waitMs, ...(until !== undefined && { until }), ...(signal && { signal }) }
   const reply = replyOf(command.target, await wire.command(command, options))

@@ -48,7 +48,7 @@ export class ShardFailures {
     return limits.shardRetryMs
   }
 
-  /** The same error may be reported twice, by the host and by somebody who waited for the shard. */
+  /** One error may be reported twice: by the host, and by a caller that waited for the shard. */
   async #heal(shard: number, mismatch: LogMismatchError): Promise<void> {
     if (this.#known.has(mismatch)) return
     this.#known.add(mismatch)

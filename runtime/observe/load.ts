@@ -1,5 +1,5 @@
 /** The load of one shard at this moment, for gauges. */
-import type { Unsettled } from '../../actors/journal.js'
+import type { JournalBacklog } from '../../actors/journal.js'
 
 export interface Load {
   /** Commands from outside that are waiting. */
@@ -21,7 +21,7 @@ export interface Load {
   readonly cacheMisses: number
   readonly journalPosition: number
   readonly journalBytes: number
-  readonly unsettled: Unsettled
+  readonly unsettled: JournalBacklog
   /** Age of the oldest unsettled commit in ms; 0 when there is none. */
   readonly unsettledMs: number
 }

@@ -1,6 +1,4 @@
-/**
- * `perdure/testing`: a real runtime on a real journal, whose time is yours.
- */
+/** `perdure/testing`: a real runtime on a real journal, with virtual time. */
 export { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.js'
 export {
   createTestRuntime,

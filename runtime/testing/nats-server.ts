@@ -1,13 +1,13 @@
-/** A nats-server for tests of a cluster, and for trying one out on one machine. */
+/** A local nats-server for cluster tests and experiments. */
 
 export interface NatsServerOptions {
-  /** Of 127.0.0.1, for clients. A free one when absent. */
+  /** Client port on 127.0.0.1. Default: a free port. */
   readonly port?: number
-  /** Where JetStream keeps its streams; the directory stays. A new one that goes with the server when absent. */
+  /** JetStream's storage directory, which is kept. Default: a temporary one, removed with the server. */
   readonly storeDir?: string
-  /** Cores that it runs on at once; all when absent. */
+  /** Number of cores to use. Default: all. */
   readonly cores?: number
-  /** More of its configuration file, as it is written there: accounts, limits. */
+  /** Text appended to the configuration file, such as accounts or limits. */
   readonly config?: string
 }
 
@@ -18,9 +18,9 @@ export interface NatsServer extends AsyncDisposable {
 }
 
 /**
- * Starts a nats-server with JetStream on 127.0.0.1, which ends with this process at the latest. The program is that of
- * `PERDURE_NATS_SERVER`, or one that is installed; else one is fetched into the user's cache.
- * @throws PerdureError `Unavailable` when there is none to be had
+ * Starts a nats-server with JetStream on 127.0.0.1. It never outlives this process. Uses the binary named by
+ * `PERDURE_NATS_SERVER` or an installed one, and otherwise downloads one into the user's cache.
+ * @throws PerdureError `Unavailable` if no binary can be found or downloaded
  */
 export async function startNatsServer(options: NatsServerOptions = {}): Promise<NatsServer> {
   const { startNatsServer } = await import('./nats-server/start-server.js')

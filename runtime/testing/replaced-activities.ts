@@ -1,10 +1,10 @@
-/** Definitions whose activities are done by functions of a test; retries, deadlines and all else stay theirs. */
+/** Replaces the activity functions of definitions for tests. Retries, deadlines and all other settings are kept. */
 import type { AnyActorLogic, InputFrom } from 'xstate'
 import { type Behaviour, behaviour, type Definition } from '../../actors/definition.js'
 import type { ActivityCall, ActorLogic, Source } from '../../actors/logic.js'
 import { machineOf, rememberMachine } from '../../machines/machine-of.js'
 
-/** By the names that machines and workflows know their activities by. */
+/** Keyed by the activity's name in its machine or workflow. */
 export type ActivityReplacements = Readonly<
   Record<
     string,

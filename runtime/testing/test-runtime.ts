@@ -1,6 +1,6 @@
 /**
- * A runtime for tests: time stands still until `advance`, `crash` drops all memory and recovers from the
- * journal on disk, `calls` tells what activities were called with.
+ * A runtime for tests. Time moves only with `advance`, `crash` discards all memory and recovers from the journal on
+ * disk, and `calls` returns the arguments of activity calls.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -22,7 +22,7 @@ import { SystemClock } from '../system-clock.js'
 import { type ActivityReplacements, withActivities } from './replaced-activities.js'
 import { VirtualClock } from './virtual-clock.js'
 
-/** A call of an activity, with what the machine gave it. */
+/** A recorded call of an activity. */
 export interface TestCall<Input = unknown> {
   readonly input: Input
   readonly idempotencyKey: string
@@ -31,21 +31,21 @@ export interface TestCall<Input = unknown> {
 
 export interface TestRuntimeOptions {
   readonly actors: readonly AnyDefinition[]
-  /** ISO 8601; 2026-01-01T00:00:00Z when absent. */
+  /** The start time in ISO 8601. Default: 2026-01-01T00:00:00Z. */
   readonly now?: string
   readonly limits?: Partial<Limits>
-  /** What runs in place of activities, by their names. Their retries and deadlines stay. */
+  /** Replacement functions by activity name. Retries and deadlines still apply. */
   readonly activities?: ActivityReplacements
   /** As for `createRuntime`. */
   readonly queues?: QueueSettings
 }
 
 export interface TestRuntime extends Runtime {
-  /** Lets that much time pass: timers fire in order, and activities get to answer in between. */
+  /** Advances virtual time. Timers fire in order, and activities can complete in between. */
   advance(ms: number): Promise<void>
   /** Drops everything in memory and recovers from the journal. */
   crash(): Promise<void>
-  /** Calls of the activity named `src` so far, crashes included. */
+  /** All calls of the activity `src` so far, including those before a crash. */
   calls<Input = unknown>(src: string): readonly TestCall<Input>[]
 }
 
@@ -56,16 +56,16 @@ export async function createTestRuntime(options: TestRuntimeOptions): Promise<Te
   return new VirtualTimeRuntime(options)
 }
 
-/** What tests of the engine itself give besides. */
+/** Additional options for the engine's own tests. */
 export interface VirtualTimeOptions extends TestRuntimeOptions {
-  /** How long an activity may take in real time before time goes on without it; a second when absent. */
+  /** Real time to wait for an activity before virtual time advances without it. Default: one second. */
   readonly patienceMs?: number
   readonly logger?: HostLogger
-  /** Whether a step fails that changes in place what it was given; true when absent. */
+  /** Whether a step that mutates its arguments fails. Default: true. */
   readonly isFrozen?: boolean
 }
 
-/** Its engine and its clock are open to the tests of the engine itself. */
+/** Exposes its engine and clock for the engine's own tests. */
 export class VirtualTimeRuntime implements TestRuntime {
   readonly #real = new SystemClock()
   readonly clock: VirtualClock
@@ -164,13 +164,13 @@ export class VirtualTimeRuntime implements TestRuntime {
   }
 
   #noteCall({ token, task, src }: AttemptOrder): void {
-    // What schedules and batches do themselves is no call of the test's.
+    // Activities of built-in actors are not recorded.
     if ([SCHEDULE_TYPE, BATCH_TYPE].includes(typeOf(token.actor))) return
     const input = decode(encode(task.input))
     this.#calls.push({ src, input, idempotencyKey: idempotencyKeyOf(token), attempt: token.attempt })
   }
 
-  /** Waits until nothing is left to step and no activity is about to answer. */
+  /** Waits until nothing is left to step, and running activities have ended or exceeded `patienceMs`. */
   async #quiet(): Promise<void> {
     const { host } = this.engine.shard
     const since = this.#real.elapsed()

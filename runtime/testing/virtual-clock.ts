@@ -1,6 +1,4 @@
-/**
- * A clock that stands still until told. Only waiting is virtual: `soon` runs soon.
- */
+/** A manually advanced clock. Only delays are virtual: `soon` uses the real event loop. */
 import type { Clock } from '../../actors/clock.js'
 
 interface Alarm {
@@ -40,7 +38,7 @@ export class VirtualClock implements Clock {
     this.#real.soon(task)
   }
 
-  /** Goes to the next alarm at or before `until` and lets it ring; false when there is none. */
+  /** Advances to the next alarm at or before `until` and fires it. Returns false if there is none. */
   ring(until: number): boolean {
     let next: Alarm | undefined
     for (const alarm of this.#alarms)

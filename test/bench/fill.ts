@@ -57,7 +57,7 @@ export async function fill(path: string, from: number, to: number, told: (share:
       position += commit.entries.length
       await journal.append(commit)
     }
-    journal.settle()
+    journal.materialize()
     return journal.bytes()
   } finally {
     journal.close()

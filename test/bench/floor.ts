@@ -64,7 +64,7 @@ export async function floorOf(commits: readonly Commit[], directory: string): Pr
   })
   let began = performance.now()
   for (const commit of fresh) await journal.append(commit)
-  journal.settle()
+  journal.materialize()
   const journalMs = performance.now() - began
   journal.close()
 

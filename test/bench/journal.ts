@@ -47,7 +47,7 @@ async function lineOf(batch: number, path: string): Promise<Line> {
     if (turn > 0) rates.push((commits / elapsedMs) * 1000)
   }
   const began = performance.now()
-  journal.settle()
+  journal.materialize()
   const settleMs = performance.now() - began
   const bytes = journal.bytes()
   journal.close()

@@ -109,7 +109,7 @@ async function fill(path: string, actors: number, told: (share: string) => void)
   const { fingerprint: by } = order[behaviour].attributes!
   const { type, version } = order
   journal.enterAttributes({ type, version, from: undefined, entered: { by, to: undefined }, actors: [] })
-  journal.settle()
+  journal.materialize()
   journal.close()
 }
 

@@ -34,7 +34,7 @@ export function keepingContract(name: string, kind: JournalKind): void {
             entries,
             records: [{ ...change!, record, persistSnapshot: true }],
           })
-          if (seq === 15_001 || settled) journal.settle()
+          if (seq === 15_001 || settled) journal.materialize()
         }
         // A compaction waits until everything is settled.
         await journal.compact()

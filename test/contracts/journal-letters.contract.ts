@@ -13,7 +13,7 @@ export function lettersContract(name: string, kind: JournalKind): void {
       let maker: CommitMaker
       const commit = async (applied: readonly Applied[], extras?: CommitExtras) => {
         await journal.append(maker.make(applied, extras))
-        if (settled) journal.settle()
+        if (settled) journal.materialize()
       }
       const idsOf = () => journal.deadLetters(undefined, 100).map(one => one.id)
 
@@ -78,13 +78,13 @@ export function lettersContract(name: string, kind: JournalKind): void {
       it('cannot be settled twice, nor when there are none: the commit is refused and nothing is written', async () => {
         await commit([{ address: 'order/1' }], { deadLetters: [letter('a')] })
         const [id] = idsOf()
-        const settle = (...ids: string[]) =>
+        const materialize = (...ids: string[]) =>
           commit([], { settledLetters: ids.map(id => ({ id, how: 'dropped' as const })) })
-        await assert.rejects(settle(id!, id!), /settles dead letter/)
-        await assert.rejects(settle('000000000009-0000'), /000000000009-0000/)
+        await assert.rejects(materialize(id!, id!), /settles dead letter/)
+        await assert.rejects(materialize('000000000009-0000'), /000000000009-0000/)
         assert.deepEqual(idsOf(), [id])
-        await settle(id!)
-        await assert.rejects(settle(id!), /not there/)
+        await materialize(id!)
+        await assert.rejects(materialize(id!), /not there/)
       })
 
       it('are forgotten with their actor and those below it, no others', async () => {

@@ -7,10 +7,10 @@ import type { Commit } from '../../actors/commit.js'
 import type { Journal, ListFilter } from '../../actors/journal.js'
 import { atOnce } from '../../journal/index.js'
 import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '../support/journal-commits.js'
-import { owingAddresses } from '../support/owing-pages.js'
+import { pendingWorkAddresses } from '../support/pending-work-pages.js'
 import { keepingContract } from './journal-keeping.contract.js'
 import { lettersContract } from './journal-letters.contract.js'
-import { owingContract } from './journal-owing.contract.js'
+import { pendingWorkContract } from './journal-pending-work.contract.js'
 
 /** Journals under test; each call of `open` gives an empty one. */
 export interface JournalKind {
@@ -43,7 +43,7 @@ export function journalContract(name: string, kind: JournalKind): void {
       assert.equal(journal.recordAt('order/1', 5), undefined)
       assert.equal(journal.nextDueAt('timer'), undefined)
       assert.deepEqual(journal.due('retry', T0, 10), [])
-      assert.deepEqual(owingAddresses(journal), [])
+      assert.deepEqual(pendingWorkAddresses(journal), [])
       assert.deepEqual(journal.entries('order/1', 0, 10), [])
       assert.deepEqual(journal.list({ limit: 10 }), [])
       assert.equal(journal.count({}), 0)
@@ -68,8 +68,8 @@ export function journalContract(name: string, kind: JournalKind): void {
 
     for (const settled of [false, true])
       describe(settled ? 'settled' : 'not settled yet', () => {
-        const settle = () => {
-          if (settled) journal.settle()
+        const materialize = () => {
+          if (settled) journal.materialize()
         }
 
         it('gives back records and entries exactly as they went', async () => {
@@ -103,7 +103,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           }
           const made = maker.make([rich, { address: 'order/2' }])
           await journal.append(made)
-          settle()
+          materialize()
           const { record } = made.records[0]!
           assert.deepStrictEqual(journal.read(rich.address), { record })
           assert.deepStrictEqual(journal.entries(rich.address, 0, 10), [made.entries[0]])
@@ -131,7 +131,7 @@ export function journalContract(name: string, kind: JournalKind): void {
             { pending: commands },
           )
           await journal.append(made)
-          settle()
+          materialize()
           assert.deepStrictEqual(journal.entries('order/1', 0, 10), made.entries)
           assert.deepStrictEqual(journal.pending(), commands)
         })
@@ -139,19 +139,19 @@ export function journalContract(name: string, kind: JournalKind): void {
         it('replaces the pending commands with each commit', async () => {
           const pending: Command[] = [{ kind: 'timer', commandId: 'p', target: 'order/1', timer: 1 }]
           await commit([{ address: 'order/1' }], { pending })
-          settle()
+          materialize()
           assert.deepStrictEqual(journal.pending(), pending)
           await commit([])
-          settle()
+          materialize()
           assert.deepStrictEqual(journal.pending(), [])
           assert.equal(journal.position, 1)
         })
 
         it('reads an actor as of its last commit', async () => {
           await commit([{ address: 'order/1' }, { address: 'order/2' }])
-          settle()
+          materialize()
           await commit([{ address: 'order/1' }, { address: 'order/1' }])
-          settle()
+          materialize()
           assert.equal(journal.read('order/1')?.record.seq, 3)
           assert.equal(journal.read('order/2')?.record.seq, 1)
           assert.equal(journal.read('order/3'), undefined)
@@ -160,9 +160,9 @@ export function journalContract(name: string, kind: JournalKind): void {
         it('pages through the history of one actor', async () => {
           for (let round = 0; round < 30; round++) {
             await commit([{ address: 'order/1' }, { address: 'order/2' }, { address: 'order/1' }])
-            if (round % 7 === 0) settle()
+            if (round % 7 === 0) materialize()
           }
-          settle()
+          materialize()
           const all = journal.entries('order/1', 0, 1000)
           assert.deepEqual(
             all.map(entry => entry.seq),
@@ -176,9 +176,9 @@ export function journalContract(name: string, kind: JournalKind): void {
           const event = { type: 'GO', text: 'x'.repeat(10_000) }
           for (let round = 0; round < 12; round++) {
             await commit([{ address: 'order/1', event }, { address: 'order/2' }])
-            if (round === 5) settle()
+            if (round === 5) materialize()
           }
-          settle()
+          materialize()
           const seqs = (after: number, bytesMax?: number) =>
             journal.entries('order/1', after, 100, bytesMax).map(entry => entry.seq)
           assert.deepEqual(seqs(0, 25_000), [1, 2, 3])
@@ -196,7 +196,7 @@ export function journalContract(name: string, kind: JournalKind): void {
             { address: 'order/2', index: { timerDueAt: T0 + 20 } },
             { address: 'order/4', index: { timerDueAt: Number.POSITIVE_INFINITY } },
           ])
-          settle()
+          materialize()
           assert.equal(journal.nextDueAt('timer'), T0 + 10)
           assert.equal(journal.nextDueAt('retry'), T0 + 1)
           assert.deepEqual(journal.due('timer', T0 + 20, 10), [
@@ -213,15 +213,15 @@ export function journalContract(name: string, kind: JournalKind): void {
             { address: 'order/1', index: { timerDueAt: T0 + 10 } },
             { address: 'order/2', index: { timerDueAt: T0 + 20 } },
           ])
-          settle()
+          materialize()
           await commit([{ address: 'order/1' }])
           assert.equal(journal.nextDueAt('timer'), T0 + 20)
-          settle()
+          materialize()
           assert.equal(journal.nextDueAt('timer'), T0 + 20)
           await commit([{ address: 'order/2', index: { timerDueAt: T0 + 40 } }])
           assert.deepEqual(journal.due('timer', T0 + 99, 10), [{ address: 'order/2', dueAt: T0 + 40 }])
           await commit([{ address: 'order/2', index: { timerDueAt: T0 + 20 } }])
-          settle()
+          materialize()
           assert.deepEqual(journal.due('timer', T0 + 99, 10), [{ address: 'order/2', dueAt: T0 + 20 }])
         })
 
@@ -238,9 +238,9 @@ export function journalContract(name: string, kind: JournalKind): void {
             { address: 'orders/5', index: { value: 'paying' } },
             { address: 'stock/6', index: { value: undefined } },
           ])
-          settle()
+          materialize()
           await commit([{ address: 'order/4', index: { value: 'done' }, record: { status: 'done' } }])
-          settle()
+          materialize()
           const keys = (query: Parameters<Journal['count']>[0]) => {
             const found = journal.list({ ...query, limit: 100 }).map(actor => actor.address)
             assert.equal(journal.count(query), found.length)
@@ -281,7 +281,7 @@ export function journalContract(name: string, kind: JournalKind): void {
             { address: 'order/1' },
             { address: 'order/2', record: { quarantine }, index: { quarantined: true } },
           ])
-          settle()
+          materialize()
           assert.deepEqual(journal.read('order/2')?.record.quarantine, quarantine)
           const keys = (query: Parameters<Journal['count']>[0]) => {
             const found = journal.list({ ...query, limit: 100 })
@@ -291,14 +291,14 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.deepEqual(keys({ quarantined: true }), [['order/2', true]])
           assert.deepEqual(keys({ quarantined: false }), [['order/1', undefined]])
           await commit([{ address: 'order/2' }])
-          settle()
+          materialize()
           assert.deepEqual(keys({ quarantined: true }), [])
           assert.equal(journal.read('order/2')?.record.quarantine, undefined)
         })
 
         it('finds those whose activities are to be tried again', async () => {
           await commit([{ address: 'order/1', index: { retrying: true } }, { address: 'order/2' }])
-          settle()
+          materialize()
           const keys = (retrying: boolean) => {
             const found = journal.list({ retrying, limit: 100 })
             assert.equal(journal.count({ retrying }), found.length)
@@ -307,7 +307,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.deepEqual(keys(true), [['order/1', true]])
           assert.deepEqual(keys(false), [['order/2', undefined]])
           await commit([{ address: 'order/1' }])
-          settle()
+          materialize()
           assert.deepEqual(keys(true), [])
         })
 
@@ -325,7 +325,7 @@ export function journalContract(name: string, kind: JournalKind): void {
             { address: 'order/5' },
             { address: 'stock/6', index: { attributes: { customer: 'ann' } } },
           ])
-          settle()
+          materialize()
           const keys = (where: Where, more: Omit<ListFilter, 'where'> = { type: 'order' }) => {
             const query = { where, ...more }
             const found = journal.list({ ...query, limit: 100 }).map(({ address }) => address.split('/')[1])
@@ -356,7 +356,7 @@ export function journalContract(name: string, kind: JournalKind): void {
             on: day,
           })
           await commit([of('1', { customer: 'bob' }), { address: 'order/2' }])
-          settle()
+          materialize()
           assert.equal(keys({ customer: 'ann' }), '')
           assert.equal(keys({ customer: 'bob' }), '13')
           assert.equal(keys({ total: { gte: 100 } }), '4')
@@ -367,13 +367,13 @@ export function journalContract(name: string, kind: JournalKind): void {
         it('lists in shares what it lists at once, whatever is committed meanwhile', async () => {
           const addresses = Array.from({ length: 700 }, (_, at) => `order/${1_000 + at}`)
           await commit(addresses.map(address => ({ address })))
-          settle()
+          materialize()
           const shares = journal.listing({ type: 'order', limit: 1_000 })
           for (let at = 0; ; at++) {
             const share = shares.next()
             if (share.done !== true) {
               await commit(addresses.slice(at * 90, at * 90 + 300).map(address => ({ address })))
-              if (at % 2 === 0) settle()
+              if (at % 2 === 0) materialize()
               continue
             }
             assert.deepEqual(
@@ -389,7 +389,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           const children = ['order/1/pay', 'order/1/pay/card', 'order/a%2Fb/c%2Fd']
           const roots = ['order/1', 'order/10', 'order/a%2Fb', 'stock/1']
           await commit([...children, ...roots].map(address => ({ address })))
-          settle()
+          materialize()
           const keys = (query: Parameters<Journal['count']>[0]) => {
             const found = journal.list({ ...query, limit: 100 }).map(actor => actor.address)
             assert.equal(journal.count(query), found.length)
@@ -407,9 +407,9 @@ export function journalContract(name: string, kind: JournalKind): void {
         it('finds the newest record at or before a seq: the last one and two persisted snapshots', async () => {
           for (let seq = 1; seq <= 7; seq++) {
             await commit([{ address: 'order/1', persistSnapshot: seq <= 6 && seq % 2 === 0 }])
-            if (seq === 5) settle()
+            if (seq === 5) materialize()
           }
-          settle()
+          materialize()
           const seqAt = (seq: number) => journal.recordAt('order/1', seq)?.seq
           assert.equal(seqAt(99), 7)
           assert.equal(seqAt(7), 7)
@@ -429,9 +429,9 @@ export function journalContract(name: string, kind: JournalKind): void {
             const commit = maker.make([{ address: 'order/1' }, { address: `order/x${at}` }], { published })
             await journal.append(commit)
             made.push(commit)
-            if (at === 1) settle()
+            if (at === 1) materialize()
           }
-          settle()
+          materialize()
           const shape = ({ first, at, entries, published, deadLetters, settledLetters }: Commit) => ({
             first,
             at,
@@ -455,5 +455,5 @@ export function journalContract(name: string, kind: JournalKind): void {
   })
   keepingContract(name, kind)
   lettersContract(name, kind)
-  owingContract(name, kind)
+  pendingWorkContract(name, kind)
 }

@@ -71,7 +71,7 @@ test('a file that fails, exits, hangs or cannot be loaded is named with its reas
   const ends = Object.entries(others).filter(([name]) => /^(exits|hangs)/.test(name))
   assert.deepEqual(
     ends.map(([, why]) => why),
-    ['its process ended with code 7', 'has neither ended nor gone on for 10 s'],
+    ['its process ended with code 7', 'has made no progress for 10 s'],
   )
   assert.ok(results.some(one => one.line === 'said'))
 })

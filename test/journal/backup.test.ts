@@ -37,7 +37,7 @@ async function journalIn(path: string) {
           n % 20 === 0 ? [{ position: n, at: n, command, error: { name: 'E', message: 'm' } }] : [],
       }),
     )
-    if (n === 20) journal.settle()
+    if (n === 20) journal.materialize()
   }
   return { journal, maker }
 }
@@ -105,7 +105,7 @@ describe('a backup', () => {
     const restored = openForTest(at('restored'))
     assert.equal(restored.wasKilled, false)
     await restored.append(maker.make([{ address: 'order/new' }]))
-    restored.settle()
+    restored.materialize()
     restored.close()
     assert.equal(everything(at('restored')).chain, 41)
   })
@@ -210,7 +210,7 @@ describe('a restore', () => {
       flipByte(file, offset)
     }
     flipByte(join(at('backup'), 'backup.json'), 0)
-    await assert.rejects(restore(), refusal('JournalCorrupt', /does not say what/))
+    await assert.rejects(restore(), refusal('JournalCorrupt', /not a valid backup manifest/))
     assert.equal(existsSync(at('restored')), false)
   })
 

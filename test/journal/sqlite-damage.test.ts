@@ -137,8 +137,8 @@ describe('a damaged journal', () => {
         await journal.append(
           maker.make([{ address: 'order/1', record: { state: large(seq) }, persistSnapshot: seq === 3 }]),
         )
-      assert.equal(journal.unsettled().segments, 1)
-      assert.ok(journal.unsettled().bytes < 2_000, `${journal.unsettled().bytes} bytes of a commit`)
+      assert.equal(journal.backlog().segments, 1)
+      assert.ok(journal.backlog().bytes < 2_000, `${journal.backlog().bytes} bytes of a commit`)
       copyJournal(path, copy)
       journal.close()
     }
@@ -151,7 +151,7 @@ describe('a damaged journal', () => {
       const reader = openJournal({ path: copy, readOnly: true })
       assert.deepEqual(read(reader), Buffer.from(large(6)))
       reader.close()
-      journal.settle()
+      journal.materialize()
       assert.deepEqual(read(journal), Buffer.from(large(6)))
       assert.deepEqual(Buffer.from(journal.recordAt('order/1', 4)!.state), Buffer.from(large(3)))
       journal.close()
@@ -167,7 +167,7 @@ describe('a damaged journal', () => {
         journal.append(maker.make(touched.map(address => ({ address, record: { state: large(seq) } }))))
       for (let seq = 1; seq <= 8; seq++) await step(addresses, seq)
       await step(['order/3'], 1)
-      assert.equal(journal.unsettled().segments, 5)
+      assert.equal(journal.backlog().segments, 5)
       copyJournal(path, copy)
       journal.close()
       const opened = openForTest(copy)
@@ -194,7 +194,7 @@ describe('a damaged journal', () => {
       const damages: Damage[] = []
       const journal = openForTest(copy, { onDamage: damage => damages.push(damage) })
       for (const settled of [false, true]) {
-        if (settled) journal.settle()
+        if (settled) journal.materialize()
         const stored = journal.read('order/1')
         assert.equal(stored?.record.seq, 3)
         assert.equal(stored.stale?.seq, 6)
@@ -255,7 +255,7 @@ describe('a damaged journal', () => {
     const maker = new CommitMaker()
     for (let at = 1; at <= 12; at++) {
       await journal.append(maker.make([{ address: `order/${at % 3}` }, { address: 'order/x' }]))
-      if (at === 6) journal.settle()
+      if (at === 6) journal.materialize()
     }
     copyJournal(path, copy)
     journal.close()

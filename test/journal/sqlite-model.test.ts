@@ -160,7 +160,7 @@ async function live(
         await journal.compact()
         break
       case 'settle':
-        journal.settle()
+        journal.materialize()
         break
       case 'close':
         journal.close()

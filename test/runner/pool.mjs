@@ -1,7 +1,7 @@
 /**
- * Runs test files in a few processes. Each asks for its next file when it has ended one, so that all are at work until the
- * end; to begin a process and to load the library takes longer than most files. When one dies or hangs, its file has
- * failed, and another process goes on with the others.
+ * Runs test files in a pool of processes, each of which requests its next file when it has finished one. Processes are
+ * reused because starting one and loading the library takes longer than most files. If a process dies or hangs, its
+ * file fails and a new process takes over the rest.
  */
 import { fork } from 'node:child_process'
 import { resolve } from 'node:path'
@@ -13,16 +13,16 @@ const PROCESS = fileURLToPath(new URL('process.mjs', import.meta.url))
 const REPORTER = new URL('reporter.mjs', import.meta.url).href
 
 /**
- * @param queues for each process a list of the files it may take, first those it takes first; the lists share their files
- * @param silenceMsMax a file in which no test begins or ends for so long counts as hanging
- * @param tell is given what became of each test, and the lines that are written meanwhile
+ * @param queues for each process, the files it may take in order of preference; the lists share their files
+ * @param silenceMsMax a file counts as hanging if no test starts or ends for this long
+ * @param tell receives each test result and each line of output
  */
 export async function runFiles({ queues, silenceMsMax, tell }) {
   const taken = new Set()
   await Promise.all(
     queues.map(async queue => {
       while (queue.some(job => !taken.has(job)))
-        // One that cannot even begin would be followed by another for ever.
+        // Do not replace a process that failed to start, or this would loop forever.
         if (!(await runProcess({ queue, taken, silenceMsMax, tell }))) return
     }),
   )
@@ -31,7 +31,7 @@ export async function runFiles({ queues, silenceMsMax, tell }) {
 function runProcess({ queue, taken, silenceMsMax, tell }) {
   const execArgv = ['--max-semi-space-size=64', `--test-reporter=${REPORTER}`]
   const child = fork(PROCESS, [], { execArgv, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
-  /** Files it has run: a module is loaded only once. */
+  /** A process can run each file only once, because modules are cached. */
   const sources = new Set()
   let job
   let begun = []
@@ -51,7 +51,7 @@ function runProcess({ queue, taken, silenceMsMax, tell }) {
   const watch = () => {
     clearTimeout(hanging)
     const seconds = silenceMsMax / 1_000
-    hanging = setTimeout(() => kill(`has neither ended nor gone on for ${seconds} s`), silenceMsMax)
+    hanging = setTimeout(() => kill(`has made no progress for ${seconds} s`), silenceMsMax)
   }
   const give = () => {
     clearTimeout(hanging)

@@ -1,23 +1,23 @@
 /**
- * A process that runs test files one after the other, as test/runner/pool.mjs names them: what it loads for one is there
- * for the next. Each file is a suite, so that its hooks are its own.
+ * Runs the test files assigned by pool.mjs one after another, sharing loaded modules. Each file is wrapped in a suite
+ * to scope its hooks.
  */
 import { after, mock, suite, test } from 'node:test'
 import fc from 'fast-check'
 
-/** Milliseconds in which a process that has no more files shall end by itself. */
+/** Time within which the process must exit by itself after its last file. */
 const END_MS_MAX = 30_000
 
 // Defaults for properties. Only a soak draws new seeds, so that other runs give the same result each time.
 const effort = process.env.PERDURE_TEST_EFFORT
 fc.configureGlobal({ numRuns: effort === 'short' ? 25 : 100, ...(effort !== 'soak' && { seed: 1 }) })
 
-// Only while a file is asked for does the channel keep this process alive.
+// The IPC channel keeps the process alive only while it waits for a file.
 const { channel } = process
 process.on('message', () => {})
 channel.unref()
 
-/** After each file, how much was open: what a file leaves open stays. */
+/** The number of active resources after each file, to find leaks. */
 const left = []
 for (let file = await next(); file !== undefined; file = await next()) {
   await run(file)
@@ -25,7 +25,7 @@ for (let file = await next(); file !== undefined; file = await next()) {
 }
 setTimeout(() => process.send({ type: 'open', sources: leaving() }), END_MS_MAX).unref()
 
-/** The files after which there was never again as little open as before. */
+/** The files after which the number of active resources never fell to its previous level. */
 function leaving() {
   const least = left.map((_, at) => Math.min(...left.slice(at).map(({ open }) => open)))
   return left.filter((_, at) => least[at] > (least[at - 1] ?? 0)).map(({ source }) => source)

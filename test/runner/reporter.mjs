@@ -1,16 +1,16 @@
 /**
- * What node:test says in a process, told to the process that began it. Errors become text here: sent as objects they
- * lose what their classes and getters know, differently in each version of Node.
+ * Forwards node:test events to the parent process. Errors are formatted here, because serialization loses their classes
+ * and getters, differently in each Node version.
  */
 import { AssertionError } from 'node:assert'
 import { inspect } from 'node:util'
 import { inSources } from './source-places.mjs'
 
-/** Failures that only repeat those of the tests within. */
+/** Failure type of a suite that failed only because its tests did. */
 const REPEATED = 'subtestsFailed'
-/** Tests that did not begin, or were broken off, as their suite had failed. */
+/** Failure type of tests that were cancelled because their suite failed. */
 const CANCELLED = 'cancelledByParent'
-/** How Node tells of an error that comes when its test has ended: it makes no test fail. */
+/** Node reports an error after the end of its test only as this diagnostic, without failing a test. */
 const TOO_LATE = /asynchronous activity after the test ended/
 
 // biome-ignore lint/correctness/useYield: a reporter is a generator; this one writes nothing itself.
@@ -53,13 +53,13 @@ function describe(failure) {
   const error = failure?.cause ?? failure
   if (typeof error === 'string') return error
   if (!(error instanceof AssertionError)) return readable(inspect(error, { depth: 5 }))
-  // Its message shows how both differ, unless the test gave one.
+  // A generated message already shows the difference.
   const isShown = error.generatedMessage || error.operator === '=='
   const values = `\nexpected: ${inspect(error.expected)}\nfound: ${inspect(error.actual)}`
   return readable(isShown ? error.stack : `${error.stack}${values}`)
 }
 
-/** Without the places in Node itself. */
+/** Maps a stack trace to the sources and removes Node's internal frames. */
 function readable(text) {
   return inSources(text)
     .split('\n')

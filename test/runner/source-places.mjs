@@ -1,6 +1,6 @@
 /**
- * Places in compiled files as places in their sources. Node does it by itself with `--enable-source-maps`, for
- * every file a process loads: a tenth of what the fast tests take. Here only what failed is looked up.
+ * Maps locations in compiled files to their sources, on demand. `--enable-source-maps` would process every loaded file,
+ * which costs a tenth of the fast suite's time.
  */
 import { readFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
@@ -8,7 +8,7 @@ import { dirname, relative, resolve } from 'node:path'
 
 const maps = new Map()
 
-/** The text, with each `file.js:line:column` that has a source map put as that of its source. */
+/** Replaces each `file.js:line:column` that has a source map with its source location. */
 export function inSources(text) {
   return text.replace(/(?:file:\/\/)?(\/[^\s()]+\.js):(\d+):(\d+)/g, (place, file, line, column) => {
     const found = mapOf(file)?.findEntry(line - 1, column - 1)

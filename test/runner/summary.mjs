@@ -1,15 +1,15 @@
 /**
- * What a run of the tests came to, for who reads it: failures as they come, by name, and all of them at the end, with
- * place and reason. Its last lines are counts.
+ * Prints the results of a run: the name of each failure as it happens, then all failures with location and reason, and
+ * finally the counts.
  */
 import { openSync, writeSync } from 'node:fs'
 
 const PROGRESS_EVERY_MS = 60_000
-/** What runtimes under test log of the failures that tests make. */
+/** Log lines from runtimes under test, about failures that the tests provoke. */
 const LOGGED = /^\{"level":/
-/** Of what a file with a failure wrote. */
+/** Lines of output shown for a failed file. */
 const WRITTEN_LINES_MAX = 30
-/** Of the reason of a failure: of a long one its begin and its end are shown. */
+/** Lines shown from the start and end of a long failure message. */
 const REASON_LINES = { first: 40, last: 20 }
 
 export class Summary {
@@ -26,15 +26,15 @@ export class Summary {
   #began = performance.now()
 
   /**
-   * @param isWrittenShown whether what tests write is shown at once, and not only where one failed
-   * @param log path of a file that is given all of it
+   * @param isWrittenShown show test output immediately, instead of only for failed files
+   * @param log path of the file that receives all output
    */
   constructor({ isWrittenShown, log }) {
     this.#isWrittenShown = isWrittenShown
     this.#log = openSync(log, 'w')
   }
 
-  /** Takes what became of one test, or of a suite. */
+  /** Records the result of a test or suite. */
   take(result) {
     if (result.type === 'written') return this.#write(result)
     const { type, path, isSuite = false, ms } = result
@@ -52,7 +52,7 @@ export class Summary {
     }
   }
 
-  /** @returns whether all is well */
+  /** @returns whether the run passed */
   end() {
     clearInterval(this.#progress)
     const { passed, failed, skipped, todo } = this.#counts
@@ -61,7 +61,7 @@ export class Summary {
     for (const failure of this.#failures) say(`\n${accountOf(failure)}`)
     for (const source of new Set(this.#failures.map(({ path }) => path[0]))) {
       const lines = this.#written.get(source) ?? []
-      if (lines.length > 0) say(`\n${source} wrote, at last:\n${lines.map(line => `  ${line}`).join('\n')}`)
+      if (lines.length > 0) say(`\nlast output of ${source}:\n${lines.map(line => `  ${line}`).join('\n')}`)
     }
     const all = passed + this.#counts.failed + skipped + todo
     const outcome =

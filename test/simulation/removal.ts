@@ -214,7 +214,7 @@ class RemovalSimulation {
 
   #checkRemains(journal: Journal): void {
     assert.equal(journal.hasErasure, false)
-    journal.settle()
+    journal.materialize()
     const { actors } = contentsOf(journal)
     for (const { address, status, entries } of actors) {
       assert.equal(status, 'active', `${address} has outlived its retention`)

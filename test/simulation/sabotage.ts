@@ -41,7 +41,7 @@ export const sabotages: readonly Sabotage[] = [
   { name: 'epochs counted anew', journal: journal => reading(journal, () => ({ epoch: 0 })) },
   {
     name: 'work that is not owed any more',
-    journal: journal => instead(journal, { owing: () => ({ next: () => [] }) }),
+    journal: journal => instead(journal, { pendingWork: () => ({ next: () => [] }) }),
   },
   {
     name: 'a beginning forgotten of what runs once',

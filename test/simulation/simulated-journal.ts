@@ -33,7 +33,7 @@ export function simulatedJournal(inner: Journal, deps: JournalDeps): Journal {
   const writes = new SimulatedWrites(inner, deps)
   return instead(inner, {
     append: commit => writes.append(commit),
-    settle: () => writes.settle(),
+    materialize: () => writes.materialize(),
     close: () => {
       if (deps.process.alive) inner.close()
     },
@@ -88,12 +88,12 @@ class SimulatedWrites {
     return new Promise(() => {})
   }
 
-  settle(): void {
+  materialize(): void {
     const { disk, process } = this.#deps
     if (!process.alive) return
     const fault = this.#deps.settleFault()
     if (fault === 'before') return this.#deps.die('before settling')
-    disk.unsynced(() => this.#inner.settle())
+    disk.unsynced(() => this.#inner.materialize())
     if (fault === 'inside') this.#deps.die('inside settling')
     if (fault === 'after') {
       disk.synced()

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Address } from '../../actors/address.js'
 import type { Journal, ListFilter } from '../../actors/journal.js'
 import { T0 } from './journal-commits.js'
-import { owingPages } from './owing-pages.js'
+import { pendingWorkPages } from './pending-work-pages.js'
 
 /** Asks both what a journal can be asked. */
 export function assertAlike(journal: Journal, model: Journal, addresses: readonly Address[]): void {
@@ -19,7 +19,7 @@ export function assertAlike(journal: Journal, model: Journal, addresses: readonl
     for (const limit of [1, 2, 100]) same(one => one.due(kind, T0 + 3, limit))
   }
   same(one => one.losses())
-  for (const size of [1, 100]) same(one => owingPages(one, size).flat())
+  for (const size of [1, 100]) same(one => pendingWorkPages(one, size).flat())
   const queries: ListFilter[] = [
     {},
     { type: 'order' },

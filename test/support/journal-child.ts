@@ -28,6 +28,6 @@ if (job === 'hold') {
     )
     await journal.append(maker.make(keys.map(address => ({ address, persistSnapshot: round % 5 === 0 }))))
     say(String(journal.position))
-    if (round % 37 === 36) journal.settle()
+    if (round % 37 === 36) journal.materialize()
   }
 }

@@ -138,7 +138,7 @@ const allowed: readonly Allowed[] = [
       'it runs in a thread of its own, which has no ports, and lets messages in between two slices of work',
   },
   {
-    path: /^journal\/sqlite\/writer\/held-commits\.ts$/,
+    path: /^journal\/sqlite\/writer\/commit-buffer\.ts$/,
     kinds: ['timers'],
     because:
       'it limits how long the file lags behind in real time, also where the engine has a simulated clock',

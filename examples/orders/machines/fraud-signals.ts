@@ -15,7 +15,7 @@ export type SignalName = keyof typeof signals
 export const signals = {
   /** Logarithm of the orders in the last hour: 0, 1, 1.6, 2, 2.3 … for 0, 1, 2, 3, 4 earlier ones. */
   ordersLastHour: ({ features }: FraudCase) => Math.log2(1 + features.ordersHour),
-  /** The same for the last day; a weaker signal. */
+  /** Logarithm of the orders in the last day; a weaker signal. */
   ordersLastDay: ({ features }: FraudCase) => Math.log2(1 + features.ordersDay),
   /** Decimal logarithm of the amount spent within a day, relative to 100 and including this order. */
   spentLastDay: ({ features, purchase }: FraudCase) =>

@@ -1,16 +1,15 @@
 /**
- * What the writer has still to settle: one generation that fills with each commit, and at most one that is being
- * settled, slice by slice.
+ * The writer's memtables: an active one that receives commits, and at most one that is being materialized in slices.
  *
- * Invariants: a slice counts once its transaction is through; between them the two generations hold no more than
- * twice the limits on what is unsettled.
+ * Invariants: a slice counts only once its transaction has committed. Together the two memtables hold at most twice the
+ * `unsettled…Max` limits.
  */
 
 import type { Limits } from '../../../actors/limits.js'
 import { contentsOf, type PackedSegment } from '../../segment/segment.js'
-import { MemTable, type StatesBefore, type UnsettledActor } from '../mem-table.js'
+import { MemTable, type MemTableActor, type StatesBefore } from '../mem-table.js'
+import { ACTORS_AT_ONCE, type Materializer } from './materializer.js'
 import type { RemovalStep, RowRemoval } from './row-removal.js'
-import { ACTORS_AT_ONCE, type Settler } from './settler.js'
 
 export type JournalLimits = Pick<
   Limits,
@@ -41,64 +40,67 @@ export type BacklogLimits = Pick<
   | 'settleSliceEntriesMax'
 >
 
-/** Roots that one generation removes: until it is settled, each costs counts a look at its row. */
+/** Removed roots per memtable. Until it is materialized, each adds a row lookup to every count. */
 const REMOVED_MAX = 4_096
 
-interface Settling {
+interface Materializing {
   readonly memTable: MemTable
-  readonly actors: readonly UnsettledActor[]
+  readonly actors: readonly MemTableActor[]
   /** The first `stepsBefore` are done before the actors are written, the others after. */
   readonly steps: readonly RemovalStep[]
   readonly stepsBefore: number
-  /** Actors and steps to have done for each commit that comes: done by the time the filling generation is about half full. */
+  /** Actors and steps to process per new commit, so that this finishes when the active memtable is about half full. */
   readonly share: number
-  readonly place: Place
+  readonly cursor: Cursor
 }
 
-/** How far settling has come: the actor that is next, where in its entries; and of it and those after it whose rows are written. */
-interface Place {
+/** The next actor, its next entry, and the row numbers of the actors from there on whose rows are already written. */
+interface Cursor {
   readonly step: number
   readonly actor: number
   readonly entry: number
   readonly numbers: readonly number[]
 }
 
-/** What a slice comes to, once its transaction is through. */
-export type Progress = Place | 'finished'
+/** The result of a slice; valid once its transaction has committed. */
+export type Progress = Cursor | 'finished'
 
 export class Backlog {
   readonly #limits: BacklogLimits
   readonly #journals: () => number
   readonly #before: StatesBefore
-  #filling: MemTable
-  #settling: Settling | undefined
+  #active: MemTable
+  #materializing: Materializing | undefined
 
-  /** @param settled an actor's state as its row has it; @param journals how many share the bound of a process now */
-  constructor(limits: BacklogLimits, settled: StatesBefore['settled'], journals: () => number) {
+  /**
+   * @param materialized reads an actor's state from its row
+   * @param journals the number of journals that currently share the process-wide limit
+   */
+  constructor(limits: BacklogLimits, materialized: StatesBefore['materialized'], journals: () => number) {
     this.#limits = limits
     this.#journals = journals
-    this.#before = { older: address => this.#settling?.memTable.get(address), settled }
-    this.#filling = new MemTable(this.#before)
+    this.#before = { older: address => this.#materializing?.memTable.get(address), materialized }
+    this.#active = new MemTable(this.#before)
   }
 
   add(segment: PackedSegment): void {
-    this.#filling.add(segment, contentsOf(segment))
+    this.#active.add(segment, contentsOf(segment))
   }
 
-  /** Commits that become rows apart from what is here, where there is nothing. */
-  generationOf(segments: readonly PackedSegment[]): MemTable {
+  /** A separate memtable for commits that are materialized immediately. The backlog must be empty. */
+  memTableOf(segments: readonly PackedSegment[]): MemTable {
     const memTable = new MemTable(this.#before)
     for (const segment of segments) memTable.add(segment, contentsOf(segment))
     return memTable
   }
 
   get isEmpty(): boolean {
-    return this.#settling === undefined && this.#filling.segments.length === 0
+    return this.#materializing === undefined && this.#active.segments.length === 0
   }
 
-  /** Whether nothing more should come before what there is begins to be settled. */
+  /** Whether materialization must begin before more commits are added. */
   get isFull(): boolean {
-    const { segments, bytes, statesBytes, removed } = this.#filling
+    const { segments, bytes, statesBytes, removed } = this.#active
     const { unsettledSegmentsMax, unsettledBytesMax, unsettledStatesBytesMax, unsettledSharedBytesMax } =
       this.#limits
     const journals = this.#journals()
@@ -111,52 +113,52 @@ export class Backlog {
     )
   }
 
-  get isSettling(): boolean {
-    return this.#settling !== undefined
+  get isMaterializing(): boolean {
+    return this.#materializing !== undefined
   }
 
-  /** Whether settling has fallen behind the commits that came meanwhile. */
+  /** Whether materialization has fallen behind the commits added since it began. */
   get isBehind(): boolean {
-    if (this.#settling === undefined) return false
-    const { share, place } = this.#settling
-    return place.actor + place.step < share * this.#filling.segments.length
+    if (this.#materializing === undefined) return false
+    const { share, cursor } = this.#materializing
+    return cursor.actor + cursor.step < share * this.#active.segments.length
   }
 
-  /** What fills is to be settled from now on; nothing else may be under way. */
+  /** Freezes the active memtable for materialization. No other may be in progress. */
   begin(removal: RowRemoval): void {
-    const memTable = this.#filling
-    this.#filling = new MemTable(this.#before)
+    const memTable = this.#active
+    this.#active = new MemTable(this.#before)
     const actors = memTable.keptActors()
     const removals = removal.removals(memTable)
     const steps = [...removals, ...removal.prunings(memTable)]
     const commits = Math.max(1, Math.floor(memTable.segments.length / 2))
-    const place = { step: 0, actor: 0, entry: 0, numbers: [] }
+    const cursor = { step: 0, actor: 0, entry: 0, numbers: [] }
     const share = Math.ceil((actors.length + steps.length) / commits)
-    this.#settling = { memTable, actors, steps, stepsBefore: removals.length, share, place }
+    this.#materializing = { memTable, actors, steps, stepsBefore: removals.length, share, cursor }
   }
 
-  /** Writes the next rows, of about `settleSliceEntriesMax` entries; within a transaction, after which `settled` is due. */
-  settle(settler: Settler): Progress {
-    const { memTable, actors, steps, stepsBefore, place } = this.#settling!
-    let { step, actor: at, entry, numbers } = place
-    let room = this.#limits.settleSliceEntriesMax
+  /** Writes rows for about `settleSliceEntriesMax` entries. Call it in a transaction, and `materialized` after that. */
+  materialize(materializer: Materializer): Progress {
+    const { memTable, actors, steps, stepsBefore, cursor } = this.#materializing!
+    let { step, actor: at, entry, numbers } = cursor
+    let budget = this.#limits.settleSliceEntriesMax
     const stepUpTo = (end: number) => {
-      while (step < end && room > 0) {
+      while (step < end && budget > 0) {
         const { rows, isDone } = steps[step]!()
-        room -= rows + 1
+        budget -= rows + 1
         if (isDone) step++
       }
     }
     stepUpTo(stepsBefore)
     for (let actor = actors[at]; actor !== undefined; actor = actors[at]) {
-      if (room <= 0) return { step, actor: at, entry, numbers }
+      if (budget <= 0) return { step, actor: at, entry, numbers }
       if (numbers.length === 0) {
-        numbers = settler.writeActors(actors.slice(at, at + ACTORS_AT_ONCE))
-        room -= numbers.length
+        numbers = materializer.writeActors(actors.slice(at, at + ACTORS_AT_ONCE))
+        budget -= numbers.length
       }
       const from = entry
-      if (entry < actor.entryCount) entry = settler.writePage(numbers[0]!, actor, entry)
-      room -= entry - from
+      if (entry < actor.entryCount) entry = materializer.writePage(numbers[0]!, actor, entry)
+      budget -= entry - from
       if (entry < actor.entryCount) continue
       at++
       entry = 0
@@ -164,18 +166,18 @@ export class Backlog {
     }
     stepUpTo(steps.length)
     if (step < steps.length) return { step, actor: at, entry, numbers }
-    settler.finish(memTable)
+    materializer.finish(memTable)
     return 'finished'
   }
 
-  /** The transaction is through. Answers the number of the last commit that is in rows now, if this was the end of it. */
-  settled(progress: Progress): number | undefined {
-    const settling = this.#settling!
+  /** Records a committed slice. If it was the last, returns the number of the last materialized commit. */
+  materialized(progress: Progress): number | undefined {
+    const materializing = this.#materializing!
     if (progress !== 'finished') {
-      this.#settling = { ...settling, place: progress }
+      this.#materializing = { ...materializing, cursor: progress }
       return undefined
     }
-    this.#settling = undefined
-    return settling.memTable.segments.at(-1)?.number
+    this.#materializing = undefined
+    return materializing.memTable.segments.at(-1)?.number
   }
 }

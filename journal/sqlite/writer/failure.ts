@@ -1,16 +1,16 @@
-/** Errors on their way from one thread to another, which keeps neither their class nor what they carry besides. */
+/** Serializes errors between threads, because structured cloning loses their class and custom fields. */
 import { SetupError, type SetupErrorCode } from '../../../actors/errors.js'
 import { translated } from '../database.js'
 
 export interface Failure {
-  /** Of a SetupError. */
+  /** Set for a `SetupError`. */
   readonly code?: SetupErrorCode
   readonly details?: Readonly<Record<string, unknown>>
   readonly message: string
   readonly stack?: string
 }
 
-/** `journal` is the file that a failure of the disk is about. */
+/** @param journal the file to which disk errors are attributed. */
 export function failureOf(found: unknown, journal: string): Failure {
   const error = translated(found, journal)
   if (error instanceof SetupError) return { code: error.code, message: error.message, details: error.details }

@@ -1,6 +1,6 @@
 /**
- * Entries as people read them with the `sqlite3` shell: what the view `history` is made of. As a rule they go from their
- * bytes straight to text; what is not plain in them is made a value first.
+ * Renders entries as JSON for the `history` view. Plain entries are transcoded directly from their bytes; others are
+ * decoded first.
  */
 import { toJson } from '../../../actors/codec.js'
 import type { Command } from '../../../actors/command.js'
@@ -16,11 +16,11 @@ const ERROR_AT = entryFields.indexOf('error')
 const BODY_AT = TARGET_AT + 1
 const TOKEN = { id: tokenFields.indexOf('id'), attempt: tokenFields.indexOf('attempt') }
 
-/** `[seq, position, at, kind, outcome, event, value, error]` of each entry, in a list. */
+/** Output: an array with `[seq, position, at, kind, outcome, event, value, error]` for each entry. */
 export class HistoryJson {
   readonly #to = new JsonWriter()
 
-  /** A page of entries in stored form, at least one; a view, good until the next. */
+  /** Renders one or more encoded entries. Returns a view that is valid until the next call. */
   page(entries: Iterable<Buffer>): Buffer {
     this.#to.truncate(0)
     let before = '['
@@ -37,40 +37,40 @@ export class HistoryJson {
     return this.#to.written
   }
 
-  /** Answers false when it is not plain, or in an older or a rarer form. */
+  /** Returns false if the entry is not plain, or has an older or rare form. */
   #plain(bytes: Buffer): boolean {
     const to = this.#to
     to.read(bytes)
     const length = to.list()
     if (length <= OUTCOME_AT || !to.skip(1)) return false
     to.literal('[')
-    // Number in the actor, position, time.
+    // seq, position, at
     for (let field = 1; field < COMMAND_AT; field++) {
       if (!to.value()) return false
       to.literal(',')
     }
-    const commandAt = to.place
+    const commandAt = to.offset
     if (!to.skip(1)) return false
-    const outcomeAt = to.place
-    to.goTo(commandAt)
+    const outcomeAt = to.offset
+    to.seek(commandAt)
     const commandLength = to.list()
     const initial = to.initial
     if (commandLength <= BODY_AT || !to.value()) return false
     to.literal(',')
-    const bodyAt = to.place
-    to.goTo(outcomeAt)
+    const bodyAt = to.offset
+    to.seek(outcomeAt)
     if (!to.value()) return false
-    const valueAt = to.place
+    const valueAt = to.offset
     to.literal(',')
-    to.goTo(bodyAt)
-    // The rest of the command's head: its id and its target.
+    to.seek(bodyAt)
+    // Skip the command's id and target.
     if (!to.skip(TARGET_AT) || !this.#event(initial)) return false
-    to.goTo(valueAt)
+    to.seek(valueAt)
     return (
       this.#fieldOrNull(length > OUTCOME_AT + 1) && this.#fieldOrNull(length > ERROR_AT) && this.#put(']')
     )
   }
-  /** The command as an event: what `shownEvent` answers. Its body is next. */
+  /** Writes the command as `shownEvent` would. The read position must be at its body. */
   #event(initial: number): boolean {
     const to = this.#to
     switch (initial) {
@@ -97,7 +97,7 @@ export class HistoryJson {
     if (!to.value() || !to.skip(TOKEN.attempt - TOKEN.id - 1)) return false
     to.literal(',"attempt":')
     if (!to.value() || !to.skip(length - TOKEN.attempt - 1)) return false
-    // What was done is its output alone.
+    // A successful outcome is stored as `[output]`.
     if (to.list() !== 1) return false
     to.literal(',"status":"done","output":')
     return to.value() && this.#put('}')
@@ -116,7 +116,7 @@ export class HistoryJson {
   }
 }
 
-/** The kinds by which their texts begin. */
+/** The first character code of each command kind. */
 const KINDS = Object.fromEntries(
   Object.keys(commandFields).map(kind => [kind, kind.charCodeAt(0)]),
 ) as Record<Command['kind'], number>

@@ -1,37 +1,37 @@
 /**
- * A thread that writes journals: of all shards of a process, or of one. Each has a port of its own to it, so that none
- * hears what another is told. One that is gone is begun anew for whoever opens a journal next.
+ * Manages a thread that writes one or more journals, each through its own message port. If the thread has exited, the
+ * next `open` starts a new one.
  *
- * Invariant: when the thread goes, every journal it wrote for is told.
+ * Invariant: when the thread exits, all its open journals are notified.
  */
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads'
 import { startThread } from '../../threads/start-thread.js'
 import type { ThreadSetup } from './messages.js'
 
-/** One journal's way to the thread. */
-export interface ThreadWay {
+/** One journal's connection to the thread. */
+export interface ThreadChannel {
   readonly port: MessagePort
-  /** How many journals it wrote before. */
+  /** The number of journals opened earlier on this thread. */
   readonly turn: number
-  /** Whether something is on its way, for which the process is kept alive. */
+  /** Keeps the process alive while a write is pending. */
   keepAlive(isBusy: boolean): void
   close(): void
 }
 
 interface Running {
   readonly worker: Worker
-  /** How many keep the process alive. */
+  /** The number of journals that keep the process alive. */
   busy: number
   opened: number
-  /** Of the journals it writes: told why it is gone. */
+  /** One callback per journal, called with the reason when the thread exits. */
   readonly ends: Set<(reason: string) => void>
 }
 
 export class JournalThread {
   #running: Running | undefined
 
-  /** Begins to write one more journal. @param ended told when the thread goes before the way is closed. */
-  open(setup: Omit<ThreadSetup, 'port'>, ended: (reason: string) => void): ThreadWay {
+  /** @param ended called if the thread exits before the channel is closed. */
+  open(setup: Omit<ThreadSetup, 'port'>, ended: (reason: string) => void): ThreadChannel {
     this.#running ??= this.#begin()
     const running = this.#running
     const { worker, ends } = running
@@ -57,7 +57,7 @@ export class JournalThread {
     return { port: port1, turn: running.opened++, keepAlive, close }
   }
 
-  /** Resolves when nothing of it runs any more, whatever it was at. */
+  /** Terminates the thread, even if it is busy. Resolves once it has exited. */
   async end(): Promise<void> {
     if (this.#running !== undefined) await this.#endOf(this.#running)
   }
@@ -74,7 +74,7 @@ export class JournalThread {
       if (this.#running === running) this.#running = undefined
       const ends = [...running.ends]
       running.ends.clear()
-      for (const tell of ends) tell(reason)
+      for (const notify of ends) notify(reason)
     }
     worker.on('error', error => gone(String(error)))
     worker.on('exit', code => gone(`it ended with ${code}`))

@@ -1,16 +1,16 @@
 /**
- * Plain values in their stored form (`actors/plain-writer.ts`) as JSON for people, from bytes to bytes: nothing is made
- * of them in between. The same text as `toJson` of the value, byte for byte.
+ * Transcodes stored plain values (`actors/plain-writer.ts`) to JSON without creating objects. The output is identical
+ * to that of `toJson`.
  *
- * Does not own what becomes of the rest: `value` answers false at the first thing that is not plain.
+ * `value` returns false at the first value that is not plain; the caller must then fall back.
  */
 
 const FIRST_BYTES = 16 * 1024
-/** What one long page made of the buffer is given back. */
+/** A buffer that has grown beyond this is released. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024
-/** `\u001f`: the most that one byte of a text becomes. */
+/** The longest escape of one byte: `\u001f`. */
 const ESCAPED_BYTES = 6
-/** The longest number, and what stands around it. */
+/** Enough for the longest number and its punctuation. */
 const WORD_BYTES = 32
 
 const QUOTE = 0x22
@@ -32,33 +32,32 @@ export class JsonWriter {
     return this.#end
   }
 
-  /** What was written; a view, good until the next is begun. */
+  /** A view of the output, valid until the next write. */
   get written(): Buffer {
     return this.#to.subarray(0, this.#end)
   }
 
-  /** Takes back all that was written since. */
   truncate(length: number): void {
     this.#end = length
     if (length === 0 && this.#to.length > KEPT_BYTES_MAX) this.#to = Buffer.allocUnsafeSlow(FIRST_BYTES)
   }
 
-  /** Values are read from the beginning of these from now on. */
+  /** Sets the input and rewinds to its start. */
   read(from: Buffer): void {
     this.#from = from
     this.#at = 0
   }
 
-  /** Where the next value to read begins; to be gone back to. */
-  get place(): number {
+  /** The read offset, for `seek`. */
+  get offset(): number {
     return this.#at
   }
 
-  goTo(place: number): void {
-    this.#at = place
+  seek(offset: number): void {
+    this.#at = offset
   }
 
-  /** Reads the head of a list: how many items follow; -1 when there is none. */
+  /** Reads a list header and returns the length; -1 if the next value is not a list. */
   list(): number {
     const word = this.#from[this.#at++]!
     if ((word & 0xf0) === 0x90) return word & 0x0f
@@ -66,40 +65,40 @@ export class JsonWriter {
     return word === 0xdd ? this.#uint(4) : -1
   }
 
-  /** Whether the next value is there and undefined. */
+  /** Whether the next value is an encoded `undefined`. */
   get isUndefined(): boolean {
     return this.#from[this.#at] === 0xd4 && this.#from[this.#at + 1] === 0
   }
 
-  /** The first character of the text that is next; -1 when it is no short text. */
+  /** The first byte of the next value if that is a short string, else -1. */
   get initial(): number {
     return (this.#from[this.#at]! & 0xe0) === 0xa0 ? this.#from[this.#at + 1]! : -1
   }
 
-  /** Passes over values. Answers false at what is not plain. */
+  /** Returns false at a value that is not plain. */
   skip(count: number): boolean {
     for (let left = count; left > 0; left--) {
       const word = this.#from[this.#at++]!
       if (word < 0x80 || word === 0xc0 || word === 0xc2 || word === 0xc3) continue
-      const bytes = this.#bytesBehind(word)
+      const bytes = this.#payloadBytes(word)
       if (bytes >= 0) {
         this.#at += bytes
         continue
       }
-      const items = this.#itemsBehind(word)
+      const items = this.#itemCount(word)
       if (items < 0) return false
       left += items
     }
     return true
   }
 
-  /** Writes what stands for itself: ASCII. */
+  /** Writes ASCII text verbatim. */
   literal(text: string): void {
     this.#makeRoom(text.length)
     for (let index = 0; index < text.length; index++) this.#to[this.#end++] = text.charCodeAt(index)
   }
 
-  /** Writes any text, JSON already. */
+  /** Writes text that is already JSON. */
   json(text: string): void {
     this.#makeRoom(Buffer.byteLength(text))
     this.#end += this.#to.write(text, this.#end)
@@ -149,8 +148,8 @@ export class JsonWriter {
     }
   }
 
-  /** Bytes of a number or a text behind the first; -1 for anything else. */
-  #bytesBehind(word: number): number {
+  /** Size of a number or string after its header; -1 for other types. */
+  #payloadBytes(word: number): number {
     if ((word & 0xe0) === 0xa0) return word & 0x1f
     switch (word) {
       case 0xcb:
@@ -173,8 +172,8 @@ export class JsonWriter {
     }
   }
 
-  /** Values in a list or an object; -1 for anything else. */
-  #itemsBehind(word: number): number {
+  /** Number of values in a list or object, including keys; -1 for other types. */
+  #itemCount(word: number): number {
     if ((word & 0xf0) === 0x80) return (word & 0x0f) * 2
     if (word === 0xde || word === 0xdf) return this.#uint(word === 0xde ? 2 : 4) * 2
     this.#at--
@@ -219,7 +218,7 @@ export class JsonWriter {
     return word === 0xdb && this.#text(this.#uint(4), true)
   }
 
-  /** A key that begins with `$` gets another: such keys say what JSON has no form for. */
+  /** A leading `$` in a key is doubled, because `$` keys tag the types that JSON lacks. */
   #text(length: number, isKey: boolean): boolean {
     this.#makeRoom(length * ESCAPED_BYTES + WORD_BYTES)
     const from = this.#from
@@ -247,7 +246,7 @@ export class JsonWriter {
     return this.#fixed(String(value))
   }
 
-  /** Not below 0. */
+  /** `value` must not be negative. */
   #integer(value: number): boolean {
     this.#makeRoom(WORD_BYTES)
     if (value < 10) {
@@ -276,7 +275,7 @@ export class JsonWriter {
     return this.#from.readUIntBE(this.#at - length, length)
   }
 
-  /** What there is always room for besides: a sign or two. */
+  /** Always leaves slack for punctuation. */
   #makeRoom(length: number): void {
     const needed = this.#end + length + WORD_BYTES
     if (needed <= this.#to.length) return
@@ -286,7 +285,7 @@ export class JsonWriter {
   }
 }
 
-/** What JSON has for a character that cannot stand in a text as it is. */
+/** JSON escapes by byte value. */
 const ESCAPES: readonly (Buffer | undefined)[] = Array.from({ length: BACKSLASH + 1 }, (_, byte) =>
   byte < 0x20 || byte === QUOTE || byte === BACKSLASH
     ? Buffer.from(JSON.stringify(String.fromCharCode(byte)).slice(1, -1))

@@ -1,21 +1,21 @@
 /**
- * The kinds of actors: what lists ask for and many have in common. Each row of an actor names its kind; how many there are of
- * each is kept by triggers (schema.ts).
+ * Assigns kinds to actor rows. A kind is a combination of the columns that lists filter by, shared by many actors.
+ * Triggers maintain the count of each kind (schema.ts).
  *
- * Invariants: kinds that are remembered here are in the database, so a transaction that came to nothing is told by `forget`.
- * There are no more than `KINDS_MAX`, but for those of any state: one a type, version and status.
+ * Invariants: every cached kind is in the database, so `forget` must be called after a rollback. There are at most
+ * `KINDS_MAX` kinds, plus catch-all kinds that match any state, per type, version and status.
  */
 import type { Address } from '../../../actors/address.js'
 import type { Connection, Statement } from '../database.js'
 
-/** As many sets of states and tags can be told apart; a query reads all of them. */
+/** Bounded because every query reads all kinds. */
 const KINDS_MAX = 4_096
-/** Longer ones are of any state. */
+/** An actor with a longer value and tags gets a catch-all kind. */
 const STATE_CHARS_MAX = 1_000
-/** A look for kinds that nobody is in takes as long as writing some rows. */
+/** Calls between two scans for unused kinds. A scan costs as much as writing several rows. */
 const SKIPS = 1_000
 
-/** What of an actor's row its kind is made of. */
+/** The columns that determine an actor's kind. */
 export interface KindOf {
   readonly address: Address
   readonly status: string
@@ -31,9 +31,9 @@ export class KindRows {
   readonly #all: Statement
   readonly #insert: Statement
   readonly #dropUnused: Statement
-  /** By all that is in them. */
+  /** Keyed by `nameOf`. */
   #ids: Map<string, number> | undefined
-  /** Until the next look for kinds that nobody is in. */
+  /** Calls left until the next scan for unused kinds. */
   #skips = 0
 
   constructor(db: Connection) {
@@ -47,14 +47,14 @@ export class KindRows {
     this.#dropUnused = db.prepare('DELETE FROM actor_kind WHERE count = 0')
   }
 
-  /** What was written since the last transaction that came through may not be there. */
+  /** Clears the cache after a rollback. */
   forget(): void {
     this.#ids = undefined
   }
 
   /**
-   * Of versions and states that nobody is in any more none are kept once there are too many. Before rows are made, not
-   * between: a kind that they are about to name may have nobody yet.
+   * Deletes unused kinds once there are too many. Call it before building rows, not in between: a kind that they are
+   * about to use may still have a count of 0.
    */
   makeRoom(): void {
     if (this.#ids === undefined || this.#ids.size < KINDS_MAX || this.#skips-- > 0) return
@@ -96,7 +96,7 @@ export class KindRows {
 interface KindColumns extends Omit<KindOf, 'address' | 'tags'> {
   readonly type: string
   readonly root: 0 | 1
-  /** Null: of any state. */
+  /** Null for a catch-all kind. */
   readonly tags: string | null
 }
 

@@ -1,4 +1,4 @@
-/** Writes and removes the rows of dead letters. All of it within a transaction of the caller's. */
+/** Inserts and deletes dead letter rows, within the caller's transaction. */
 import type { Address } from '../../../actors/address.js'
 import { encode, toJson } from '../../../actors/codec.js'
 import type { KeptLetter } from '../../../actors/journal.js'
@@ -17,7 +17,7 @@ export class LetterRows {
        VALUES (@commit, @ordinal, @position, @address, @at, @command, @error, @bytes)`,
     )
     this.#delete = db.prepare('DELETE FROM dead_letter WHERE segment = @commit AND ordinal = @ordinal')
-    // '0' is what follows '/' in ASCII: the range of all addresses below this one.
+    // '0' follows '/' in ASCII, so the range contains all descendants.
     this.#deleteFamily = db.prepare(
       `DELETE FROM dead_letter WHERE address = @address OR (address > @address || '/' AND address < @address || '0')`,
     )
@@ -40,7 +40,7 @@ export class LetterRows {
     this.#delete.run(letterPlace(id)!)
   }
 
-  /** The letters of an actor and of those below it. */
+  /** Deletes the letters of an actor and its descendants. */
   deleteFamily(address: Address): void {
     this.#deleteFamily.run({ address })
   }

@@ -1,44 +1,44 @@
-/** What two threads tell each other: orders one way, reports and answers the other, each in order. */
+/** Messages between a journal and the writer thread: requests one way, reports and replies the other, each in order. */
 import type { JournalFiles } from '../../files/directory.js'
-import type { JournalPlace } from '../../journal-place.js'
+import type { JournalMetadata } from '../../journal-metadata.js'
 import type { PackedSegment } from '../../segment/segment.js'
 import type { Durability } from '../database.js'
 import type { JournalLimits } from './backlog.js'
 import type { Failure } from './failure.js'
-import type { MaintenanceTask, Report } from './orders.js'
+import type { MaintenanceTask, Report } from './journal-writer.js'
 
-/** What a thread is told of a journal that it is to write. */
+/** Sent to the thread to open a journal. */
 export interface ThreadSetup {
   readonly files: JournalFiles
   readonly durability: Durability
   readonly bytesMax: number | undefined
   readonly limits: JournalLimits
   readonly port: import('node:worker_threads').MessagePort
-  /** One number, raised with each answer: what a thread that must have it waits on. */
+  /** A counter that is incremented with each reply, for `Atomics.wait`. */
   readonly signal: Int32Array
 }
 
-/** Where a packed segment is among the bytes of an order: its entries, and its records behind them. */
+/** The sizes of a segment's entries and records, which follow each other in the request's `bytes`. */
 export interface SentSegment extends Omit<PackedSegment, 'entries' | 'records'> {
   readonly entriesBytes: number
   readonly recordsBytes: number
 }
 
-export interface CommitOrder {
+export interface CommitRequest {
   readonly kind: 'commit'
-  /** Each after the one before, and so their bytes. */
+  /** Consecutive segments, in the order of their bytes. */
   readonly segments: readonly SentSegment[]
   readonly bytes: Uint8Array
-  readonly place: JournalPlace | undefined
-  /** They are durable elsewhere: what there is no room for is kept, to be tried again with what comes next. */
+  readonly metadata: JournalMetadata | undefined
+  /** The commits are durable in the log. If the disk is full, they are kept and retried with the next request. */
   readonly mayWait: boolean
-  /** They become rows at once. */
+  /** Materialize the commits in the same transaction. */
   readonly asRows: boolean
 }
 
-export type Order =
-  | CommitOrder
-  | { readonly kind: 'write' | 'settle' }
+export type WriterRequest =
+  | CommitRequest
+  | { readonly kind: 'write' | 'materialize' }
   | { readonly kind: 'run' | 'run-later'; readonly maintenanceTask: MaintenanceTask }
   | { readonly kind: 'begin-compaction'; readonly upTo: number }
   | { readonly kind: 'end-compaction' | 'disconnect' | 'connect' | 'close' }

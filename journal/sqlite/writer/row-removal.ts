@@ -1,15 +1,15 @@
 /**
- * Deletes the rows of removed actors and of pruned history, a bounded part with each call, in the caller's transaction. The positions
- * of their entries are queued for segment-cleaner.ts.
+ * Deletes the rows of removed actors and of pruned history, a bounded part with each call, in the caller's transaction.
+ * The positions of their entries are queued for segment-cleaner.ts.
  *
- * Invariant: repeating a generation from its start, as after a crash, leaves the same rows.
+ * Invariant: repeating a memtable from its start, as after a crash, leaves the same rows.
  */
 import { crc32 } from 'node:zlib'
 import type { Address } from '../../../actors/address.js'
 import { inFamilies } from '../actor-table.js'
 import type { Connection, Statement } from '../database.js'
 import type { PageEntry, PageRow } from '../history-table.js'
-import type { KeptRecord, MemTable, UnsettledActor } from '../mem-table.js'
+import type { KeptRecord, MemTable, MemTableActor } from '../mem-table.js'
 import type { LetterRows } from './letter-rows.js'
 
 /** Limits of one call. */
@@ -63,16 +63,16 @@ export class RowRemoval {
     this.#hasLetters = db.prepare('SELECT 1 FROM dead_letter LIMIT 1')
   }
 
-  /** To be done before the generation's actors are written, since a removed address may be in use again. */
+  /** To be done before the memtable's actors are written, since a removed address may be in use again. */
   removals(memTable: MemTable): RemovalStep[] {
     const roots = [...memTable.removed.keys()]
-    const steps: RemovalStep[] = memTable.removedActors().map(actor => () => this.#queueUnsettled(actor))
+    const steps: RemovalStep[] = memTable.removedActors().map(actor => () => this.#queueFromMemTable(actor))
     for (let at = 0; at < roots.length; at += ROOTS_MAX)
       steps.push(() => this.#remove(roots.slice(at, at + ROOTS_MAX), memTable.segments[0]!.first))
     return steps
   }
 
-  /** To be done after the generation's actors are written. */
+  /** To be done after the memtable's actors are written. */
   prunings(memTable: MemTable): RemovalStep[] {
     return [...memTable.bases.keys()].flatMap(address => {
       const base = memTable.baseOf(address)
@@ -80,12 +80,15 @@ export class RowRemoval {
     })
   }
 
-  #queueUnsettled(actor: UnsettledActor): ReturnType<RemovalStep> {
+  #queueFromMemTable(actor: MemTableActor): ReturnType<RemovalStep> {
     this.#queue.run(JSON.stringify(actor.entries().map(({ segment, index }) => segment.first + index)))
     return { rows: actor.entryCount, isDone: true }
   }
 
-  /** @param before first position of the generation. Later entries in rows are left from a crash, and may be of a new actor. */
+  /**
+   * @param before first position of the memtable. Later entries in the table are left from a crash, and may belong to a
+   *   new actor.
+   */
   #remove(roots: readonly Address[], before: number): ReturnType<RemovalStep> {
     const numbers = this.#families.all(JSON.stringify(roots)) as number[]
     const entries = this.#deleteEntries(numbers, Number.MAX_SAFE_INTEGER, before)

@@ -1,16 +1,18 @@
 /**
- * Takes removed entries out of settled segments, so that their pages are used again. A segment is rewritten with empty frames in
- * their place. Of consecutive segments without entries only the last row stays, so the file does not grow with the number of commits.
+ * Deletes removed entries from materialized segments, so that their pages can be reused. A segment is rewritten with
+ * empty frames in their place. Of consecutive empty segments only the last row stays, so the file does not grow with
+ * the number of commits.
  *
- * It passes through the queue in order of position. The further it is behind, the more entries one rewrite removes.
- * Invariant: what is damaged gets no new hash; it is reported and left as it is.
+ * It processes the queue in order of position. The further it lags, the more entries one rewrite removes.
+ *
+ * Invariant: a damaged segment gets no new hash; it is reported and left unchanged.
  */
 import { SetupError } from '../../../actors/errors.js'
 import { entryHead } from '../../segment/rows.js'
 import { entryBytesAt, keptIndexes, type SegmentStub, withEntriesAt } from '../../segment/segment.js'
 import type { Damage } from '../actor-table.js'
 import type { Connection, Statement } from '../database.js'
-import { settledFact } from '../load.js'
+import { materializedFact } from '../load.js'
 import type { SegmentTable } from '../segment-table.js'
 
 /** Limits of one slice, for which a commit may have to wait. */
@@ -21,7 +23,7 @@ export class SegmentCleaner {
   readonly #segments: SegmentTable
   readonly #report: (damage: Damage) => void
   readonly #any: Statement
-  readonly #settled: Statement
+  readonly #materialized: Statement
   readonly #nextPosition: Statement
   readonly #takePositions: Statement
   readonly #takeUnchecked: Statement
@@ -33,7 +35,9 @@ export class SegmentCleaner {
     this.#segments = segments
     this.#report = report
     this.#any = db.prepare('SELECT 1 FROM removed_entry UNION ALL SELECT 1 FROM segment_to_check LIMIT 1')
-    this.#settled = db.prepare(`SELECT value FROM fact WHERE name = '${settledFact.number}'`).pluck()
+    this.#materialized = db
+      .prepare(`SELECT value FROM fact WHERE name = '${materializedFact.number}'`)
+      .pluck()
     this.#nextPosition = db.prepare('SELECT min(position) FROM removed_entry WHERE position > ?').pluck()
     this.#takePositions = db
       .prepare('DELETE FROM removed_entry WHERE position BETWEEN ? AND ? RETURNING position')
@@ -63,11 +67,11 @@ export class SegmentCleaner {
 
   /** Cleans some segments, in the caller's transaction. Returns whether the pass has ended. */
   slice(): boolean {
-    const settled = (this.#settled.get() as number | undefined) ?? 0
+    const materialized = (this.#materialized.get() as number | undefined) ?? 0
     const emptied: number[] = []
     let isEnd = false
     for (let count = 0, entries = 0; count < SLICE_SEGMENTS_MAX && entries < SLICE_ENTRIES_MAX; count++) {
-      const handled = this.#cleanQueued(settled, emptied) ?? this.#cleanUnchecked(settled, emptied)
+      const handled = this.#cleanQueued(materialized, emptied) ?? this.#cleanUnchecked(materialized, emptied)
       isEnd = handled === undefined
       if (handled === undefined) break
       entries += handled
@@ -76,25 +80,25 @@ export class SegmentCleaner {
     for (const number of emptied.sort((a, b) => a - b))
       if (number > mergedTo)
         this.#unlessDamaged(() => {
-          mergedTo = this.#segments.mergeEmpty(number, settled)
+          mergedTo = this.#segments.mergeEmpty(number, materialized)
         })
     if (isEnd) this.rewind()
     return isEnd
   }
 
   /** Returns the number of entries looked at; undefined when nothing is queued. */
-  #cleanQueued(settled: number, emptied: number[]): number | undefined {
+  #cleanQueued(materialized: number, emptied: number[]): number | undefined {
     const position = this.#nextPosition.get(this.#after) as number | null
     const stub = position === null ? undefined : this.#segments.at(position)
-    if (stub === undefined || stub.number > settled) return undefined
+    if (stub === undefined || stub.number > materialized) return undefined
     const removed = new Set(this.#takePositions.all(position, stub.last) as number[])
     this.#after = stub.last
     return this.#rewrite(stub, emptied, at => !removed.has(at))
   }
 
-  /** For a segment of which it is not known which entries are removed: the actors' histories tell. */
-  #cleanUnchecked(settled: number, emptied: number[]): number | undefined {
-    const number = this.#takeUnchecked.get(settled) as number | undefined
+  /** For a segment whose removed entries are unknown: determines them from the actors' histories. */
+  #cleanUnchecked(materialized: number, emptied: number[]): number | undefined {
+    const number = this.#takeUnchecked.get(materialized) as number | undefined
     if (number === undefined) return undefined
     const stub = this.#segments.stub(number)
     if (stub === undefined) return 0

@@ -1,37 +1,37 @@
 /**
- * The thread that writes journals, each on a connection of its own. It takes one order after the other, and while none
- * waits it settles, a slice of one journal at a time. Commits that are durable elsewhere come many at once, and are
- * written with their rows as one transaction.
+ * The writer thread, with one connection per journal. It handles requests in order and materializes while none are
+ * waiting, one slice of one journal at a time. Commits that are already durable in the log arrive in groups, and are
+ * written and materialized in one transaction.
  */
 import { type MessagePort, parentPort, receiveMessageOnPort } from 'node:worker_threads'
 import { isJournalFull } from '../../../actors/errors.js'
-import type { JournalPlace } from '../../journal-place.js'
+import type { JournalMetadata } from '../../journal-metadata.js'
 import type { PackedSegment } from '../../segment/segment.js'
 import { type Connection, connect, translated } from '../database.js'
 import { failureOf } from './failure.js'
-import type { CommitOrder, Message, Order, SentSegment, ThreadSetup } from './messages.js'
-import type { Report } from './orders.js'
+import type { Report } from './journal-writer.js'
+import type { CommitRequest, Message, SentSegment, ThreadSetup, WriterRequest } from './messages.js'
 import { Writer } from './writer.js'
 
 /**
- * What is told of several journals at once, those of one turn together: commits that came together go on together, and
- * whoever waits for them is woken once.
+ * With several journals, the reports of one event loop turn are sent together. Commits that arrived together then
+ * complete together, and the main thread wakes once.
  */
 const reports: { readonly port: MessagePort; readonly message: Message }[] = []
 let journals = 0
 
-/** Journals that have something to settle, in the order of their turns. */
-const restless = new Set<WrittenJournal>()
-let isSettling = false
+/** Journals with background work, in round-robin order. */
+const withWork = new Set<WrittenJournal>()
+let isMaterializing = false
 
 class WrittenJournal {
   readonly #setup: ThreadSetup
   readonly #port: MessagePort
   #db: Connection
   #writer: Writer
-  /** Commits that may wait, for which there was no room, and where the journal stands with them. */
+  /** `mayWait` commits that did not fit on the disk, and the metadata after them. */
   #waiting: PackedSegment[] = []
-  #place: JournalPlace | undefined
+  #metadata: JournalMetadata | undefined
   #isOver = false
 
   constructor(setup: ThreadSetup) {
@@ -39,7 +39,7 @@ class WrittenJournal {
     this.#port = setup.port
     this.#db = this.#connect()
     this.#writer = this.#newWriter()
-    setup.port.on('message', (order: Order) => this.#orFail(() => this.#obeyAll(order)))
+    setup.port.on('message', (request: WriterRequest) => this.#orFail(() => this.#handleAll(request)))
     journals++
   }
 
@@ -50,46 +50,46 @@ class WrittenJournal {
 
   #newWriter(): Writer {
     const { files, durability, limits } = this.#setup
-    const tell = (report: Report) => this.#tell(report)
-    return new Writer({ ...files, db: this.#db, durability, limits, tell, journals: () => journals })
+    const notify = (report: Report) => this.#notify(report)
+    return new Writer({ ...files, db: this.#db, durability, limits, notify, journals: () => journals })
   }
 
-  /** Settles a slice. Answers whether there is more to do. */
+  /** Materializes one slice. Returns whether there is more to do. */
   work(): boolean {
     let isMore = false
     this.#orFail(() => {
-      isMore = this.#db.open && this.#settleSlice()
+      isMore = this.#db.open && this.#materializeSlice()
     })
     return isMore
   }
 
-  /** Obeys, then what else has come; then it settles for as long as nothing comes. */
-  #obeyAll(first: Order): void {
-    this.#obey(first)
+  /** Handles this request and all queued ones, then schedules materialization. */
+  #handleAll(first: WriterRequest): void {
+    this.#handle(first)
     while (!this.#isOver) {
-      const next = receiveMessageOnPort(this.#port) as { readonly message: Order } | undefined
-      if (next === undefined) return settleLater(this)
-      this.#obey(next.message)
+      const next = receiveMessageOnPort(this.#port) as { readonly message: WriterRequest } | undefined
+      if (next === undefined) return materializeLater(this)
+      this.#handle(next.message)
     }
   }
 
-  #obey(order: Order): void {
-    switch (order.kind) {
+  #handle(request: WriterRequest): void {
+    switch (request.kind) {
       case 'commit':
-        return this.#commit(order)
+        return this.#commit(request)
       case 'write':
         return this.#write()
-      case 'settle':
+      case 'materialize':
         this.#write()
         // It may have been sent while the answer to `disconnect` was awaited.
-        return this.#db.open ? this.#writer.settle() : undefined
+        return this.#db.open ? this.#writer.materialize() : undefined
       case 'run':
         this.#write()
-        return this.#answer(() => this.#writer.run(order.maintenanceTask))
+        return this.#answer(() => this.#writer.run(request.maintenanceTask))
       case 'run-later':
-        return this.#asFarAsThereIsRoom(() => this.#writer.run(order.maintenanceTask))
+        return this.#ignoringDiskFull(() => this.#writer.run(request.maintenanceTask))
       case 'begin-compaction':
-        return this.#writer.beginCompaction(order.upTo)
+        return this.#writer.beginCompaction(request.upTo)
       case 'end-compaction':
         return this.#writer.endCompaction()
       case 'disconnect':
@@ -106,44 +106,44 @@ class WrittenJournal {
     }
   }
 
-  /** Writes what waits for room, and those, all or nothing. */
-  #commit({ segments, bytes, place, mayWait, asRows }: CommitOrder): void {
+  /** Writes these commits atomically, together with any that wait for disk space. */
+  #commit({ segments, bytes, metadata, mayWait, asRows }: CommitRequest): void {
     this.#waiting.push(...packedIn(segments, bytes))
-    this.#place = place ?? this.#place
+    this.#metadata = metadata ?? this.#metadata
     try {
-      if (asRows) this.#writer.commitAsRows(this.#waiting, this.#place)
-      else this.#writer.commit(this.#waiting, this.#place)
+      if (asRows) this.#writer.commitAsRows(this.#waiting, this.#metadata)
+      else this.#writer.commit(this.#waiting, this.#metadata)
       this.#forgetWaiting()
     } catch (error) {
       if (!mayWait || !isJournalFull(translated(error, this.#setup.files.journal))) this.#forgetWaiting()
-      this.#tell({ kind: 'refused', error })
+      this.#notify({ kind: 'refused', error })
     }
   }
 
-  /** Tries once more what waits for room. */
+  /** Retries the commits that wait for disk space. */
   #write(): void {
     if (this.#waiting.length > 0) this.#commit(NOTHING_MORE)
   }
 
   #forgetWaiting(): void {
     this.#waiting = []
-    this.#place = undefined
+    this.#metadata = undefined
   }
 
-  #settleSlice(): boolean {
+  #materializeSlice(): boolean {
     let isMore = false
-    this.#asFarAsThereIsRoom(() => {
+    this.#ignoringDiskFull(() => {
       isMore = this.#writer.work()
     })
     return isMore
   }
 
-  #asFarAsThereIsRoom(work: () => void): void {
+  #ignoringDiskFull(work: () => void): void {
     try {
       work()
     } catch (error) {
       if (!isJournalFull(translated(error, this.#setup.files.journal))) throw error
-      this.#tell({ kind: 'stalled', error })
+      this.#notify({ kind: 'stalled', error })
     }
   }
 
@@ -167,22 +167,22 @@ class WrittenJournal {
     } catch (error) {
       journals--
       this.#isOver = true
-      this.#tell({ kind: 'failed', error })
-      tellAll()
+      this.#notify({ kind: 'failed', error })
+      flushReports()
       this.#wake()
       this.#port.close()
       this.#db.close()
     }
   }
 
-  #tell(report: Report): void {
+  #notify(report: Report): void {
     const message: Message =
       'error' in report
         ? { kind: report.kind, failure: failureOf(report.error, this.#setup.files.journal) }
         : report
     if (reports.length === 0) {
       if (journals === 1) return this.#port.postMessage(message)
-      setImmediate(tellAll)
+      setImmediate(flushReports)
     }
     reports.push({ port: this.#port, message })
   }
@@ -194,8 +194,8 @@ class WrittenJournal {
     } catch (error) {
       answer = { kind: 'answer', failure: failureOf(error, this.#setup.files.journal) }
     }
-    // Whoever waits for it hears first what happened before.
-    tellAll()
+    // Earlier reports must arrive before the reply.
+    flushReports()
     this.#port.postMessage(answer)
     this.#wake()
   }
@@ -206,7 +206,7 @@ class WrittenJournal {
   }
 }
 
-/** Bytes come as a plain array. */
+/** A transferred Buffer arrives as a plain Uint8Array. */
 function packedIn(segments: readonly SentSegment[], bytes: Uint8Array): PackedSegment[] {
   let at = bytes.byteOffset
   const next = (length: number) => {
@@ -220,36 +220,36 @@ function packedIn(segments: readonly SentSegment[], bytes: Uint8Array): PackedSe
   }))
 }
 
-const NOTHING_MORE: CommitOrder = {
+const NOTHING_MORE: CommitRequest = {
   kind: 'commit',
   segments: [],
   bytes: new Uint8Array(),
-  place: undefined,
+  metadata: undefined,
   mayWait: true,
   asRows: false,
 }
 
-function tellAll(): void {
+function flushReports(): void {
   for (const { port, message } of reports.splice(0)) port.postMessage(message)
 }
 
-/** Between two slices whatever has come is obeyed, of whichever journal. */
-function settleLater(journal: WrittenJournal): void {
-  restless.add(journal)
-  if (isSettling) return
-  isSettling = true
-  setImmediate(settleInTurn)
+/** Yields to the event loop between slices, so that requests of any journal are handled first. */
+function materializeLater(journal: WrittenJournal): void {
+  withWork.add(journal)
+  if (isMaterializing) return
+  isMaterializing = true
+  setImmediate(materializeInTurn)
 }
 
-function settleInTurn(): void {
-  const [next] = restless
+function materializeInTurn(): void {
+  const [next] = withWork
   if (next === undefined) {
-    isSettling = false
+    isMaterializing = false
     return
   }
-  restless.delete(next)
-  if (next.work()) restless.add(next)
-  setImmediate(settleInTurn)
+  withWork.delete(next)
+  if (next.work()) withWork.add(next)
+  setImmediate(materializeInTurn)
 }
 
 function open(setup: ThreadSetup): void {

@@ -1,4 +1,6 @@
-/** The write-ahead log's length, and when it is emptied: once it is long, or in a pause. */
+/**
+ * Decides when to checkpoint the write-ahead log: when it is large, or at a lower threshold when the writer is idle.
+ */
 import type { Limits } from '../../../actors/limits.js'
 import { fileBytes } from '../../files/directory.js'
 import { type Connection, checkpoint } from '../database.js'
@@ -20,14 +22,14 @@ export class WriteAheadLog {
     return fileBytes(this.#file) >= this.#emptiedAtBytes
   }
 
-  get isWorthAPause(): boolean {
+  get needsIdleCheckpoint(): boolean {
     return fileBytes(this.#file) >= this.#limits.walPauseBytesMax
   }
 
-  /** Answers whether it could be. */
+  /** Returns whether the log was truncated. */
   empty(): boolean {
     const isEmpty = checkpoint(this.#db)
-    // A reader may have kept some of it: the next attempt is due once as much has come again.
+    // A reader may have prevented truncation. Try again after another `walBytesMax` bytes.
     this.#emptiedAtBytes = fileBytes(this.#file) + this.#limits.walBytesMax
     return isEmpty
   }

@@ -1,36 +1,37 @@
 /**
- * The one that writes: commits, each chained to the one before, and the rows that are made of them. It owns the
- * writing connection, the high-water mark, and the write-ahead log's length.
+ * Writes hash-chained commits and materializes them into tables. Owns the write connection, the high-water mark and WAL
+ * checkpoints.
  *
- * Invariants: a commit is one transaction and one sync; rows are only made of commits that whoever asked knows to
- * be durable; the mark is never ahead of what is on the disk. Settling only says again what segments say: losing
- * it loses nothing, so it is never synced, and what there is no room for is left.
+ * Invariants: a commit is one transaction with one fsync, which SQLite performs on the WAL at COMMIT under
+ * `synchronous = full`. Only commits that the caller knows to be durable are materialized. The mark is never ahead of
+ * the disk. Tables can be rebuilt from segments, so materialization is never synced, and is postponed if the disk is
+ * full.
  */
 
 import { isJournalFull } from '../../../actors/errors.js'
 import { clearErasureMark } from '../../compaction/file-space.js'
 import { syncFile } from '../../files/directory.js'
 import { HighWaterFile } from '../../files/high-water.js'
-import type { JournalPlace } from '../../journal-place.js'
+import type { JournalMetadata } from '../../journal-metadata.js'
 import { type PackedSegment, type Segment, sealSegment } from '../../segment/segment.js'
 import { type Connection, type Durability, translated } from '../database.js'
 import { FingerprintTable } from '../fingerprint-table.js'
-import { endOf, readSettled, unsettledSegments } from '../load.js'
+import { endOf, readMaterialized, unmaterializedSegments } from '../load.js'
+import { MaterializedStates } from '../materialized-states.js'
 import type { MemTable } from '../mem-table.js'
-import { PlaceFact } from '../place-fact.js'
+import { MetadataRow } from '../metadata-row.js'
 import { SegmentTable } from '../segment-table.js'
-import { SettledStates } from '../settled-states.js'
 import { AttributeRows } from './attribute-rows.js'
 import { Backlog, type JournalLimits, type Progress } from './backlog.js'
+import type { MaintenanceTask, Report } from './journal-writer.js'
+import { KindBackfill } from './kind-backfill.js'
 import { KindRows } from './kind-rows.js'
-import { KindWalk } from './kind-walk.js'
 import { LetterRows } from './letter-rows.js'
-import type { MaintenanceTask, Report } from './orders.js'
+import { Materializer } from './materializer.js'
 import { SegmentCleaner } from './segment-cleaner.js'
-import { Settler } from './settler.js'
 import { WriteAheadLog } from './write-ahead-log.js'
 
-/** Of what was not settled when it began: a few milliseconds' worth. */
+/** Segments loaded into the backlog per step after opening: a few milliseconds of work. */
 const SEGMENTS_READ_AT_ONCE = 2
 
 export interface WriterDeps {
@@ -39,8 +40,8 @@ export interface WriterDeps {
   readonly highWater: string
   readonly durability: Durability
   readonly limits: JournalLimits
-  readonly tell: (report: Report) => void
-  /** How many journals there are in the process now, each with a writer like this. Absent: this one. */
+  readonly notify: (report: Report) => void
+  /** The number of journals currently open for writing in the process. Default: 1. */
   readonly journals?: () => number
 }
 
@@ -50,35 +51,35 @@ export class Writer {
   readonly #fingerprints: FingerprintTable
   readonly #cleaner: SegmentCleaner
   readonly #attributes: AttributeRows
-  readonly #settler: Settler
+  readonly #materializer: Materializer
   readonly #kinds: KindRows
-  readonly #kindWalk: KindWalk
+  readonly #kindBackfill: KindBackfill
   readonly #backlog: Backlog
   readonly #wal: WriteAheadLog
   readonly #mark: HighWaterFile
-  readonly #insert: (segments: readonly Segment[], place: JournalPlace | undefined) => void
-  readonly #insertSettled: (
+  readonly #insert: (segments: readonly Segment[], metadata: JournalMetadata | undefined) => void
+  readonly #insertMaterialized: (
     segments: readonly Segment[],
     memTable: MemTable,
-    place: JournalPlace | undefined,
+    metadata: JournalMetadata | undefined,
   ) => void
-  readonly #settleSlice: () => Progress
+  readonly #materializeSlice: () => Progress
   readonly #cleanSlice: () => boolean
-  /** Number of the last commit that is in rows. */
-  #settled: number
-  /** `#settled` when the cleaner's running pass began, and when its last complete pass did. */
+  /** Number of the last materialized commit. */
+  #materialized: number
+  /** `#materialized` when the cleaner's running pass began, and when its last complete pass did. */
   #cleaning: number | undefined
   #cleaned = -1
   /** The commit up to which a compaction waits for removals. */
   #compactsUpTo: number | undefined
   #end: ReturnType<typeof endOf>
-  /** What was not settled when this began, and came since, as far as it is not read: the first commits do not wait for it. */
+  /** Segments not yet loaded into the backlog. They are loaded gradually, so the first commits need not wait. */
   #unread: IterableIterator<Segment> | undefined
-  #synced: Durability
-  /** There was no room for rows: nothing is settled of itself until someone asks again. */
+  #synchronous: Durability
+  /** The disk was full. Background work stops until `materialize` is called again. */
   #isStalled = false
-  /** Someone asked for everything to be settled, and for the pause to be used. */
-  #isPause = false
+  /** `materialize` was called: use the idle time to materialize everything. */
+  #isIdle = false
 
   constructor(deps: WriterDeps) {
     const { db, journal, highWater, durability, limits } = deps
@@ -86,95 +87,95 @@ export class Writer {
     this.#segments = new SegmentTable(db, journal)
     this.#fingerprints = new FingerprintTable(db)
     const letters = new LetterRows(db)
-    this.#cleaner = new SegmentCleaner(db, this.#segments, damage => deps.tell({ kind: 'damaged', damage }))
+    this.#cleaner = new SegmentCleaner(db, this.#segments, damage => deps.notify({ kind: 'damaged', damage }))
     this.#cleanSlice = db.transaction(() => this.#cleaner.slice()).immediate
-    this.#settled = readSettled(db).number
+    this.#materialized = readMaterialized(db).number
     this.#attributes = new AttributeRows(db)
     const kinds = new KindRows(db)
     this.#kinds = kinds
-    this.#kindWalk = new KindWalk(db, kinds)
-    this.#settler = new Settler(db, letters, kinds)
-    const states = new SettledStates(db)
+    this.#kindBackfill = new KindBackfill(db, kinds)
+    this.#materializer = new Materializer(db, letters, kinds)
+    const states = new MaterializedStates(db)
     this.#backlog = new Backlog(limits, address => states.find(address), deps.journals ?? (() => 1))
     this.#wal = new WriteAheadLog(db, journal, limits)
-    const placeFact = new PlaceFact(db)
-    this.#insert = db.transaction((segments: readonly Segment[], place: JournalPlace | undefined) => {
+    const metadataRow = new MetadataRow(db)
+    this.#insert = db.transaction((segments: readonly Segment[], metadata: JournalMetadata | undefined) => {
       for (const segment of segments) this.#segments.insert(segment)
-      if (place !== undefined) placeFact.write(place)
+      if (metadata !== undefined) metadataRow.write(metadata)
     }).immediate
-    this.#insertSettled = db.transaction(
-      (segments: readonly Segment[], memTable: MemTable, place: JournalPlace | undefined) => {
+    this.#insertMaterialized = db.transaction(
+      (segments: readonly Segment[], memTable: MemTable, metadata: JournalMetadata | undefined) => {
         for (const segment of segments)
-          if (this.#settler.keepsRecords) this.#segments.insert(segment)
-          else this.#segments.insertSettled(segment)
-        if (place !== undefined) placeFact.write(place)
-        this.#settler.writeAll(memTable)
+          if (this.#materializer.keepsRecords) this.#segments.insert(segment)
+          else this.#segments.insertMaterialized(segment)
+        if (metadata !== undefined) metadataRow.write(metadata)
+        this.#materializer.writeAll(memTable)
       },
     ).immediate
-    this.#settleSlice = db.transaction(() => this.#backlog.settle(this.#settler)).immediate
-    this.#synced = durability
-    this.#unread = unsettledSegments(db, this.#segments)
+    this.#materializeSlice = db.transaction(() => this.#backlog.materialize(this.#materializer)).immediate
+    this.#synchronous = durability
+    this.#unread = unmaterializedSegments(db, this.#segments)
     this.#end = endOf(this.#segments.newest())
     this.#mark = new HighWaterFile(highWater, this.#end, limits.markSyncCommitsMax)
   }
 
   /**
-   * Writes commits, each after the one before, as one transaction.
-   * @param place where the journal stands with the last of them, when it moves.
-   * @throws SetupError `JournalFull` and others: nothing of them was written.
+   * Writes consecutive commits in one transaction. With durability `full`, the fsync happens when `#insert` commits
+   * that transaction, before the mark is written and `committed` is reported.
+   * @param metadata the journal's metadata after the last commit, if it changes.
+   * @throws SetupError `JournalFull` and others; nothing was written.
    */
-  commit(packed: readonly PackedSegment[], place: JournalPlace | undefined): void {
-    // Whoever asked does not know of this one yet: a pause must not go on with it.
-    this.#isPause = false
-    if (this.#unread === undefined) this.#makeRoom()
+  commit(packed: readonly PackedSegment[], metadata: JournalMetadata | undefined): void {
+    // The caller does not know yet that this commit is durable, so idle work must not materialize it.
+    this.#isIdle = false
+    if (this.#unread === undefined) this.#rotateIfFull()
     const segments = this.#sealed(packed)
-    this.#sync(this.#deps.durability)
-    this.#insert(segments, place)
+    this.#setSynchronous(this.#deps.durability)
+    this.#insert(segments, metadata)
     this.#end = endOf(segments.at(-1))
     if (this.#deps.durability === 'full') this.#markEnd()
-    this.#deps.tell({ kind: 'committed', number: this.#end.number })
+    this.#deps.notify({ kind: 'committed', number: this.#end.number })
     this.#afterCommit(() => {
-      // What is read on is read from the file, where they are all.
+      // While the backlog is still loading, it will find these segments in the file.
       const isRead = this.#unread === undefined
       for (const segment of segments) {
         if (isRead) this.#backlog.add(segment)
-        else if (this.#unread !== undefined) this.#readOn()
+        else if (this.#unread !== undefined) this.#loadMore()
         if (this.#unread === undefined) this.#keepUp()
       }
     })
   }
 
   /**
-   * The same for a run of commits nobody waits for, which become rows at once: what several of them say of an actor is
-   * written once, and records that are rows already are not written besides. Where there is no room for rows, they are
-   * written as others are.
+   * Writes and materializes commits that are already durable in the log, in one transaction. Each actor's row is
+   * written once, and the segments' records are not stored. Falls back to `commit` if the rows do not fit on the disk.
    */
-  commitAsRows(packed: readonly PackedSegment[], place: JournalPlace | undefined): void {
-    this.#asFarAsThereIsRoom(() => this.#settleAll())
-    if (this.#unread !== undefined || !this.#backlog.isEmpty) return this.commit(packed, place)
+  commitAsRows(packed: readonly PackedSegment[], metadata: JournalMetadata | undefined): void {
+    this.#ignoringDiskFull(() => this.#materializeAll())
+    if (this.#unread !== undefined || !this.#backlog.isEmpty) return this.commit(packed, metadata)
     const segments = this.#sealed(packed)
-    this.#sync('normal')
+    this.#setSynchronous('normal')
     try {
-      this.#insertSettled(segments, this.#backlog.generationOf(segments), place)
+      this.#insertMaterialized(segments, this.#backlog.memTableOf(segments), metadata)
     } catch (error) {
       this.#kinds.forget()
       if (!isJournalFull(translated(error, this.#deps.journal))) throw error
-      return this.commit(packed, place)
+      return this.commit(packed, metadata)
     }
     this.#end = endOf(segments.at(-1))
     const { number } = this.#end
-    this.#deps.tell({ kind: 'committed', number })
-    this.#noteSettled(number)
+    this.#deps.notify({ kind: 'committed', number })
+    this.#noteMaterialized(number)
     this.#afterCommit()
   }
 
-  /** What fails there has not failed the commit: the next one is refused. */
+  /** An error here does not fail the commit that was just written; the next one is refused. */
   #afterCommit(work = () => {}): void {
     try {
       work()
       if (this.#wal.isLong) this.#checkpoint()
     } catch (error) {
-      this.#deps.tell({ kind: 'failed', error })
+      this.#deps.notify({ kind: 'failed', error })
     }
   }
 
@@ -192,52 +193,52 @@ export class Writer {
     })
   }
 
-  /** Everything so far is to be settled, by `work` as there is time. */
-  settle(): void {
+  /** Requests that `work` materialize all commits so far. */
+  materialize(): void {
     this.#isStalled = false
-    this.#isPause = true
-    if (this.#unread === undefined && !this.#backlog.isSettling) this.#begin()
+    this.#isIdle = true
+    if (this.#unread === undefined && !this.#backlog.isMaterializing) this.#begin()
   }
 
   /**
-   * Does a slice of what is to be settled, a few milliseconds' worth. Answers whether there is more to do.
-   * @throws SetupError `JournalFull` when there is no room for rows; they are left until someone asks again.
+   * Does a few milliseconds of background work. Returns whether there is more to do.
+   * @throws SetupError `JournalFull`; work then stops until `materialize` is called again.
    */
   work(): boolean {
     if (this.#isStalled) return false
     if (this.#unread !== undefined) {
-      this.#readOn()
+      this.#loadMore()
       return true
     }
-    if (this.#backlog.isSettling) {
+    if (this.#backlog.isMaterializing) {
       this.#isStalled = true
       this.#slice()
       this.#isStalled = false
       return true
     }
-    if (this.#isPause && !this.#backlog.isEmpty) {
+    if (this.#isIdle && !this.#backlog.isEmpty) {
       this.#begin()
       return true
     }
     if (this.#clean()) return true
-    if (!this.#kindWalk.isDone) {
+    if (!this.#kindBackfill.isDone) {
       this.#isStalled = true
-      this.#walkOn()
+      this.#backfillKinds()
       this.#isStalled = false
       return true
     }
-    if (!this.#isPause) return false
-    this.#isPause = false
+    if (!this.#isIdle) return false
+    this.#isIdle = false
     this.#mark.sync()
-    if (this.#wal.isWorthAPause) this.#checkpoint()
+    if (this.#wal.needsIdleCheckpoint) this.#checkpoint()
     return false
   }
 
   /** @throws SetupError */
   run(maintenanceTask: MaintenanceTask): number {
     if (maintenanceTask.kind === 'vacuum') return this.#vacuum(maintenanceTask.upTo)
-    // What is made of commits can be made again.
-    this.#sync(maintenanceTask.kind === 'attributes' ? 'normal' : this.#deps.durability)
+    // Attributes can be recomputed, so they need no fsync.
+    this.#setSynchronous(maintenanceTask.kind === 'attributes' ? 'normal' : this.#deps.durability)
     return this.#deps.db.transaction(() => this.#do(maintenanceTask)).immediate()
   }
 
@@ -248,19 +249,19 @@ export class Writer {
 
   endCompaction(): void {
     this.#compactsUpTo = undefined
-    this.#settler.keepsRecords = false
+    this.#materializer.keepsRecords = false
   }
 
-  /** Ends without settling, because another writer continues. */
+  /** Ends without materializing, because another writer continues. */
   release(): void {
     this.#mark.close()
   }
 
-  /** Settles what there is room for, empties the write-ahead log, and lets go of the mark. */
+  /** Materializes as much as disk space allows, checkpoints the WAL and closes the mark. */
   close(): void {
     try {
-      // Without room for rows the segments are still there, and whoever opens it next settles them.
-      this.#asFarAsThereIsRoom(() => this.#settleAll())
+      // If the disk is full, the segments remain and are materialized after the next open.
+      this.#ignoringDiskFull(() => this.#materializeAll())
       this.#checkpoint()
     } finally {
       this.#mark.close()
@@ -282,29 +283,29 @@ export class Writer {
     }
   }
 
-  /** Full again before what was full is settled, in spite of its shares: whoever commits waits for the rest. */
-  #makeRoom(): void {
+  /** Backpressure: if the active memtable fills before the previous one is materialized, the commit waits for that. */
+  #rotateIfFull(): void {
     if (!this.#backlog.isFull) return
-    while (this.#backlog.isSettling) this.#slice()
+    while (this.#backlog.isMaterializing) this.#slice()
     this.#begin()
   }
 
   #keepUp(): void {
-    this.#asFarAsThereIsRoom(() => {
+    this.#ignoringDiskFull(() => {
       while (this.#backlog.isBehind) this.#slice()
     })
   }
 
-  #settleAll(): void {
-    while (this.#unread !== undefined) this.#readOn()
+  #materializeAll(): void {
+    while (this.#unread !== undefined) this.#loadMore()
     while (!this.#backlog.isEmpty) {
-      if (!this.#backlog.isSettling) this.#begin()
-      while (this.#backlog.isSettling) this.#slice()
+      if (!this.#backlog.isMaterializing) this.#begin()
+      while (this.#backlog.isMaterializing) this.#slice()
     }
   }
 
-  /** Reads more than a commit adds: the end is reached. */
-  #readOn(): void {
+  /** Loads more segments than a commit adds, so loading eventually catches up. */
+  #loadMore(): void {
     for (let count = 0; count < SEGMENTS_READ_AT_ONCE; count++) {
       const { value, done } = this.#unread!.next()
       if (done === true) {
@@ -315,48 +316,52 @@ export class Writer {
     }
   }
 
-  #walkOn(): void {
-    this.#sync('normal')
-    if (this.#rows(this.#deps.db.transaction(() => this.#kindWalk.next()).immediate)) this.#kindWalk.ended()
+  #backfillKinds(): void {
+    this.#setSynchronous('normal')
+    if (this.#rows(this.#deps.db.transaction(() => this.#kindBackfill.next()).immediate))
+      this.#kindBackfill.ended()
     if (this.#wal.isLong) this.#checkpoint()
   }
 
   #begin(): void {
     if (this.#backlog.isEmpty) return
-    this.#backlog.begin(this.#settler.removal)
-    this.#deps.tell({ kind: 'begun' })
+    this.#backlog.begin(this.#materializer.removal)
+    this.#deps.notify({ kind: 'begun' })
   }
 
   #slice(): void {
-    this.#sync('normal')
-    const number = this.#backlog.settled(this.#rows(this.#settleSlice))
-    if (number !== undefined) this.#noteSettled(number)
+    this.#setSynchronous('normal')
+    const number = this.#backlog.materialized(this.#rows(this.#materializeSlice))
+    if (number !== undefined) this.#noteMaterialized(number)
   }
 
-  #noteSettled(number: number): void {
-    this.#settled = number
-    this.#deps.tell({ kind: 'settled', number })
+  #noteMaterialized(number: number): void {
+    this.#materialized = number
+    this.#deps.notify({ kind: 'materialized', number })
   }
 
-  /** Does a slice of the cleaner's work, and tells a waiting compaction when that is done. Returns whether there was any. */
+  /**
+   * Does a slice of the cleaner's work, and tells a waiting compaction when that is done. Returns whether there was
+   * any.
+   */
   #clean(): boolean {
     if (this.#compactsUpTo !== undefined && this.#cleaned >= this.#compactsUpTo) {
       this.#compactsUpTo = undefined
-      this.#settler.keepsRecords = true
-      this.#deps.tell({ kind: 'cleaned' })
+      this.#materializer.keepsRecords = true
+      this.#deps.notify({ kind: 'cleaned' })
     }
-    if (this.#settler.keepsRecords || this.#cleaned === this.#settled) return false
+    if (this.#materializer.keepsRecords || this.#cleaned === this.#materialized) return false
     if (this.#cleaning === undefined && !this.#cleaner.hasWork) {
-      this.#cleaned = this.#settled
+      this.#cleaned = this.#materialized
       return true
     }
-    this.#cleaning ??= this.#settled
-    this.#sync('normal')
+    this.#cleaning ??= this.#materialized
+    this.#setSynchronous('normal')
     try {
       if (this.#cleanSlice()) {
         this.#cleaned = this.#cleaning
         this.#cleaning = undefined
-        this.#deps.tell({ kind: 'freed' })
+        this.#deps.notify({ kind: 'freed' })
       }
     } catch (error) {
       this.#isStalled = true
@@ -377,7 +382,7 @@ export class Writer {
     return 1
   }
 
-  /** A transaction that writes rows of actors. */
+  /** Runs a transaction that writes actor rows, and clears the kind cache if it fails. */
   #rows<Result>(write: () => Result): Result {
     try {
       return write()
@@ -387,7 +392,7 @@ export class Writer {
     }
   }
 
-  #asFarAsThereIsRoom(work: () => void): void {
+  #ignoringDiskFull(work: () => void): void {
     try {
       work()
     } catch (error) {
@@ -395,24 +400,24 @@ export class Writer {
     }
   }
 
-  /** What the next transactions wait for. */
-  #sync(durability: Durability): void {
-    if (this.#synced === durability) return
+  /** Sets `PRAGMA synchronous` for the following transactions. It does not sync anything itself. */
+  #setSynchronous(durability: Durability): void {
+    if (this.#synchronous === durability) return
     this.#deps.db.pragma(`synchronous = ${durability}`)
-    this.#synced = durability
+    this.#synchronous = durability
   }
 
   #checkpoint(): void {
     if (this.#wal.empty()) this.#markEnd()
   }
 
-  /** After this, a journal that does not reach as far is known to have lost something. */
+  /** From now on, a shorter journal is detected as truncated. */
   #markEnd(): void {
     try {
       this.#mark.write(this.#end)
     } catch (error) {
-      // The commit is durable all the same; the mark lags, which is always safe.
-      this.#deps.tell({ kind: 'damaged', damage: { what: 'high-water', reason: String(error) } })
+      // The commit is still durable, and a lagging mark is safe.
+      this.#deps.notify({ kind: 'damaged', damage: { what: 'high-water', reason: String(error) } })
     }
   }
 }

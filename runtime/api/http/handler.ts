@@ -65,7 +65,7 @@ export function httpHandler(api: Api, options: HandlerOptions): HttpHandler {
     answer(api, request, response, deps).catch(error => {
       // The client has disconnected.
       if (response.destroyed) return
-      // The same, except when the handler itself stopped reading a body that is too large.
+      // A destroyed request is a disconnect too, unless the handler itself stopped reading an oversized body.
       if (request.destroyed && !request.complete && !(error instanceof HttpRefusal)) return
       replyError(request, response, error, unexpected)
     })

@@ -92,11 +92,11 @@ class Writer {
     const giveUp = clock.after(limits.streamStallMsMax, () => response.destroy())
     this.#isStalled = true
     await new Promise<void>(resolve => {
-      const goOn = () => {
-        response.off('drain', goOn).off('close', goOn)
+      const proceed = () => {
+        response.off('drain', proceed).off('close', proceed)
         resolve()
       }
-      response.on('drain', goOn).on('close', goOn)
+      response.on('drain', proceed).on('close', proceed)
     })
     this.#isStalled = false
     giveUp()

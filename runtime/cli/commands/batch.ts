@@ -1,4 +1,4 @@
-/** `perdure batch`: gives one order to all actors that fit. */
+/** `perdure batch`: applies one operation to all matching actors. */
 import { Command } from 'commander'
 import { addressOf } from '../../../actors/address.js'
 import type { Api } from '../../../actors/contract.js'
@@ -20,14 +20,14 @@ interface Flags extends SourceFlags, FilterFlags {
   readonly json?: boolean
 }
 
-/** How often a person is told how far it is. */
+/** Interval between progress lines. */
 const PROGRESS_MS = 1_000
 
 export function batchCommand(): Command {
   const command = new Command('batch')
-    .summary('give one order to all actors that fit')
+    .summary('give one order to all matching actors')
     .description(
-      'Batches: each active actor that fits gets the order once. A batch goes on when this command is stopped.',
+      'Batches: each matching active actor gets the order once. A batch continues if this command is stopped.',
     )
     .addCommand(sending())
     .addCommand(terminating())
@@ -41,7 +41,7 @@ export function batchCommand(): Command {
 
 function sending(): Command {
   const command = new Command('send')
-    .description('Send an event to each actor that fits.')
+    .description('Send an event to each matching actor.')
     .argument('<type>', 'of the actors')
     .argument('<event>', "the event's type")
     .argument('[fields]', "the event's other fields, a JSON object", payload)
@@ -55,7 +55,7 @@ function sending(): Command {
 
 function terminating(): Command {
   const command = new Command('terminate')
-    .description('End each actor that fits where it is. Their histories stay.')
+    .description('Terminate each matching actor. Their histories are kept.')
     .argument('<type>', 'of the actors')
     .argument('<reason>', 'kept in their histories', someText)
     .action((type: string, reason: string, flags: Flags) => run(type, { terminate: reason }, flags))
@@ -66,7 +66,7 @@ function terminating(): Command {
 
 function retrying(): Command {
   const command = new Command('retry')
-    .description('Begin the next attempt of the failed activities of each actor that fits now.')
+    .description('Retry the failed activities of each matching actor now.')
     .argument('<type>', 'of the actors')
     .action((type: string, flags: Flags) => run(type, { retry: true }, flags))
   return withHelp(withSourceOptions(named(filtering(command))), ['batch retry order --in charging'])
@@ -74,7 +74,7 @@ function retrying(): Command {
 
 function upgrading(): Command {
   const command = new Command('upgrade')
-    .description("Move each actor that fits to the newest version, by that version's 'migrate'.")
+    .description("Move each matching actor to the newest version, by that version's 'migrate'.")
     .argument('<type>', 'of the actors')
     .action((type: string, flags: Flags) => run(type, { upgrade: true }, flags))
   return withHelp(withSourceOptions(named(filtering(command))), ['batch upgrade order --version 1'])
@@ -100,7 +100,7 @@ async function run(type: string, order: BatchOrder, flags: Flags): Promise<void>
             `'${type}'`,
           )
         await api.start({ address, input, id: BATCH_START_ID })
-        if (!flags.json) printError(`batch ${id} goes on when this command is stopped`)
+        if (!flags.json) printError(`batch ${id} continues if this command is stopped`)
         return followed(api, address, signal, flags)
       },
       signal,
@@ -113,7 +113,7 @@ async function run(type: string, order: BatchOrder, flags: Flags): Promise<void>
   printLine(countsText(ended))
 }
 
-/** Shows how far it is until it has ended. */
+/** Prints progress until the batch has ended. */
 async function followed(api: Api, address: string, signal: AbortSignal, { json }: Flags): Promise<ActorView> {
   for (;;) {
     try {

@@ -224,5 +224,5 @@ async function steer(
   )
   if (isRemoved(snapshot) && event.type !== 'REMOVE') throw new NotBornError(address)
   if (flags.json) return printJson({ handled, ...shownSchedule(snapshot) })
-  printLine(handled ? `${id} ${done}` : `${id} was like that before`)
+  printLine(handled ? `${id} ${done}` : `${id} is unchanged`)
 }

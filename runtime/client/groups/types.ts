@@ -41,7 +41,7 @@ export interface EventDelivery<Event> {
   readonly at: number
   /** From 1. An attempt whose consumer died counts. */
   readonly attempt: number
-  /** The same for every delivery of this event to this group, and unique to it. Valid as the id of a command. */
+  /** Unique to this event and group, and stable across redeliveries. Valid as a command id. */
   readonly idempotencyKey: string
   /** Aborted when the attempt has timed out, the lease is lost, or a stop waits no longer. */
   readonly signal: AbortSignal

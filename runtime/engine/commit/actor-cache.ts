@@ -1,7 +1,7 @@
 /**
- * The actors in memory, as last committed. Bounded: the one unused longest goes first, or nearly that. An actor that is not
- * here is activated from its record, which is always current: passivating one costs nothing. The shards of one process
- * have equal shares of the bound; who has more than his since others came gives it back as he goes on.
+ * Cache of committed actor instances, with approximate LRU eviction. A missing actor is loaded from its record, which
+ * is always current, so eviction writes nothing. The shards of a process share the limit equally; a cache above its
+ * share shrinks gradually.
  */
 import type { Address } from '../../../actors/address.js'
 import { toErrorValue } from '../../../actors/codec.js'
@@ -13,28 +13,27 @@ import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
 import { foldOnto } from './history.js'
 
-interface Held {
-  /** Undefined once it is held no more: what a map leaves behind when it grows must not keep a life alive. */
+interface CacheEntry {
+  /** Cleared on removal, so that the old tables of a resized map do not retain the instance. */
   instance: ActorInstance | undefined
   usedAt: number
-  /** When it was last used, as it was given its place in the order of going. */
-  placedAt: number
+  /** The value of `usedAt` when the entry was last moved to the end of the eviction order. */
+  queuedAt: number
 }
 
 export class ActorCache {
-  /** In the order in which they go; one that was used since it got its place is given another first. */
-  readonly #held = new Map<Address, Held>()
+  /** In eviction order. An entry that was used since it was queued gets a second chance. */
+  readonly #entries = new Map<Address, CacheEntry>()
   readonly #journal: Journal
   readonly #bindings: Bindings
   readonly #limits: Limits
-  /** Looks for an actor that found it here, and those that had to ask the journal. */
   hits = 0
   misses = 0
   readonly #hosts: () => number
-  /** How many it may hold, as it was when a commit was last made. */
+  /** This cache's capacity, recomputed at each commit. */
   #share: number
 
-  /** @param hosts how many shards are stepped in the process now, each with a cache like this. */
+  /** @param hosts the number of shards currently running in the process. */
   constructor(journal: Journal, bindings: Bindings, limits: Limits, hosts: () => number = () => 1) {
     this.#journal = journal
     this.#bindings = bindings
@@ -44,27 +43,27 @@ export class ActorCache {
   }
 
   /**
-   * The actor as last committed, or undefined when it was never born.
-   * @throws UnavailableError when its version is not here; SetupError `JournalCorrupt` when no copy of it is whole.
+   * The actor as last committed, or undefined if it does not exist.
+   * @throws UnavailableError if its version is not registered; SetupError `JournalCorrupt` if it cannot be recovered.
    */
   get(address: Address, now: number): ActorInstance | undefined {
-    const held = this.#held.get(address)
-    if (held?.instance !== undefined) {
+    const cached = this.#entries.get(address)
+    if (cached?.instance !== undefined) {
       this.hits++
-      held.usedAt = now
-      return held.instance
+      cached.usedAt = now
+      return cached.instance
     }
     this.misses++
     const instance = this.#activate(address)
     if (instance === undefined) return undefined
-    // Without ended children in it, retention need not search the cache for those of a removed root.
+    // Ended children are not cached, so retention need not search the cache for the children of a removed root.
     if (instance.record.status === 'active' || instance.record.child === undefined) this.put(instance, now)
     return instance
   }
 
   /**
-   * An actor as a commit made it. One that has ended is hardly asked for again: it is read again should it be.
-   * Kept, those that ended would be most of what the collector carries (measured: a command with 20,000 kept 35 µs, with 1,000 29 µs).
+   * Ended actors are evicted, because they are rarely read again and would dominate garbage collection (measured per
+   * command: 35 µs with 20,000 cached, 29 µs with 1,000).
    */
   committed(instance: ActorInstance, now: number): void {
     if (instance.record.status === 'active') this.put(instance, now)
@@ -73,67 +72,67 @@ export class ActorCache {
 
   put(instance: ActorInstance, now: number): void {
     const { address } = instance.record
-    const held = this.#held.get(address)
-    if (held !== undefined) {
-      held.instance = instance
-      held.usedAt = now
+    const cached = this.#entries.get(address)
+    if (cached !== undefined) {
+      cached.instance = instance
+      cached.usedAt = now
       return
     }
-    this.#held.set(address, { instance, usedAt: now, placedAt: now })
-    // Two for one, as long as it holds too many.
-    for (let leavers = 0; leavers < 2 && this.#held.size > this.#share; leavers++) this.#makeRoom()
+    this.#entries.set(address, { instance, usedAt: now, queuedAt: now })
+    // Up to two evictions per insertion, so that an oversized cache shrinks.
+    for (let evictions = 0; evictions < 2 && this.#entries.size > this.#share; evictions++) this.#evict()
   }
 
-  /** The actor is no longer kept, nor those below it. */
+  /** Evicts an actor and its descendants. */
   drop(address: Address): void {
-    for (const held of [...this.#held.keys()])
-      if (held === address || held.startsWith(`${address}/`)) this.forgetState(held)
+    for (const cached of [...this.#entries.keys()])
+      if (cached === address || cached.startsWith(`${address}/`)) this.forgetState(cached)
   }
 
-  /** The actor alone is no longer kept: its record is read again. */
+  /** Evicts one actor, so that its record is read again. */
   forgetState(address: Address): void {
-    const held = this.#held.get(address)
-    if (held === undefined) return
-    held.instance = undefined
-    this.#held.delete(address)
+    const cached = this.#entries.get(address)
+    if (cached === undefined) return
+    cached.instance = undefined
+    this.#entries.delete(address)
   }
 
-  /** Passivates what is idle too long. */
+  /** Evicts actors that have been idle for `idleMsMax`. */
   sweep(now: number): void {
     this.#share = this.#shareNow()
     const usedSince = now - this.#limits.idleMsMax
-    for (const [address, held] of this.#held) {
-      if (held.placedAt >= usedSince) return
-      this.#held.delete(address)
-      if (held.usedAt >= usedSince) this.#place(address, held)
+    for (const [address, cached] of this.#entries) {
+      if (cached.queuedAt >= usedSince) return
+      this.#entries.delete(address)
+      if (cached.usedAt >= usedSince) this.#requeue(address, cached)
     }
   }
 
-  /** One that was not used since it got its place goes; where all are busy, the one unused longest of a few. */
-  #makeRoom(): void {
+  /** Evicts the first entry not used since it was queued, or else the least recently used of those examined. */
+  #evict(): void {
     let looks = 0
-    let leaver: { readonly address: Address; readonly usedAt: number } | undefined
-    for (const [address, held] of this.#held) {
-      this.#held.delete(address)
-      if (held.usedAt === held.placedAt) return
-      this.#place(address, held)
-      if (leaver === undefined || held.usedAt < leaver.usedAt) leaver = { address, usedAt: held.usedAt }
+    let victim: { readonly address: Address; readonly usedAt: number } | undefined
+    for (const [address, cached] of this.#entries) {
+      this.#entries.delete(address)
+      if (cached.usedAt === cached.queuedAt) return
+      this.#requeue(address, cached)
+      if (victim === undefined || cached.usedAt < victim.usedAt) victim = { address, usedAt: cached.usedAt }
       if (++looks >= this.#limits.evictionLooksMax) break
     }
-    if (leaver !== undefined) this.forgetState(leaver.address)
+    if (victim !== undefined) this.forgetState(victim.address)
   }
 
   #shareNow(): number {
     return Math.max(1, Math.floor(this.#limits.activeActorsMax / Math.max(1, this.#hosts())))
   }
 
-  #place(address: Address, held: Held): void {
-    held.placedAt = held.usedAt
-    this.#held.set(address, held)
+  #requeue(address: Address, cached: CacheEntry): void {
+    cached.queuedAt = cached.usedAt
+    this.#entries.set(address, cached)
   }
 
   get size(): number {
-    return this.#held.size
+    return this.#entries.size
   }
 
   #activate(address: Address): ActorInstance | undefined {
@@ -152,7 +151,7 @@ export class ActorCache {
   }
 }
 
-/** The actor as last committed; undefined when never born, or, with a word of it, when it cannot be activated here. */
+/** The actor as last committed. Undefined if it does not exist, or cannot be loaded, which is logged. */
 export function activated(
   cache: ActorCache,
   address: Address,

@@ -1,8 +1,8 @@
 /**
- * A batch while it is filled, a slice at a time, and then a flight: its commit on the way to the disk. While
- * one flies the next is filled, stepped on what the first made: a `Base` says what that is.
+ * Fills a batch slice by slice and turns it into a commit. While that commit is being written, the next batch is
+ * stepped on top of its results, which a `Base` describes.
  *
- * Invariant: what is stepped on a flight that fails is thrown away with it.
+ * Invariant: if a commit fails, the batch stepped on top of it is discarded too.
  */
 import { type Address, rootOf } from '../../../actors/address.js'
 import type { Command } from '../../../actors/command.js'
@@ -15,27 +15,27 @@ import type { Batch } from './batch.js'
 import type { ActorInstances, BatchDeps } from './batch-deps.js'
 
 /**
- * Steps of what a taken command set off, before the next is taken: the rest waits for its turn. Actors that talk without end
- * would have all but two commands of each slice else.
+ * Messages between actors that are stepped after each command before the next is taken. Without this bound, actors that
+ * message each other endlessly would use all but two commands of each slice.
  */
 const CASCADE_AT_ONCE_MAX = 8
 
-/** What a batch is stepped on, beside the actors themselves. */
+/** The starting point of a batch, apart from actor states. */
 export interface Base {
-  /** Position of the last entry before it. */
+  /** Position of the last entry before the batch. */
   readonly position: number
-  /** What was left to be stepped. */
+  /** Commands left pending by the previous batch. */
   readonly pending: readonly Command[]
 }
 
-export interface Filled {
+export interface FilledBatch {
   readonly batch: Batch
   readonly taken: readonly Taken[]
   readonly observer: BatchObserver | undefined
 }
 
-/** Takes commands into a batch, and in what order. */
-export class BatchBuilder implements Filled {
+/** Decides which commands go into a batch, and in which order. */
+export class BatchBuilder implements FilledBatch {
   readonly taken: Taken[] = []
   readonly batch: Batch
   readonly observer: BatchObserver | undefined
@@ -47,17 +47,15 @@ export class BatchBuilder implements Filled {
     this.observer = observer
   }
 
-  /** Whether there is anything in it to commit, or to tell anybody. */
-  get isOfUse(): boolean {
+  /** Whether there is anything to commit or to reply to. */
+  get hasContent(): boolean {
     return this.batch.size > 0 || !this.batch.isEmpty
   }
 
   /**
-   * Steps what there is to step, at most `max` commands more.
-   *
-   * Actors that talk without end, and activities that never cease, must not starve the rest: half of these at the most
-   * for what is left over, and the last quarter for what comes from outside first. It may depart at any time, so that
-   * holds for each share of it.
+   * Steps up to `max` more commands. To keep endless messages and activities from starving other work, carried-over
+   * commands get at most the first half, and external commands have priority in the last quarter. This applies to each
+   * slice, because the batch may be committed after any of them.
    */
   fill(sources: CommandSources, max: number): void {
     const { batch } = this
@@ -76,30 +74,30 @@ export class BatchBuilder implements Filled {
     batch.cascade(end)
   }
 
-  /** While actors have much to step that they sent each other, whoever comes from outside waits at the door. */
+  /** Backpressure: external commands wait while many messages between actors are pending. */
   #take(sources: CommandSources, isLast: boolean): Taken | undefined {
     const { pending } = this.batch
     const { pendingCommandsMax, pendingBytesMax } = this.#limits
     if (pending.size >= pendingCommandsMax / 2 || pending.bytes >= pendingBytesMax / 2)
       return sources.takeInside()
     if (!isLast) return sources.take()
-    // Of two timers due at the same time the second must not overtake what the first has sent.
+    // If two timers are due at the same time, the second must not overtake messages sent by the first.
     return pending.size === 0 ? sources.takeOutsideFirst() : sources.takeOutside()
   }
 }
 
-/** A batch whose commit is on its way. */
-export interface InFlightCommit extends Filled {
+/** A batch whose commit is being written. */
+export interface InFlightCommit extends FilledBatch {
   readonly commit: Commit
-  /** What the next batch is stepped on, should it arrive. */
+  /** The base of the next batch, if this commit succeeds. */
   readonly base: Base
-  /** Whether all that was due is in it, so that what is due next may be asked for once it is durable. */
+  /** Whether it contains all due commands, so that the next ones may be fetched once it is durable. */
   readonly holdsDue: boolean
 }
 
-/** What becomes of a batch. @param held pending as well, for whoever has their actors' versions. */
-export function flightOf(
-  filled: Filled,
+/** @param since.held commands that wait for a missing version; they stay pending in every commit. */
+export function prepareCommit(
+  filled: FilledBatch,
   made: Commit,
   since: { readonly base: Base; readonly held: readonly Command[]; readonly areDueTaken: boolean },
 ): InFlightCommit {
@@ -107,7 +105,7 @@ export function flightOf(
   return {
     commit: { ...made, pending: [...notRemovedBy(made, since.held), ...made.pending] },
     base: { position: since.base.position + made.entries.length, pending: made.pending },
-    // What is only marked as about to be stepped is still due: it must not be asked for a second time.
+    // A command that the poison detector has only marked is still due, and must not be fetched twice.
     holdsDue: since.areDueTaken && (batch.size > 0 || taken.length === 0),
     ...filled,
   }
@@ -122,13 +120,13 @@ export function notRemovedBy(
   return commands.filter(({ target }) => !removals.roots.includes(rootOf(target)))
 }
 
-type Ground = Pick<BatchDeps, 'cache' | 'position' | 'pending' | 'letter' | 'record'>
+type BaseState = Pick<BatchDeps, 'cache' | 'position' | 'pending' | 'letter' | 'record'>
 
-/** What a batch is stepped on: what is durable, or what will be once the flight has arrived. */
-export function groundOf(
+/** The state that a batch is stepped on: the durable state, overlaid with the commit being written. */
+export function baseStateOf(
   inFlightCommit: InFlightCommit | undefined,
   durable: { readonly base: Base; readonly instances: ActorInstances; readonly journal: Journal },
-): Ground {
+): BaseState {
   const { base, instances, journal } = durable
   if (inFlightCommit === undefined)
     return {
@@ -137,30 +135,34 @@ export function groundOf(
       letter: id => journal.deadLetter(id),
       ...base,
     }
-  const ground = groundOn(inFlightCommit, instances, journal)
+  const baseState = baseStateAfter(inFlightCommit, instances, journal)
   const { removals } = inFlightCommit.commit
-  return removals === undefined ? ground : without(new Set(removals.roots), ground)
+  return removals === undefined ? baseState : without(new Set(removals.roots), baseState)
 }
 
-/** Hides the roots that the commit in flight removes, with their children and dead letters. */
-function without(roots: ReadonlySet<Address>, ground: Ground): Ground {
+/** Hides the roots removed by the commit being written, with their children and dead letters. */
+function without(roots: ReadonlySet<Address>, baseState: BaseState): BaseState {
   const stays = (address: Address) => !roots.has(rootOf(address))
   return {
-    ...ground,
-    cache: { get: (address, now) => (stays(address) ? ground.cache.get(address, now) : undefined) },
-    record: address => (stays(address) ? ground.record?.(address) : undefined),
+    ...baseState,
+    cache: { get: (address, now) => (stays(address) ? baseState.cache.get(address, now) : undefined) },
+    record: address => (stays(address) ? baseState.record?.(address) : undefined),
     letter: id => {
-      const letter = ground.letter(id)
+      const letter = baseState.letter(id)
       return letter !== undefined && stays(letter.command.target) ? letter : undefined
     },
   }
 }
 
-/** Keeps of the flight what it made and no more: it stands on the one before, and that on another. */
-function groundOn({ batch, base }: InFlightCommit, instances: ActorInstances, journal: Journal): Ground {
-  const { instances: flown, settled } = batch
+/** Captures only the commit's results. Retaining its batch would retain the whole chain of earlier batches. */
+function baseStateAfter(
+  { batch, base }: InFlightCommit,
+  instances: ActorInstances,
+  journal: Journal,
+): BaseState {
+  const { instances: changed, settled } = batch
   return {
-    cache: { get: (address, now) => flown.get(address) ?? instances.get(address, now) },
+    cache: { get: (address, now) => changed.get(address) ?? instances.get(address, now) },
     record: address => journal.read(address)?.record,
     letter: id => (settled.has(id) ? undefined : journal.deadLetter(id)),
     ...base,

@@ -1,6 +1,4 @@
-/**
- * What a batch is stepped on, and where.
- */
+/** The state and services that a batch is stepped with. */
 
 import type { Address } from '../../../actors/address.js'
 import type { Command } from '../../../actors/command.js'
@@ -11,9 +9,9 @@ import type { BatchObserver } from '../../observe/observer.js'
 import type { LostAttempts } from '../recovery/lost-attempts.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
-import type { UnbornPoison } from './unborn-poison.js'
+import type { PoisonLetters } from './poison-letters.js'
 
-/** Where a batch finds the actors it does not hold itself. */
+/** Looks up the actors that the batch has not changed. */
 export interface ActorInstances {
   get(address: Address, now: number): ActorInstance | undefined
 }
@@ -27,19 +25,19 @@ export interface BatchDeps {
   /** Position of the last entry committed. */
   readonly position: number
   readonly now: number
-  /** What commands that bring no time of their own are stamped with, unless their actor is ahead of it. */
+  /** The time for commands that carry none, unless their actor's time is later. */
   readonly stamp: number
-  /** What earlier commits left to be stepped. */
+  /** Commands left pending by earlier commits. */
   readonly pending: readonly Command[]
-  /** A dead letter as committed; undefined when it is settled. */
+  /** A committed dead letter; undefined once it is redriven or dropped. */
   letter(id: string): KeptLetter | undefined
   /** The committed record of an actor that `cache` cannot load. */
   record?(address: Address): ActorRecord | undefined
-  /** Whether an actor lives in this shard. Absent: all do. */
+  /** Whether an actor belongs to this shard. Default: all do. */
   readonly isHere?: ((address: Address) => boolean) | undefined
-  /** What an actor has to count before it takes the command. Absent: none has. */
+  /** Lost attempts, which an actor must count before its next command. Default: none. */
   readonly lostAttempts?: Pick<LostAttempts, 'isOver' | 'before'>
-  /** What was given up of those who were never born. Absent: nothing was. */
-  readonly unborn?: Pick<UnbornPoison, 'refusal'>
+  /** Poison commands whose actors were never created. Default: none. */
+  readonly poisonLetters?: Pick<PoisonLetters, 'refusal'>
   readonly observer?: BatchObserver | undefined
 }

@@ -1,6 +1,6 @@
 /**
- * A batch of steps on its way to becoming one commit. Nothing here is visible to anyone before the commit is
- * durable; a batch that could not be committed is thrown away and leaves no trace.
+ * A batch of steps that becomes one commit. Nothing in it is visible before the commit is durable. If the commit fails,
+ * the batch is discarded without any effect.
  */
 
 import { type Address, parentOf } from '../../../actors/address.js'
@@ -20,51 +20,51 @@ import type { ActorInstance } from '../step/actor-instance.js'
 import type { Application, Applied, StepDeps } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
-import { birthFor } from '../step/birth.js'
+import { implicitStartFor } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
 import { replacedBy } from '../step/reopen.js'
 import { assertKnownState, versionedChild } from '../until.js'
 import type { BatchDeps } from './batch-deps.js'
 import { type FailureReport, failuresIn } from './failure-report.js'
-import { heldBack, isKept } from './held-back.js'
-import { awaitedAs, isAboutLetter, type LetterCommand, Letters, meantBy } from './letters.js'
+import { awaitedAs, isAboutLetter, type LetterCommand, Letters, redrivenCommand } from './letters.js'
 import {
   answerTo,
+  answerToDropped,
   isInRecord,
   refusal,
   refusedBy,
-  seenBy,
-  toldOfRefusal,
-  unmoved,
+  unchangedResult,
+  waitingToken,
   wantsNoReply,
-  wasBornOn,
+  wasCreatedBy,
 } from './outcomes.js'
 import { PendingCommands } from './pending-commands.js'
+import { holdIfQuarantined, isKept } from './quarantined-commands.js'
 import { indexOf } from './record-index.js'
 
-/** An answer that is due once the commit is durable. */
+/** A reply to send once the commit is durable. */
 export interface DueAnswer {
   readonly delivery: Delivery
   readonly answer: Answer
-  /** For a repeated command: the entry whose state the first answer had. */
+  /** For a duplicate command: the entry whose state the original reply contained. */
   readonly repeatOf?: { readonly address: Address; readonly seq: number }
 }
 
-/** What came of a command, and the birth that has to be taken before it. */
+/** The result of a command, and the implicit start of its actor, which must be recorded first. */
 interface Stepped {
   readonly application: Application
-  readonly birth?: Applied
+  readonly implicitStart?: Applied
 }
 
 /**
- * Each commit contains all pending commands. So of many a batch steps this share at least: all commits together then contain each
- * command a few times, however many a step has sent.
+ * Every commit stores all pending commands. A batch therefore steps at least one in this many, so that each command is
+ * stored only a few times on average, however many a step has sent.
  */
 const PENDING_SHARE = 4
 
 export class Batch {
   readonly pending: PendingCommands
-  /** For actors of other shards. */
+  /** Commands for actors in other shards. */
   readonly #sent: Command[] = []
   readonly #taken = new Map<InboxPosition['inbox'], InboxPosition>()
   readonly entries: JournalEntry[] = []
@@ -72,22 +72,22 @@ export class Batch {
   readonly acts: Act[] = []
   readonly answers: DueAnswer[] = []
   readonly failures: FailureReport[] = []
-  /** The life that each entry led to, for those who follow an actor. */
+  /** The instance after each entry, for subscribers. */
   readonly stepped: ActorInstance[] = []
   readonly instances = new Map<Address, ActorInstance>()
   readonly #letters: Letters
   readonly #snapshots = new Set<Address>()
-  readonly #place = { before: (of: Address) => this.#before(of), deps: () => this.#stepSite() }
+  readonly #stepAccess = { before: (of: Address) => this.#before(of), deps: () => this.#stepDeps() }
   #deps: BatchDeps
   /** Whether the pending commands must be committed although nothing was stepped. */
   changesPending = false
-  /** What released actors held back, when that is not to be stepped with their release. */
+  /** If set, collects the commands released from quarantine instead of stepping them immediately. */
   released: Command[] | undefined
-  /** Commands looked at, applied or not. */
+  /** Commands processed, whether applied or not. */
   size = 0
-  /** Most commands it steps. */
+  /** Maximum number of commands. */
   readonly sizeMax: number
-  /** Bytes it has gathered, or a little more. */
+  /** Size so far, slightly overestimated. */
   #bytes = 0
 
   constructor(deps: BatchDeps) {
@@ -97,12 +97,12 @@ export class Batch {
     this.sizeMax = Math.max(deps.limits.batchCommandsMax, Math.floor(this.pending.size / PENDING_SHARE))
   }
 
-  /** The time, for what is stepped from now on: a batch is filled in several turns. */
-  timed({ now, stamp, format }: Pick<BatchDeps, 'now' | 'stamp' | 'format'>): void {
+  /** Updates time and format for the following steps, since a batch is filled over several turns. */
+  setTime({ now, stamp, format }: Pick<BatchDeps, 'now' | 'stamp' | 'format'>): void {
     this.#deps = { ...this.#deps, now, stamp, format }
   }
 
-  /** The dead letters it takes away. */
+  /** Ids of the dead letters that this batch redrives or drops. */
   get settled(): ReadonlySet<string> {
     return new Set(this.#letters.settled.map(one => one.id))
   }
@@ -112,7 +112,7 @@ export class Batch {
   }
 
   get isFull(): boolean {
-    // However much is carried on, something of it is stepped.
+    // Always step at least one command, however many are pending.
     if (this.size === 0) return false
     const { commitBytesMax, commitMessagesMax } = this.#deps.limits
     const messages = this.published.length + this.#sent.length
@@ -125,12 +125,12 @@ export class Batch {
     return this.pending.size > PENDING_SHARE * this.size && !this.isFull
   }
 
-  /** Steps commands that actors sent, up to `max` in this batch. */
+  /** Steps pending commands until the batch has `max` commands. */
   cascade(max: number): void {
     while (this.size < max && !this.isFull) {
       const next = this.pending.shift()
       if (next === undefined) return
-      // One that has no effect any more is removed from the journal all the same.
+      // Even a command without effect must be removed from the stored pending list.
       if (this.#deps.pending.length > 0) this.changesPending = true
       this.apply(next)
     }
@@ -139,20 +139,20 @@ export class Batch {
   apply(given: Command, delivery?: Delivery): void {
     this.size++
     this.#bytes += delivery?.bytes ?? 0
-    if (delivery !== undefined) this.took(delivery)
+    if (delivery !== undefined) this.consumeOffset(delivery)
     const refusal = delivery?.refusal ?? this.#refusedWait(delivery)
-    if (refusal !== undefined) return this.turnAway(delivery!, refusal)
+    if (refusal !== undefined) return this.reject(delivery!, refusal)
     this.countLosses(given)
     if (isAboutLetter(given)) return this.#settleLetter(given, delivery)
     const command = this.#announce(given)
-    const { application, birth } = this.#step(command)
-    if (birth !== undefined) this.#takeBirth(birth)
-    const isHeard = delivery !== undefined && delivery.wantsNoReply !== true
-    const taken = heldBack(application, command, isHeard, this.#place)
-    this.#take(taken, command, delivery, birth !== undefined)
+    const { application, implicitStart } = this.#step(command)
+    if (implicitStart !== undefined) this.#takeStart(implicitStart)
+    const expectsReply = delivery !== undefined && delivery.wantsNoReply !== true
+    const taken = holdIfQuarantined(application, command, expectsReply, this.#stepAccess)
+    this.#take(taken, command, delivery, implicitStart !== undefined)
   }
 
-  /** Why a child cannot come to the state that its sender waits for: which states it has is known here alone. */
+  /** Refuses an `until` that names no state of the target child. Only its shard knows a child's states. */
   #refusedWait(delivery: Delivery | undefined): PerdureError | undefined {
     if (delivery?.until === undefined || parentOf(delivery.command.target) === undefined) return undefined
     const { target } = delivery.command
@@ -165,7 +165,7 @@ export class Batch {
     }
   }
 
-  /** Lets an actor count the attempts that were lost with earlier processes, before it takes the command. */
+  /** Makes the target count the attempts lost in earlier crashes, before it gets the command. */
   countLosses(given: Command): void {
     const { lostAttempts } = this.#deps
     const before = lostAttempts?.isOver === false ? this.#before(given.target) : undefined
@@ -175,13 +175,13 @@ export class Batch {
     this.#take(this.#tryApply(command), command, undefined)
   }
 
-  /** Refuses what was found wrong before any step. */
-  turnAway(delivery: Delivery, refusal: PerdureError): void {
+  /** Refuses a command that failed validation, without stepping it. */
+  reject(delivery: Delivery, refusal: PerdureError): void {
     this.#refuse(delivery.command, refusal, delivery, true)
   }
 
-  /** With the commit, its inbox is read as far as that. */
-  took({ place }: Delivery): void {
+  /** Records the delivery's inbox offset as consumed by this commit. */
+  consumeOffset({ place }: Delivery): void {
     if (place !== undefined) this.#taken.set(place.inbox, place)
   }
 
@@ -190,22 +190,22 @@ export class Batch {
     else this.pending.push(command)
   }
 
-  /** Applies a command, and before it the birth of its actor where there is none yet. */
+  /** Applies a command, first starting its actor if that does not exist. */
   #step(command: Command): Stepped {
     const application = this.#tryApply(command)
     if (application.kind !== 'refused' || !(application.error instanceof NotBornError)) return { application }
-    const birth = this.#bear(command)
-    if (birth === undefined) return { application }
-    // The letter holds what was sent, of which the birth is only the beginning.
-    if (birth.kind === 'stillborn')
-      return { application: { ...birth, deadLetter: { ...birth.deadLetter, command } } }
-    if (birth.kind !== 'applied') return { application: birth }
-    const born = this.#tryApply(command, { born: birth })
-    // Nobody is born for a message that is refused.
-    return born.kind === 'refused' ? { application: born } : { application: born, birth }
+    const implicitStart = this.#startImplicitly(command)
+    if (implicitStart === undefined) return { application }
+    // The dead letter holds the original message, not the start derived from it.
+    if (implicitStart.kind === 'stillborn')
+      return { application: { ...implicitStart, deadLetter: { ...implicitStart.deadLetter, command } } }
+    if (implicitStart.kind !== 'applied') return { application: implicitStart }
+    const started = this.#tryApply(command, { started: implicitStart })
+    // A refused message does not create its actor.
+    return started.kind === 'refused' ? { application: started } : { application: started, implicitStart }
   }
 
-  /** Takes a letter away, and steps its command again when that is wanted. A refused one stays where it is. */
+  /** Drops or redrives a dead letter. If the redriven command is refused, the letter stays. */
   #settleLetter(order: LetterCommand, delivery: Delivery | undefined): void {
     const answer = (answer: Answer) => {
       if (delivery !== undefined) this.answers.push({ delivery, answer })
@@ -221,14 +221,14 @@ export class Batch {
       this.#letters.settle(order)
       return answer(receipt(true))
     }
-    const command = this.#announce(meantBy(letter))
-    const { application, birth } = this.#stepAgain(command)
+    const command = this.#announce(redrivenCommand(letter))
+    const { application, implicitStart } = this.#stepAgain(command)
     if (application.kind === 'refused') {
       this.#deps.observer?.stepped(command, application)
       return answer({ ok: false, error: application.error })
     }
     this.#letters.settle(order)
-    if (birth !== undefined) this.#takeBirth(birth)
+    if (implicitStart !== undefined) this.#takeStart(implicitStart)
     this.#take(application, command, undefined)
     if (application.kind === 'applied' && application.entry.outcome === 'failed')
       return answer(answerTo(application))
@@ -249,13 +249,13 @@ export class Batch {
     }
   }
 
-  /** Tells whoever looks on, and takes the command on as that gives it back. */
+  /** Notifies the observer, which may return a modified command. */
   #announce(command: Command): Command {
     const { observer } = this.#deps
     return observer === undefined ? command : observer.stepping(command, this.#before(command.target))
   }
 
-  /** The actor before the step, for whoever looks on: what is wrong with it the step itself finds out. */
+  /** The actor before the step. Load errors are ignored here, because the step reports them. */
   #before(address: Address): ActorInstance | undefined {
     try {
       return this.instances.get(address) ?? this.#deps.cache.get(address, this.#deps.now)
@@ -264,21 +264,21 @@ export class Batch {
     }
   }
 
-  /** Gives up a command whose step kills the process: it fails without being stepped. */
+  /** Fails a poison command without stepping it. */
   abandon(given: Command, error: ErrorValue): void {
-    // The letter it is about stays, as it was.
+    // The dead letter that the order refers to stays unchanged.
     if (isAboutLetter(given)) return
     this.countLosses(given)
     const command = this.#announce(given)
     const application = this.#tryApply(command, { failure: error })
-    if (application.kind === 'refused' && command.sender === undefined) this.#bury(command, error)
+    if (application.kind === 'refused' && command.sender === undefined) this.#addDeadLetter(command, error)
     this.#take(application, command, undefined)
   }
 
-  /** Gives birth to the actor a message wants; undefined when nothing says with what. */
-  #bear(command: Command): Application | undefined {
+  /** Starts the target of a message. Undefined if neither message nor definition provides an input. */
+  #startImplicitly(command: Command): Application | undefined {
     try {
-      const start = birthFor(command, this.#deps)
+      const start = implicitStartFor(command, this.#deps)
       if (start === undefined) return undefined
       return this.#tryApply(start)
     } catch (error) {
@@ -286,13 +286,17 @@ export class Batch {
     }
   }
 
-  /** `born`: the actor's birth, not taken yet. `failure`: let it fail with that. */
-  #tryApply(command: Command, { born, failure }: { born?: Applied; failure?: ErrorValue } = {}): Application {
+  /** `started`: the actor's start, not yet recorded. `failure`: fail the command with this error instead. */
+  #tryApply(
+    command: Command,
+    { started, failure }: { started?: Applied; failure?: ErrorValue } = {},
+  ): Application {
     try {
-      const before = born?.instance ?? this.instances.get(command.target) ?? this.#committed(command)
-      const known = before === undefined && failure === undefined && this.#deps.unborn?.refusal(command)
+      const before = started?.instance ?? this.instances.get(command.target) ?? this.#committed(command)
+      const known =
+        before === undefined && failure === undefined && this.#deps.poisonLetters?.refusal(command)
       if (known) return { kind: 'refused', error: known, isKept: true }
-      const deps = this.#stepSite(born)
+      const deps = this.#stepDeps(started)
       return failure === undefined
         ? applyCommand(before, command, deps)
         : failCommand(before, command, deps, failure)
@@ -305,46 +309,41 @@ export class Batch {
     try {
       return this.#deps.cache.get(command.target, this.#deps.now)
     } catch (error) {
-      const replaced = replacedBy(command, this.#deps.record?.(command.target), this.#stepSite())
+      const replaced = replacedBy(command, this.#deps.record?.(command.target), this.#stepDeps())
       if (replaced === undefined) throw error
       return replaced
     }
   }
 
-  /** @param born the actor's birth, not taken yet. */
-  #stepSite(born?: Applied): StepDeps {
+  /** @param started the actor's start, not yet recorded in the batch. */
+  #stepDeps(started?: Applied): StepDeps {
     const { bindings, limits, format, stamp: now, position } = this.#deps
     return {
-      position: position + this.entries.length + (born === undefined ? 1 : 2),
+      position: position + this.entries.length + (started === undefined ? 1 : 2),
       now,
       limits,
       bindings,
       format,
-      isJustStarted: born !== undefined,
-      sendsMax: limits.pendingCommandsMax - this.pending.size - (born?.sends.length ?? 0),
-      sendsBytesMax: limits.pendingBytesMax - this.pending.bytes - (born?.leavingBytes ?? 0),
+      isJustStarted: started !== undefined,
+      sendsMax: limits.pendingCommandsMax - this.pending.size - (started?.sends.length ?? 0),
+      sendsBytesMax: limits.pendingBytesMax - this.pending.bytes - (started?.leavingBytes ?? 0),
     }
   }
 
-  #takeBirth(birth: Applied): void {
-    this.#deps.observer?.stepped(birth.entry.command, birth)
-    this.#takeApplied(birth)
+  #takeStart(implicitStart: Applied): void {
+    this.#deps.observer?.stepped(implicitStart.entry.command, implicitStart)
+    this.#takeApplied(implicitStart)
   }
 
-  /** @param isBornOnIt whether the actor was born for it just before */
-  #take(
-    application: Application,
-    command: Command,
-    delivery: Delivery | undefined,
-    isBornOnIt = false,
-  ): void {
+  /** @param isCreated whether this command has just created the actor */
+  #take(application: Application, command: Command, delivery: Delivery | undefined, isCreated = false): void {
     this.#deps.observer?.stepped(command, application)
     for (const failure of failuresIn(command, application)) this.failures.push(failure)
     switch (application.kind) {
       case 'applied': {
         this.#takeApplied(application)
-        if (delivery !== undefined) this.answers.push({ delivery, answer: answerTo(application, isBornOnIt) })
-        // Whatever was sent since stands behind them.
+        if (delivery !== undefined) this.answers.push({ delivery, answer: answerTo(application, isCreated) })
+        // Released commands go before anything that was sent later.
         if (this.released !== undefined) this.released.push(...application.released)
         else for (const held of application.released) this.apply(held)
         return
@@ -352,7 +351,7 @@ export class Batch {
       case 'repeated': {
         const { seq, position, handled, error } = application.recent
         if (delivery === undefined) return
-        const created = wasBornOn(application.recent, this.#before(command.target))
+        const created = wasCreatedBy(application.recent, this.#before(command.target))
         const answer: Answer =
           error === undefined
             ? {
@@ -375,7 +374,7 @@ export class Batch {
         return this.#refuse(command, application.error, delivery, !isKept(command, application))
       case 'dropped':
         if (delivery !== undefined)
-          this.answers.push({ delivery, answer: unmoved(command, this.#before(command.target)) })
+          this.answers.push({ delivery, answer: answerToDropped(command, this.#before(command.target)) })
         return
     }
   }
@@ -400,16 +399,16 @@ export class Batch {
     if (entry.seq % instance.binding.behaviour.snapshotEvery === 0) this.#snapshots.add(entry.address)
   }
 
-  /** Tells whoever sent it; what an actor sent and nobody will apply is kept as a dead letter. */
+  /** Notifies the sender. If no client waits for the reply, the command becomes a dead letter. */
   #refuse(command: Command, error: PerdureError, delivery: Delivery | undefined, keep: boolean): void {
     if (delivery !== undefined) this.answers.push({ delivery, answer: { ok: false, error } })
     const value = toErrorValue(error)
-    const token = toldOfRefusal(command)
+    const token = waitingToken(command)
     if (token !== undefined) this.#send(refusal(token, command, value))
-    if (wantsNoReply(command, delivery) && keep && !isInRecord(command)) this.#bury(command, value)
+    if (wantsNoReply(command, delivery) && keep && !isInRecord(command)) this.#addDeadLetter(command, value)
   }
 
-  #bury(command: Command, error: ErrorValue): void {
+  #addDeadLetter(command: Command, error: ErrorValue): void {
     this.#letters.dead.push({
       position: this.#deps.position + this.entries.length,
       at: this.#deps.now,
@@ -418,11 +417,11 @@ export class Batch {
     })
   }
 
-  /** What a command that changed nothing is answered with. */
+  /** The reply to a command that changed nothing. */
   #seen(command: Command): AppliedCommand {
     const instance =
       this.instances.get(command.target) ?? this.#deps.cache.get(command.target, this.#deps.now)!
-    return seenBy(command, instance)
+    return unchangedResult(command, instance)
   }
 
   get isEmpty(): boolean {
@@ -455,7 +454,7 @@ export class Batch {
   }
 }
 
-/** An inbox may say of a place what it has to look up: only of those that are committed. */
+/** An inbox may compute these fields lazily, so they are read only for the offsets that are committed. */
 function asData({ inbox, sequence, hash, index }: InboxPosition): InboxPosition {
   return index === undefined ? { inbox, sequence, hash } : { inbox, sequence, hash, index }
 }

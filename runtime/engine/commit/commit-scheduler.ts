@@ -1,53 +1,53 @@
 /**
- * When the commits of a member's shards depart. What a commit costs hardly depends on how much it carries, so those of
- * busy shards wait for each other: a few leave together, as a wave, once the wave before has landed and nobody has much
- * more to step just now. Those of the others follow in turn; meanwhile each gathers. A shard whose last commit carried next
- * to nothing departs at once.
+ * Group commit across the shards of a member. The cost of a commit hardly depends on its size, so busy shards wait for
+ * each other. A group of commits is sent once the previous group has completed and the batches have nearly stopped
+ * growing. The other shards follow in turn and keep filling their batches meanwhile. A shard whose last commit was very
+ * small commits immediately.
  *
- * How long that takes is up to the log and this process: the busier they are, the more a commit carries; while neither is,
- * a wave leaves as soon as there is one.
+ * This adapts to load: the busier the log and the process, the larger the commits. When both are idle, a group is sent
+ * without delay.
  *
- * Owns nothing of the commits. Invariant: a wave waits no longer than `departGatherMsMax` for more to be stepped, and no
- * longer than `departWaitMsMax` for one that does not land.
+ * Invariant: a group waits at most `departGatherMsMax` for more steps, and at most `departWaitMsMax` for the previous
+ * group.
  */
 import type { Clock } from '../../../actors/clock.js'
 import type { Limits } from '../../../actors/limits.js'
 
-type DepartureLimits = Pick<
+type SchedulerLimits = Pick<
   Limits,
   'departFreelyCommandsMax' | 'departTogetherMax' | 'departGatherMsMax' | 'departWaitMsMax'
 >
 
 /**
- * What a turn adds to what is gathered, for another turn to be waited for: more than such a part of it. For a trickle nobody
- * waits, since meanwhile this process may have nothing to do.
+ * Waiting continues only while a turn grows the batches by more than one part in this many. Waiting for slower growth
+ * could leave the process idle.
  */
 const GROWTH_PARTS = 8
 
-/** Whoever has commits to send on their way, one at a time. */
+/** A shard, as the scheduler sees it. It sends one commit at a time. */
 export interface WaitingCommit {
-  /** Its turn has come; it tells its gate when it has departed. */
-  depart(): void
-  /** Commands that the next would carry as it is. */
+  /** Called on the shard's turn. If it sends a commit, it must call `sent` on its slot. */
+  sendCommit(): void
+  /** Number of commands in the open batch. */
   gathered(): number
 }
 
-/** Commits that left together. */
-interface CommitWave {
-  /** How many of them are on their way still. */
+/** Commits that were sent together. */
+interface CommitGroup {
+  /** Number of commits that have not completed. */
   left: number
   cancelAlarm: () => void
 }
 
 export class CommitScheduler {
   readonly #clock: Clock
-  readonly #limits: DepartureLimits
+  readonly #limits: SchedulerLimits
   #waiting: CommitSlot[] = []
-  /** The one that the next waits for. */
-  #commitWave: CommitWave | undefined
+  /** The group that the next one waits for. */
+  #group: CommitGroup | undefined
   #isDue = false
 
-  constructor(clock: Clock, limits: DepartureLimits) {
+  constructor(clock: Clock, limits: SchedulerLimits) {
     this.#clock = clock
     this.#limits = limits
   }
@@ -65,21 +65,21 @@ export class CommitScheduler {
     this.#waiting = this.#waiting.filter(one => one !== commitSlot)
   }
 
-  landed(commitWave: CommitWave): void {
-    commitWave.left--
-    if (commitWave.left === 0) this.#end(commitWave)
+  completed(group: CommitGroup): void {
+    group.left--
+    if (group.left === 0) this.#end(group)
   }
 
-  #end(commitWave: CommitWave): void {
-    commitWave.cancelAlarm()
-    if (this.#commitWave !== commitWave) return
-    this.#commitWave = undefined
+  #end(group: CommitGroup): void {
+    group.cancelAlarm()
+    if (this.#group !== group) return
+    this.#group = undefined
     if (this.#waiting.length > 0) this.#prepare()
   }
 
-  /** Looks after each turn whether much was stepped in it: what the last wave let out flies along. */
+  /** Waits while the batches keep growing, so that commands caused by the previous group join this one. */
   #prepare(): void {
-    if (this.#isDue || this.#commitWave !== undefined) return
+    if (this.#isDue || this.#group !== undefined) return
     this.#isDue = true
     const began = this.#clock.elapsed()
     const look = (before: number): void =>
@@ -88,9 +88,9 @@ export class CommitScheduler {
         const isOver = this.#clock.elapsed() - began >= this.#limits.departGatherMsMax
         if (gathered - before > before / GROWTH_PARTS && !isOver) return look(gathered)
         this.#isDue = false
-        this.#leave()
+        this.#sendGroup()
       })
-    // Those who were woken a moment ago have not had their turn yet.
+    // Skip one turn: shards that were just woken have not run yet.
     this.#clock.soon(() => look(this.#gathered))
   }
 
@@ -98,32 +98,32 @@ export class CommitScheduler {
     return this.#waiting.reduce((sum, commitSlot) => sum + commitSlot.gathered, 0)
   }
 
-  #leave(): void {
-    const gates = this.#waiting.splice(0, this.#limits.departTogetherMax)
-    // It counts for one itself, until all have been called.
-    const commitWave: CommitWave = { left: 1, cancelAlarm: () => {} }
-    this.#commitWave = commitWave
-    for (const commitSlot of gates) if (commitSlot.call(commitWave)) commitWave.left++
-    if (commitWave.left > 1)
-      commitWave.cancelAlarm = this.#clock.after(this.#limits.departWaitMsMax, () => this.#end(commitWave))
-    this.landed(commitWave)
+  #sendGroup(): void {
+    const slots = this.#waiting.splice(0, this.#limits.departTogetherMax)
+    // Starts at 1, so that the group cannot complete before all its slots are called.
+    const group: CommitGroup = { left: 1, cancelAlarm: () => {} }
+    this.#group = group
+    for (const commitSlot of slots) if (commitSlot.call(group)) group.left++
+    if (group.left > 1)
+      group.cancelAlarm = this.#clock.after(this.#limits.departWaitMsMax, () => this.#end(group))
+    this.completed(group)
   }
 }
 
-/** One shard's way out. */
+/** One shard's handle on the scheduler. */
 export class CommitSlot {
   readonly #commitScheduler: CommitScheduler
-  readonly #limits: DepartureLimits
+  readonly #limits: SchedulerLimits
   readonly #waitingCommit: WaitingCommit
-  /** Commands that its last commit carried. */
-  #carried = 0
-  /** The one that leaves just now, and it is its turn. */
-  #called: CommitWave | undefined
-  /** The one its commit left with, while that is on its way. */
-  #commitWave: CommitWave | undefined
+  /** Number of commands in the last commit. */
+  #lastCommitSize = 0
+  /** The group being sent, during this slot's turn. */
+  #called: CommitGroup | undefined
+  /** The group of the commit that is being written. */
+  #group: CommitGroup | undefined
   #isWaiting = false
 
-  constructor(commitScheduler: CommitScheduler, limits: DepartureLimits, waitingCommit: WaitingCommit) {
+  constructor(commitScheduler: CommitScheduler, limits: SchedulerLimits, waitingCommit: WaitingCommit) {
     this.#commitScheduler = commitScheduler
     this.#limits = limits
     this.#waitingCommit = waitingCommit
@@ -137,9 +137,10 @@ export class CommitSlot {
     return this.#waitingCommit.gathered()
   }
 
-  /** Whether the next commit may depart now; else its turn comes. */
+  /** Whether the shard may commit now. If not, it is queued for a group. */
   ask(): boolean {
-    if (this.#called !== undefined || this.#carried <= this.#limits.departFreelyCommandsMax) return true
+    if (this.#called !== undefined || this.#lastCommitSize <= this.#limits.departFreelyCommandsMax)
+      return true
     if (!this.#isWaiting) {
       this.#isWaiting = true
       this.#commitScheduler.wait(this)
@@ -147,30 +148,30 @@ export class CommitSlot {
     return false
   }
 
-  /** Answers whether a commit is on its way with the wave. */
-  call(commitWave: CommitWave): boolean {
+  /** Returns whether the shard sent a commit with the group. */
+  call(group: CommitGroup): boolean {
     this.#isWaiting = false
-    this.#called = commitWave
-    this.#waitingCommit.depart()
+    this.#called = group
+    this.#waitingCommit.sendCommit()
     this.#called = undefined
-    return this.#commitWave === commitWave
+    return this.#group === group
   }
 
-  /** A commit is on its way, called or not. */
-  departed(commands: number): void {
-    this.#carried = commands
-    this.#commitWave = this.#called
+  /** Call for every commit that is sent, in a group or not. */
+  sent(commands: number): void {
+    this.#lastCommitSize = commands
+    this.#group = this.#called
     this.close()
   }
 
-  /** It is durable, or never will be. */
-  landed(): void {
-    const commitWave = this.#commitWave
-    this.#commitWave = undefined
-    if (commitWave !== undefined) this.#commitScheduler.landed(commitWave)
+  /** Call when the commit is durable or has failed. */
+  completed(): void {
+    const group = this.#group
+    this.#group = undefined
+    if (group !== undefined) this.#commitScheduler.completed(group)
   }
 
-  /** It waits no more. */
+  /** Leaves the queue. */
   close(): void {
     if (!this.#isWaiting) return
     this.#isWaiting = false

@@ -1,7 +1,4 @@
-/**
- * What the log is told of failures: where the user's code threw, with the actor and the entry that says so. Told once, when
- * that entry is durable.
- */
+/** Log messages for failures in user code, with actor and entry. Each is logged once, when its entry is durable. */
 import type { Command } from '../../../actors/command.js'
 import type { JournalEntry } from '../../../actors/commit.js'
 import type { TracedErrorValue } from '../../../actors/errors.js'
@@ -15,7 +12,7 @@ export interface FailureReport {
 
 const NONE: readonly never[] = []
 
-/** As a rule none: nothing failed, or nothing of the user's. */
+/** Empty unless user code has failed. */
 export function failuresIn(command: Command, application: Application): readonly FailureReport[] {
   if (application.kind === 'stillborn') {
     const facts = { actor: command.target, event: shownEvent(command).type, error: application.error }
@@ -23,7 +20,7 @@ export function failuresIn(command: Command, application: Application): readonly
   }
   if (application.kind !== 'applied') return NONE
   const { entry, thrown } = application
-  // What is held back is told of once it is stepped.
+  // A command held in quarantine is reported when it is stepped.
   if (entry.outcome === 'held') return NONE
   const ofActivity = command.kind === 'result' ? activityFailure(command, entry) : undefined
   if (thrown === undefined) return ofActivity === undefined ? NONE : [ofActivity]

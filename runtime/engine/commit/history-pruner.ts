@@ -1,9 +1,10 @@
 /**
- * Finds the entries that a definition's `keep` no longer covers, and folds the state after the last of them: the base record, from which
- * the remaining history can be replayed. Retention puts the base into a commit.
+ * Finds the entries that a definition's `keep` no longer covers, and folds the state after the last of them: the base
+ * record, from which the remaining history can be replayed. Retention puts the base into a commit. It passes over the
+ * actors in the background.
  *
- * It passes over the actors in the background. Invariants: an actor's last entry stays; so does a history that does not replay as it was
- * committed, and entries whose events a consumer group has not read.
+ * Invariants: an actor's last entry stays; so does a history that does not replay as it was committed, and entries
+ * whose events a consumer group has not read.
  */
 import { type Address, parentOf, typeOf } from '../../../actors/address.js'
 import { toErrorValue } from '../../../actors/codec.js'
@@ -16,7 +17,7 @@ import { Refold } from '../verify.js'
 import { entriesOf } from './history.js'
 import { firstUnread } from './unread-events.js'
 
-/** It works for about a millisecond, then rests. The count bounds a slice on a virtual clock. */
+/** A slice lasts about a millisecond. On a virtual clock, the count bounds it instead. */
 const SLICE_MS = 1
 const SLICE_STEPS_MAX = 1_000
 const REST_MS = 2

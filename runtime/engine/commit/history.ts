@@ -1,6 +1,6 @@
 /**
- * An actor as it was: a record at or before the entry asked for, and the entries since folded onto it. The
- * fold leaves nothing behind; what the steps wanted done was done when they were first applied.
+ * Reconstructs past states of an actor by folding entries onto an earlier record. A fold has no side effects: those
+ * were dispatched when the entries were first committed.
  */
 import type { Address } from '../../../actors/address.js'
 import type { JournalEntry } from '../../../actors/commit.js'
@@ -31,7 +31,7 @@ export function* entriesOf(
   }
 }
 
-/** The life after entry `seq`, or the last before it when there are fewer. */
+/** The instance after entry `seq`, or after the last entry if the history is shorter. */
 export function foldOnto(
   instance: ActorInstance,
   seq: number,
@@ -43,7 +43,7 @@ export function foldOnto(
   return foldAll(fold, entriesOf(journal, instance.record.address, fold.seq, limits, seq)) ?? instance
 }
 
-/** The actor as it was after entry `seq`; undefined when that is before its birth or no longer kept. */
+/** The instance after entry `seq`; undefined if that precedes the actor's start or is no longer retained. */
 export function instanceAt(
   address: Address,
   seq: number,
@@ -55,7 +55,7 @@ export function instanceAt(
   return foldAll(fold, entriesOf(journal, address, fold.seq, limits, seq))
 }
 
-/** A fold that entries after its `seq` have to be given, up to `seq`. */
+/** A fold that starts at the nearest record at or before `seq`. The caller feeds it the remaining entries. */
 export function foldTowards(
   address: Address,
   seq: number,
@@ -67,14 +67,13 @@ export function foldTowards(
   return new Fold(base && revive(base, bindings.of(base)), { journal, bindings, limits })
 }
 
-/** What a fold needs beside the entries. */
 interface FoldDeps {
   readonly journal: Pick<Journal, 'read'>
   readonly bindings: Bindings
   readonly limits: Limits
 }
 
-/** A life that is being made again of its entries, for whoever reads these: at once, or with pauses. */
+/** Rebuilds an instance one entry at a time, so that the caller can yield in between. */
 class Fold {
   readonly #deps: FoldDeps
   #instance: ActorInstance | undefined
@@ -88,15 +87,15 @@ class Fold {
     return this.#instance
   }
 
-  /** The entry it has come to; 0 before birth. */
+  /** The last entry applied; 0 before the first. */
   get seq(): number {
     return this.#instance?.record.seq ?? 0
   }
 
-  /** False for an entry that nothing can be made of, since those before it are gone. */
+  /** Returns false if the entry cannot be applied because earlier ones were pruned. */
   take(entry: JournalEntry): boolean {
     if (entry.seq > this.seq + 1) this.#instance = undefined
-    if (this.#instance === undefined && entry.seq > 1 && !isBirth(entry)) return false
+    if (this.#instance === undefined && entry.seq > 1 && !isStartEntry(entry)) return false
     this.#instance = instanceAfter(this.#instance, entry, this.#deps)
     return true
   }
@@ -107,21 +106,21 @@ function foldAll(fold: Fold, entries: Iterable<JournalEntry>): ActorInstance | u
   return fold.instance
 }
 
-/** The life with one entry more; none when those that led to it are not there. */
+/** The instance after one more entry; undefined if the earlier entries are missing. */
 export function instanceAfter(
   before: ActorInstance | undefined,
   entry: JournalEntry,
   { journal, bindings, limits }: FoldDeps,
 ): ActorInstance | undefined {
-  if (before === undefined && entry.seq > 1 && !isBirth(entry)) return undefined
+  if (before === undefined && entry.seq > 1 && !isStartEntry(entry)) return undefined
   const application = replay(before, pinned(entry, journal), bindings, limits)
   return application.kind === 'applied' ? application.instance : before
 }
 
 /**
- * The entry as it is to be folded again. Births that the first releases wrote do not say which version the actor
- * was born on: it is on that one still, so its record says it.
- * @throws UnavailableError when there is no record to say it.
+ * Prepares an entry for replay. Start entries of the first releases have no version. Such an actor still runs the
+ * version it started on, so that is taken from its record.
+ * @throws UnavailableError if there is no record.
  */
 export function pinned(entry: JournalEntry, journal: Pick<Journal, 'read'>): JournalEntry {
   const { address, command } = entry
@@ -129,15 +128,15 @@ export function pinned(entry: JournalEntry, journal: Pick<Journal, 'read'>): Jou
   const version = journal.read(address)?.record.version
   if (version === undefined)
     throw new UnavailableError(
-      `entry ${entry.seq} is its birth and names no version, and no record of it is kept that does: ` +
-        'what it was born on is not known',
+      `entry ${entry.seq} is its start and names no version, and no record of it is kept that does: ` +
+        'the version it started on is unknown',
       address,
       false,
     )
   return { ...entry, command: { ...command, version } }
 }
 
-export function isBirth(entry: JournalEntry): boolean {
+export function isStartEntry(entry: JournalEntry): boolean {
   const { command } = entry
   if (command.kind !== 'operator') return command.kind === 'start'
   return command.order.type === 'spawn' || command.order.type === 'fork'

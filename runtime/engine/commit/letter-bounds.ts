@@ -1,10 +1,13 @@
 /**
- * Keeps the dead letters of a shard within their limits of number, bytes and age, and logs how many were made and dropped. The oldest
- * are dropped first, by the order that `perdure dead drop` gives, so every copy of the journal follows.
+ * Keeps the dead letters of a shard within their limits of number, bytes and age, and logs how many were made and
+ * dropped.
  *
- * Two kinds of letters do not count towards number and bytes:
- * - A timer or result that its actor still waits for. Without the letter the actor could never continue, so it is not dropped.
- * - Letters from before the journal had these limits. Their age counts from then, so that an upgrade deletes nothing at once.
+ * The oldest are dropped first, by the order that `perdure dead drop` gives, so every copy of the journal follows. Two
+ * kinds of letters do not count towards number and bytes:
+ * - A timer or result that its actor still waits for. Without the letter the actor could never continue, so it is not
+ *   dropped.
+ * - Letters from before the journal had these limits. Their age counts from then, so that an upgrade deletes nothing at
+ *   once.
  */
 import { encodedLength, toErrorValue } from '../../../actors/codec.js'
 import type { Command } from '../../../actors/command.js'

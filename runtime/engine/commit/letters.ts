@@ -1,7 +1,7 @@
 /**
- * The dead letters a batch makes and takes away.
+ * The dead letters that a batch creates and removes.
  *
- * Invariant: a letter is taken away once, by the commit that says what became of it.
+ * Invariant: a letter is removed once, by the commit that records its outcome.
  */
 import type { Command, InvocationToken, LetterOrder, OperatorCommand } from '../../../actors/command.js'
 import type { DeadLetter, SettledLetter } from '../../../actors/commit.js'
@@ -17,15 +17,15 @@ export function isAboutLetter(command: Command): command is LetterCommand {
   return command.kind === 'operator' && isLetterOrder(command.order)
 }
 
-/** A letter's command as it is stepped again: attempts that killed the process are counted anew. */
-export function meantBy({ id, command }: KeptLetter): Command {
+/** A dead letter's command, prepared for redrive. Its crash count is reset. */
+export function redrivenCommand({ id, command }: KeptLetter): Command {
   const { attempts: _, unheard: __, ...meant } = command
   return { ...meant, redriven: id }
 }
 
 /**
- * What another actor waits for it as: an ask, the birth of a child, the start of a linked actor. Told of its failure that actor went on without
- * it, so that to do it all the same would undo what was decided since.
+ * The token under which another actor waits for this command: an ask, or the start of a child or linked actor. If that
+ * actor has already handled the failure, a redrive would contradict what it has done since.
  */
 export function awaitedAs(command: Command): InvocationToken | undefined {
   if (command.kind === 'message') return command.ask?.replyTo
@@ -33,8 +33,8 @@ export function awaitedAs(command: Command): InvocationToken | undefined {
   return command.kind === 'operator' && command.order.type === 'spawn' ? command.order.token : undefined
 }
 
-/** Why a command whose step kills the process is given up. */
-export function poisonOf({ attempts }: Command): ErrorValue {
+/** The error for a command whose step keeps killing the process. */
+export function poisonError({ attempts }: Command): ErrorValue {
   const message = `its step was begun ${attempts} times and never ended; the process was killed each time`
   return { name: 'Poisonous', message, code: 'Poisonous' }
 }
@@ -48,12 +48,12 @@ export class Letters {
   readonly #settled = new Map<string, SettledLetter>()
   readonly #committed: (id: string) => KeptLetter | undefined
 
-  /** @param committed a letter as the journal has it. */
+  /** @param committed looks up a letter in the journal. */
   constructor(committed: (id: string) => KeptLetter | undefined) {
     this.#committed = committed
   }
 
-  /** The letter an order is about; undefined when it is gone, or is not of that actor. */
+  /** The letter that an order refers to; undefined if it was removed or belongs to another actor. */
   find({ order, target }: LetterCommand): KeptLetter | undefined {
     if (this.#settled.has(order.letter)) return undefined
     const letter = this.#committed(order.letter)

@@ -1,6 +1,6 @@
 /**
- * Batches whose outcome nobody will hear of here: those that never became durable, and those that did when it was no
- * longer this host's to say so. Who looks on is told; who sent is refused, or its command stands in line again.
+ * Handles batches that will not be dispatched: their commit failed, or it completed after this host stopped or lost the
+ * shard. Observers are notified, and each command is either failed or queued again.
  */
 import { UnavailableError } from '../../../actors/errors.js'
 import type { Delivery } from '../../../actors/inbox.js'
@@ -8,26 +8,26 @@ import type { CommandSources, Taken } from '../inbox/command-sources.js'
 import type { LostAttempts } from '../recovery/lost-attempts.js'
 import type { ShardHostOptions } from '../shard-host-options.js'
 import type { ActorCache } from './actor-cache.js'
-import type { Filled } from './batch-builder.js'
+import type { FilledBatch } from './batch-builder.js'
 import type { PoisonDetector } from './poison-detector.js'
-import { commitFailed, deliveriesOf, ENDED, leaveUnknown, refuse, refuseForRoom } from './refusals.js'
+import { commitFailed, deliveriesOf, ENDED, leaveUnknown, refuse, refuseJournalFull } from './refusals.js'
 
-type Lost = readonly (Filled | undefined)[]
+type Lost = readonly (FilledBatch | undefined)[]
 
-/** Ends a batch that was never sent to the journal: nothing of it is applied. */
-export function abandon(open: Filled | undefined, reason: string): void {
-  refuse(deliveriesOf(throwAway([open], reason)), reason)
+/** Discards a batch that was never sent to the journal, so none of it is applied. */
+export function abandon(open: FilledBatch | undefined, reason: string): void {
+  refuse(deliveriesOf(discard([open], reason)), reason)
 }
 
 /**
- * Ends a batch whose commit is durable, or may be: one that could not be synced may be on the disk, and SQLite applies it
- * when the journal is opened after a crash. @param next the batch stepped on it, which was never sent: of that only commands
- * repeated from the first may be applied.
+ * Discards a batch whose commit is or may be durable. Even after a failed fsync it may be on disk, and SQLite then
+ * recovers it when the journal is reopened.
+ * @param next the unsent batch stepped on top of it. Of its commands, only duplicates from `sent` may be applied.
  */
-export function abandonSent(sent: Filled, reason: string, next?: Filled): void {
+export function abandonSent(sent: FilledBatch, reason: string, next?: FilledBatch): void {
   const ids = new Set(sent.taken.map(({ command }) => command.commandId))
-  leaveUnknown(deliveriesOf(throwAway([sent], reason)), reason)
-  const left = deliveriesOf(throwAway([next], reason))
+  leaveUnknown(deliveriesOf(discard([sent], reason)), reason)
+  const left = deliveriesOf(discard([next], reason))
   const isRepeated = ({ command }: Delivery) => ids.has(command.commandId)
   leaveUnknown(left.filter(isRepeated), reason)
   refuse(
@@ -37,19 +37,19 @@ export function abandonSent(sent: Filled, reason: string, next?: Filled): void {
 }
 
 /**
- * Between a commit and what leaves with it the shard may have passed to another, who lets it out then.
- * @throws UnavailableError when it has.
+ * The shard may have moved between commit and dispatch. The new owner then dispatches the commit.
+ * @throws UnavailableError if it has moved.
  */
-export function assertOurs(durable: Filled, { isOurs }: Pick<ShardHostOptions, 'isOurs'>): void {
+export function assertOurs(durable: FilledBatch, { isOurs }: Pick<ShardHostOptions, 'isOurs'>): void {
   if (isOurs?.() !== false) return
   abandonSent(durable, ENDED)
   throw new UnavailableError('the shard may be another member’s by now')
 }
 
-/** There was no room for them. Makes things as they were before, to be stepped again; who could not wait is refused. */
-export function takeBack(
+/** Rolls back batches after a full disk. Commands are queued again, or refused if they cannot wait. */
+export function rollBack(
   lost: Lost,
-  noRoom: Error,
+  fullError: Error,
   from: {
     readonly sources: CommandSources
     readonly cache: ActorCache
@@ -57,16 +57,16 @@ export function takeBack(
     readonly lostAttempts: LostAttempts
   },
 ): void {
-  const taken = throwAway(lost, commitFailed(noRoom))
-  // What was stepped for nothing may have changed states it was given: they are read again.
+  const taken = discard(lost, commitFailed(fullError))
+  // Discarded steps may have mutated cached states, so those are reloaded.
   for (const one of lost)
     for (const address of one?.batch.instances.keys() ?? []) from.cache.forgetState(address)
   from.poisonDetector.undo(lost.flatMap(one => one?.batch ?? []))
   from.lostAttempts.lost()
-  refuseForRoom(from.sources.putBack(taken), noRoom.message)
+  refuseJournalFull(from.sources.putBack(taken), fullError.message)
 }
 
-function throwAway(lost: Lost, reason: string): Taken[] {
+function discard(lost: Lost, reason: string): Taken[] {
   for (const one of lost) one?.observer?.lost(reason)
   return lost.flatMap(one => one?.taken ?? [])
 }

@@ -1,6 +1,4 @@
-/**
- * What a step's outcome is to those who wait for it, in their words.
- */
+/** Converts the outcomes of steps into replies for clients and actors. */
 import type { Address } from '../../../actors/address.js'
 import { toErrorValue } from '../../../actors/codec.js'
 import type { Command, InvocationToken, OperatorOrder, ResultCommand } from '../../../actors/command.js'
@@ -16,10 +14,10 @@ import type { RecentCommand } from '../../../actors/record.js'
 import { stepFailed } from '../../../actors/restored-error.js'
 import { type ActorInstance, snapshotOf } from '../step/actor-instance.js'
 import type { Application, Applied } from '../step/application.js'
-import { birthIdOf } from '../step/birth.js'
 import { carried } from '../step/carried-trace.js'
+import { implicitStartIdOf } from '../step/create-actor.js'
 
-/** Not a failed step: the actor's code or record is not to be had. */
+/** A refusal, not a failed step: the actor's definition or record is unavailable. */
 export function refusedBy(error: unknown, address: Address): Application {
   const refusal =
     error instanceof PerdureError ? error : new UnavailableError(toErrorValue(error).message, address, false)
@@ -27,10 +25,10 @@ export function refusedBy(error: unknown, address: Address): Application {
 }
 
 /**
- * What a step that was taken answers whoever sent its command.
- * @param isBornOnIt whether its actor was born for it
+ * The reply to an applied command.
+ * @param isCreated whether the command created the actor
  */
-export function answerTo(application: Applied, isBornOnIt = false): Answer {
+export function answerTo(application: Applied, isCreated = false): Answer {
   const { entry, instance, thrown } = application
   if (thrown !== undefined) return { ok: false, error: stepFailed(entry.address, entry.seq, thrown) }
   return {
@@ -45,24 +43,24 @@ export function answerTo(application: Applied, isBornOnIt = false): Answer {
       logic: instance.binding.logic,
       duplicate: false,
       handled: entry.outcome === 'applied',
-      created: isBornOnIt || entry.command.kind === 'start',
+      created: isCreated || entry.command.kind === 'start',
       snapshot: snapshotOf(instance),
     },
   }
 }
 
-/** Whether its actor was born on a command that it remembers, as a start or for a message that found nobody. */
-export function wasBornOn(
+/** Whether a remembered command created its actor, as a start or as a message with an implicit start. */
+export function wasCreatedBy(
   { commandId, position, created }: RecentCommand,
   instance: ActorInstance | undefined,
 ): boolean {
   if (created !== undefined) return created
-  const birth = instance?.record.recent.find(one => one.position === position - 1)
-  return birth?.created === true && birth.commandId === birthIdOf(commandId)
+  const implicitStart = instance?.record.recent.find(one => one.position === position - 1)
+  return implicitStart?.created === true && implicitStart.commandId === implicitStartIdOf(commandId)
 }
 
-/** What a command that changed nothing is answered with: its actor as it is. */
-export function seenBy({ commandId }: Command, instance: ActorInstance): AppliedCommand {
+/** The reply to a command that changed nothing: the actor's current state. */
+export function unchangedResult({ commandId }: Command, instance: ActorInstance): AppliedCommand {
   const { position, seq, version, at, state } = instance.record
   return {
     commandId,
@@ -89,25 +87,28 @@ const OF_THE_ENGINE: ReadonlySet<OperatorOrder['type']> = new Set([
   'unclaim',
 ])
 
-/** What the actor's record will ask for again by itself: no letter need hold it. */
+/** Whether the engine regenerates this command from the record, so that it needs no dead letter. */
 export function isInRecord(command: Command): boolean {
   if (command.kind === 'timer') return true
   return command.kind === 'operator' && OF_THE_ENGINE.has(command.order.type)
 }
 
-/** Whether nobody is told when it is refused. Of one that was begun before its process died somebody waited there, or it says so. */
+/**
+ * Whether no client would receive a refusal. A command marked before a crash had a waiting client unless it has
+ * `unheard` set.
+ */
 export function wantsNoReply(command: Command, delivery: Delivery | undefined): boolean {
   if (command.sender !== undefined) return true
   if (delivery !== undefined) return delivery.wantsNoReply === true
   return command.attempts === undefined || command.unheard === true
 }
 
-/** What is said of a command that nothing waits for. What somebody elsewhere says of an attempt does not count then. */
-export function unmoved(command: Command, instance: ActorInstance | undefined): Answer {
+/** The reply to a dropped command. An external result or heartbeat for an obsolete attempt gets an error. */
+export function answerToDropped(command: Command, instance: ActorInstance | undefined): Answer {
   if (instance === undefined) return { ok: false, error: new NotBornError(command.target) }
   const token = attemptOf(command)
   if (token !== undefined) return { ok: false, error: new AttemptOverError(command.target, token.attempt) }
-  return { ok: true, applied: seenBy(command, instance) }
+  return { ok: true, applied: unchangedResult(command, instance) }
 }
 
 function attemptOf(command: Command): InvocationToken | undefined {
@@ -115,13 +116,13 @@ function attemptOf(command: Command): InvocationToken | undefined {
   return command.kind === 'operator' && command.order.type === 'beat' ? command.order.token : undefined
 }
 
-/** What waits for an answer to a question, or for the end of an actor that it starts. */
-export function toldOfRefusal(command: Command): InvocationToken | undefined {
+/** The token of the invocation that waits for this ask or linked start. */
+export function waitingToken(command: Command): InvocationToken | undefined {
   if (command.kind === 'message') return command.ask?.replyTo
   return command.kind === 'start' ? command.link : undefined
 }
 
-/** Word to an actor whose question nobody will answer, or whose start was refused. */
+/** The error result for an actor whose ask or start was refused. */
 export function refusal(token: InvocationToken, command: Command, error: ErrorValue): ResultCommand {
   return {
     kind: 'result',

@@ -1,14 +1,14 @@
 /**
- * Commands that actors have sent and no batch has stepped yet, and how many bytes they are. Every commit holds all of
- * them, so both are bounded, by who asks before a step.
+ * The queue of commands that actors have sent and no batch has stepped yet. Every commit stores all of them, so the
+ * batch bounds their number and size before each step.
  *
- * Invariant: what one batch leaves for the next is not weighed a second time.
+ * Invariant: commands carried over to the next batch are not measured again.
  */
 import { encodedLength } from '../../../actors/codec.js'
 import type { Command } from '../../../actors/command.js'
 import { Queue } from '../inbox/queue.js'
 
-/** Of lists that were given out, the bytes of each command in them: for as long as they are held. */
+/** Encoded sizes of the commands in each array returned by `toArray`. */
 const weights = new WeakMap<readonly Command[], readonly number[]>()
 
 export class PendingCommands {
@@ -16,7 +16,7 @@ export class PendingCommands {
   readonly #weights = new Queue<number>()
   #bytes = 0
 
-  /** @param carried what the batch before left, as that gave it out, or a journal. */
+  /** @param carried the previous batch's `toArray()`, or the journal's pending commands. */
   constructor(carried: readonly Command[]) {
     this.replace(carried)
   }
@@ -48,7 +48,7 @@ export class PendingCommands {
     this.#bytes = known.reduce((sum, weight) => sum + weight, 0)
   }
 
-  /** All that waits, oldest first; stays. */
+  /** Oldest first. Does not empty the queue. */
   toArray(): readonly Command[] {
     const commands = this.#commands.toArray()
     if (commands.length > 0) weights.set(commands, this.#weights.toArray())

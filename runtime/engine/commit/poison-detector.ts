@@ -1,18 +1,21 @@
 /**
- * Stepping after a kill. A command may have killed the process, and will again. So what is taken in after an unclean start
- * is committed as pending, each command marked once for the death that was, before any is stepped. A few are stepped one
- * by one, each marked again before it begins, and each in a commit of its own. So many that this would keep the others
- * waiting are stepped as one; should that kill the process, the next finds them suspect, and steps them one by one. One
- * whose attempts are used up is not stepped any more and becomes a dead letter: after three deaths, four where it came
- * with many.
+ * Finds commands whose step kills the process. After an unclean start, incoming commands are committed as pending
+ * before any is stepped, each marked with one attempt for the crash that has just happened.
  *
- * Why not three there as well: a process that dies while one is stepped alone may have been killed by anybody, and the log
- * shows no more than that nothing was committed. Two such deaths of one command are taken for proof, one is not; so that
- * of three deaths, the first of which nobody marked, the second must have been met alone.
+ * If there are few, each is marked again and then stepped in its own commit. If that would take too long, they are
+ * stepped together; should the process die again, the next one treats them as suspects and steps them one by one. A
+ * command that has used up its attempts becomes a dead letter: after three crashes, or four if it arrived in a large
+ * group.
  *
- * Invariants: while suspects are stepped, the first durable pending command is the only one a step of which may have
- * begun; a command is given up only after `poisonAttemptsMax - 1` deaths in which it was that one, in its shard, and from
- * the second on in the whole process. What was taken in is read: no commit after that names its place.
+ * A large group needs the fourth because a crash during a solo step may have an unrelated cause, and the log only shows
+ * that nothing was committed. Two solo crashes count as proof, one does not. The first crash is unmarked, so three
+ * suffice only if the second is already solo.
+ *
+ * Invariants:
+ * - While suspects are stepped, only the first durable pending command can have begun its step.
+ * - A command is abandoned only after `poisonAttemptsMax - 1` crashes in which it was that command in its shard, and
+ *   from the second on in the whole process.
+ * - The commit that admits a command consumes its inbox offset. No later commit names that offset.
  */
 import type { Command } from '../../../actors/command.js'
 import type { Delivery } from '../../../actors/inbox.js'
@@ -21,36 +24,39 @@ import type { CommandSources, Taken } from '../inbox/command-sources.js'
 import { Queue } from '../inbox/queue.js'
 import { Batch } from './batch.js'
 import type { BatchDeps } from './batch-deps.js'
-import { poisonOf } from './letters.js'
+import { poisonError } from './letters.js'
 import { PendingCommands } from './pending-commands.js'
+import { type LettersRead, PoisonLetters } from './poison-letters.js'
 import { PoisonLock } from './poison-lock.js'
-import { type LettersRead, UnbornPoison } from './unborn-poison.js'
 
-interface CautiousBatch {
+interface DetectorBatch {
   readonly batch: Batch
   readonly taken: readonly Taken[]
 }
 
 export class PoisonDetector {
-  readonly unborn: UnbornPoison
+  readonly poisonLetters: PoisonLetters
   readonly #limits: Limits
-  /** By the marked command itself: two may come under one id, and each sender is answered. */
+  /** Keyed by the marked command object, because two commands may share an id and both senders need a reply. */
   readonly #deliveries = new Map<Command, Delivery>()
-  /** Commands to be taken in with a mark. */
+  /** Number of commands still to be admitted with a mark. */
   #left: number
-  /** Pending commands, from the first, that an earlier process began and did not end. */
+  /** Number of commands at the front of the pending list that must be stepped one by one. */
   #suspects: number
-  /** Whether the first suspect is marked for this attempt; or, without suspects, whether what is pending is. */
+  /** Whether the first suspect is marked for this attempt; without suspects, whether the pending commands are. */
   #isMarked = false
-  /** Makes things as they were before the last batch, should its commit fail. */
+  /** Restores the state before the last batch, if its commit fails. */
   #undo = () => {}
   #last: Batch | undefined
-  /** What the last batch stepped, or marked again, until that is known to be committed. */
+  /** Commands that the last batch stepped or marked again. Their deliveries are kept until it is committed. */
   #stepped: Command[] = []
 
   readonly #poisonLock: PoisonLock
 
-  /** @param wasKilled whether the process before this one was; @param pending what it left. */
+  /**
+   * @param wasKilled whether the previous process was killed
+   * @param pending the commands it left pending
+   */
   constructor(
     wasKilled: boolean,
     pending: readonly Command[],
@@ -58,7 +64,7 @@ export class PoisonDetector {
     letters: LettersRead,
     poisonLock = new PoisonLock(),
   ) {
-    this.unborn = new UnbornPoison(letters, limits)
+    this.poisonLetters = new PoisonLetters(letters, limits)
     this.#limits = limits
     this.#poisonLock = poisonLock
     this.#suspects = pending.some(one => one.attempts !== undefined) ? pending.length : 0
@@ -66,27 +72,27 @@ export class PoisonDetector {
     this.#left = wasKilled || this.#suspects > 0 ? limits.batchCommandsMax : 0
   }
 
-  get isInCharge(): boolean {
+  get isActive(): boolean {
     return this.#left > 0 || this.#suspects > 0 || this.#isMarked
   }
 
-  /** Whether another shard of the process steps with care, and this one has to wait; it is woken then. */
-  isBarred(wake: () => void): boolean {
-    return this.isInCharge && !this.#poisonLock.mayGoOn(this, wake)
+  /** Whether another shard holds the poison lock. If so, `wake` is called when it is released. */
+  isBlocked(wake: () => void): boolean {
+    return this.isActive && !this.#poisonLock.mayProceed(this, wake)
   }
 
-  /** Nothing is stepped any more. */
+  /** Call when the host stops. */
   end(): void {
     this.#poisonLock.over(this)
   }
 
-  /** Those who sent what was taken in, and must be told that it will not be answered here. */
+  /** Deliveries of admitted commands that have no reply yet. They must be failed if the host stops. */
   get waiting(): readonly Delivery[] {
     return [...new Set(this.#deliveries.values())]
   }
 
-  /** The next batch: one that marks, or one that steps what is marked. */
-  next(deps: BatchDeps, sources: CommandSources): CautiousBatch {
+  /** The next batch, which either marks commands or steps marked ones. */
+  next(deps: BatchDeps, sources: CommandSources): DetectorBatch {
     this.#forgetStepped()
     this.#poisonLock.take(this)
     const [left, suspects, isMarked] = [this.#left, this.#suspects, this.#isMarked]
@@ -100,12 +106,12 @@ export class PoisonDetector {
     return made
   }
 
-  #made(deps: BatchDeps, sources: CommandSources): CautiousBatch {
+  #made(deps: BatchDeps, sources: CommandSources): DetectorBatch {
     if (this.#suspects > 0) return { batch: this.#stepSuspect(deps), taken: [] }
-    return this.#isMarked ? { batch: this.#stepMarked(deps), taken: [] } : this.#takeIn(deps, sources)
+    return this.#isMarked ? { batch: this.#stepMarked(deps), taken: [] } : this.#admit(deps, sources)
   }
 
-  /** A commit is durable: whoever waited for what it stepped is answered with it. */
+  /** Call when a commit is durable. Its batch carries the replies for the commands it stepped. */
   committed(batch: Batch): void {
     if (batch !== this.#last) return
     this.#forgetStepped()
@@ -117,7 +123,7 @@ export class PoisonDetector {
     this.#stepped = []
   }
 
-  /** Commits failed: makes things as they were before the last batch, if it was among them. */
+  /** Restores the state before the last batch, if that is among the failed ones. */
   undo(lost: readonly Batch[]): void {
     if (this.#last === undefined || !lost.includes(this.#last)) return
     this.#last = undefined
@@ -134,7 +140,7 @@ export class PoisonDetector {
   }
 
   /** Commits commands as pending, marked, before any of them is stepped. */
-  #takeIn(deps: BatchDeps, sources: CommandSources): CautiousBatch {
+  #admit(deps: BatchDeps, sources: CommandSources): DetectorBatch {
     const taken: Taken[] = []
     const pending = new PendingCommands(deps.pending)
     const { batchCommandsMax, pendingBytesMax } = this.#limits
@@ -146,7 +152,7 @@ export class PoisonDetector {
     }
     if (taken.length + deps.pending.length === 0) return { batch: new Batch(deps), taken }
     const stepped = taken.filter(one => one.delivery?.refusal === undefined)
-    const commands = [...deps.pending, ...stepped.map(heldFor)].map(marked)
+    const commands = [...deps.pending, ...stepped.map(toPending)].map(marked)
     const [head] = commands
     if (head !== undefined && commands.length <= this.#limits.soloCommandsMax) {
       this.#suspects = commands.length
@@ -154,16 +160,16 @@ export class PoisonDetector {
     }
     for (const [index, { delivery }] of stepped.entries())
       if (delivery !== undefined)
-        this.#deliveries.set(commands[deps.pending.length + index]!, placed(delivery))
+        this.#deliveries.set(commands[deps.pending.length + index]!, withoutOffset(delivery))
     this.#undoing(() => {
       for (const command of commands) this.#deliveries.delete(command)
     })
     this.#isMarked = head !== undefined
     this.#left -= deps.pending.length + taken.length
-    return { batch: takingIn(changingPending(deps, commands), taken), taken }
+    return { batch: admitting(changingPending(deps, commands), taken), taken }
   }
 
-  /** As many as one commit may hold: the others stay pending, marked, before what the stepped ones sent. */
+  /** Steps as many as fit in one commit. The rest stay pending and marked, ahead of newly sent commands. */
   #stepMarked(deps: BatchDeps): Batch {
     const batch = changingPending(deps, [])
     const left = new Queue<Command>()
@@ -191,14 +197,14 @@ export class PoisonDetector {
     const batch = changingPending(deps, rest)
     this.#suspects--
     batch.released = []
-    // Of one that an earlier process took in, whoever sent it waited there.
+    // A command admitted by an earlier process has no delivery here.
     if (this.#isMarked) batch.apply(head, this.#deliveries.get(head))
     else {
-      batch.abandon(head, poisonOf(head))
-      this.unborn.forget()
+      batch.abandon(head, poisonError(head))
+      this.poisonLetters.forget()
     }
     this.#stepped.push(head)
-    // What an actor held back is as suspect as the order that releases it; nobody waits for that.
+    // Commands released from quarantine are suspects too. No client waits for them.
     const released = batch.released.map((one): Command => ({ ...one, unheard: true }))
     this.#suspects += released.length
     const [next, ...others] = [...released, ...batch.pending.toArray()]
@@ -208,7 +214,7 @@ export class PoisonDetector {
     return batch
   }
 
-  /** Marked, it is still the one that its sender waits for. */
+  /** Marks a command and associates its delivery with the marked copy. */
   #marked(command: Command): Command {
     const again = marked(command)
     const delivery = this.#deliveries.get(command)
@@ -224,24 +230,24 @@ export class PoisonDetector {
   }
 }
 
-function takingIn(batch: Batch, taken: readonly Taken[]): Batch {
+function admitting(batch: Batch, taken: readonly Taken[]): Batch {
   for (const { command, delivery } of taken) {
-    if (delivery !== undefined) batch.took(delivery)
-    // Nothing of it is stepped, so it kills nobody; and who goes on from here would not know what is wrong with it.
-    if (delivery?.refusal !== undefined) batch.turnAway(delivery, delivery.refusal)
-    // A result among them is known by the attempt that the record has, should the process die of it.
+    if (delivery !== undefined) batch.consumeOffset(delivery)
+    // A refused command is never stepped, so it cannot crash. Refuse it now: the next process would not know why.
+    if (delivery?.refusal !== undefined) batch.reject(delivery, delivery.refusal)
+    // Count losses now, so that a result still matches the record's attempt if it crashes the process.
     else batch.countLosses(command)
   }
   return batch
 }
 
-/** The command as it is left to whoever steps it, who may be another. */
-function heldFor({ command, delivery }: Taken): Command {
+/** The command as stored for a step that may happen in another process. */
+function toPending({ command, delivery }: Taken): Command {
   return delivery?.wantsNoReply === true ? { ...command, unheard: true } : command
 }
 
-/** Its inbox is read beyond it by then: with the place of each again, it would be read from there by whoever is next. */
-function placed({ place: _, ...delivery }: Delivery): Delivery {
+/** The inbox is already consumed past this offset. Committing it again would rewind the next owner. */
+function withoutOffset({ place: _, ...delivery }: Delivery): Delivery {
   return delivery
 }
 

@@ -1,38 +1,36 @@
 /**
- * Whose turn it is to step with care, among the shards of one process. What kills a process kills it for all of them:
- * where each had a command marked at the time, it would be held against each. So once a process has died of something
- * that was marked, and the next finds suspects in any of its shards, these step with care one after another.
+ * Serializes poison detection among the shards of a process. A crash would otherwise count against the marked command
+ * of every shard. So once any shard finds suspects from an earlier process, the shards take turns.
  *
- * Owns no mark and no suspect. Invariant: while there are suspects of earlier processes, one shard at most steps with care
- * that has begun since they were known.
+ * Invariant: while such suspects exist, at most one shard runs a detection that began after they were found.
  */
 export class PoisonLock {
-  /** Who has suspects of earlier processes. */
+  /** Shards with suspects from earlier processes. */
   readonly #suspicious = new Set<object>()
   readonly #waiting = new Map<object, () => void>()
   #holder: object | undefined
 
-  suspect(who: object): void {
-    this.#suspicious.add(who)
+  suspect(shard: object): void {
+    this.#suspicious.add(shard)
   }
 
-  /** Whether it may step with care now. If not, it is woken when that may have changed. */
-  mayGoOn(who: object, wake: () => void): boolean {
-    if (this.#suspicious.size === 0 || this.#holder === undefined || this.#holder === who) return true
-    this.#waiting.set(who, wake)
+  /** Whether the shard may proceed now. If not, `wake` is called when that may have changed. */
+  mayProceed(shard: object, wake: () => void): boolean {
+    if (this.#suspicious.size === 0 || this.#holder === undefined || this.#holder === shard) return true
+    this.#waiting.set(shard, wake)
     return false
   }
 
-  /** It does; until it is over, if need be. */
-  take(who: object): void {
-    if (this.#suspicious.size > 0) this.#holder ??= who
+  /** Takes the lock if any shard has suspects. */
+  take(shard: object): void {
+    if (this.#suspicious.size > 0) this.#holder ??= shard
   }
 
-  /** It has nothing marked any more, or nothing is stepped there at all. */
-  over(who: object): void {
-    this.#suspicious.delete(who)
-    this.#waiting.delete(who)
-    if (this.#holder === who) this.#holder = undefined
+  /** Call when the shard has no marked commands left, or has stopped. */
+  over(shard: object): void {
+    this.#suspicious.delete(shard)
+    this.#waiting.delete(shard)
+    if (this.#holder === shard) this.#holder = undefined
     if (this.#holder !== undefined) return
     const waiting = [...this.#waiting.values()]
     this.#waiting.clear()

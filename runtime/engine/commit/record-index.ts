@@ -1,6 +1,4 @@
-/**
- * What a record is looked up by, derived from it.
- */
+/** Derives the index fields of a record. */
 import type { RecordIndex } from '../../../actors/commit.js'
 import { type ActorRecord, type Invocation, isRetrying } from '../../../actors/record.js'
 import type { ActorInstance } from '../step/actor-instance.js'
@@ -27,7 +25,7 @@ export function indexOf(instance: ActorInstance): RecordIndex {
   return index
 }
 
-/** An actor that was started tells its end by itself. */
+/** A linked actor reports its own end, so waiting for it is not pending work. */
 function isOwed({ tasks }: Invocation): boolean {
   return tasks.length === 0 || tasks.some(task => task.state !== 'linked')
 }

@@ -1,6 +1,4 @@
-/**
- * What those are told whose commands will not be answered, and why.
- */
+/** Error replies for commands that the host cannot complete. */
 import { toErrorValue } from '../../../actors/codec.js'
 import { JournalFullError, OutcomeUnknownError, UnavailableError } from '../../../actors/errors.js'
 import type { Delivery } from '../../../actors/inbox.js'
@@ -20,7 +18,7 @@ export function deliveriesOf(taken: readonly Taken[]): readonly Delivery[] {
   return taken.flatMap(one => one.delivery ?? [])
 }
 
-/** Why a command that may be durable is not answered. */
+/** The reason given for a command that may be durable but was not answered. */
 export const ENDED = 'the runtime ended before it answered'
 
 export function commitFailed(error: unknown): string {
@@ -32,19 +30,19 @@ export function refuse(deliveries: readonly Delivery[], reason: string): void {
     delivery.settle({ ok: false, error: new UnavailableError(reason, delivery.command.target) })
 }
 
-/** The same for want of room: they may be sent again later. */
-export function refuseForRoom(deliveries: readonly Delivery[], reason: string): void {
+/** Refuses commands because the journal is full. They may be sent again later. */
+export function refuseJournalFull(deliveries: readonly Delivery[], reason: string): void {
   for (const { command, settle } of deliveries)
     settle({ ok: false, error: new JournalFullError(command.target, reason) })
 }
 
-/** Of commands that are kept, and committed once there is room: who waits for them need not wait for that. */
-export function delayForRoom(deliveries: Iterable<Delivery>, reason: string): void {
+/** Replies early for commands that are kept and will be committed once there is space. */
+export function delayJournalFull(deliveries: Iterable<Delivery>, reason: string): void {
   for (const { command, settle } of deliveries)
     settle({ ok: false, error: new JournalFullError(command.target, reason, command.commandId) })
 }
 
-/** The same for commands that may be applied all the same: now, or when the journal is opened again. */
+/** Fails commands that may still be applied, now or when the journal is reopened. */
 export function leaveUnknown(deliveries: readonly Delivery[], reason: string): void {
   for (const { command, settle } of deliveries)
     settle({ ok: false, error: new OutcomeUnknownError(command.target, reason, command.commandId) })

@@ -1,6 +1,7 @@
 /**
- * Decides what each commit removes: ended actors whose `retainMs` has passed, actors to erase, and old entries (history-pruner.ts).
- * Since removals are part of commits, every copy of the journal applies the same ones, and no command waits for their rows to be deleted.
+ * Decides what each commit removes: ended actors whose `retainMs` has passed, actors to erase, and old entries
+ * (history-pruner.ts). Since removals are part of commits, every copy of the journal applies the same ones, and no
+ * command waits for their rows to be deleted.
  *
  * Invariant: it decides while no commit is in flight, so the journal and the batch together show every actor as it is.
  */
@@ -30,9 +31,12 @@ export class Retention {
   readonly #deps: ShardHostOptions
   readonly #wake: () => void
   readonly #cache: ActorCache
-  /** How long each type's actors are kept after their end. */
+  /** Retention time in ms, by type. */
   readonly #retainMs: ReadonlyMap<string, number>
-  /** By type, the time up to which ended actors were looked at. Their rows may still exist, and would be read again and again. */
+  /**
+   * By type, the time up to which ended actors were looked at. Their rows may still exist, and would be read again and
+   * again.
+   */
   readonly #reached = new Map<string, number>()
   #rescanAt = 0
   #unread: ReadonlyMap<string, number> | undefined
@@ -43,7 +47,7 @@ export class Retention {
   #waiting: Erasure[] = []
   #inFlight: Erasure[] = []
 
-  /** Of several versions of a type, the longest time counts. In event time everything is kept. */
+  /** The longest retention among a type's versions applies. In event time nothing is deleted. */
   constructor(deps: ShardHostOptions, cache: ActorCache, wake: () => void) {
     this.#deps = deps
     this.#cache = cache
@@ -57,7 +61,7 @@ export class Retention {
     this.#nextAt = this.#retainMs.size === 0 ? Number.POSITIVE_INFINITY : deps.clock.now()
   }
 
-  /** When to look for expired actors next; Infinity when everything is kept for good. */
+  /** Time of the next search for expired actors; Infinity if nothing expires. */
   get nextAt(): number {
     return this.#nextAt
   }

@@ -1,4 +1,7 @@
-/** Tells retention which published events the consumer groups of an embedded runtime still need. Groups of a cluster do not read journals. */
+/**
+ * Tells retention which published events the consumer groups of an embedded runtime still need. Groups of a cluster do
+ * not read journals.
+ */
 import type { Address } from '../../../actors/address.js'
 import { isRootOfType, parseOffset, SKIPPED_MAX } from '../../../actors/event-log.js'
 import type { Journal } from '../../../actors/journal.js'

@@ -96,7 +96,7 @@ export class Attempt {
   cancel(reason: string): void {
     if (!this.#ended) this.observer?.ended('cancelled')
     this.#finish()
-    this.#tell(new Error(reason))
+    this.#abortSignal(new Error(reason))
   }
 
   /** Ignores what the function still does, without aborting its signal: the attempt continues on an external worker. */
@@ -109,7 +109,7 @@ export class Attempt {
   interrupt(reason: string): void {
     if (this.#ended) return
     this.#isInterrupted = true
-    this.#tell(new Error(reason))
+    this.#abortSignal(new Error(reason))
   }
 
   /** Ends the attempt because it did not return in time after the interruption. */
@@ -145,7 +145,7 @@ export class Attempt {
     return this.#abort.signal
   }
 
-  #tell(reason: Error): void {
+  #abortSignal(reason: Error): void {
     this.#aborted ??= reason
     this.#abort?.abort(reason)
   }
@@ -177,7 +177,7 @@ export class Attempt {
 
   #expire(reason: string, retry: boolean): void {
     this.#fail({ name: 'Timeout', message: `${this.order.src}: ${reason}`, code: 'Timeout' }, retry)
-    this.#tell(new Error(reason))
+    this.#abortSignal(new Error(reason))
   }
 
   #fail(error: ErrorValue, retry: boolean): void {

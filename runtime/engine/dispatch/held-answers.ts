@@ -11,7 +11,7 @@ import type { AppliedCommand, Delivery } from '../../../actors/inbox.js'
 import type { Limits } from '../../../actors/limits.js'
 import { ListenerList } from '../../../actors/listener-list.js'
 import { snapshotOf } from '../step/actor-instance.js'
-import { fitsUntil } from '../until.js'
+import { matchesUntil } from '../until.js'
 import type { FollowedStep, Followers } from './followers.js'
 
 export interface HeldAnswersDeps {
@@ -37,7 +37,7 @@ export class HeldAnswers {
   answer(delivery: Delivery, applied: AppliedCommand): void {
     // Keeps only these fields of the delivery: the whole object would keep the buffer of its network message in memory.
     const { until, command, bytes, settle } = delivery
-    const fits = until === undefined ? undefined : fitsUntil(command.target, until)
+    const fits = until === undefined ? undefined : matchesUntil(command.target, until)
     const size = bytes + applied.state.length
     const { status } = applied.snapshot
     if (fits === undefined || fits(applied.snapshot) || status !== 'active' || !this.#hasRoom(size))

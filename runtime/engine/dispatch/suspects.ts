@@ -81,7 +81,7 @@ export class Suspects {
     const { lock, submit } = this.#deps
     if (this.#isOver || this.#group.size > 0 || this.#waiting.size === 0) return
     lock.suspect(this)
-    if (!lock.mayGoOn(this, () => this.#next())) return
+    if (!lock.mayProceed(this, () => this.#next())) return
     const group = this.#choose()
     if (group.length === 0) return lock.over(this)
     lock.take(this)

@@ -34,7 +34,7 @@ export class LoopTimer {
   }
 
   /** Pauses the loop for that many milliseconds, ignoring wake-ups; then schedules a turn. */
-  leaveAlone(forMs: number): void {
+  backOff(forMs: number): void {
     this.cancel()
     this.#isLeftAlone = true
     this.in(forMs, () => {

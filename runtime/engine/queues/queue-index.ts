@@ -56,7 +56,7 @@ export class QueueIndex {
   constructor(options: IndexOptions, read: (address: Address) => ActorWork | undefined) {
     this.#options = options
     this.#read = read
-    this.#firstScan = options.journal.owing()
+    this.#firstScan = options.journal.pendingWork()
   }
 
   get isComplete(): boolean {
@@ -203,7 +203,7 @@ export class QueueIndex {
     const group = this.#toRefill()
     if (group === undefined) return
     if (group.cursor === undefined) group.hasOverflowed = false
-    group.cursor ??= this.#options.journal.owing()
+    group.cursor ??= this.#options.journal.pendingWork()
     const room = this.#options.limits.queueOffersMax - group.counts.waiting
     if (!this.#readPage(group.cursor, Math.min(SCAN_PAGE, room), group)) group.cursor = undefined
   }

@@ -59,8 +59,8 @@ export class PendingWorkScan {
     this.#stage = this.#isWantedAgain ? 'before' : 'recovered'
   }
 
-  /** Whether `goOn` could make progress now. */
-  get canGoOn(): boolean {
+  /** Whether `advance` could make progress now. */
+  get canAdvance(): boolean {
     if (this.#deps.wantsMore()) return true
     if (this.#isAtEnd) return this.#isRecovery || this.#isWantedAgain
     return this.#canRead || (this.#mayBegin(this.#first) && this.#deps.hasRoom())
@@ -84,7 +84,7 @@ export class PendingWorkScan {
   leaveInOrder(): void {
     const { countsWaiting, journal } = this.#deps
     // Where waits start when a record is committed, the next start must count losses to start them.
-    if (countsWaiting || journal.owing().next(1).length === 0) return
+    if (countsWaiting || journal.pendingWork().next(1).length === 0) return
     this.leave()
     this.#lostAttempts.leave()
   }
@@ -98,7 +98,7 @@ export class PendingWorkScan {
    * @param isQuiet whether no order waits to be stepped. Only then have all actors counted the losses whose marks are
    * removed.
    */
-  goOn(isQuiet: boolean): void {
+  advance(isQuiet: boolean): void {
     if (this.#deps.takeOverflow()) this.#isWantedAgain = true
     if (this.#isAtEnd) this.#next(isQuiet)
     this.#read()
@@ -213,6 +213,6 @@ export class PendingWorkScan {
     if (!this.#isWantedAgain) return
     if (this.#stage === 'before') this.#stage = 'recovering'
     this.#isWantedAgain = false
-    this.#cursor = this.#deps.journal.owing()
+    this.#cursor = this.#deps.journal.pendingWork()
   }
 }

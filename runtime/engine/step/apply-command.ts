@@ -27,9 +27,9 @@ import { applyOrder, concerns } from './apply-order.js'
 import { applyResult, awaits } from './apply-result.js'
 import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
-import { childBirth, rootBirth } from './birth.js'
+import { childCreation, rootCreation } from './create-actor.js'
 import { isSampled } from './digest-sample.js'
-import { type Birth, Draft, type Writable } from './draft.js'
+import { type Creation, Draft, type Writable } from './draft.js'
 import { failed } from './failed-step.js'
 import { duringQuarantine, hold } from './quarantine.js'
 import { remember, repetition, withoutId } from './recent-commands.js'
@@ -129,7 +129,7 @@ export function holdCommand(before: ActorInstance, command: Command, deps: StepD
  * The time of the step. Even if the clock was set back, an actor's time never decreases and a timer never fires
  * before its due time.
  */
-function stamp(of: ActorInstance | Birth, command: Command, deps: StepDeps): number {
+function stamp(of: ActorInstance | Creation, command: Command, deps: StepDeps): number {
   const requestedAt = command.at ?? deps.now
   if (!('record' in of)) return Math.max(of.atBefore, requestedAt)
   const timer =
@@ -203,16 +203,17 @@ function subject(
   before: ActorInstance | undefined,
   command: Command,
   deps: StepDeps,
-): ActorInstance | Birth | Application {
-  if (command.kind === 'operator' && command.order.type === 'spawn') return childBirth(before, command, deps)
-  if (before === undefined) return rootBirth(command, deps)
+): ActorInstance | Creation | Application {
+  if (command.kind === 'operator' && command.order.type === 'spawn')
+    return childCreation(before, command, deps)
+  if (before === undefined) return rootCreation(command, deps)
   if (command.kind === 'start')
     return deps.isReplay === true || mayReopen(before.record, deps)
-      ? rootBirth(command, deps, before)
+      ? rootCreation(command, deps, before)
       : existing(before, command)
   // Refused as if there were no actor, so that the batch starts one.
   if (command.kind === 'message' && command.start !== undefined && deps.isReplay !== true)
-    if (deps.isJustStarted !== true && mayReopen(before.record, deps)) return rootBirth(command, deps)
+    if (deps.isJustStarted !== true && mayReopen(before.record, deps)) return rootCreation(command, deps)
   return isCurrent(before, command, deps)
     ? (duringQuarantine(before, command) ?? before)
     : { kind: 'dropped' }

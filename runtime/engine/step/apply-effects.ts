@@ -31,7 +31,7 @@ export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
   const place = placeOfStep(draft, effects)
   for (const [index, effect] of effects.entries()) {
     // XState starts the children of a new actor before it executes any other action.
-    const turn = draft.isBirth && effect.type === 'spawn' ? index - effects.length : index
+    const turn = draft.isStartEntry && effect.type === 'spawn' ? index - effects.length : index
     applyEffect(draft, effect, place && [...place, turn])
   }
   if (draft.status !== 'active') release(draft)
@@ -50,7 +50,7 @@ function placeOfStep(draft: Draft, effects: readonly Effect[]): Place | undefine
   )
   if (sent === -1) return undefined
   const timer = effects.findLastIndex(effect => effect.type === 'timer')
-  if (timer === -1 || (timer < sent && !draft.isBirth)) return undefined
+  if (timer === -1 || (timer < sent && !draft.isStartEntry)) return undefined
   return draft.mayUse(3) ? [draft.position] : undefined
 }
 

@@ -90,7 +90,7 @@ export class Draft implements FormatGate {
   #attributes: Attributes | undefined
 
   constructor(
-    of: ActorInstance | Birth,
+    of: ActorInstance | Creation,
     step: {
       position: number
       at: number
@@ -151,7 +151,7 @@ export class Draft implements FormatGate {
     }
   }
 
-  get isBirth(): boolean {
+  get isStartEntry(): boolean {
     return this.#before === undefined
   }
 
@@ -342,7 +342,7 @@ export class Draft implements FormatGate {
 export type Writable<T> = { -readonly [Field in keyof T]: T[Field] }
 
 /** An actor that is about to be created. */
-export interface Birth {
+export interface Creation {
   readonly address: Address
   readonly binding: Binding
   readonly version: string

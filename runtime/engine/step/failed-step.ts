@@ -9,7 +9,7 @@ import type { Application, StepDeps } from './application.js'
 import { sendResult } from './apply-effects.js'
 import { parkResult } from './apply-result.js'
 import { carried } from './carried-trace.js'
-import { type Birth, Draft } from './draft.js'
+import { type Creation, Draft } from './draft.js'
 import { remember } from './recent-commands.js'
 import { asStepFailed, followWithError } from './refused-result.js'
 
@@ -19,7 +19,7 @@ import { asStepFailed, followWithError } from './refused-result.js'
  * error.
  */
 export function failed(
-  of: ActorInstance | Birth,
+  of: ActorInstance | Creation,
   command: Command,
   at: number,
   deps: StepDeps,
@@ -28,7 +28,7 @@ export function failed(
   // Only the entry holds the stack.
   const { stack: _, ...error } = thrown
   const deadLetter: DeadLetter = { position: deps.position, at, command: withoutStack(command), error }
-  if (!('record' in of)) return stillborn(of, command, deadLetter, thrown)
+  if (!('record' in of)) return failedStart(of, command, deadLetter, thrown)
   // The step may have changed its state in place before it threw, so the state is decoded again.
   const before = revive(of.record, of.binding)
   of.state = before.state
@@ -74,8 +74,8 @@ function withoutStack(command: Command): Command {
  * An actor that could not be created has no entry: only a dead letter, and an error result for the actor that started
  * it.
  */
-function stillborn(
-  of: Birth,
+function failedStart(
+  of: Creation,
   command: Command,
   deadLetter: DeadLetter,
   thrown: TracedErrorValue,

@@ -41,18 +41,18 @@ export function duringQuarantine({ record }: ActorInstance, command: Command): A
   return { kind: 'refused', error: new QuarantinedError(record.address, record.quarantine.reason) }
 }
 
-/** Whether to hold a refused command. @param isHeard whether a sender waits for the answer. */
+/** Whether to hold a refused command. @param expectsReply whether a sender waits for the answer. */
 export function isToHold(
   { record }: ActorInstance,
   command: Command,
-  isHeard: boolean,
+  expectsReply: boolean,
   limits: Limits,
 ): boolean {
   const { quarantine } = record
   if (quarantine === undefined) return false
   // Always held: results are sent only once, and their number is limited by the actor's invocations.
   if (command.kind === 'result') return true
-  if (isHeard || (command.kind === 'message' && command.ask !== undefined)) return false
+  if (expectsReply || (command.kind === 'message' && command.ask !== undefined)) return false
   return quarantine.held.length < limits.heldCommandsMax
 }
 

@@ -34,7 +34,7 @@ export function remember(draft: Draft, command: Command, error: ErrorValue | und
 function recentOf(draft: Draft, command: Command, error: ErrorValue | undefined): RecentCommand {
   const { commandId } = command
   const { seq, position, at, handled } = draft
-  const payload = payloadOf(command)
+  const payload = commandHash(command)
   const recent: RecentCommand =
     command.kind === 'start'
       ? { commandId, payload, seq, position, at, handled, created: true }
@@ -48,7 +48,7 @@ function isFromOutside(command: Command): boolean {
 }
 
 /** Hash of the command's content, to detect that an id is reused for another command. */
-export function payloadOf(command: Command): string {
+export function commandHash(command: Command): string {
   if (command.kind === 'start') return payloadHash(['start', command.input])
   if (command.kind === 'message') return messageHash(command)
   if (command.kind === 'result') return payloadHash(['result', command.outcome])
@@ -86,7 +86,7 @@ export function repetition(before: ActorInstance, command: Command): Application
     return undefined
   const recent = before.record.recent.find(one => one.commandId === command.commandId)
   if (recent === undefined) return undefined
-  if (recent.payload === payloadOf(command)) return { kind: 'repeated', recent }
+  if (recent.payload === commandHash(command)) return { kind: 'repeated', recent }
   // Another result for that attempt: its token decides whether it still counts.
   if (command.kind === 'result') return undefined
   return { kind: 'refused', error: new IdConflictError(before.record.address, command.commandId) }

@@ -1,6 +1,6 @@
 /**
- * The user's cache of nats-server binaries: one file a version, `nats-server-2.15.1`. A file gets its name only
- * when it is whole, and one process at a time fetches; the others wait for what it brings.
+ * The user's cache of nats-server binaries, one file per version: `nats-server-2.15.1`. A file gets its final name only
+ * when it is complete. One process downloads at a time; the others wait and use the result.
  */
 import { chmod, mkdir, mkdtemp, open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { UnavailableError } from '../../../actors/errors.js'
 import { compareVersions, type FoundServer, isRecent, serverAt } from './server-version.js'
 
 const lockMsMax = 300_000
-const lookEveryMs = 50
+const pollMs = 50
 
 export class BinaryCache {
   readonly folder: string
@@ -31,8 +31,8 @@ export class BinaryCache {
   }
 
   /**
-   * Places the binary that `fetch` leaves in the folder it is given.
-   * @returns undefined when it brings none that runs and is recent.
+   * Caches the binary that `fetch` downloads into the given folder.
+   * @returns undefined if there is none, it does not run, or it is too old.
    */
   async fill(fetch: (folder: string) => Promise<string | undefined>): Promise<FoundServer | undefined> {
     await mkdir(this.folder, { recursive: true })
@@ -74,12 +74,12 @@ export class BinaryCache {
       }
       if (!(await this.#isHeld())) await rm(this.#lock, { force: true })
       else if (Date.now() > until)
-        throw new UnavailableError(`${this.#lock}: another process has it since ${lockMsMax} ms`)
-      else await delay(lookEveryMs)
+        throw new UnavailableError(`${this.#lock}: another process has held it for ${lockMsMax} ms`)
+      else await delay(pollMs)
     }
   }
 
-  /** Whether who took it lives. One just taken has no number in it yet. */
+  /** Whether the lock's owner is alive. A lock that was just created has no pid yet. */
   async #isHeld(): Promise<boolean> {
     const text = await readFile(this.#lock, 'utf8').catch(() => '')
     if (text === '') return true

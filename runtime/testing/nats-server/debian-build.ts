@@ -1,6 +1,6 @@
 /**
- * The newest Debian build of nats-server, through the mirror that this machine's apt already uses. All of apt's
- * state is kept in a folder of its own; apt checks the signatures with the keys it trusts.
+ * Downloads the newest Debian build of nats-server from the mirror that this machine's apt uses. apt's state is kept in
+ * a separate folder, and apt verifies signatures with its trusted keys.
  */
 import { mkdir, readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -11,21 +11,20 @@ const SUITE = 'sid'
 const mirrorsMax = 3
 
 /**
- * Fetches it into `folder`.
- * @returns the binary's path.
- * @throws when there is no apt here, or no mirror of it has the package.
+ * Downloads into `folder` and returns the binary's path.
+ * @throws if apt is missing or no mirror has the package.
  */
 export async function fetchDebianBuild(folder: string): Promise<string> {
   const sites = await mirrors()
   let last: unknown
-  for (const [index, deps] of sites.slice(0, mirrorsMax).entries()) {
+  for (const [index, mirror] of sites.slice(0, mirrorsMax).entries()) {
     try {
-      return await fromMirror(deps, join(folder, `apt-${index}`))
+      return await fromMirror(mirror, join(folder, `apt-${index}`))
     } catch (error) {
       last = error
     }
   }
-  // The mirror's name is the user's affair: it goes into no message.
+  // Mirror names may be private, so they are kept out of messages.
   throw new UnavailableError(`${sites.length} mirrors of apt tried: ${aptError(last)}`)
 }
 
@@ -37,18 +36,18 @@ async function mirrors(): Promise<string[]> {
   ]
 }
 
-async function fromMirror(deps: string, folder: string): Promise<string> {
+async function fromMirror(mirror: string, folder: string): Promise<string> {
   for (const name of ['lists/partial', 'cache/archives/partial', 'unpacked'])
     await mkdir(join(folder, name), { recursive: true })
   const list = join(folder, 'sources.list')
-  await writeFile(list, `deb ${deps} ${SUITE} main\n`)
+  await writeFile(list, `deb ${mirror} ${SUITE} main\n`)
   const settings = [
     `Dir::Etc::SourceList=${list}`,
     'Dir::Etc::SourceParts=/dev/null',
     `Dir::State::Lists=${join(folder, 'lists')}`,
     `Dir::Cache=${join(folder, 'cache')}`,
     'Acquire::Languages=none',
-    // Root's apt hands its downloads to a user who may not write here.
+    // As root, apt would download as an unprivileged user that cannot write here.
     'APT::Sandbox::User=root',
     'APT::Update::Error-Mode=any',
   ].flatMap(setting => ['-o', setting])

@@ -1,7 +1,6 @@
 /**
- * Finds a nats-server, or fetches one into the user's cache. In this order: `$PERDURE_NATS_SERVER`, the search
- * path, the cache, the project's own release, the newest Debian build by apt where there is one. Nothing is
- * installed, and nothing outside of the cache is written.
+ * Finds a nats-server, or downloads one into the user's cache. Tries `$PERDURE_NATS_SERVER`, `PATH`, the cache, the
+ * official release, then the newest Debian build through apt. Installs nothing and writes only to the cache.
  */
 import { homedir } from 'node:os'
 import { delimiter, join } from 'node:path'
@@ -11,17 +10,17 @@ import { fetchDebianBuild } from './debian-build.js'
 import { fetchRelease, releasesUrl } from './release.js'
 import { type FoundServer, isRecent, oldestVersion, serverAt } from './server-version.js'
 
-export interface Finding {
+export interface FindOptions {
   readonly env?: NodeJS.ProcessEnv
-  /** Where releases are. */
+  /** Base URL of the releases. */
   readonly releases?: string
-  /** Told before something is fetched: it may take a while. */
+  /** Called before a download, which may take a while. */
   onFetch?(what: string): void
 }
 
 /** @throws UnavailableError that names what was tried. */
-export async function findNatsServer(finding: Finding = {}): Promise<FoundServer> {
-  const env = finding.env ?? process.env
+export async function findNatsServer(options: FindOptions = {}): Promise<FoundServer> {
+  const env = options.env ?? process.env
   const tried: string[] = []
   const given = env.PERDURE_NATS_SERVER
   if (given !== undefined && given !== '') return await serverGiven(given)
@@ -33,7 +32,7 @@ export async function findNatsServer(finding: Finding = {}): Promise<FoundServer
   const cached = await cache.newest()
   if (cached !== undefined) return cached
   tried.push(`${cache.folder}: nothing there`)
-  const fetched = await cache.fill(folder => fetchServer(folder, tried, finding))
+  const fetched = await cache.fill(folder => fetchServer(folder, tried, options))
   if (fetched !== undefined) return fetched
   throw new UnavailableError(
     `no nats-server ${oldestVersion} or newer was found; set PERDURE_NATS_SERVER to one. Tried:\n${tried.map(line => `  ${line}`).join('\n')}`,
@@ -60,14 +59,18 @@ async function serverOnPath(path: string, tried: string[]): Promise<FoundServer 
   return undefined
 }
 
-/** @returns the binary in `folder`, or undefined when nobody gave one. */
-async function fetchServer(folder: string, tried: string[], finding: Finding): Promise<string | undefined> {
+/** @returns the binary in `folder`, or undefined if all sources failed. */
+async function fetchServer(
+  folder: string,
+  tried: string[],
+  options: FindOptions,
+): Promise<string | undefined> {
   const sources = [
-    { what: 'the official release', fetch: () => fetchRelease(folder, finding.releases ?? releasesUrl) },
+    { what: 'the official release', fetch: () => fetchRelease(folder, options.releases ?? releasesUrl) },
     { what: 'the newest Debian build, by apt', fetch: () => fetchDebianBuild(folder) },
   ]
   for (const { what, fetch } of sources) {
-    finding.onFetch?.(what)
+    options.onFetch?.(what)
     try {
       return await fetch()
     } catch (error) {

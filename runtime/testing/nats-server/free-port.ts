@@ -1,19 +1,19 @@
 /**
- * Ports of this machine that are free now. Below those that the kernel lends to clients: one who knocks again and
- * again at a server that is down would else, one day, be lent that very port and answer itself.
+ * Finds free local ports below the ephemeral range. Within that range, a client that keeps reconnecting to a stopped
+ * server could be assigned the server's port and connect to itself.
  *
- * Free now may be taken a moment later: whoever starts a server on one tries another then.
+ * A free port may be taken a moment later, so callers must be ready to try another.
  */
 import { createServer } from 'node:net'
 
 const FIRST = 15_000
 const COUNT = 17_000
-/** Processes begin far from each other. */
+/** Spreads the first ports of different processes. */
 const STRIDE = 97
 
 let next = (process.pid * STRIDE) % COUNT
 
-/** @throws when a whole round finds none. */
+/** @throws if no port in the range is free. */
 export async function freePort(): Promise<number> {
   for (let tries = 0; tries < COUNT; tries++) {
     const port = FIRST + next

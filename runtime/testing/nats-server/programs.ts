@@ -1,6 +1,4 @@
-/**
- * Other programs, run to their end without a shell.
- */
+/** Runs external programs to completion, without a shell. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 
@@ -9,8 +7,8 @@ const runMsMax = 60_000
 const outputBytesMax = 4_000_000
 
 /**
- * What it wrote to its standard output.
- * @throws what it wrote to its standard error, when it cannot be run or ends badly.
+ * Returns the program's stdout.
+ * @throws an error with its stderr, if it cannot be started or fails.
  */
 export async function run(program: string, args: readonly string[], cwd?: string): Promise<string> {
   const options = { cwd, timeout: runMsMax, maxBuffer: outputBytesMax, killSignal: 'SIGKILL' as const }

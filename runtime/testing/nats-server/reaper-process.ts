@@ -1,6 +1,4 @@
-/**
- * The reaper (reaper.ts): reads what to look after, a line each, and ends it all when nobody holds the pipe.
- */
+/** The process started by reaper.ts. Reads one registration per line, and cleans up when stdin closes. */
 import { rmSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Reaped } from './reaper.js'
@@ -18,7 +16,7 @@ createInterface({ input: process.stdin })
       try {
         process.kill(pid, 'SIGKILL')
       } catch {
-        // It is gone.
+        // It has already exited.
       }
     }
     for (const { directory } of kept.values())

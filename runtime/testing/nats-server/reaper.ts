@@ -1,6 +1,6 @@
 /**
- * Servers end with the process that started them, however that ends: one small process waits at the end of a pipe
- * that only this one holds. When the pipe breaks, it kills what is left and removes the directories.
+ * Ensures that servers never outlive this process, however it exits. A helper process reads a pipe that only this
+ * process holds. When the pipe closes, it kills the remaining servers and removes their directories.
  */
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -11,22 +11,22 @@ export interface Reaped {
   readonly directory?: string
 }
 
-let tell: ((line: string) => void) | undefined
+let send: ((line: string) => void) | undefined
 
 export function reapLater(one: Reaped): void {
-  tell ??= startReaper()
-  tell(JSON.stringify({ add: one }))
+  send ??= startReaper()
+  send(JSON.stringify({ add: one }))
 }
 
-export function reapNoMore(pid: number): void {
-  tell?.(JSON.stringify({ drop: pid }))
+export function cancelReaping(pid: number): void {
+  send?.(JSON.stringify({ drop: pid }))
 }
 
 function startReaper(): (line: string) => void {
   const program = fileURLToPath(new URL('./reaper-process.js', import.meta.url))
   const child = spawn(process.execPath, ['--max-old-space-size=32', program], {
     stdio: ['pipe', 'ignore', 'inherit'],
-    // Ctrl-C is for this process: the reaper outlives it.
+    // The reaper must survive a Ctrl-C sent to this process group.
     detached: true,
   })
   child.unref()

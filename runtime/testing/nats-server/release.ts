@@ -1,6 +1,4 @@
-/**
- * The nats-server project's own release: one version, whose archives are known by their SHA-256.
- */
+/** Downloads a pinned official nats-server release and verifies its SHA-256. */
 import { createHash } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -9,7 +7,7 @@ import { run } from './programs.js'
 
 const VERSION = '2.15.0'
 
-/** From the release's SHA256SUMS. Another version needs other sums. */
+/** From the release's SHA256SUMS. Update them together with `VERSION`. */
 const SHA256: Readonly<Record<string, string>> = {
   'linux-amd64': '5d2c51caca950333aba84911df7d377f826f3a59ec36061c6539105084f65c92',
   'linux-arm64': 'cdc208f5a3f42963a52b6ab06ef65626bb870315dc936e26ba571780c6351112',
@@ -24,9 +22,8 @@ const downloadMsMax = 180_000
 const archiveBytesMax = 100_000_000
 
 /**
- * Fetches it into `folder`.
- * @returns the binary's path.
- * @throws when the place cannot be reached, or gives something else than was released.
+ * Downloads into `folder` and returns the binary's path.
+ * @throws if the download fails or its checksum differs.
  */
 export async function fetchRelease(folder: string, releases: string): Promise<string> {
   const platform = `${process.platform}-${process.arch === 'x64' ? 'amd64' : process.arch}`

@@ -1,34 +1,32 @@
-/**
- * What a nats-server is told: its options, and the configuration file they make.
- */
+/** The options of a nats-server, and the configuration file generated from them. */
 import { availableParallelism } from 'node:os'
 
 export interface ServerOptions {
-  /** Names it in its cluster and its log. */
+  /** The server's name in its cluster and its log. */
   readonly name?: string
-  /** Of 127.0.0.1, for clients. A free one by default. */
+  /** Client port on 127.0.0.1. Default: a free port. */
   readonly port?: number
-  /** Where JetStream keeps its streams. By default a new directory that goes with the server. */
+  /** JetStream's storage directory. Default: a temporary one, removed with the server. */
   readonly storeDir?: string
   /** Whether each append is synced to the disk before it is acknowledged. */
   readonly syncAlways?: boolean
-  /** Cores that it runs on at once; all by default. One costs least where it shares few with those it serves. */
+  /** Number of cores to use. Default: all. One uses the least CPU when a few cores are shared with clients. */
   readonly cores?: number
   readonly maxPayloadBytes?: number
   /** JetStream's domain. */
   readonly domain?: string
   readonly tls?: { readonly cert: string; readonly key: string; readonly ca?: string }
   readonly cluster?: ClusterOptions
-  /** More of JetStream's own block, as it is written there. */
+  /** Text appended to the `jetstream` block. */
   readonly jetstream?: string
-  /** More of the configuration file, as it is written there: accounts, users, limits. */
+  /** Text appended to the configuration file, such as accounts, users or limits. */
   readonly config?: string
 }
 
 export interface ClusterOptions {
   readonly name: string
   readonly port: number
-  /** Ports of the others, as this one reaches them. */
+  /** The ports through which this server reaches the others. */
   readonly routes: readonly number[]
 }
 
@@ -38,7 +36,7 @@ export interface ServerPlace {
   readonly storeDir: string
 }
 
-/** For a server on the machine of those it serves: the other half is theirs. */
+/** For a server that shares its machine with its clients. */
 export function halfOfTheCores(): number {
   return Math.max(1, Math.floor(availableParallelism() / 2))
 }
@@ -68,10 +66,7 @@ function tlsLines({ cert, key, ca }: NonNullable<ServerOptions['tls']>): string[
   return ['tls {', `  cert_file: ${quoted(cert)}`, `  key_file: ${quoted(key)}`, ...verify, '}']
 }
 
-/**
- * Servers and clients are told of no other way to a server than the given one, so that what stands between them
- * (a test's proxy) stays there.
- */
+/** Advertises no usable address, so that servers and clients cannot bypass a test's proxy. */
 function clusterLines({ name, port, routes }: ClusterOptions): string[] {
   return [
     'cluster {',

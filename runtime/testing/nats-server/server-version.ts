@@ -1,21 +1,19 @@
-/**
- * Which nats-server a file is. It owns the oldest version that a cluster can stand on.
- */
+/** Reads the version of a nats-server binary and compares it with the oldest supported one. */
 import { run } from './programs.js'
 
-/** Atomic batches came with it. */
+/** The first version with atomic batches. */
 const OLDEST = [2, 12] as const
 
 export interface FoundServer {
   readonly path: string
-  /** As `2.15.1`. */
+  /** For example `2.15.1`. */
   readonly version: string
 }
 
-/** @returns undefined where there is no such program, or it is no nats-server. */
+/** @returns undefined if the program is missing or is not a nats-server. */
 export async function serverAt(path: string): Promise<FoundServer | undefined> {
-  const said = await run(path, ['--version']).catch(() => '')
-  const version = /nats-server: v?(\d+\.\d+\.\d+\S*)/.exec(said)?.[1]
+  const output = await run(path, ['--version']).catch(() => '')
+  const version = /nats-server: v?(\d+\.\d+\.\d+\S*)/.exec(output)?.[1]
   return version === undefined ? undefined : { path, version }
 }
 
@@ -25,7 +23,7 @@ export function isRecent({ version }: FoundServer): boolean {
 
 export const oldestVersion = OLDEST.join('.')
 
-/** By their numbers; what stands behind them (`-RC.1`) does not count. */
+/** Compares numerically and ignores suffixes such as `-RC.1`. */
 export function compareVersions(a: string, b: string): number {
   const [left, right] = [numbers(a), numbers(b)]
   for (const [index, number] of left.entries()) {

@@ -1,7 +1,4 @@
-/**
- * Several nats-servers with routes between them, ready when they have a leader of JetStream's metadata and each of
- * them is well.
- */
+/** Starts a cluster of nats-servers. It is ready when JetStream has a metadata leader and all servers are healthy. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { UnavailableError } from '../../../actors/errors.js'
 import { freePort } from './free-port.js'
@@ -9,12 +6,12 @@ import type { ServerOptions } from './server-settings.js'
 import { launchNatsServer, type NatsServer } from './start-server.js'
 
 const readyMsMax = 60_000
-const lookEveryMs = 20
+const pollMs = 20
 const startsMax = 3
 
 export interface NatsClusterOptions extends Omit<ServerOptions, 'name' | 'port' | 'storeDir' | 'cluster'> {
   readonly servers?: number
-  /** The port by which one server reaches another's routes, by their numbers from 0; `port` is the real one. */
+  /** Returns the port through which server `from` reaches server `to` (indexes from 0). `port` is the real one. */
   routeTo?(from: number, to: number, port: number): Promise<number>
 }
 
@@ -29,7 +26,7 @@ export class NatsCluster {
     return this.servers.map(server => server.url)
   }
 
-  /** The server that leads JetStream's metadata, or undefined while no majority says so. */
+  /** The JetStream metadata leader, or undefined while no majority agrees on one. */
   async leader(): Promise<NatsServer | undefined> {
     const named = await Promise.all(
       this.servers.map(async server => ({ server, meta: await metaOf(server) })),
@@ -40,22 +37,22 @@ export class NatsCluster {
     })?.server
   }
 
-  /** Until a leader is agreed upon and all are well. */
+  /** Waits until there is a leader and all servers are healthy. */
   async ready(): Promise<void> {
-    for (let left = readyMsMax; left > 0; left -= lookEveryMs) {
+    for (let left = readyMsMax; left > 0; left -= pollMs) {
       if (await this.#isWhole()) {
         await Promise.all(this.servers.map(server => server.ready()))
         return
       }
-      const fallen = this.servers.find(server => !server.runs)
-      if (fallen !== undefined)
-        throw new UnavailableError(`the nats-server of port ${fallen.port} does not run`)
-      await delay(lookEveryMs)
+      const exited = this.servers.find(server => !server.runs)
+      if (exited !== undefined)
+        throw new UnavailableError(`the nats-server of port ${exited.port} does not run`)
+      await delay(pollMs)
     }
     throw new UnavailableError(`${this.servers.length} nats-servers found no leader in ${readyMsMax} ms`)
   }
 
-  /** Whether the leader has all others at its side: before that it places no replica on them. */
+  /** Whether the leader sees all peers as current. Until then it places no replicas on them. */
   async #isWhole(): Promise<boolean> {
     const leader = await this.leader()
     const peers = (leader === undefined ? undefined : await metaOf(leader))?.peers ?? []
@@ -117,7 +114,7 @@ interface Peer {
 interface Meta {
   readonly self: unknown
   readonly leader: unknown
-  /** The others, as the leader sees them; only the leader tells. */
+  /** The other servers. Only the leader reports them. */
   readonly peers: readonly Peer[]
 }
 

@@ -1,6 +1,6 @@
 /**
- * A nats-server as a child of this process: on 127.0.0.1, with JetStream, ready when its promise is. It never
- * outlives this process, and its directory goes with it.
+ * Runs a nats-server with JetStream on 127.0.0.1 as a child process. Neither it nor its directory outlives this
+ * process.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtemp, open, readFile, rm, writeFile } from 'node:fs/promises'
@@ -10,22 +10,25 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { UnavailableError } from '../../../actors/errors.js'
 import { findNatsServer } from './find-server.js'
 import { freePort } from './free-port.js'
-import { reapLater, reapNoMore } from './reaper.js'
+import { cancelReaping, reapLater } from './reaper.js'
 import { configurationOf, type ServerOptions } from './server-settings.js'
 
 const portTriesMax = 5
 const readyMsMax = 30_000
-const lookEveryMs = 10
+const pollMs = 10
 const answerMsMax = 1_000
 const stopMsMax = 5_000
 
-/** @throws UnavailableError when there is none to start, or it ends before it is ready. */
+/**
+ * Resolves when the server is ready.
+ * @throws UnavailableError if there is no binary, or it exits before that.
+ */
 export async function startNatsServer(options: ServerOptions = {}): Promise<NatsServer> {
   const server = await launchNatsServer(options)
   return await readied(server)
 }
 
-/** Started, and not waited for: servers of a cluster are ready only together. */
+/** Does not wait for readiness, because the servers of a cluster only become ready together. */
 export async function launchNatsServer(options: ServerOptions): Promise<NatsServer> {
   const { path, version } = await findNatsServer()
   const directory = await mkdtemp(join(tmpdir(), 'perdure-nats-'))
@@ -36,15 +39,15 @@ export async function launchNatsServer(options: ServerOptions): Promise<NatsServ
     const server = new NatsServer({ path, version, directory, storeDir, port, monitorPort }, options)
     await server.start()
     if (await server.listens()) return server
-    const said = await server.logs()
-    const taken = said.includes('address already in use') && options.port === undefined
+    const output = await server.logs()
+    const taken = output.includes('address already in use') && options.port === undefined
     if (taken && tries < portTriesMax) continue
     await server.stop()
-    throw new UnavailableError(`nats-server on port ${port} ended before it was ready: ${lastLines(said)}`)
+    throw new UnavailableError(`nats-server on port ${port} ended before it was ready: ${lastLines(output)}`)
   }
 }
 
-/** Waits until it and its JetStream say that they are well; stops it when they do not. */
+/** Waits until the server and JetStream are healthy. Stops the server if that fails. */
 async function readied(server: NatsServer): Promise<NatsServer> {
   try {
     await server.ready()
@@ -85,12 +88,11 @@ export class NatsServer {
     return `${this.#options.tls === undefined ? 'nats' : 'tls'}://127.0.0.1:${this.port}`
   }
 
-  /** Of its monitoring port. */
   get monitorUrl(): string {
     return `http://127.0.0.1:${this.#place.monitorPort}`
   }
 
-  /** @throws when it does not run. */
+  /** @throws if the server is not running. */
   get pid(): number {
     const pid = this.#process?.pid
     if (pid === undefined) throw new Error(`the nats-server of port ${this.port} does not run`)
@@ -101,7 +103,7 @@ export class NatsServer {
     return this.#process !== undefined
   }
 
-  /** Runs the program; `ready` tells when it serves. */
+  /** Spawns the process. Use `ready` to wait until it serves requests. */
   async start(): Promise<void> {
     const { directory, path } = this.#place
     const file = join(directory, 'server.conf')
@@ -113,7 +115,7 @@ export class NatsServer {
     const { pid } = child
     this.#exited = new Promise(resolve => {
       const gone = () => {
-        if (pid !== undefined) reapNoMore(pid)
+        if (pid !== undefined) cancelReaping(pid)
         if (this.#process === child) this.#process = undefined
         resolve()
       }
@@ -126,19 +128,19 @@ export class NatsServer {
     await log.close()
   }
 
-  /** Whether it came as far as to answer; false when it ended first. */
+  /** Waits until the server responds. Returns false if it exits or times out first. */
   async listens(): Promise<boolean> {
-    // Another server may answer, where this one found its ports taken.
+    // If the ports were taken, the response may come from another server.
     return await this.#until(async () => (await this.monitor('/varz'))?.port === this.port)
   }
 
-  /** @throws UnavailableError when it ends, or is not well in time. */
+  /** @throws UnavailableError if the server exits or does not become healthy in time. */
   async ready(): Promise<void> {
-    if (await this.#until(async () => isWell(await this.monitor('/healthz')))) return
+    if (await this.#until(async () => isHealthy(await this.monitor('/healthz')))) return
     throw new UnavailableError(`nats-server on port ${this.port}: ${lastLines(await this.logs())}`)
   }
 
-  /** What its monitoring answers to a path like `/jsz`, or undefined when it does not. */
+  /** Fetches a monitoring endpoint such as `/jsz`. Undefined if the request fails. */
   async monitor(path: string): Promise<Readonly<Record<string, unknown>> | undefined> {
     const signal = AbortSignal.timeout(answerMsMax)
     try {
@@ -149,20 +151,20 @@ export class NatsServer {
     }
   }
 
-  /** Ends it as a crash does. Its directory stays for `restart`. */
+  /** Simulates a crash. The directory is kept for `restart`. */
   async kill(): Promise<void> {
     this.#process?.kill('SIGKILL')
     await this.#exited
   }
 
-  /** Runs it again, on the same directory and ports, and waits until it is ready. */
+  /** Restarts on the same directory and ports, and waits until the server is ready. */
   async restart(): Promise<void> {
     await this.#end()
     await this.start()
     await this.ready()
   }
 
-  /** Ends it, and removes its directory. */
+  /** Stops the server and removes its directory. */
   async stop(): Promise<void> {
     await this.#end()
     await rm(this.#place.directory, { recursive: true, force: true, maxRetries: 5 })
@@ -175,7 +177,7 @@ export class NatsServer {
   async #end(): Promise<void> {
     const child = this.#process
     if (child === undefined) return
-    // A frozen one hears nothing before it goes on.
+    // A suspended process must be resumed before it can handle SIGTERM.
     child.kill('SIGCONT')
     child.kill('SIGTERM')
     const timer = setTimeout(() => child.kill('SIGKILL'), stopMsMax)
@@ -184,15 +186,15 @@ export class NatsServer {
   }
 
   async #until(holds: () => Promise<boolean>): Promise<boolean> {
-    for (let left = readyMsMax; left > 0 && this.runs; left -= lookEveryMs) {
+    for (let left = readyMsMax; left > 0 && this.runs; left -= pollMs) {
       if (await holds()) return true
-      await delay(lookEveryMs)
+      await delay(pollMs)
     }
     return false
   }
 }
 
-function isWell(answer: Readonly<Record<string, unknown>> | undefined): boolean {
+function isHealthy(answer: Readonly<Record<string, unknown>> | undefined): boolean {
   return answer?.status === 'ok'
 }
 

@@ -123,7 +123,7 @@ class BatchBuilder {
       if (log === undefined) throw new Error(`shard ${shard} was claimed by another`)
       await journal.append(commit, await log.append(commit))
       log.release()
-      journal.settle()
+      journal.materialize()
     } finally {
       journal.close()
     }

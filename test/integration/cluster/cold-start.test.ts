@@ -98,7 +98,7 @@ class World {
 
   /** Until all of a journal's commits are in rows: what an image leaves behind. */
   async settled(member: ClusterMember): Promise<void> {
-    await until(async () => member.shard(SHARD)?.journal?.unsettled().segments === 0 || undefined)
+    await until(async () => member.shard(SHARD)?.journal?.backlog().segments === 0 || undefined)
   }
 
   async makers(): Promise<readonly string[]> {

@@ -133,7 +133,7 @@ class Standing {
     await until(async () => {
       await this.world.stop(this.standby)
       const journal = openForTest(this.world.shard(this.standby))
-      journal.settle()
+      journal.materialize()
       const seq = journal.stateOf('archive/a-1')?.seq
       journal.close()
       if (seq === this.#written + 1) return true

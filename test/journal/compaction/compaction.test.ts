@@ -39,9 +39,9 @@ async function filled(t: TestContext, options: Partial<WriterOptions>) {
 for (const durability of ['full', 'normal'] as const)
   slowTest(`commits, removals, lists and a backup continue during it (durability ${durability})`, async t => {
     const { journal, model, maker, path } = await filled(t, { ...BY_COPY, durability })
-    const [listing, owing] = [journal.listing({ after: 'order/1', limit: 500 }), journal.owing()]
+    const [listing, pendingWork] = [journal.listing({ after: 'order/1', limit: 500 }), journal.pendingWork()]
     assert.equal(listing.next().done, false)
-    assert.equal(owing.next(2).length, 2)
+    assert.equal(pendingWork.next(2).length, 2)
     let isDone = false
     const done = Promise.all([journal.compact(), journal.backup(join(path, 'backup'))]).finally(() => {
       isDone = true
@@ -57,7 +57,7 @@ for (const durability of ['full', 'normal'] as const)
     }
     await done
     assert.equal(atOnce(listing).length, ROOTS.length - 2)
-    assert.equal(owing.next(500).length, ROOTS.length - 2)
+    assert.equal(pendingWork.next(500).length, ROOTS.length - 2)
     assertAlike(journal, model, ROOTS.slice(0, 3))
     journal.close()
     const again = openForTest(join(path, 'data'))
@@ -73,7 +73,7 @@ slowTest('the file shrinks by itself when most of it is free', async t => {
   })
   const { bytesAfter } = await journal.compact()
   await remove(journal, { roots: ROOTS.slice(1) })
-  journal.settle()
+  journal.materialize()
   await until(async () => fileBytes(file) < bytesAfter / 4 || undefined)
   assert.equal(journal.entries('order/0', 0, 9).length, 1)
 })
@@ -92,7 +92,7 @@ test('removed commits leave one row; the chain still shows a changed byte or a m
   const { journal, maker, file } = await filled(t, {})
   for (let n = 0; n < 30; n++) await journal.append(maker.make([{ address: 'order/1' }]))
   await remove(journal, { roots: ROOTS.slice(1) })
-  journal.settle()
+  journal.materialize()
   assert.equal(journal.verifyChain(), maker.position)
   const db = new Database(file)
   assert.deepEqual(db.prepare('SELECT number FROM segment').pluck().all(), [1, 32])

@@ -11,7 +11,7 @@ import { runs } from '../../support/effort.js'
 import { type Applied, CommitMaker, T0 } from '../../support/journal-commits.js'
 import { flipByte, flipEvery, openForTest, temporaryDirectory } from '../../support/journal-files.js'
 import { refusal } from '../../support/journal-refusal.js'
-import { owingAddresses } from '../../support/owing-pages.js'
+import { pendingWorkAddresses } from '../../support/pending-work-pages.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/c', 'z/9']
 
@@ -77,7 +77,7 @@ function assertGoesOn(journal: Journal, model: Journal): void {
   same(one => one.deadLetters(undefined, 100))
   same(one => one.counts())
   same(one => one.list({ limit: 100 }))
-  same(one => owingAddresses(one))
+  same(one => pendingWorkAddresses(one))
   for (const kind of ['timer', 'retry'] as const) same(one => one.due(kind, T0 + 5, 100))
   for (const address of ADDRESSES) {
     same(one => one.read(address))
@@ -128,7 +128,7 @@ describe('an image', () => {
           await instance.commit([{ address: 'order/1' }])
           for (const step of steps) {
             if (step[0] === 'commit') await instance.commit(step[1], step[2])
-            else if (step[0] === 'settle') instance.journal.settle()
+            else if (step[0] === 'settle') instance.journal.materialize()
             else {
               const facts = await instance.throughImage(`image-${run++}`)
               assert.equal(facts.historyFrom, instance.journal.historyFrom)
@@ -149,7 +149,7 @@ describe('an image', () => {
   it('leaves what is settled of the history behind, and says from where it begins', async () => {
     const instance = new ActorInstance()
     for (let n = 0; n < 10; n++) await instance.commit([{ address: 'order/1' }])
-    instance.journal.settle()
+    instance.journal.materialize()
     await instance.throughImage('first')
     assert.deepEqual([instance.journal.historyFrom, instance.journal.entries('order/1', 0, 100)], [11, []])
     await instance.commit([{ address: 'order/1' }])
@@ -161,7 +161,7 @@ describe('an image', () => {
       )
       assert.equal(instance.journal.recordAt('order/1', 10)?.seq, 10)
       assert.equal(instance.journal.recordAt('order/1', 9), undefined)
-      instance.journal.settle()
+      instance.journal.materialize()
     }
     instance.journal.close()
   })
@@ -242,7 +242,7 @@ describe('an image', () => {
   it('is not made of a damaged record, nor of a journal that is in no cluster; no file is left', async () => {
     const instance = new ActorInstance()
     await instance.commit([{ address: 'order/1', record: { state: Buffer.from('here it stands') } }])
-    instance.journal.settle()
+    instance.journal.materialize()
     instance.journal.close()
     flipEvery(join(at('data'), 'journal.db'), Buffer.from('here it stands'))
     await assert.rejects(

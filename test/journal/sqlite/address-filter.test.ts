@@ -15,7 +15,7 @@ const ROWS = 5_000
 /** Rows, and what is to become rows. */
 class Actors {
   rows: string[] = []
-  unsettled = new Set<string>()
+  unmaterialized = new Set<string>()
   /** How many were asked for at once, in order. */
   readonly read: number[] = []
 
@@ -35,13 +35,13 @@ class Actors {
     return this.rows.length
   }
 
-  settle(): void {
-    this.rows = [...new Set([...this.rows, ...this.unsettled])].sort()
-    this.unsettled.clear()
+  materialize(): void {
+    this.rows = [...new Set([...this.rows, ...this.unmaterialized])].sort()
+    this.unmaterialized.clear()
   }
 
   filter(bytesMax = BYTES_MAX): AddressFilter {
-    return new AddressFilter(this, () => [...this.unsettled].map(address => ({ address })), bytesMax)
+    return new AddressFilter(this, () => [...this.unmaterialized].map(address => ({ address })), bytesMax)
   }
 }
 
@@ -87,14 +87,14 @@ describe('a filter of addresses', () => {
     const filter = actors.filter()
     fill(filter, actors)
     for (let n = 0; n < 6 * ROWS; n++) {
-      actors.unsettled.add(order(n))
+      actors.unmaterialized.add(order(n))
       filter.add(order(n))
-      if (n === ROWS) actors.settle()
+      if (n === ROWS) actors.materialize()
       if (!filter.isAbsent(order(n + 1))) filter.missed()
     }
     const { length } = actors.read
     assert.ok(length > ROWS / 128, `${length}`)
-    actors.settle()
+    actors.materialize()
     assert.deepEqual(
       actors.rows.filter(address => filter.isAbsent(address)),
       [],
@@ -152,13 +152,13 @@ describe('a filter of addresses', () => {
         const filter = actors.filter()
         for (const [kind, n = 0] of steps) {
           const address = order(n)
-          if (kind === 'settle') actors.settle()
+          if (kind === 'settle') actors.materialize()
           else if (kind === 'forget') actors.rows = actors.rows.filter(row => row !== address)
           else if (kind === 'born') {
-            actors.unsettled.add(address)
+            actors.unmaterialized.add(address)
             filter.add(address)
           } else if (!actors.rows.includes(address) && !filter.isAbsent(address)) filter.missed()
-          for (const one of [...actors.rows, ...actors.unsettled])
+          for (const one of [...actors.rows, ...actors.unmaterialized])
             assert.equal(filter.isAbsent(one), false, one)
         }
       }),
@@ -193,7 +193,7 @@ describe('a journal that is asked for whom it does not have', () => {
 
   it('has all it had when it was opened, settled or not, and all that came since', async () => {
     await commit(0, 300)
-    journal.settle()
+    journal.materialize()
     await commit(300, 300)
     journal.close()
     journal = openForTest(path)
@@ -201,7 +201,7 @@ describe('a journal that is asked for whom it does not have', () => {
     for (let round = 0; round < 10; round++) {
       await commit(600 + round * 100, 100)
       assertBorn(0, 700 + round * 100)
-      if (round % 3 === 0) journal.settle()
+      if (round % 3 === 0) journal.materialize()
     }
   })
 
@@ -212,7 +212,7 @@ describe('a journal that is asked for whom it does not have', () => {
     assert.deepEqual([isBorn(6), isBorn(7), isBorn(8)], [true, false, true])
     maker = new CommitMaker(journal.position)
     await commit(7, 1)
-    journal.settle()
+    journal.materialize()
     assert.ok(isBorn(7))
   })
 
@@ -221,7 +221,7 @@ describe('a journal that is asked for whom it does not have', () => {
     const reader = openJournal({ path, readOnly: true })
     for (let n = 0; n < 50; n++) assert.equal(reader.read(order(n)) !== undefined, n < 10)
     await commit(10, 40)
-    journal.settle()
+    journal.materialize()
     for (let n = 0; n < 50; n++) assert.ok(reader.read(order(n)) !== undefined, order(n))
     reader.close()
   })

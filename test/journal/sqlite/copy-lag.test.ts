@@ -15,7 +15,7 @@ import {
   type WriterOptions,
 } from '../../../journal/index.js'
 import { CopyLag } from '../../../journal/sqlite/copy-lag.js'
-import { ACTORS_AT_ONCE } from '../../../journal/sqlite/writer/settler.js'
+import { ACTORS_AT_ONCE } from '../../../journal/sqlite/writer/materializer.js'
 import { assertAlike } from '../../support/journal-alike.js'
 import { type Applied, type CommitExtras, CommitMaker } from '../../support/journal-commits.js'
 import { copyJournal, openForTest, temporaryDirectory } from '../../support/journal-files.js'
@@ -92,16 +92,16 @@ describe('commits that a log holds', () => {
     // Somebody waits: these are written without their rows.
     journal.flush()
     assert.equal(
-      onDisk(reader => reader.unsettled().segments),
+      onDisk(reader => reader.backlog().segments),
       2,
     )
     await commitSome(COMMITS)
     journal.close()
     open({ limits: { copyHeldMs: 20 } })
     await commitSome(2)
-    while (journal.unsettled().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
+    while (journal.backlog().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
     assert.deepEqual(
-      onDisk(reader => [reader.position, reader.unsettled().segments]),
+      onDisk(reader => [reader.position, reader.backlog().segments]),
       [4 + COMMITS, 0],
     )
     const shell = new Database(join(path, 'journal.db'), { readonly: true })
@@ -116,7 +116,7 @@ describe('commits that a log holds', () => {
     const many = Array.from({ length: 2 * ACTORS_AT_ONCE + 3 }, (_, at) => `order/${at}`)
     for (const addresses of [many.slice(7, 40), many.toReversed()]) {
       await commit(addresses.map(address => ({ address, index: { value: address } })))
-      while (journal.unsettled().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
+      while (journal.backlog().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
     }
     assertAlike(journal, model, many)
   })
@@ -135,8 +135,8 @@ describe('commits that a log holds', () => {
   it('are written when it is closed, and when rows are asked for', async () => {
     open({ limits: { copyHeldMs: FOREVER_MS } })
     await commitSome(4)
-    journal.settle()
-    while (journal.unsettled().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
+    journal.materialize()
+    while (journal.backlog().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
     assertAlike(journal, model, ADDRESSES)
     await commitSome(COMMITS)
     journal.close()

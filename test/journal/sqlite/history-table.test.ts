@@ -21,7 +21,7 @@ describe('pruning', () => {
         ]),
       )
     await prune(journal, 'order/1', 5)
-    journal.settle()
+    journal.materialize()
     const kept = [...journal.commits(0)].map(commit => commit.first)
     // The commit at position 3 holds another actor's entry too.
     assert.deepEqual(kept, [3, 7, 8, 9, 10, 11])
@@ -45,10 +45,10 @@ describe('pruning', () => {
       await journal.append(
         maker.make([{ address: 'order/1', persistSnapshot: round >= 98 }, { address: 'order/1' }]),
       )
-      journal.settle()
+      journal.materialize()
     }
     await prune(journal, 'order/1', 297)
-    journal.settle()
+    journal.materialize()
     assert.deepEqual(
       journal.entries('order/1', 0, 100).map(entry => entry.seq),
       [298, 299, 300],

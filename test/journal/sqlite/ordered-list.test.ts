@@ -20,7 +20,7 @@ test('pages have each matching actor once and in order, with equal values and wi
   const attributesOf = (n: number) => ({ total: (n % 97) / 10, name: `n${n % 7}`, isBig: n % 2 === 0, n })
   const actors = new Map<string, ReturnType<typeof attributesOf>>()
   for (const count of [400, 20]) {
-    journal.settle()
+    journal.materialize()
     const some = Array.from(
       { length: count },
       (_, n) => [`order/${(n * 37) % 400}`, attributesOf(n + count)] as const,

@@ -35,7 +35,7 @@ it('the views show histories as JSON and present states, while the journal is op
       },
     ]),
   )
-  journal.settle()
+  journal.materialize()
   const shell = new Database(join(directory.path, 'journal.db'), { readonly: true })
   const history = shell.prepare(`SELECT * FROM history WHERE address = ? ORDER BY seq`).all(target)
   assert.deepEqual(history, [

@@ -78,7 +78,7 @@ describe('a journal of an older schema', () => {
         assert.equal(db.prepare('SELECT sum(count) FROM actor_count').pluck().get(), 0)
       })
     assert.throws(left)
-    journal.settle()
+    journal.materialize()
     left()
     assert.deepEqual(found(), before)
     assert.deepEqual(journal.counts(), counts)
@@ -91,7 +91,7 @@ describe('a journal of an older schema', () => {
   it('of the first release is read as it is', async () => {
     const writer = openForTest(directory.path)
     await writer.append(new CommitMaker(0).make([{ address: 'order/1' }, { address: 'stock/a' }]))
-    writer.settle()
+    writer.materialize()
     writer.close()
     onDatabase(db => {
       db.exec(WITHOUT_LISTS)

@@ -65,9 +65,9 @@ describe('rows that are newer than who reads has been told', () => {
     await commit([{ address: 'order/1', index: due }, { address: 'order/2' }], { deadLetters: [letter(1)] })
     await commit([{ address: 'stock/a', persistSnapshot: true }], { deadLetters: [letter(3)] })
     const old = journal.deadLetters(undefined, 1)[0]!.id
-    journal.settle()
-    holdUntil(reader => reader.unsettled().segments === 0)
-    assert.equal(journal.unsettled().segments, 2, 'it has not been told')
+    journal.materialize()
+    holdUntil(reader => reader.backlog().segments === 0)
+    assert.equal(journal.backlog().segments, 2, 'it has not been told')
     assertAlike(journal, model, ADDRESSES)
     await commit([{ address: 'order/1', record: { status: 'done' }, index: { value: 'b' } }])
     await commit([{ address: 'order/2/pay', index: due }], settles(old))
@@ -75,13 +75,13 @@ describe('rows that are newer than who reads has been told', () => {
     const young = journal.deadLetters(undefined, 10).at(-1)!.id
     await commit([], settles(young))
     assertAlike(journal, model, ADDRESSES)
-    journal.settle()
-    holdUntil(reader => reader.unsettled().segments === 0)
-    assert.ok(journal.unsettled().segments > 0, 'it has not been told')
+    journal.materialize()
+    holdUntil(reader => reader.backlog().segments === 0)
+    assert.ok(journal.backlog().segments > 0, 'it has not been told')
     assertAlike(journal, model, ADDRESSES)
     assert.deepEqual(journal.ended('order', T0 + 1_000, 10), model.ended('order', T0 + 1_000, 10))
     journal.fingerprint('order', 'new', 'f')
-    assert.equal(journal.unsettled().segments, 0)
+    assert.equal(journal.backlog().segments, 0)
     assertAlike(journal, model, ADDRESSES)
   })
 })
@@ -93,10 +93,10 @@ describe('a commit on its way', () => {
     const landed = journal.append(made)
     holdUntil(reader => reader.position === 3)
     // A pause that is none: nothing of the commit may become rows yet.
-    journal.settle()
+    journal.materialize()
     assertAlike(journal, model, ADDRESSES)
     assert.equal([...journal.commits(0)].length, 1)
-    await assert.rejects(journal.append(made), /while that at 2 is on its way/)
+    await assert.rejects(journal.append(made), /while that at 2 is being written/)
     await landed
     await model.append(made)
     assertAlike(journal, model, ADDRESSES)
@@ -131,7 +131,7 @@ describe('a commit on its way', () => {
     journal = openForTest(path, { ownThread: true })
     assert.equal(journal.position, 1)
     assert.equal(journal.wasKilled, false)
-    assert.equal(journal.unsettled().segments, 0)
+    assert.equal(journal.backlog().segments, 0)
   })
 })
 
@@ -140,8 +140,8 @@ describe('a thread that writes', () => {
     journal.close()
     journal = openForTest(path, { ownThread: true, limits: { walPauseBytesMax: 1 } })
     for (let at = 0; at < 30; at++) await commit([{ address: `order/${at % 3}` }])
-    journal.settle()
-    while (journal.unsettled().segments > 0 || walSize(path) > 0)
+    journal.materialize()
+    while (journal.backlog().segments > 0 || walSize(path) > 0)
       await new Promise(resolve => setTimeout(resolve, 5))
     assertAlike(journal, model, ADDRESSES)
   })
@@ -152,7 +152,7 @@ describe('a thread that writes', () => {
     journal = openForTest(path, { ownThread: true, limits })
     for (let at = 0; at < 60; at++) {
       await commit([{ address: `order/${at}` }, { address: `order/${at % 7}` }])
-      assert.ok(journal.unsettled().segments <= 9, `${journal.unsettled().segments} are unsettled`)
+      assert.ok(journal.backlog().segments <= 9, `${journal.backlog().segments} are unsettled`)
     }
   })
 
@@ -163,7 +163,7 @@ describe('a thread that writes', () => {
     execFileSync(process.execPath, ['-e', DROP_A_TABLE, join(path, 'journal.db')], {
       cwd: new URL('../../../../', import.meta.url),
     })
-    journal.settle()
+    journal.materialize()
     const failed = /no such table/
     let made = maker.make([{ address: 'order/1' }])
     await assert.rejects(async () => {
@@ -195,7 +195,7 @@ describe('a thread that writes', () => {
     await assert.rejects(journal.append(maker.make([])), refusal('JournalFailed', /gone/))
     await assert.rejects(journal.compact(), refusal('JournalFailed', /gone/))
     assert.equal(journal.read('order/1')?.record.seq, 1, 'what was read before can be read')
-    journal.settle()
+    journal.materialize()
     journal.close()
     journal = openForTest(path)
     assert.ok(journal.position >= 1)
@@ -236,7 +236,7 @@ describe('a thread that writes several journals', () => {
         sides.map(async (side, index) => {
           const made = side.maker.make([{ address: ADDRESSES[(round + index) % ADDRESSES.length]! }])
           await Promise.all([side.journal.append(made), side.model.append(made)])
-          if (round % 5 === index) side.journal.settle()
+          if (round % 5 === index) side.journal.materialize()
           if (round % 7 === index)
             assert.equal(side.journal.fingerprint('order', `${round}`, side.name), side.name)
         }),
@@ -263,12 +263,12 @@ describe('a thread that writes several journals', () => {
     const append = ({ journal, maker }: (typeof sides)[number]) =>
       journal.append(maker.make([{ address: 'order/1', event }]))
     for (let round = 0; round < commits; round++) await Promise.all(sides.map(append))
-    const held = sides.reduce((sum, side) => sum + side.journal.unsettled().bytes, 0)
+    const held = sides.reduce((sum, side) => sum + side.journal.backlog().bytes, 0)
     // Of each what fills and what is being settled, a commit more than it may be.
     assert.ok(held <= 2 * (unsettledSharedBytesMax + sides.length * 2 * bytes), `${held} bytes`)
     for (const { journal } of sides.slice(1)) journal.close()
     for (let round = 0; round < commits; round++) await append(sides[0]!)
-    assert.ok(sides[0]!.journal.unsettled().bytes > unsettledSharedBytesMax, 'alone it shares with nobody')
+    assert.ok(sides[0]!.journal.backlog().bytes > unsettledSharedBytesMax, 'alone it shares with nobody')
     sides[0]!.journal.close()
     await shared.end()
   })

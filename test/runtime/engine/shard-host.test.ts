@@ -62,7 +62,7 @@ suite('a shard host', () => {
       onFailed: failed,
     })
     const kept: string[] = []
-    for (let n = 0; n < 500 && !warnings.includes('no room to settle the journal'); n++) {
+    for (let n = 0; n < 500 && !warnings.includes('no disk space to update the tables of the journal'); n++) {
       try {
         await runtime.actor(note, `k${n}`).send({ type: 'WRITE', text: `${n}`.repeat(2_000) })
         kept.push(`k${n}`)
@@ -73,7 +73,7 @@ suite('a shard host', () => {
       // A pause, in which it settles.
       await new Promise(resolve => setTimeout(resolve, 2))
     }
-    assert.ok(warnings.includes('no room to settle the journal'))
+    assert.ok(warnings.includes('no disk space to update the tables of the journal'))
     assert.ok(kept.length > 10)
     await runtime.stop()
 

@@ -1,6 +1,6 @@
 /** Everything that must hold once a run has come to rest. */
 import { verifyJournal } from '../../../runtime/engine/verify.js'
-import { owingAddresses } from '../../support/owing-pages.js'
+import { pendingWorkAddresses } from '../../support/pending-work-pages.js'
 import { checkCounters } from './counters.js'
 import type { Evidence, ShardEvidence } from './evidence.js'
 import { checkMoney } from './money.js'
@@ -26,8 +26,8 @@ export function checkAll(evidence: Evidence): void {
 /** Nothing is owed any more, and nothing was given up that should not be. */
 function checkRest({ journal, truth }: ShardEvidence, fail: Evidence['fail']): void {
   const all = Number.MAX_SAFE_INTEGER
-  const owing = owingAddresses(journal)
-  if (owing.length > 0) fail(`at rest, these still owe work: ${owing.join(', ')}`)
+  const pendingWork = pendingWorkAddresses(journal)
+  if (pendingWork.length > 0) fail(`at rest, these still owe work: ${pendingWork.join(', ')}`)
   if (journal.pending().length > 0) fail(`at rest, ${journal.pending().length} commands are pending`)
   for (const kind of ['timer', 'retry'] as const) {
     const due = journal.due(kind, Number.MAX_VALUE, all)

@@ -72,7 +72,7 @@ test('an old birth is folded again with the version of its record, by whoever fo
   )
   assert.throws(() => pinned(birth, { read: () => undefined }), {
     code: 'Unavailable',
-    message: /counter\/c: entry 1 is its birth and names no version, and no record/,
+    message: /counter\/c: entry 1 is its start and names no version, and no record/,
   })
 })
 

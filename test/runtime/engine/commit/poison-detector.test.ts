@@ -10,7 +10,7 @@ import { MemoryJournal } from '../../../../journal/index.js'
 import { Batch } from '../../../../runtime/engine/commit/batch.js'
 import type { BatchDeps } from '../../../../runtime/engine/commit/batch-deps.js'
 import { PoisonDetector } from '../../../../runtime/engine/commit/poison-detector.js'
-import { UnbornPoison } from '../../../../runtime/engine/commit/unborn-poison.js'
+import { PoisonLetters } from '../../../../runtime/engine/commit/poison-letters.js'
 import type { CommandSources } from '../../../../runtime/engine/inbox/command-sources.js'
 import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
@@ -316,18 +316,22 @@ suite('a command that was given up for an actor that was never born', () => {
   const poisoned: Command = { ...adds(1)[0]!, attempts: limits.poisonAttemptsMax }
   const giveUp = async (journal: MemoryJournal, bounds = limits) => {
     const careful = new PoisonDetector(true, [poisoned], bounds, journal)
-    assert.equal(sentAgain(journal, careful.unborn), 'applied')
+    assert.equal(sentAgain(journal, careful.poisonLetters), 'applied')
     const commit = careful.next(new Commits([poisoned], bounds).deps, nothing).batch.toCommit()
     assert.deepEqual(
       commit.deadLetters.map(({ command, error }) => [command.commandId, error.name]),
       [['add-0', 'Poisonous']],
     )
     await journal.append(commit)
-    return careful.unborn
+    return careful.poisonLetters
   }
-  const sentAgain = (journal: MemoryJournal, unborn: UnbornPoison, given: Partial<Command> = {}) => {
+  const sentAgain = (journal: MemoryJournal, poisonLetters: PoisonLetters, given: Partial<Command> = {}) => {
     const { attempts: _, ...command } = { ...poisoned, ...given } as Command
-    const batch = new Batch({ ...new Commits([], limits).deps, letter: id => journal.deadLetter(id), unborn })
+    const batch = new Batch({
+      ...new Commits([], limits).deps,
+      letter: id => journal.deadLetter(id),
+      poisonLetters,
+    })
     const delivery = { command, bytes: 1, settle: () => {} }
     batch.apply(command, delivery)
     assert.deepEqual(batch.toCommit().deadLetters, [])
@@ -337,8 +341,8 @@ suite('a command that was given up for an actor that was never born', () => {
 
   test('is known when it comes again, here and to whoever goes on, and others are not taken for it', async () => {
     const journal = new MemoryJournal()
-    const unborn = await giveUp(journal)
-    for (const known of [unborn, new UnbornPoison(journal, limits)]) {
+    const poisonLetters = await giveUp(journal)
+    for (const known of [poisonLetters, new PoisonLetters(journal, limits)]) {
       assert.equal(sentAgain(journal, known), 'StepFailed')
       assert.equal(sentAgain(journal, known, { commandId: 'another' }), 'applied')
       assert.equal(sentAgain(journal, known, { target: 'counter/d' }), 'applied')
@@ -347,8 +351,8 @@ suite('a command that was given up for an actor that was never born', () => {
 
   test('is nothing special any more once its letter is settled', async () => {
     const journal = new MemoryJournal()
-    const unborn = await giveUp(journal)
-    assert.equal(sentAgain(journal, unborn), 'StepFailed')
+    const poisonLetters = await giveUp(journal)
+    assert.equal(sentAgain(journal, poisonLetters), 'StepFailed')
     const [letter] = journal.deadLetters(undefined, 1)
     const { position } = journal
     await journal.append({
@@ -361,15 +365,15 @@ suite('a command that was given up for an actor that was never born', () => {
       deadLetters: [],
       settledLetters: [{ id: letter!.id, how: 'dropped' }],
     })
-    assert.equal(sentAgain(journal, unborn), 'applied')
+    assert.equal(sentAgain(journal, poisonLetters), 'applied')
   })
 
   test('among more letters than are read is looked for after a kill alone', async () => {
     const journal = new MemoryJournal()
     const few = { ...limits, lettersReadMax: 0 }
     await giveUp(journal, few)
-    const unborn = new UnbornPoison(journal, few)
-    assert.equal(unborn.refusal(adds(1)[0]!), undefined)
-    assert.equal(unborn.refusal({ ...adds(1)[0]!, attempts: 1 })?.code, 'StepFailed')
+    const poisonLetters = new PoisonLetters(journal, few)
+    assert.equal(poisonLetters.refusal(adds(1)[0]!), undefined)
+    assert.equal(poisonLetters.refusal({ ...adds(1)[0]!, attempts: 1 })?.code, 'StepFailed')
   })
 })

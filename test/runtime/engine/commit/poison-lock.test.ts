@@ -84,13 +84,13 @@ suite('shards that step with care in one process', () => {
     let woken = 0
     const wake = () => woken++
     for (const who of [one, other]) poisonLock.suspect(who)
-    assert.equal(poisonLock.mayGoOn(one, wake), true)
+    assert.equal(poisonLock.mayProceed(one, wake), true)
     poisonLock.take(one)
     assert.deepEqual(
-      [poisonLock.mayGoOn(one, wake), poisonLock.mayGoOn(other, wake), woken],
+      [poisonLock.mayProceed(one, wake), poisonLock.mayProceed(other, wake), woken],
       [true, false, 0],
     )
     poisonLock.over(one)
-    assert.deepEqual([poisonLock.mayGoOn(other, wake), woken], [true, 1])
+    assert.deepEqual([poisonLock.mayProceed(other, wake), woken], [true, 1])
   })
 })

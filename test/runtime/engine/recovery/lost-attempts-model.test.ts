@@ -109,7 +109,7 @@ class LazyProcess {
 
   constructor(shard: Shard, kept: readonly Loss[]) {
     this.#shard = shard
-    const owing = () => {
+    const pendingWork = () => {
       let after = ''
       return {
         next: (limit: number) => {
@@ -122,7 +122,7 @@ class LazyProcess {
         },
       }
     }
-    const journal = { position: shard.position, losses: () => kept, pending: () => [], owing }
+    const journal = { position: shard.position, losses: () => kept, pending: () => [], pendingWork }
     this.lostAttempts = new LostAttempts({ journal: journal as unknown as Journal, limits })
     this.#walk = new PendingWorkScan(this.lostAttempts, {
       journal: journal as unknown as Journal,
@@ -157,7 +157,7 @@ class LazyProcess {
 
   /** A turn; answers what the commit says of losses, if it does and becomes durable. */
   turn(isLost: boolean, ordered: (target: Address) => void): readonly Loss[] | undefined {
-    this.#walk.goOn(this.#orders.length === 0)
+    this.#walk.advance(this.#orders.length === 0)
     for (const order of this.#orders.splice(0)) {
       this.take(order)
       ordered(order.target)
@@ -205,19 +205,19 @@ class EagerProcess {
 }
 
 /** The command a touch stands for, to an actor whose attempts are as given; undefined where there is none. */
-function commandOf({ actor, what }: Touch, owing: ActorWork): Command | undefined {
+function commandOf({ actor, what }: Touch, pendingWork: ActorWork): Command | undefined {
   const target = ADDRESSES[actor]!
   if (what === 'POKE' || what === 'AGAIN')
-    return { kind: 'message', commandId: `c-${owing.record.seq}`, target, event: { type: what } }
+    return { kind: 'message', commandId: `c-${pendingWork.record.seq}`, target, event: { type: what } }
   const states = what === 'attempt' ? ['waiting', 'ready'] : ['ready', 'started']
-  for (const { id, epoch, tasks } of owing.record.invocations)
+  for (const { id, epoch, tasks } of pendingWork.record.invocations)
     for (const [task, { attempt, state }] of tasks.entries()) {
       if (
         !states.includes(state) ||
         (what === 'attempt' && state === 'ready' && !target.startsWith('single'))
       )
         continue
-      const token = { actor: target, incarnation: owing.record.incarnation, id, epoch, task, attempt }
+      const token = { actor: target, incarnation: pendingWork.record.incarnation, id, epoch, task, attempt }
       const envelope = { commandId: 'c', sender: target, target }
       if (what === 'attempt') return { ...envelope, kind: 'operator', order: { type: 'attempt', token } }
       const error = { name: 'Error', message: 'no' }

@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import type { ActorEvent } from '../../../../actors/command.js'
 import { payloadHash } from '../../../../actors/digest.js'
 import { IdConflictError, StepFailedError } from '../../../../actors/errors.js'
-import { payloadOf } from '../../../../runtime/engine/step/recent-commands.js'
+import { commandHash } from '../../../../runtime/engine/step/recent-commands.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { deadLetters, engineWorld, historyOf } from '../../../support/engine-world.js'
@@ -141,7 +141,7 @@ suite('the window of ids', () => {
 
 test('what a message asks for has the hash that journals know, whether it was met before or not', () => {
   const of = (event: ActorEvent, delayMs?: number) =>
-    payloadOf({
+    commandHash({
       kind: 'message',
       commandId: 'c',
       target: 'counter/c',

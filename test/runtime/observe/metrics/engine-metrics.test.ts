@@ -149,7 +149,7 @@ test('what is on its way is seen while it is', async t => {
   finish()
   await runtime.actor(stuck, 'b').waitFor(snapshot => snapshot.matches('packed'))
   await host.whenIdle()
-  journal.settle()
+  journal.materialize()
   while ((await age()) !== 0) await sleep(1)
 })
 

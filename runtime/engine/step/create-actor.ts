@@ -8,10 +8,10 @@ import { NotBornError } from '../../../actors/errors.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
 import { isOrderFromOutside } from './apply-order.js'
-import type { Birth } from './draft.js'
+import type { Creation } from './draft.js'
 
 /** Id of the start command that is applied before a message to a new actor. */
-export function birthIdOf(commandId: string): string {
+export function implicitStartIdOf(commandId: string): string {
   return `${commandId}.start`
 }
 
@@ -19,7 +19,10 @@ export function birthIdOf(commandId: string): string {
  * The start command to apply before this one, whose target does not exist. Undefined when the command must be
  * refused.
  */
-export function birthFor(command: Command, deps: Pick<StepDeps, 'bindings'>): StartCommand | undefined {
+export function implicitStartFor(
+  command: Command,
+  deps: Pick<StepDeps, 'bindings'>,
+): StartCommand | undefined {
   if (command.kind !== 'message' || parentOf(command.target) !== undefined) return undefined
   const { type, key } = idOf(command.target)
   if (!deps.bindings.has(type)) return undefined
@@ -29,7 +32,7 @@ export function birthFor(command: Command, deps: Pick<StepDeps, 'bindings'>): St
   const { target, sender, at, trace } = command
   return {
     kind: 'start',
-    commandId: birthIdOf(command.commandId),
+    commandId: implicitStartIdOf(command.commandId),
     target,
     input,
     ...(sender === undefined ? {} : { sender }),
@@ -39,7 +42,11 @@ export function birthFor(command: Command, deps: Pick<StepDeps, 'bindings'>): St
 }
 
 /** @param before the ended actor that a start replaces */
-export function rootBirth(command: Command, deps: StepDeps, before?: ActorInstance): Birth | Application {
+export function rootCreation(
+  command: Command,
+  deps: StepDeps,
+  before?: ActorInstance,
+): Creation | Application {
   if (command.kind === 'start') {
     const { type, key } = idOf(command.target)
     const version = command.version ?? deps.bindings.current(type).version
@@ -60,11 +67,11 @@ export function rootBirth(command: Command, deps: StepDeps, before?: ActorInstan
   return { kind: 'dropped' }
 }
 
-export function childBirth(
+export function childCreation(
   before: ActorInstance | undefined,
   command: OperatorCommand,
   deps: StepDeps,
-): Birth {
+): Creation {
   const order = command.order as Extract<OperatorCommand['order'], { type: 'spawn' }>
   const { type } = idOf(command.target)
   return {

@@ -1,39 +1,39 @@
 /**
- * What is durable and, as far as who reads has been told, not in rows yet: the memTable that fills with each
- * commit, and those before it that the writer has still to settle.
+ * The reading side's memtables: the active one, which receives commits, and older ones that the writer has not yet
+ * reported as materialized.
  *
- * Invariant: it may lag behind the rows, never run ahead of them: an actor in it hides its row, whether that is
- * older or the same already.
+ * Invariant: a memtable is dropped only after it is materialized. Until then each actor in it shadows its row, which is
+ * older or equal.
  */
 
 import type { Address } from '../../actors/address.js'
-import type { DueActor, KeptLetter, Unsettled as Load } from '../../actors/journal.js'
+import type { DueActor, JournalBacklog, KeptLetter } from '../../actors/journal.js'
 import type { PackedSegment, SegmentContents } from '../segment/segment.js'
 import { keptSnapshots } from '../snapshots.js'
 import type { ActorTable } from './actor-table.js'
 import { DueHeap } from './due-heap.js'
+import type { MaterializedStates } from './materialized-states.js'
 import {
   type EntryPlace,
   type KeptRecord,
   MemTable,
+  type MemTableActor,
   type StatesBefore,
-  type UnsettledActor,
 } from './mem-table.js'
-import type { SettledStates } from './settled-states.js'
 
 export type DueKind = 'timer' | 'retry'
 
-export class Unsettled {
-  /** Older first; the last one fills. */
-  #memTables: readonly VisibleGeneration[]
+export class MemTables {
+  /** Oldest first; the last one is active. */
+  #memTables: readonly IndexedMemTable[]
   readonly #before: StatesBefore
 
   readonly #rows: Pick<ActorTable, 'lettersOf'>
 
-  constructor(states: SettledStates, rows: Pick<ActorTable, 'lettersOf'>) {
+  constructor(states: MaterializedStates, rows: Pick<ActorTable, 'lettersOf'>) {
     this.#rows = rows
-    this.#before = { older: address => this.find(address), settled: address => states.find(address) }
-    this.#memTables = [new VisibleGeneration(this.#before)]
+    this.#before = { older: address => this.find(address), materialized: address => states.find(address) }
+    this.#memTables = [new IndexedMemTable(this.#before)]
   }
 
   add(segment: PackedSegment, contents: SegmentContents): void {
@@ -45,14 +45,14 @@ export class Unsettled {
     for (const id of this.#rows.lettersOf(roots)) current.settledLetters.add(id)
   }
 
-  /** The writer settles what there is from here on as one: what comes is apart from it. */
+  /** Starts a new active memtable, because the writer has begun to materialize the current one. */
   close(): void {
-    const next = new VisibleGeneration(this.#before)
+    const next = new IndexedMemTable(this.#before)
     this.#current.newer = next
     this.#memTables = [...this.#memTables, next]
   }
 
-  /** All up to the commit of that number is in rows. */
+  /** Drops the memtables that are materialized, up to commit number `upTo`. */
   drop(upTo: number): void {
     this.#memTables = this.#memTables.filter(
       (memTable, index) =>
@@ -64,18 +64,18 @@ export class Unsettled {
     return this.#first === undefined
   }
 
-  /** Number of the oldest commit here; what is of commits before it is in rows. */
+  /** Number of the oldest commit here. All earlier commits are materialized. */
   get firstNumber(): number {
     return this.#first?.number ?? Number.MAX_SAFE_INTEGER
   }
 
-  /** Of states that the memTable that fills holds besides its commits. */
+  /** Size of the full states that the active memtable keeps for patched records. */
   get statesBytes(): number {
     return this.#current.statesBytes
   }
 
-  /** How much it is, and since when. */
-  load(): Load {
+  /** Size of the memtables, and the time of their oldest commit. */
+  load(): JournalBacklog {
     return {
       segments: this.#memTables.reduce((sum, memTable) => sum + memTable.segments.length, 0),
       bytes: this.#memTables.reduce((sum, memTable) => sum + memTable.bytes, 0),
@@ -83,8 +83,8 @@ export class Unsettled {
     }
   }
 
-  /** The actor as its last commit left it. */
-  find(address: Address): UnsettledActor | undefined {
+  /** The newest version of an actor. */
+  find(address: Address): MemTableActor | undefined {
     for (let at = this.#memTables.length - 1; at >= 0; at--) {
       const memTable = this.#memTables[at]!
       const actor = memTable.get(address)
@@ -98,7 +98,10 @@ export class Unsettled {
     return this.find(address) !== undefined || this.isRemoved(address)
   }
 
-  /** Whether the rows at that address are to be ignored, because their actor was removed. A new actor may have the address. */
+  /**
+   * Whether the rows at that address are to be ignored, because their actor was removed. A new actor may have the
+   * address.
+   */
   isRemoved(address: Address): boolean {
     for (const memTable of this.#memTables) if (memTable.removes(address)) return true
     return false
@@ -132,8 +135,8 @@ export class Unsettled {
     )
   }
 
-  /** Every actor here, as its last commit left it. */
-  *actors(): IterableIterator<UnsettledActor> {
+  /** The newest version of each actor. */
+  *actors(): IterableIterator<MemTableActor> {
     for (const memTable of this.#memTables)
       for (const actor of memTable.actors.values()) if (this.find(actor.address) === actor) yield actor
   }
@@ -142,19 +145,19 @@ export class Unsettled {
     return this.#sinceRemoval(address).flatMap(memTable => memTable.get(address)?.entries() ?? [])
   }
 
-  /** Its records that are to be kept, as far as they are here, oldest first. */
+  /** The actor's snapshots in the memtables, oldest first. */
   snapshotsOf(address: Address): readonly KeptRecord[] {
     return keptSnapshots(
       this.#sinceRemoval(address).flatMap(memTable => memTable.get(address)?.snapshots ?? []),
     )
   }
 
-  /** Letters that came, oldest first, settled since or not. */
+  /** Oldest first, including letters that were since redriven or dropped. */
   deadLetters(): readonly KeptLetter[] {
     return this.#memTables.flatMap(memTable => [...memTable.deadLetters.values()])
   }
 
-  /** A letter that came, settled since or not. */
+  /** Also finds a letter that was since redriven or dropped. */
   deadLetter(id: string): KeptLetter | undefined {
     for (const { deadLetters } of this.#memTables) {
       const letter = deadLetters.get(id)
@@ -163,12 +166,12 @@ export class Unsettled {
     return undefined
   }
 
-  /** Whether a letter, here or in rows, is gone. */
-  isLetterSettled(id: string): boolean {
+  /** Whether a commit here has redriven or dropped the letter, which may be in the table. */
+  isLetterRemoved(id: string): boolean {
     return this.#memTables.some(memTable => memTable.settledLetters.has(id))
   }
 
-  /** Ids of letters, here or in rows, that are gone. */
+  /** Ids of the letters that commits here have redriven or dropped. */
   settledLetters(): ReadonlySet<string> {
     return new Set(this.#memTables.flatMap(memTable => [...memTable.settledLetters]))
   }
@@ -187,7 +190,7 @@ export class Unsettled {
     return this.#memTables.flatMap(memTable => memTable.due[kind].upTo(until, limit))
   }
 
-  get #current(): VisibleGeneration {
+  get #current(): IndexedMemTable {
     return this.#memTables.at(-1)!
   }
 
@@ -196,11 +199,11 @@ export class Unsettled {
   }
 }
 
-/** A memTable, and who of it is due. */
-class VisibleGeneration extends MemTable {
+/** A memtable with indexes of due timers and retries. */
+class IndexedMemTable extends MemTable {
   readonly due: Record<DueKind, DueHeap>
-  /** The memTable after this one; an actor in it is no longer as it is here. */
-  newer: VisibleGeneration | undefined
+  /** The next memtable, whose actors shadow those in this one. */
+  newer: IndexedMemTable | undefined
 
   constructor(before: StatesBefore) {
     super(before)
@@ -218,7 +221,7 @@ class VisibleGeneration extends MemTable {
     }
   }
 
-  #newest(address: Address): UnsettledActor | undefined {
+  #newest(address: Address): MemTableActor | undefined {
     for (let later = this.newer; later !== undefined; later = later.newer)
       if (later.actors.has(address) || later.removes(address)) return undefined
     return this.get(address)

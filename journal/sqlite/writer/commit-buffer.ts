@@ -1,35 +1,37 @@
 /**
- * Commits that are durable elsewhere and nobody waits for, held to be written together: of what a run of them says of one
- * actor only the last becomes a row. Bounded, in commits, bytes and time.
+ * Buffers commits that are already durable in the log, to write them together: only each actor's last record then
+ * becomes a row. Bounded in commits, bytes and time.
  *
- * The first run of a journal is cut short, of each journal at another place, so that those of one process are written
- * in turn and not all at once.
+ * The first interval is shortened by a different amount for each journal, which staggers the writes of one process.
  */
 import type { Limits } from '../../../actors/limits.js'
-import type { JournalPlace } from '../../journal-place.js'
+import type { JournalMetadata } from '../../journal-metadata.js'
 import type { PackedSegment } from '../../segment/segment.js'
-import type { CommitOrder } from './messages.js'
+import type { CommitRequest } from './messages.js'
 
-type HeldLimits = Pick<Limits, 'copyHeldCommitsMax' | 'copyHeldBytesMax' | 'copyHeldMs' | 'copyHeldInPauseMs'>
+type BufferLimits = Pick<
+  Limits,
+  'copyHeldCommitsMax' | 'copyHeldBytesMax' | 'copyHeldMs' | 'copyHeldInPauseMs'
+>
 
-/** Multiples of it, without what is before the point, are as far apart as can be, however many there are. */
+/** The fractional parts of its multiples are evenly spread, for any number of journals. */
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2
 
-export class HeldCommits {
-  readonly #limits: HeldLimits
+export class CommitBuffer {
+  readonly #limits: BufferLimits
   readonly #due: () => void
   #segments: PackedSegment[] = []
-  #place: JournalPlace | undefined
+  #metadata: JournalMetadata | undefined
   #bytes = 0
   #ms: number
   #timer: NodeJS.Timeout | undefined
   #isHastened = false
 
   /**
-   * @param turn how many journals the same thread wrote before
-   * @param due called when the first has waited for as long as it may
+   * @param turn the number of journals opened earlier on the same thread
+   * @param due called when the oldest commit has waited for the maximum time
    */
-  constructor(limits: HeldLimits, turn: number, due: () => void) {
+  constructor(limits: BufferLimits, turn: number, due: () => void) {
     this.#limits = limits
     this.#due = due
     this.#ms = limits.copyHeldMs * ((turn * GOLDEN_RATIO) % 1 || 1)
@@ -44,32 +46,32 @@ export class HeldCommits {
     return this.#segments.length >= copyHeldCommitsMax || this.#bytes >= copyHeldBytesMax
   }
 
-  add(segment: PackedSegment, place: JournalPlace | undefined): void {
+  add(segment: PackedSegment, metadata: JournalMetadata | undefined): void {
     this.#segments.push(segment)
     this.#bytes += segment.entries.length + segment.records.length
-    this.#place = place ?? this.#place
+    this.#metadata = metadata ?? this.#metadata
     if (this.#timer !== undefined) return
     this.#wait(this.#ms)
     this.#ms = this.#limits.copyHeldMs
   }
 
-  /** Nothing more seems to come: what is held need not wait long for others. */
+  /** Shortens the wait when the journal is idle. */
   hasten(): void {
     if (this.#isHastened || this.isEmpty) return
     this.#isHastened = true
     this.#wait(this.#limits.copyHeldInPauseMs)
   }
 
-  /** All of them, to be sent. */
-  take(asRows: boolean): CommitOrder {
+  /** Empties the buffer into one request for the writer thread. */
+  take(asRows: boolean): CommitRequest {
     clearTimeout(this.#timer)
     this.#timer = undefined
     this.#isHastened = false
-    const order = commitOrder(this.#segments, this.#place, { mayWait: true, asRows })
+    const request = commitRequest(this.#segments, this.#metadata, { mayWait: true, asRows })
     this.#segments = []
-    this.#place = undefined
+    this.#metadata = undefined
     this.#bytes = 0
-    return order
+    return request
   }
 
   #wait(ms: number): void {
@@ -79,12 +81,12 @@ export class HeldCommits {
   }
 }
 
-/** With a copy of the bytes, which may be given away for good: those here are read from for as long as they are unsettled. */
-export function commitOrder(
+/** Copies the bytes so that they can be transferred: the memtables still read the originals. */
+export function commitRequest(
   segments: readonly PackedSegment[],
-  place: JournalPlace | undefined,
-  how: Pick<CommitOrder, 'mayWait' | 'asRows'>,
-): CommitOrder {
+  metadata: JournalMetadata | undefined,
+  how: Pick<CommitRequest, 'mayWait' | 'asRows'>,
+): CommitRequest {
   const total = segments.reduce((sum, { entries, records }) => sum + entries.length + records.length, 0)
   const bytes = Buffer.allocUnsafeSlow(total)
   let at = 0
@@ -93,5 +95,5 @@ export function commitOrder(
     at += records.copy(bytes, at)
     return { ...rest, entriesBytes: entries.length, recordsBytes: records.length }
   })
-  return { kind: 'commit', segments: sent, bytes, place, ...how }
+  return { kind: 'commit', segments: sent, bytes, metadata, ...how }
 }

@@ -1,12 +1,12 @@
-/** Writing in the thread that asks: everything is done, and told, before a call returns. */
+/** Writes in the calling thread. Each call finishes and reports before it returns. */
 import { isJournalFull } from '../../../actors/errors.js'
-import type { JournalPlace } from '../../journal-place.js'
+import type { JournalMetadata } from '../../journal-metadata.js'
 import type { PackedSegment } from '../../segment/segment.js'
 import { translating } from '../database.js'
-import type { MaintenanceTask, Writing } from './orders.js'
+import type { JournalWriter, MaintenanceTask } from './journal-writer.js'
 import { Writer, type WriterDeps } from './writer.js'
 
-export class DirectWriting implements Writing {
+export class DirectWriter implements JournalWriter {
   readonly #journal: string
   readonly #writer: Writer
 
@@ -15,16 +15,16 @@ export class DirectWriting implements Writing {
     this.#writer = new Writer(deps)
   }
 
-  commit(segment: PackedSegment, place: JournalPlace | undefined): void {
-    this.#do(() => this.#writer.commit([segment], place))
+  commit(segment: PackedSegment, metadata: JournalMetadata | undefined): void {
+    this.#do(() => this.#writer.commit([segment], metadata))
   }
 
-  /** Nothing waits. */
+  /** Nothing is buffered. */
   write(): void {}
 
-  settle(): void {
+  materialize(): void {
     this.#do(() => {
-      this.#writer.settle()
+      this.#writer.materialize()
       while (this.#writer.work());
     })
   }

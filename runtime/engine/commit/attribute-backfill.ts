@@ -1,8 +1,8 @@
 /**
- * Enters actors at rest into the index of attributes, which their definition named, or named otherwise, after they were last
- * stepped. In the background, a few at a time; how far it has come is kept, and it goes on from there after a restart.
+ * Backfills the attribute index for actors that have not been stepped since their definition's attributes changed. Runs
+ * in the background in small pages. Progress is stored, so it resumes after a restart.
  *
- * It begins once all is in rows that was committed before it: who is stepped from then on says himself what he is found by.
+ * It starts once all earlier commits are materialized. Actors stepped after that get their attributes in the step.
  */
 import type { Address } from '../../../actors/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/attributes.js'
@@ -14,31 +14,31 @@ import { runDeterministically } from '../../../machines/index.js'
 import type { ShardHostOptions } from '../shard-host-options.js'
 import { revive, snapshotOf } from '../step/actor-instance.js'
 
-type WalkDeps = Pick<
+type BackfillDeps = Pick<
   ShardHostOptions,
   'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'format' | 'time'
 >
 
-/** Looked at in one go: a millisecond or two. */
+/** Actors per page: 1–2 ms of work. */
 const ACTORS = 64
-/** Between two goes: commands have most of the time. */
-const REST_MS = 5
-/** Between two looks whether it can begin, at the most. */
+/** Pause between pages, which leaves most of the time to commands. */
+const PAUSE_MS = 5
+/** Longest interval between checks whether the backfill can start. */
 const WAIT_MS_MAX = 60_000
-/** The format with which steps say what an actor is found by. */
+/** The first format in which steps record attributes. */
 const FORMAT = 3
 
-export class AttributeWalk {
-  readonly #deps: WalkDeps
+export class AttributeBackfill {
+  readonly #deps: BackfillDeps
   readonly #since: number
-  /** What is still to be done. */
+  /** Definitions still to backfill. */
   #left: readonly Behaviour[]
-  #place: AttributesEntered | undefined
+  #progress: AttributesEntered | undefined
   #failed = 0
   #waitMs = 0
   #cancel: (() => void) | undefined
 
-  constructor(deps: WalkDeps) {
+  constructor(deps: BackfillDeps) {
     this.#deps = deps
     this.#since = deps.clock.now()
     this.#left = deps.bindings.all.filter(one => {
@@ -57,21 +57,21 @@ export class AttributeWalk {
   #next(): void {
     const [behaviour] = this.#left
     if (behaviour === undefined) return
-    this.#place = this.#deps.journal.attributesEntered(behaviour.type, behaviour.version)
+    this.#progress = this.#deps.journal.attributesEntered(behaviour.type, behaviour.version)
     this.#failed = 0
     this.#waitMs = this.#deps.limits.settleAfterMs
     this.#later(this.#waitMs)
   }
 
   #later(delayMs: number): void {
-    this.#cancel = this.#deps.clock.after(delayMs, () => this.#goOn())
+    this.#cancel = this.#deps.clock.after(delayMs, () => this.#advance())
   }
 
-  #goOn(): void {
+  #advance(): void {
     const [behaviour] = this.#left
     if (behaviour === undefined) return
     const { journal, format = () => CURRENT_FORMAT } = this.#deps
-    const { since } = journal.unsettled()
+    const { since } = journal.backlog()
     if (format() < FORMAT || (since !== undefined && since <= this.#since)) {
       this.#waitMs = Math.min(WAIT_MS_MAX, 2 * this.#waitMs)
       return this.#later(this.#waitMs)
@@ -79,15 +79,15 @@ export class AttributeWalk {
     if (this.#enter(behaviour)) {
       this.#left = this.#left.slice(1)
       this.#next()
-    } else this.#later(REST_MS)
+    } else this.#later(PAUSE_MS)
   }
 
-  /** Enters the next actors. Answers whether that were all. */
+  /** Indexes the next page. Returns true if it was the last. */
   #enter(behaviour: Behaviour): boolean {
     const { journal } = this.#deps
     const { type, version } = behaviour
     const by = behaviour.attributes!.fingerprint
-    const after = this.#place?.by === by ? this.#place.to : undefined
+    const after = this.#progress?.by === by ? this.#progress.to : undefined
     const page = journal.list({
       roots: true,
       type,
@@ -101,8 +101,8 @@ export class AttributeWalk {
       const attributes = this.#attributesOf(address, behaviour)
       return attributes === undefined ? [] : [{ address, seq, attributes }]
     })
-    journal.enterAttributes({ type, version, from: this.#place, entered, actors })
-    this.#place = entered
+    journal.enterAttributes({ type, version, from: this.#progress, entered, actors })
+    this.#progress = entered
     return isEnd
   }
 
@@ -113,13 +113,15 @@ export class AttributeWalk {
       if (stored === undefined || stored.stale !== undefined) return undefined
       const { record } = stored
       const snapshot = snapshotOf(revive(record, bindings.of(record)))
-      const said = runDeterministically({ at: record.at, seed: 0 }, () => behaviour.attributes!.of(snapshot))
-      return storedAttributes(said, limits)
+      const computed = runDeterministically({ at: record.at, seed: 0 }, () =>
+        behaviour.attributes!.of(snapshot),
+      )
+      return storedAttributes(computed, limits)
     } catch (error) {
       if (this.#failed++ === 0)
         logger.warn(
           { actor: address, error: toErrorValue(error) },
-          'what an actor is searched by cannot be told: it is not found by that',
+          'the attributes of an actor could not be computed: searches by attribute may miss it',
         )
       return undefined
     }

@@ -1,8 +1,8 @@
 /** All that a journal says of who owes work, read in pages of a size. */
 import type { Journal, StoredRecord } from '../../actors/journal.js'
 
-export function owingPages(journal: Pick<Journal, 'owing'>, size = 100): StoredRecord[][] {
-  const cursor = journal.owing()
+export function pendingWorkPages(journal: Pick<Journal, 'pendingWork'>, size = 100): StoredRecord[][] {
+  const cursor = journal.pendingWork()
   const pages: StoredRecord[][] = []
   for (;;) {
     const page = cursor.next(size)
@@ -11,8 +11,8 @@ export function owingPages(journal: Pick<Journal, 'owing'>, size = 100): StoredR
   }
 }
 
-export function owingAddresses(journal: Pick<Journal, 'owing'>): string[] {
-  return owingPages(journal)
+export function pendingWorkAddresses(journal: Pick<Journal, 'pendingWork'>): string[] {
+  return pendingWorkPages(journal)
     .flat()
     .map(({ record }) => record.address)
 }

@@ -1,25 +1,24 @@
 /**
- * The commands that were given up and whose actors were never born. An actor remembers what it was sent; of these a dead
- * letter is all there is. Whoever waited for one and lost its answer with the process sends it again under its id: that
- * one is known by the letter, as long as nobody settles it, and kills nobody.
+ * Recognizes poison commands whose actors were never created. An existing actor remembers its commands, but for these
+ * only a dead letter exists. A client that lost its reply in the crash resends the command with the same id. As long as
+ * the letter exists, that command is refused instead of killing the process again.
  *
- * Where more letters lie about than `lettersReadMax`, they are read after a kill alone.
+ * If there are more than `lettersReadMax` dead letters, they are searched only after a kill.
  */
 import type { Command } from '../../../actors/command.js'
 import type { StepFailedError } from '../../../actors/errors.js'
 import type { Journal, KeptLetter } from '../../../actors/journal.js'
 import type { Limits } from '../../../actors/limits.js'
 import { stepFailed } from '../../../actors/restored-error.js'
-import { payloadOf } from '../step/recent-commands.js'
+import { commandHash } from '../step/recent-commands.js'
 import { isPoisonous } from './letters.js'
 
-/** Where its letters are. */
 export type LettersRead = Pick<Journal, 'countDeadLetters' | 'deadLetter' | 'deadLetters'>
 
-export class UnbornPoison {
+export class PoisonLetters {
   readonly #journal: LettersRead
   readonly #limits: Limits
-  /** Ids of letters. */
+  /** Dead letter ids by `keyOf` their command. */
   #known: ReadonlyMap<string, string> | undefined
   #isWhole = false
 
@@ -28,12 +27,12 @@ export class UnbornPoison {
     this.#limits = limits
   }
 
-  /** One more was given up: its letter is found once it is durable. */
+  /** Clears the cache after a command was abandoned. Its letter is found once it is durable. */
   forget(): void {
     this.#known = undefined
   }
 
-  /** What to answer a command whose actor is not born; undefined when it was not given up. */
+  /** The error for a known poison command whose actor does not exist; otherwise undefined. */
   refusal(command: Command): StepFailedError | undefined {
     const known = this.#read(command.attempts !== undefined)
     if (known.size === 0 || command.sender !== undefined || command.redriven !== undefined) return undefined
@@ -61,5 +60,5 @@ export class UnbornPoison {
 }
 
 function keyOf(command: Command): string {
-  return `${command.target} ${command.commandId} ${payloadOf(command)}`
+  return `${command.target} ${command.commandId} ${commandHash(command)}`
 }

@@ -1,25 +1,25 @@
 /**
- * What a journal keeps of commits beside entries and records, each part until a commit says it anew: where it stands
- * among the streams of a cluster (in the log, and in each of its shard's inboxes), and what attempts were lost.
+ * Metadata that a journal keeps beside entries and records: its position in the cluster's log, the consumed offsets of
+ * the shard's inboxes, and lost attempts. Each field keeps its value until a commit replaces it.
  */
 import type { Commit, InboxPosition, Loss } from '../actors/commit.js'
 import type { LogPosition } from '../actors/journal.js'
 
-export interface JournalPlace {
+export interface JournalMetadata {
   readonly log: LogPosition | undefined
   readonly taken: readonly InboxPosition[]
   readonly losses: readonly Loss[]
 }
 
-/** Of a journal that was never in a cluster, and of which no process was lost. */
-export const nowhere: JournalPlace = { log: undefined, taken: [], losses: [] }
+/** For a journal that was never in a cluster and has no lost attempts. */
+export const emptyMetadata: JournalMetadata = { log: undefined, taken: [], losses: [] }
 
-/** The place after one commit more; the same one when that says nothing of it. */
-export function placeAfter(
-  before: JournalPlace,
+/** The metadata after a commit. Returns `before` itself if the commit changes none of it. */
+export function metadataAfter(
+  before: JournalMetadata,
   { taken = [], losses }: Pick<Commit, 'taken' | 'losses'>,
   log: LogPosition | undefined,
-): JournalPlace {
+): JournalMetadata {
   if (log === undefined && taken.length === 0 && losses === undefined) return before
   const moved = new Map(before.taken.map(one => [one.inbox, one]))
   for (const one of taken) moved.set(one.inbox, one)

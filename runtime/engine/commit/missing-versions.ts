@@ -1,7 +1,6 @@
 /**
- * Commands that an earlier process left pending for actors whose version this runtime was not given. They are
- * neither stepped nor lost: each commit carries them on, until a runtime comes that has the version. An ask
- * is not held: its asker is told at once.
+ * Sets aside pending commands for actors whose version is not registered in this runtime. Every commit carries them
+ * forward until a runtime with that version starts. Asks are not set aside: their senders get an error immediately.
  */
 import { idOf } from '../../../actors/address.js'
 import type { Command } from '../../../actors/command.js'
@@ -9,17 +8,17 @@ import type { Journal } from '../../../actors/journal.js'
 import type { ShardHostOptions } from '../shard-host-options.js'
 import type { Bindings } from '../step/bindings.js'
 
-export interface SortedPending {
-  /** What can be stepped, in order. */
+export interface PartitionedPending {
+  /** Commands that can be stepped, in order. */
   readonly pending: readonly Command[]
   readonly held: readonly Command[]
 }
 
-export function sortPending({
+export function partitionPending({
   journal,
   bindings,
   logger,
-}: Pick<ShardHostOptions, 'journal' | 'bindings' | 'logger'>): SortedPending {
+}: Pick<ShardHostOptions, 'journal' | 'bindings' | 'logger'>): PartitionedPending {
   const pending: Command[] = []
   const held: Command[] = []
   for (const command of journal.pending())
@@ -40,7 +39,7 @@ function versionOf(command: Command, journal: Journal): string | undefined {
   try {
     return journal.read(command.target)?.record.version
   } catch {
-    // Damaged: whoever steps it finds that out, and says so.
+    // The record is damaged, which the step will report.
     return undefined
   }
 }

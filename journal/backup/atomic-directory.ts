@@ -1,8 +1,8 @@
 /**
- * A directory that is there whole or not at all: filled under another name beside it, renamed last.
+ * Creates a directory atomically: it is filled under a temporary name and then renamed.
  *
- * Invariant: whatever fails on the way leaves nothing. Only a process that is killed leaves `….unfinished`, which
- * nobody takes for the thing itself.
+ * Invariant: a failure leaves nothing behind. Only a killed process leaves `<name>.unfinished`, which is never used as
+ * the result.
  */
 import { mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
@@ -12,7 +12,7 @@ import { assertNotHeld } from '../files/hold.js'
 import { translated } from '../sqlite/database.js'
 
 /** @throws SetupError `DirectoryHeld`, `DirectoryNotEmpty`, `DirectoryUnwritable`; whatever `fill` throws. */
-export async function wholeDirectory<Filled>(
+export async function atomicDirectory<Filled>(
   directory: string,
   fill: (unfinished: string) => Promise<Filled>,
 ): Promise<Filled> {
@@ -24,7 +24,7 @@ export async function wholeDirectory<Filled>(
   try {
     const filled = await fill(unfinished)
     syncDirectory(journalFiles(unfinished).journal)
-    // Again: time has passed, and a runtime may have begun there.
+    // Checked again: a runtime may have started there meanwhile.
     assertFree(target)
     rmSync(target, { recursive: true, force: true })
     renameSync(unfinished, target)
@@ -44,13 +44,13 @@ function begin(unfinished: string): void {
       throw translated(error, journalFiles(unfinished).journal)
     throw new SetupError(
       'DirectoryNotEmpty',
-      `${unfinished} is there: either someone is at work on it now, or was killed in it; then remove it`,
+      `${unfinished} exists: another process is writing it, or was killed while doing so; in that case remove it`,
       { directory: unfinished },
     )
   }
 }
 
-/** It does not exist, or is an empty directory that can be replaced. */
+/** The target must be absent, or an empty directory that can be replaced. */
 function assertFree(target: string): void {
   const stat = statSync(target, { throwIfNoEntry: false })
   if (stat === undefined) return

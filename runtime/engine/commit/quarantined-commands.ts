@@ -1,6 +1,6 @@
 /**
- * What a quarantined actor refuses and nobody waits for is held back in its record. Whoever waits is told; what there is
- * no room for is refused like any command that is one too many, and ends as a dead letter.
+ * Handles commands that a quarantined actor refuses. A sender that waits gets the refusal; other commands are held in
+ * the actor's record. If the record is full, they are refused and become dead letters.
  */
 import type { Address } from '../../../actors/address.js'
 import type { Command } from '../../../actors/command.js'
@@ -12,36 +12,36 @@ import { isToHold } from '../step/quarantine.js'
 
 type Refused = Extract<Application, { kind: 'refused' }>
 
-interface Place {
+interface StepAccess {
   before(of: Address): ActorInstance | undefined
   deps(): StepDeps
 }
 
 /**
- * The entry that holds a command, in place of its refusal; anything else as it is.
- * @param isHeard whether somebody waits for what comes of the command.
+ * Replaces a quarantine refusal with an entry that holds the command. Returns other results unchanged.
+ * @param expectsReply whether the sender waits for the result.
  */
-export function heldBack(
+export function holdIfQuarantined(
   application: Application,
   command: Command,
-  isHeard: boolean,
-  place: Place,
+  expectsReply: boolean,
+  access: StepAccess,
 ): Application {
   if (application.kind !== 'refused' || !(application.error instanceof QuarantinedError)) return application
-  const before = place.before(command.target)
-  const deps = place.deps()
-  if (before === undefined || !isToHold(before, command, isHeard, deps.limits)) return application
+  const before = access.before(command.target)
+  const deps = access.deps()
+  if (before === undefined || !isToHold(before, command, expectsReply, deps.limits)) return application
   try {
     return holdCommand(before, command, deps)
   } catch {
-    // The record has no room for it.
+    // The record would be too large.
     return application
   }
 }
 
 /**
- * Whether what was refused needs no letter: one holds it, or it is a question to a quarantined actor, whose asker is
- * told and goes on.
+ * Whether a refused command needs no dead letter: it has one already, or it is an ask to a quarantined actor, whose
+ * sender gets the error and continues.
  */
 export function isKept(command: Command, { isKept, error }: Refused): boolean {
   if (isKept === true) return true

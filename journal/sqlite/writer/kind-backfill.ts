@@ -1,6 +1,6 @@
 /**
- * Gives rows that an earlier release wrote their kind, some at a time: until then lists look at each actor. How far it has
- * come is written with them, so that it goes on after a crash, and in a backup.
+ * Assigns kinds to rows written by an earlier release, in batches. Until it finishes, lists scan every actor. Progress
+ * is stored with each batch, so it resumes after a crash or restore.
  */
 import type { Address } from '../../../actors/address.js'
 import { isRetrying } from '../../../actors/record.js'
@@ -8,17 +8,17 @@ import { unpackRecord } from '../../segment/rows.js'
 import type { Connection, Statement } from '../database.js'
 import type { KindOf, KindRows } from './kind-rows.js'
 
-/** A millisecond or two: a commit that comes meanwhile waits for it. */
+/** Takes 1–2 ms, which a concurrent commit has to wait. */
 const ROWS = 64
 
 interface OldRow extends Omit<KindOf, 'retrying'> {
   readonly no: number
   readonly kind: number | null
-  /** Where an attempt may be waited for. */
+  /** Loaded only if the actor may be waiting for a retry. */
   readonly record: Buffer | null
 }
 
-export class KindWalk {
+export class KindBackfill {
   readonly #kinds: KindRows
   readonly #from: Statement
   readonly #rows: Statement
@@ -45,7 +45,7 @@ export class KindWalk {
     return this.#isDone
   }
 
-  /** The next rows, within a transaction of the caller's. Answers whether there are no more, once that is through. */
+  /** Processes one batch within the caller's transaction. Returns true if it was the last. */
   next(): boolean {
     this.#kinds.makeRoom()
     const from = this.#from.get() as Address
@@ -65,7 +65,7 @@ export class KindWalk {
   }
 }
 
-/** One that is damaged is found so by whoever reads it. */
+/** Ignores a damaged record, which is reported when the actor is read. */
 function isRetryingIn(record: Buffer): boolean {
   try {
     return isRetrying(unpackRecord(record))

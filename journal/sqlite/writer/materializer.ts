@@ -1,8 +1,8 @@
 /**
- * Turns a generation of segments into rows: actors, pages of history, persisted snapshots, dead letters.
+ * Writes a memtable into the tables: actors, history pages, persisted snapshots and dead letters. Works actor by actor
+ * and page by page, within the caller's transactions.
  *
- * It goes actor by actor and page by page, each within a transaction of the caller's. Invariant: doing it again
- * from the start, as after a crash in the middle, leaves the same rows.
+ * Invariant: it is idempotent, so it can start over after a crash.
  */
 
 import { crc32 } from 'node:zlib'
@@ -13,8 +13,8 @@ import { entryBytesAt, pendingBytes } from '../../segment/segment.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../snapshots.js'
 import { writeAttributes } from '../attribute-text.js'
 import type { Connection, Statement } from '../database.js'
-import { settledFact } from '../load.js'
-import type { MemTable, UnsettledActor } from '../mem-table.js'
+import { materializedFact } from '../load.js'
+import type { MemTable, MemTableActor } from '../mem-table.js'
 import { HistoryJson } from './history-json.js'
 import type { KindRows } from './kind-rows.js'
 import type { LetterRows } from './letter-rows.js'
@@ -23,12 +23,12 @@ import { RowRemoval } from './row-removal.js'
 /** Entries in one row of history. */
 const PAGE_ENTRIES_MAX = 256
 
-/** Rows of one statement: most of what one costs is not the row's (13 µs alone, 8 among others). */
+/** Rows per statement, to amortize its overhead: 13 µs for a single row, 8 µs per row in a group. */
 export const ACTORS_AT_ONCE = 25
 
-export class Settler {
+export class Materializer {
   readonly removal: RowRemoval
-  /** Whether settled segments keep their records, because a compaction has to copy them. */
+  /** Whether materialized segments keep their records, because a compaction has to copy them. */
   keepsRecords = false
   readonly #upsertActor: Statement
   readonly #upsertActors: Statement
@@ -65,7 +65,6 @@ export class Settler {
     this.#writeFact = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
   }
 
-  /** Writes all of a generation. */
   writeAll(memTable: MemTable): void {
     for (const step of this.removal.removals(memTable)) while (!step().isDone);
     const actors = memTable.keptActors()
@@ -80,11 +79,8 @@ export class Settler {
     this.finish(memTable)
   }
 
-  /**
-   * Writes the rows of actors, at most `ACTORS_AT_ONCE`, but their history; answers the numbers their pages go by, in
-   * that order.
-   */
-  writeActors(actors: readonly UnsettledActor[]): readonly number[] {
+  /** Writes up to `ACTORS_AT_ONCE` actors, without their history. Returns their row numbers in the same order. */
+  writeActors(actors: readonly MemTableActor[]): readonly number[] {
     const numbers = this.#upsert(actors)
     return actors.map(({ address, snapshots }) => {
       const no = numbers.get(address)!
@@ -94,8 +90,8 @@ export class Settler {
     })
   }
 
-  /** By their addresses, since SQLite promises no order. */
-  #upsert(actors: readonly UnsettledActor[]): ReadonlyMap<Address, number> {
+  /** Keyed by address, because the order of RETURNING is unspecified. */
+  #upsert(actors: readonly MemTableActor[]): ReadonlyMap<Address, number> {
     this.#kinds.makeRoom()
     const written =
       actors.length === ACTORS_AT_ONCE
@@ -104,7 +100,7 @@ export class Settler {
     return new Map(written as [Address, number][])
   }
 
-  #rowOf(actor: UnsettledActor): unknown[] {
+  #rowOf(actor: MemTableActor): unknown[] {
     const { index, address, status, version } = actor
     const { record, checksum } = recordOf(actor)
     const { value, states } = this.#shownValue(index.value)
@@ -133,15 +129,15 @@ export class Settler {
     ]
   }
 
-  /** Writes a page of an actor's history, beginning with its unsettled entry at `from`; answers where the next begins. */
-  writePage(no: number, actor: UnsettledActor, from: number): number {
+  /** Writes one history page, starting at the actor's entry index `from`. Returns the start of the next page. */
+  writePage(no: number, actor: MemTableActor, from: number): number {
     const page = actor.entries(from, from + PAGE_ENTRIES_MAX)
     const json = this.#json.page(page.map(({ segment, index }) => entryBytesAt(segment.entries, index)))
     this.#writePage.run(no, page[0]!.seq, page.at(-1)!.seq, json)
     return from + page.length
   }
 
-  /** Once all its actors are written: the generation is rows now, and its records need not be kept. */
+  /** Call after all actors are written. Marks the memtable as materialized and deletes its segments' records. */
   finish(memTable: MemTable): void {
     const last = memTable.segments.at(-1)
     if (last === undefined) return
@@ -150,12 +146,12 @@ export class Settler {
     const pending = pendingBytes(last.records)
     if (!this.keepsRecords) this.#dropRecords.run(last.number)
     if (memTable.erasure > 0) this.#writeFact.run(ERASURE_FACT, memTable.erasure)
-    this.#writeFact.run(settledFact.number, last.number)
-    this.#writeFact.run(settledFact.pending, pending)
-    this.#writeFact.run(settledFact.pendingCrc, crc32(pending))
+    this.#writeFact.run(materializedFact.number, last.number)
+    this.#writeFact.run(materializedFact.pending, pending)
+    this.#writeFact.run(materializedFact.pendingCrc, crc32(pending))
   }
 
-  /** Few values are shared by many actors: most are written out once. */
+  /** Cached, because many actors share a few state values. */
   #shownValue(value: unknown): ShownValue {
     if (typeof value !== 'string') return showValue(value)
     let shown = this.#shownValues.get(value)
@@ -197,15 +193,15 @@ function upsertOf(rows: number): string {
     RETURNING address, no`
 }
 
-/** One that is not to be had is written as what it is, damaged: whoever reads it makes it again of what came before. */
-function recordOf({ record }: UnsettledActor): { readonly record: Buffer; readonly checksum: number } {
+/** An unrecoverable record is stored as damaged, so that the next read rebuilds it from a snapshot. */
+function recordOf({ record }: MemTableActor): { readonly record: Buffer; readonly checksum: number } {
   return record === undefined
     ? { record: NO_RECORD, checksum: NO_CHECKSUM }
     : { record, checksum: crc32(record) }
 }
 
 const NO_RECORD = Buffer.alloc(0)
-/** That of no bytes at all. */
+/** Never matches a CRC-32. */
 const NO_CHECKSUM = -1
 
 const SHOWN_VALUES_MAX = 1_000

@@ -1,8 +1,8 @@
-/** How far actors at rest have been entered into the index of attributes, in a row for each version of a type. */
+/** Progress of the attribute backfill, stored as one `fact` row per type and version. */
 import type { AttributesEntered } from '../../actors/journal.js'
 import type { Connection, Statement } from './database.js'
 
-export class AttributePlace {
+export class AttributeProgress {
   readonly #read: Statement
   readonly #write: Statement
 

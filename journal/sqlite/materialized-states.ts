@@ -1,11 +1,11 @@
-/** Actors' states as their rows have them: what the first unsettled commits that say only what changed are made against. */
+/** Reads states from the `actor` table, as bases for the first patches in a memtable. */
 import { crc32 } from 'node:zlib'
 import type { Address } from '../../actors/address.js'
 import type { StateAt } from '../../actors/logged-commit.js'
 import { stateIn } from '../segment/rows.js'
 import type { Connection, Statement } from './database.js'
 
-export class SettledStates {
+export class MaterializedStates {
   readonly #record: Statement
 
   constructor(db: Connection) {

@@ -1,25 +1,28 @@
 /**
- * Whether a write failed for want of room. SQLite knows a full disk as one; of a quota that is used up, or a file that may
- * not grow, it says only that a write failed. So another is tried, as far into a file as the one that failed may have been.
+ * Detects writes that failed for lack of space. SQLite recognizes a full disk, but reports an exhausted quota or a file
+ * size limit as a generic write error. A probe write at the same file offset identifies those.
  */
 import { closeSync, openSync, rmSync, statSync, writeSync } from 'node:fs'
 import { constants } from 'node:os'
 
-/** What the system says where there is no room: on the disk, in the user's share of it, in the file. */
+/** Error codes for a full disk, an exhausted quota and a file size limit. */
 const FULL = /^(ENOSPC|EDQUOT|EFBIG|SQLITE_FULL|SQLITE_IOERR_SHMSIZE)$/
-/** More than a page of the journal, so that what is left of a quota does not take it. */
+/** Larger than a database page, so that the probe does not fit into the remainder of a quota. */
 const PROBE_BYTES = 64 * 1024
 
-/** The code of an error that means so; undefined for others. @param file the database that was written to. */
-export function noRoomCode(error: unknown, file: string): string | undefined {
+/**
+ * The error code if the cause is lack of space, else undefined.
+ * @param file the database that was written to.
+ */
+export function diskFullCode(error: unknown, file: string): string | undefined {
   const { code = '', errno } = error as NodeJS.ErrnoException
-  if (code === 'SQLITE_IOERR_WRITE') return triedAgain(file)
-  // Node.js has no name for it.
+  if (code === 'SQLITE_IOERR_WRITE') return probeWrite(file)
+  // Node.js has no name for this errno.
   if (code === 'UNKNOWN' && errno === -constants.errno.EDQUOT) return 'EDQUOT'
   return FULL.test(code) ? code : undefined
 }
 
-function triedAgain(file: string): string | undefined {
+function probeWrite(file: string): string | undefined {
   const probe = `${file}-probe`
   let opened: number | undefined
   try {
@@ -29,7 +32,7 @@ function triedAgain(file: string): string | undefined {
       ? 'EFBIG'
       : undefined
   } catch (error) {
-    return noRoomCode(error, file)
+    return diskFullCode(error, file)
   } finally {
     if (opened !== undefined) closeSync(opened)
     rmSync(probe, { force: true })

@@ -1,0 +1,208 @@
+/**
+ * Sends writes to the writer thread and forwards its reports. Only calls that return a result block, with a timeout.
+ *
+ * Invariants: the thread keeps the process alive exactly while a commit is pending. If the thread exits, `failed` is
+ * reported and nothing more is written.
+ */
+import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
+import { SetupError } from '../../../actors/errors.js'
+import type { JournalMetadata } from '../../journal-metadata.js'
+import type { PackedSegment } from '../../segment/segment.js'
+import { CommitBuffer, commitRequest } from './commit-buffer.js'
+import { errorOf } from './failure.js'
+import { JournalThread, type ThreadChannel } from './journal-thread.js'
+import type { JournalWriter, MaintenanceTask, Report } from './journal-writer.js'
+import type { CommitRequest, Message, ThreadSetup, WriterRequest } from './messages.js'
+
+export class ThreadWriter implements JournalWriter {
+  readonly #directory: string
+  readonly #answerMsMax: number
+  readonly #thread: JournalThread
+  /** The thread has timed out and may still be writing. */
+  #isUnresponsive = false
+  readonly #channel: ThreadChannel
+  readonly #port: MessagePort
+  readonly #signal = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
+  readonly #notify: (report: Report) => void
+  #answer: Extract<Message, { kind: 'answer' }> | undefined
+  #failure: Error | undefined
+  /** Number of the last commit that was sent. */
+  #sent = 0
+  readonly #buffer: CommitBuffer
+  /** Materialization was requested, and no commit has arrived since. */
+  #isIdle = false
+  #isClosed = false
+  #isCompacting = false
+  /** Number of the last commit that was written or refused. */
+  #answered = 0
+
+  /** @param shared a thread shared with other journals; if absent, a dedicated one is started. */
+  constructor(
+    setup: Omit<ThreadSetup, 'port' | 'signal'>,
+    notify: (report: Report) => void,
+    shared?: JournalThread,
+  ) {
+    this.#directory = setup.files.directory
+    this.#answerMsMax = setup.limits.writerAnswerMsMax
+    this.#notify = notify
+    this.#thread = shared ?? new JournalThread()
+    this.#channel = this.#thread.open({ ...setup, signal: this.#signal }, reason =>
+      this.#fail(this.#lost(reason)),
+    )
+    this.#port = this.#channel.port
+    this.#buffer = new CommitBuffer(setup.limits, this.#channel.turn, () => this.write())
+    this.#port.on('message', (message: Message) => this.#handle(message))
+    this.#allowExit()
+  }
+
+  commit(segment: PackedSegment, metadata: JournalMetadata | undefined, mayWait: boolean): void {
+    if (this.#failure !== undefined) throw this.#failure
+    this.#sent = segment.number
+    this.#channel.keepAlive(true)
+    this.#isIdle = false
+    if (!mayWait) return this.#sendCommits(commitRequest([segment], metadata, { mayWait, asRows: false }))
+    // Flush before adding: the caller has only the earlier commits in its memtable yet.
+    if (this.#buffer.isFull) this.write()
+    this.#buffer.add(segment, metadata)
+  }
+
+  write(): void {
+    if (this.#failure !== undefined) return
+    this.#channel.keepAlive(true)
+    if (this.#buffer.isEmpty) return this.#send({ kind: 'write' })
+    this.#notify({ kind: 'begun' })
+    this.#sendCommits(this.#buffer.take(true))
+    if (this.#isIdle) this.#send({ kind: 'materialize' })
+  }
+
+  materialize(): void {
+    this.#isIdle = true
+    this.#buffer.hasten()
+    if (this.#failure === undefined && this.#buffer.isEmpty) this.#send({ kind: 'materialize' })
+  }
+
+  run(maintenanceTask: MaintenanceTask): number {
+    return this.#ask({ kind: 'run', maintenanceTask })
+  }
+
+  runLater(maintenanceTask: MaintenanceTask): void {
+    if (this.#failure === undefined) this.#send({ kind: 'run-later', maintenanceTask })
+  }
+
+  beginCompaction(upTo: number): void {
+    if (this.#failure !== undefined) throw this.#failure
+    this.#isCompacting = true
+    this.write()
+    this.#send({ kind: 'begin-compaction', upTo })
+  }
+
+  endCompaction(): void {
+    this.#isCompacting = false
+    if (this.#failure === undefined) this.#send({ kind: 'end-compaction' })
+    if (this.#answered === this.#sent) this.#allowExit()
+  }
+
+  reopen(between: () => void): void {
+    this.#ask({ kind: 'disconnect' })
+    try {
+      between()
+    } finally {
+      this.#send({ kind: 'connect' })
+    }
+  }
+
+  close(then: () => void): void {
+    try {
+      // A failed thread will not reply. The next open materializes what it left.
+      if (this.#failure === undefined) this.#ask({ kind: 'close' })
+    } finally {
+      this.#isClosed = true
+      // Before closing the channel: closing the last one terminates the thread without a promise to wait for.
+      const isEnded = this.#isUnresponsive ? this.#thread.end() : undefined
+      this.#channel.close()
+      if (isEnded === undefined) then()
+      else void isEnded.then(then)
+    }
+  }
+
+  /** Sends a request and blocks until its reply. Reports that arrive meanwhile are handled in order. */
+  #ask(request: Exclude<WriterRequest, CommitRequest>): number {
+    if (this.#failure !== undefined) throw this.#failure
+    this.#answer = undefined
+    // The caller is blocked, so buffered commits are materialized only on close.
+    if (!this.#buffer.isEmpty) this.#sendCommits(this.#buffer.take(request.kind === 'close'))
+    this.#send(request)
+    for (;;) {
+      const seen = Atomics.load(this.#signal, 0)
+      this.#drain()
+      const answer = this.#answer as Extract<Message, { kind: 'answer' }> | undefined
+      if (answer !== undefined) {
+        if ('failure' in answer) throw errorOf(answer.failure)
+        return answer.value
+      }
+      if (this.#failure !== undefined) throw this.#failure
+      if (Atomics.wait(this.#signal, 0, seen, this.#answerMsMax) !== 'timed-out') continue
+      this.#isUnresponsive = true
+      this.#fail(this.#lost(`it did not answer within ${this.#answerMsMax} ms`))
+    }
+  }
+
+  #sendCommits(request: CommitRequest): void {
+    this.#port.postMessage(request, [request.bytes.buffer as ArrayBuffer])
+  }
+
+  #send(request: Exclude<WriterRequest, CommitRequest>): void {
+    this.#port.postMessage(request)
+  }
+
+  #drain(): void {
+    for (;;) {
+      const next = receiveMessageOnPort(this.#port) as { readonly message: Message } | undefined
+      if (next === undefined) return
+      this.#handle(next.message)
+    }
+  }
+
+  #handle(message: Message): void {
+    switch (message.kind) {
+      case 'answer':
+        this.#answer = message
+        return
+      case 'failed':
+        return this.#fail(errorOf(message.failure))
+      case 'refused':
+        this.#allowExit()
+        return this.#notify({ kind: 'refused', error: errorOf(message.failure) })
+      case 'stalled':
+        return this.#notify({ kind: 'stalled', error: errorOf(message.failure) })
+      case 'committed':
+        if (message.number === this.#sent) this.#allowExit()
+        return this.#notify(message)
+      default:
+        return this.#notify(message)
+    }
+  }
+
+  #fail(error: Error): void {
+    if (this.#failure !== undefined || this.#isClosed) return
+    // Reports sent before the failure are still valid.
+    this.#drain()
+    this.#failure = error
+    this.#allowExit()
+    this.#notify({ kind: 'failed', error })
+  }
+
+  /** No write is pending, so the process may exit. */
+  #allowExit(): void {
+    this.#answered = this.#sent
+    this.#channel.keepAlive(this.#isCompacting)
+  }
+
+  #lost(reason: string): SetupError {
+    return new SetupError(
+      'JournalFailed',
+      `the thread that writes ${this.#directory} is gone: ${reason}. Committed data is intact; open it again`,
+      { directory: this.#directory, reason },
+    )
+  }
+}
