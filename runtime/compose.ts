@@ -196,9 +196,9 @@ async function embeddedOptions(
         logger,
         holder: thisProcess(),
         ownThread,
-        ...(acceptLoss === undefined ? {} : { acceptLoss }),
+        acceptLoss,
       }),
-    ...(onFailed === undefined ? {} : { onFailed }),
+    onFailed,
     ...(await metricsFor(options)),
     ...(await tracingFor(options, logger)),
   }

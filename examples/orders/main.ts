@@ -62,7 +62,7 @@ async function demo(given: ProgramOptions): Promise<boolean> {
   try {
     const shown = await run(given, {
       ...{ orders, seed, kills, faults, directory: directory.path, signal: interruption.signal },
-      ...(input === undefined ? {} : { input }),
+      input,
     })
     console.log(shown.table)
     if (directory.isKept) console.log(`kept in ${plain(directory.path)}`)

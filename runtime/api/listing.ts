@@ -39,7 +39,7 @@ export async function listed(
   const { journal, clock, limits } = deps
   const { pageRowsMax } = limits
   const page = {
-    ...(after === undefined ? {} : { after }),
+    after,
     limit: Math.min(limit ?? pageRowsMax, pageRowsMax),
   }
   const found = await deps.lookThrough(journal.listing({ ...rootsOf(asked, clock), ...page }))

@@ -258,8 +258,8 @@ export class LiveApi implements Api {
   changes({ address, after, signal }: Input<'changes'>): AsyncIterable<ActorView> {
     this.#assertFollowable(address)
     const options = {
-      ...(after === undefined ? {} : { afterSeq: after }),
-      ...(signal === undefined ? {} : { signal }),
+      afterSeq: after,
+      signal,
     }
     return views(address, changesOf(address, this.#deps.service, options))
   }

@@ -38,13 +38,13 @@ export function filtering(command: Command): Command {
 export function filterOf(flags: FilterFlags): Omit<Input<'list'>, 'type' | 'after' | 'limit'> {
   const { in: state, tag, status, version, quarantined, retrying, where, idle } = flags
   return {
-    ...(state === undefined ? {} : { state }),
-    ...(tag === undefined ? {} : { tag }),
-    ...(status === undefined ? {} : { status }),
-    ...(version === undefined ? {} : { version }),
-    ...(quarantined === undefined ? {} : { quarantined }),
-    ...(retrying === undefined ? {} : { retrying }),
-    ...(where === undefined ? {} : { where }),
-    ...(idle === undefined ? {} : { idleMs: idle }),
+    state,
+    tag,
+    status,
+    version,
+    quarantined,
+    retrying,
+    where,
+    idleMs: idle,
   }
 }

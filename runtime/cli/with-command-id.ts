@@ -19,7 +19,7 @@ export async function withCommandId<Result>(
     const { code, retryable, actorId, details, message } = error
     throw new PerdureError(code, `${message}: --id ${id}`, {
       retryable,
-      ...(actorId === undefined ? {} : { actorId }),
+      actorId,
       details: { ...details, commandId: id },
     })
   }

@@ -89,7 +89,7 @@ export class LocalClient {
       const rows = Math.min(Math.ceil(left), limits.pageRowsMax)
       const page = await this.#service.list({
         ...filterOf(definition, query, clock.now()),
-        ...(after === undefined ? {} : { after }),
+        after,
         ...(orderBy !== undefined && { orderBy }),
         limit: rows,
       })
@@ -137,11 +137,11 @@ function filterOf(
   return {
     roots: true,
     type,
-    ...(state === undefined ? {} : { state }),
-    ...(tag === undefined ? {} : { tag }),
-    ...(status === undefined ? {} : { status }),
-    ...(version === undefined ? {} : { version }),
-    ...(retrying === undefined ? {} : { retrying }),
+    state,
+    tag,
+    status,
+    version,
+    retrying,
     ...(idleMs === undefined ? {} : { idleSince: nowMs - idleMs }),
     ...(where === undefined ? {} : { where: where as Where }),
   }

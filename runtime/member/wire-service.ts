@@ -155,8 +155,8 @@ export class WireService implements Answerer {
   ): Promise<AskReply | ReceiptReply> {
     const { api } = this.#deps
     const { target: address, commandId: id, trace } = command
-    const names = { address, id, ...(trace === undefined ? {} : { trace }) }
-    const common = { ...names, ...(timeoutMs === undefined ? {} : { timeoutMs }) }
+    const names = { address, id, trace }
+    const common = { ...names, timeoutMs }
     const waiting = until === undefined ? {} : { until }
     if (command.kind === 'start') return api.start({ ...common, ...waiting, input: command.input })
     if (command.kind === 'operator' && command.order.type === 'terminate')
@@ -167,8 +167,8 @@ export class WireService implements Answerer {
     return api.ask({
       ...common,
       event,
-      ...(start === undefined ? {} : { start }),
-      ...(delayMs === undefined ? {} : { delayMs }),
+      start,
+      delayMs,
       ...waiting,
     })
   }
@@ -185,7 +185,7 @@ export class WireService implements Answerer {
   /** Waits until the actor has reached entry `after`. */
   async #view({ address, after, atSeq, timeoutMs }: Asked<'get'>): Promise<ActorView | undefined> {
     const { api, clock, limits } = this.#deps
-    const now = await api.get({ address, ...(atSeq === undefined ? {} : { atSeq }) })
+    const now = await api.get({ address, atSeq })
     if (after === undefined || atSeq !== undefined || (now?.seq ?? 0) >= after) return now
     const waitMs = timeoutMs ?? limits.askTimeoutMs
     const ending = new AbortController()

@@ -105,7 +105,7 @@ async function drive(
   const orders = new Set<string>()
   await driveLanes(client, lanes, {
     atOnce: ORDERS_AT_ONCE,
-    ...(signal === undefined ? {} : { signal }),
+    signal,
     settled: ({ orderId }) => {
       const now = performance.now()
       longestPauseMs = Math.max(longestPauseMs, now - settledAt)

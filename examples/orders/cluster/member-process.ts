@@ -19,7 +19,7 @@ const orders = orderV1(world.services)
 const runtime = await createRuntime({
   actors: [orders, riskProfileActor],
   path: join(directory, 'journal'),
-  ...(cluster === undefined ? {} : { cluster }),
+  cluster,
 }).catch(async (error: Error) => {
   // The parent process reports the error to the user; it is also written to the log.
   await new Promise(resolve => process.send?.(error.message, resolve))

@@ -29,9 +29,7 @@ export function createCommand(): Command {
 async function create(actor: Address, input: unknown, flags: Flags): Promise<void> {
   const { timeout: timeoutMs } = flags
   const reply = await withCommandId(flags.id, id =>
-    withApi(flags, api =>
-      api.start({ address: actor, input, id, ...(timeoutMs === undefined ? {} : { timeoutMs }) }),
-    ),
+    withApi(flags, api => api.start({ address: actor, input, id, timeoutMs })),
   )
   if (flags.json) return printAnswer(reply)
   printLine(reply.created ? `${actor} is started` : notStarted(actor, input))

@@ -100,10 +100,7 @@ async function* actorsOf(what: string, api: Api): AsyncGenerator<Address> {
     if ((await api.history({ address: actor, limit: 1 })).length > 0) yield actor
     return
   }
-  for await (const { id } of pagesOf<ListedView>(last =>
-    api.list({ type: what, ...(last === undefined ? {} : { after: last.id }) }),
-  ))
-    yield id
+  for await (const { id } of pagesOf<ListedView>(last => api.list({ type: what, after: last?.id }))) yield id
 }
 
 async function exportMachine(

@@ -26,9 +26,7 @@ export function getCommand(): Command {
 
 async function get(actor: Address, flags: Flags): Promise<void> {
   const { at } = flags
-  const view = await withApi(flags, api =>
-    api.get({ address: actor, ...(at === undefined ? {} : { atSeq: at }) }),
-  )
+  const view = await withApi(flags, api => api.get({ address: actor, atSeq: at }))
   if (view === undefined) {
     const when = at === undefined ? 'was never started' : `has no entry ${at} that is kept`
     throw new PerdureError('NotFound', `${actor} ${when}: 'perdure list' shows who there is`, {

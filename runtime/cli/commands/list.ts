@@ -47,7 +47,7 @@ export function listCommand(): Command {
 
 async function list(type: string | undefined, flags: Flags): Promise<void> {
   const asked = {
-    ...(type === undefined ? {} : { type }),
+    type,
     ...filterOf(flags),
     ...(flags.orderBy !== undefined && { orderBy: flags.orderBy }),
   }
@@ -64,7 +64,7 @@ async function list(type: string | undefined, flags: Flags): Promise<void> {
 
 function pageOf(api: Api, asked: Input<'list'>, last: ListedView | undefined) {
   const after = last && positionOf({ ...last, address: last.id }, asked.orderBy)
-  return api.list({ ...asked, ...(after === undefined ? {} : { after }) })
+  return api.list({ ...asked, after })
 }
 
 function printCount(count: number, { json }: Flags): void {

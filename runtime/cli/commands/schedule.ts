@@ -152,9 +152,7 @@ async function list(flags: Flags): Promise<void> {
 
 async function schedulesOf(api: Api): Promise<ReturnType<typeof shownSchedule>[]> {
   const found: ReturnType<typeof shownSchedule>[] = []
-  const all = pagesOf<ListedView>(last =>
-    api.list({ type: SCHEDULE_TYPE, ...(last === undefined ? {} : { after: last.id }) }),
-  )
+  const all = pagesOf<ListedView>(last => api.list({ type: SCHEDULE_TYPE, after: last?.id }))
   for await (const { id } of all) {
     const view = await api.get({ address: id })
     if (view !== undefined && !isRemoved(view)) found.push(shownSchedule(view))
@@ -219,9 +217,7 @@ async function steer(
   until?: string,
 ): Promise<void> {
   const address: Address = addressOf(SCHEDULE_TYPE, id)
-  const { handled, snapshot } = await withApi(flags, api =>
-    api.ask({ address, event, ...(until === undefined ? {} : { until }) }),
-  )
+  const { handled, snapshot } = await withApi(flags, api => api.ask({ address, event, until }))
   if (isRemoved(snapshot) && event.type !== 'REMOVE') throw new NotBornError(address)
   if (flags.json) return printJson({ handled, ...shownSchedule(snapshot) })
   printLine(handled ? `${id} ${done}` : `${id} is unchanged`)

@@ -93,8 +93,8 @@ async function ask(
 ): Promise<void> {
   const { until, timeout: timeoutMs } = flags
   const waiting = {
-    ...(until === undefined ? {} : { until }),
-    ...(timeoutMs === undefined ? {} : { timeoutMs }),
+    until,
+    timeoutMs,
   }
   const { reply, why } = await withCommandId(flags.id, id => {
     const request = { ...requestOf(actor, type, fields, { ...flags, id }), ...waiting }
@@ -134,7 +134,7 @@ function requestOf(
     address: actor,
     event: eventOf(type, fields),
     ...(start === undefined ? {} : { start: { input: start } }),
-    ...(id === undefined ? {} : { id }),
-    ...(delay === undefined ? {} : { delayMs: delay }),
+    id,
+    delayMs: delay,
   }
 }

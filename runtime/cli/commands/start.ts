@@ -118,7 +118,7 @@ async function start(module: string, flags: Flags): Promise<void> {
     const runtime = await createRuntime({
       actors: actors as unknown as readonly AnyDefinition[],
       path,
-      ...(cluster === undefined ? {} : { cluster }),
+      cluster,
       metrics: flags.metrics === true,
       queues: flags.queues,
       onFailed: error => failed(error),
@@ -170,10 +170,10 @@ async function memberClusterOptions(flags: Flags, path: string) {
   const { member, shards, replicas, acceptLogLoss } = flags
   return {
     ...clusterOf(flags),
-    ...(member === undefined ? {} : { member }),
-    ...(shards === undefined ? {} : { shards }),
-    ...(replicas === undefined ? {} : { replicas }),
-    ...(acceptLogLoss === undefined ? {} : { acceptLogLoss }),
+    member,
+    shards,
+    replicas,
+    acceptLogLoss,
   }
 }
 
@@ -187,7 +187,7 @@ function inspecting(
   return {
     inspect: {
       actors,
-      ...(redact === undefined ? {} : { redact }),
+      redact,
       ...(stately === true ? {} : { port: stately }),
     },
   }

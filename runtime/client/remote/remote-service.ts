@@ -162,7 +162,7 @@ export class RemoteService implements ActorService {
     const { api, bindings } = this.#deps
     const { commandId: id, target: address, trace } = command
     const timeoutMs = this.limits.askTimeoutMs
-    const names = { address, id, ...(trace === undefined ? {} : { trace }) }
+    const names = { address, id, trace }
     const common = { ...names, timeoutMs }
     if (command.kind === 'start')
       return appliedIn(await api.start({ ...common, input: command.input }), bindings)
@@ -172,8 +172,8 @@ export class RemoteService implements ActorService {
         await api.ask({
           ...common,
           event,
-          ...(start === undefined ? {} : { start }),
-          ...(delayMs === undefined ? {} : { delayMs }),
+          start,
+          delayMs,
         }),
         bindings,
       )
@@ -232,9 +232,7 @@ export class RemoteService implements ActorService {
   }
 
   #get(address: Address, atSeq?: number): Promise<ActorView | undefined> {
-    return this.#reconnecting.retry(() =>
-      this.#deps.api.get({ address, ...(atSeq === undefined ? {} : { atSeq }) }),
-    )
+    return this.#reconnecting.retry(() => this.#deps.api.get({ address, atSeq }))
   }
 
   /** @throws OverloadedError when this client follows too many actors. */
@@ -336,8 +334,7 @@ export class RemoteService implements ActorService {
   #watch(address: Address, listener: WatchListener): () => void {
     const { api } = this.#deps
     const from = (after: number | undefined, told: StatesListener) =>
-      api.watch?.({ address, ...(after === undefined ? {} : { after }) }, told) ??
-      watchByChanges({ api, address, after }, told)
+      api.watch?.({ address, after }, told) ?? watchByChanges({ api, address, after }, told)
     return watchThroughRestarts(from, this.#reconnecting.outage(), {
       next: view => listener.next(view && this.#seen(view)),
       failed: error => listener.failed(error),
@@ -377,7 +374,7 @@ export class RemoteService implements ActorService {
       const page: readonly ListedView[] = await this.#reconnecting.retry(() =>
         this.#deps.api.list({
           ...this.#asked(filter),
-          ...(last === undefined ? {} : { after: last }),
+          after: last,
           limit: limit - listed.length,
         }),
       )

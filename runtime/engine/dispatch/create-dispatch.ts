@@ -57,8 +57,8 @@ export function createDispatch(
     lose: onGone ?? submit,
     suspectsLock,
     warn,
-    ...(onAttempt === undefined ? {} : { began: onAttempt }),
-    ...(observer === undefined ? {} : { observer }),
+    began: onAttempt,
+    observer,
   })
   const dispatcher = new Dispatcher({ journal, bindings, clock, limits, followers, runner, warn })
   const walk = new PendingWorkScan(lostAttempts, {
