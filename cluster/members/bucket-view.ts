@@ -47,6 +47,7 @@ export class BucketView<Value> {
   #seen = 0
   #isLoaded = false
   #lastChecked = 0
+  #opening: Promise<QueuedIterator<KvWatchEntry>> | undefined
   #isClosed = false
   #checking: Promise<void> | undefined
   #cancelCheck = (): void => undefined
@@ -57,14 +58,20 @@ export class BucketView<Value> {
 
   /** Resolves once the whole bucket was read. */
   async open(): Promise<void> {
+    void this.#deps.nc.closed().then(() => this.close())
     await this.#begin()
-    this.#checkLater()
+    if (!this.#isClosed) this.#checkLater()
   }
 
-  close(): void {
+  /**
+   * Must have resolved before the connection is drained. A watch that opens on a draining connection throws, and the NATS client leaves
+   * its heartbeat timer running, which keeps the process alive.
+   */
+  async close(): Promise<void> {
     this.#isClosed = true
     this.#cancelCheck()
     this.#watch?.stop()
+    await this.#opening?.catch(() => {})
   }
 
   get entries(): ReadonlyMap<string, Seen<Value>> {
@@ -133,7 +140,9 @@ export class BucketView<Value> {
     this.#isLoaded = false
     this.#kv = await openBucket(nc, bucket, replicas)
     const { streamInfo } = await this.#kv.status()
-    const watch = await this.#kv.watch()
+    if (this.#isClosed) return
+    this.#opening = this.#kv.watch()
+    const watch = await this.#opening
     if (this.#isClosed) {
       watch.stop()
       return

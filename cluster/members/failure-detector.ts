@@ -71,10 +71,10 @@ export class FailureDetector {
     await this.#view.open()
   }
 
-  close(): void {
+  close(): Promise<void> {
     this.#isClosed = true
     this.#cancelJudge()
-    this.#view.close()
+    return this.#view.close()
   }
 
   get members(): readonly LivingMember[] {

@@ -399,8 +399,6 @@ export class Membership {
     this.#state = 'left'
     this.#cancelTick()
     this.#ownedShards.drop()
-    this.#failureDetector.close()
-    this.#table.close()
-    await this.#heartbeat.end(withinMs)
+    await Promise.all([this.#failureDetector.close(), this.#table.close(), this.#heartbeat.end(withinMs)])
   }
 }

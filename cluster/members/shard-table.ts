@@ -61,8 +61,8 @@ export class ShardTable {
     await this.#view.open()
   }
 
-  close(): void {
-    this.#view.close()
+  close(): Promise<void> {
+    return this.#view.close()
   }
 
   get(shard: number): Seen<ShardRecord> | undefined {
