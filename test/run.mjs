@@ -20,8 +20,8 @@ import { Summary } from './runner/summary.mjs'
 
 const SHARED_MEMORY_BYTES_MIN = 2 ** 30
 const SLOW = ['test/scenarios/', 'test/integration/']
-/** Started first on a fresh checkout, which has no timings yet. */
-const LONG = ['test/simulation/', 'test/scenarios/', 'test/contracts/']
+/** Started first on a fresh checkout, which has no timings yet. The last is the longest. */
+const LONG = ['test/contracts/', 'test/scenarios/', 'test/simulation/']
 /** These tests mostly wait, for servers or for leases to expire. */
 const WAITING = 'test/integration/'
 const SUITES = {
@@ -62,7 +62,7 @@ const lastTimes = readTimes(timesPath)
 const jobs = Array.from({ length: repeat }, () => sources)
   .flat()
   .map(source => ({ source, compiled: compiledOf(source) }))
-  .sort((one, other) => lastTime(other) - lastTime(one) || isLong(other) - isLong(one))
+  .sort((one, other) => lastTime(other) - lastTime(one) || lengthRank(other) - lengthRank(one))
 
 const summary = new Summary({ isWrittenShown: prefixes.length > 0, log: `dist/test-output-${name}.log` })
 await runFiles({
@@ -127,8 +127,8 @@ function lastTime({ source }) {
   return lastTimes[source] ?? Infinity
 }
 
-function isLong({ source }) {
-  return LONG.some(folder => source.startsWith(folder))
+function lengthRank({ source }) {
+  return LONG.findLastIndex(start => source.startsWith(start))
 }
 
 function fail(message) {

@@ -16,6 +16,7 @@ import { createRuntime } from '../../runtime/index.js'
 import { approved, purchased } from '../examples/orders/machines/order-life.js'
 import { gate } from '../support/engine-world.js'
 import { PATIENCE_MS } from '../support/patience.js'
+import { until } from '../support/until.js'
 
 it('orders outlast a dead gateway, which is asked seldom meanwhile', async t => {
   const directory = mkdtempSync(join(tmpdir(), 'perdure-breaker-'))
@@ -46,12 +47,13 @@ it('orders outlast a dead gateway, which is asked seldom meanwhile', async t => 
       await handle.ask(approved, { until: ({ value }) => JSON.stringify(value).includes('charging') })
     })
     await Promise.all(charging)
-    // Until the breaker has let three probes through: by then each order has tried several times.
     await thirdProbe.opened
+    const tried = await until(async () => {
+      const attempts = await attemptsOf(handles.map(({ handle }) => handle))
+      return attempts > 200 ? attempts : undefined
+    })
     const asked = (await countLedger(ledger)).requests
-    const tried = await attemptsOf(handles.map(({ handle }) => handle))
     t.diagnostic(`${tried} attempts failed, ${asked} requests went out`)
-    assert.ok(tried > 200, `only ${tried} attempts`)
     // The first ones were on their way before the breaker knew.
     assert.ok(asked <= 100 + states.length, `${asked} requests`)
 

@@ -31,7 +31,7 @@ for (const [where, open] of Object.entries(worlds))
       says('A second attempt ends', halt),
     ])
     const definition = agent({ type: 'chat', version: '1', model: modelAt(server.url) })
-    await using world = await open([definition])
+    await using world = await open([definition], { leaseMs: 6_000 })
     const chat = world.client.actor(definition, 'c')
     await chat.ask({ type: 'MESSAGE', message: 'One' }, { until: 'idle' })
     await chat.send({ type: 'MESSAGE', message: 'Two' })

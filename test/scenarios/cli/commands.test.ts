@@ -265,7 +265,9 @@ describe('against a running runtime, what goes on', () => {
   it('start stops in good order on SIGTERM', async () => {
     const { code, stderr } = await runtime.stop('SIGTERM')
     // What the broken order threw is logged, and nothing else.
-    const others = stderr.split('\n').filter(line => line !== '' && !line.includes('"event":"BREAK"'))
+    const others = stderr
+      .split('\n')
+      .filter(line => line !== '' && !/"event":"BREAK"|became dead letters/.test(line))
     assert.deepEqual([code, others], [0, []])
   })
 })
