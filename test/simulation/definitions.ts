@@ -14,7 +14,7 @@ import type { World } from './world.js'
 
 export type Definitions = ReturnType<typeof definitionsFor>
 
-export function definitionsFor(world: World, snapshotEvery: number) {
+export function definitionsFor(world: World, snapshotEvery: number, impureBody = false) {
   const account = accountDefinition(snapshotEvery)
   const excursion = excursionDefinition(world, snapshotEvery)
   return {
@@ -28,6 +28,6 @@ export function definitionsFor(world: World, snapshotEvery: number) {
     excursion,
     subscription: subscriptionDefinition(snapshotEvery),
     tick: tickDefinition,
-    tour: tourDefinition(world, excursion, snapshotEvery),
+    tour: tourDefinition(world, excursion, snapshotEvery, impureBody),
   }
 }

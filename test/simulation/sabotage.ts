@@ -18,6 +18,8 @@ export interface Sabotage {
   committing?(): (commit: Commit) => Commit
   /** The disk loses what it said was synced. */
   readonly diskLies?: boolean
+  /** A workflow's steps depend on a variable outside its body. */
+  readonly impureBody?: boolean
 }
 
 export const sabotages: readonly Sabotage[] = [
@@ -35,6 +37,7 @@ export const sabotages: readonly Sabotage[] = [
     },
   },
   { name: 'a disk that loses what was synced', diskLies: true },
+  { name: 'a workflow that takes other steps when it runs again', impureBody: true },
   { name: 'pending commands lost', journal: journal => instead(journal, { pending: () => [] }) },
   { name: 'losses forgotten', journal: journal => instead(journal, { losses: () => [] }) },
   { name: 'command ids forgotten', journal: journal => reading(journal, () => ({ recent: [] })) },

@@ -114,7 +114,7 @@ class Simulation {
       trace,
       fail,
     })
-    this.#definitions = definitionsFor(this.#world, this.#plan.snapshotEvery)
+    this.#definitions = definitionsFor(this.#world, this.#plan.snapshotEvery, options.sabotage?.impureBody)
     this.#truth = new Truth({ fail, timerFired: (dueAt, at, what) => this.#timerFired(dueAt, at, what) })
     this.#disk =
       this.#plan.disk === 'memory'

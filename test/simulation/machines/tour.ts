@@ -29,7 +29,9 @@ export function tourDefinition(
   world: World,
   excursion: ReturnType<typeof excursionDefinition>,
   snapshotEvery: number,
+  impureBody: boolean,
 ) {
+  const begun = new Set<string>()
   const charge = activity<Receipt, ChargeInput>(call => world.charge(call), {
     retry: { attempts: 1_000, initialMs: 10, maxMs: 1_000, nonRetryable: ['Declined'] },
     attemptMs: 2_000,
@@ -42,6 +44,8 @@ export function tourDefinition(
     types: { events: {} as TourEvent, context: {} as TourContext },
     context: { receipts: [], failures: 0, heard: [], excursions: [] },
     *run({ charge, excursion, allSettled, race, receive, sleep, context }, { id, stops }: TourInput) {
+      if (impureBody && begun.has(id)) yield* sleep(1)
+      begun.add(id)
       function* listen(timeoutMs: number) {
         const greeting = yield* receive('HELLO', { timeoutMs })
         if (greeting !== undefined) context.heard.push(greeting.id)
