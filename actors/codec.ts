@@ -328,7 +328,7 @@ function revive(value: unknown): unknown {
 function copy(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   const prototype = prototypeHere(value)
-  if (prototype === Array.prototype) return Array.from(value as unknown[], copy)
+  if (prototype === Array.prototype) return copyItems(value as unknown[])
   if (prototype !== Object.prototype) {
     const { kind, parts } = dismantle(value) as Parts
     // `assemble` copies bytes itself.
@@ -336,6 +336,13 @@ function copy(value: unknown): unknown {
   }
   const copied: Record<string, unknown> = {}
   for (const key in value) setOwn(copied, key, copy((value as Record<string, unknown>)[key]))
+  return copied
+}
+
+/** A loop, because `Array.from` with a function is several times slower, and `map` would keep holes. */
+function copyItems(items: readonly unknown[]): unknown[] {
+  const copied = [...items]
+  for (let index = 0; index < copied.length; index++) copied[index] = copy(copied[index])
   return copied
 }
 

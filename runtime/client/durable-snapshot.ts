@@ -6,8 +6,6 @@ import type { ActorSnapshot } from '../../actors/logic.js'
 import type { SeenActor } from './service.js'
 import type { DurableSnapshot } from './types.js'
 
-const KEYS = ['value', 'context', 'status', 'output', 'error', 'tags'] as const
-
 /**
  * Properties with values of the user. The actor goes on using these objects, and later steps may change them in place. So users get copies,
  * made on first access: decoded from the stored state where that is possible.
@@ -18,10 +16,6 @@ const OWN: ReadonlySet<string> = new Set(['value', 'context', 'output', 'error']
 export function durableSnapshot<L extends AnyActorLogic>(seen: SeenActor): DurableSnapshot<L> {
   return new ShownSnapshot(seen) as unknown as DurableSnapshot<L>
 }
-
-/** Properties that are known before a state is decoded, and those that are not. */
-const OUTLINED = ['value', 'status', 'tags'] as const
-const HELD = ['context', 'output', 'error'] as const
 
 /**
  * One is created for every answer and every state that is looked at during a wait, and most are hardly used. So the getters are defined
@@ -38,22 +32,22 @@ class ShownSnapshot {
     this.#seen = seen
     this.seq = seen.seq
     this.version = seen.version
+    // Written out, since properties that are set by a computed name cost several times as much.
     const { outline } = seen
-    if (outline === undefined) this.#show(seen.snapshot, KEYS)
-    else {
-      this.#show(outline, OUTLINED)
-      for (const key of HELD) this.#showCopy(key)
-    }
-  }
-
-  #show(from: Readonly<Partial<ActorSnapshot>>, keys: readonly (keyof ActorSnapshot)[]): void {
+    const from: Readonly<Partial<ActorSnapshot>> = outline ?? seen.snapshot
     const shown = this as Record<string, unknown>
-    for (const key of keys) {
-      const value = from[key]
-      if (typeof value === 'object' && value !== null && OWN.has(key)) this.#showCopy(key)
-      else if (value instanceof Set) shown[key] = new Set(value)
-      else if (value !== undefined || key in from) shown[key] = value
-    }
+    const { value, context, status, output, error, tags } = from
+    if (isObject(value)) this.#showCopy('value')
+    else if ('value' in from) shown.value = value
+    if (outline !== undefined || isObject(context)) this.#showCopy('context')
+    else if ('context' in from) shown.context = context
+    shown.status = status
+    if (outline !== undefined || isObject(output)) this.#showCopy('output')
+    else if ('output' in from) shown.output = output
+    if (outline !== undefined || isObject(error)) this.#showCopy('error')
+    else if ('error' in from) shown.error = error
+    if (tags instanceof Set) shown.tags = tags.size === 0 ? new Set() : new Set(tags)
+    else if ('tags' in from) shown.tags = tags
   }
 
   #showCopy(key: string): void {
@@ -70,7 +64,8 @@ class ShownSnapshot {
   )
 
   #copyOf(key: string): unknown {
-    if (key !== 'value' && this.#seen.logic !== undefined) return this.#own[key as (typeof HELD)[number]]
+    if (key !== 'value' && this.#seen.logic !== undefined)
+      return this.#own[key as 'context' | 'output' | 'error']
     this.#copies ??= {}
     this.#copies[key] ??= normalise(this.#from[key])
     return this.#copies[key]
@@ -113,4 +108,8 @@ class ShownSnapshot {
   [inspect.custom](): object {
     return { ...this }
   }
+}
+
+function isObject(value: unknown): boolean {
+  return typeof value === 'object' && value !== null
 }

@@ -95,7 +95,7 @@ export class Materializer {
     this.#kinds.makeRoom()
     const written =
       actors.length === ACTORS_AT_ONCE
-        ? this.#upsertActors.all(actors.flatMap(actor => this.#rowOf(actor)))
+        ? this.#upsertActors.all(...actors.map(actor => this.#rowOf(actor)))
         : actors.flatMap(actor => this.#upsertActor.all(this.#rowOf(actor)))
     return new Map(written as [Address, number][])
   }
