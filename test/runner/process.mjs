@@ -20,7 +20,11 @@ channel.unref()
 /** The number of active resources after each file, to find leaks. */
 const left = []
 for (let file = await next(); file !== undefined; file = await next()) {
+  const env = { ...process.env }
   await run(file)
+  // What a file has set must not reach the next one.
+  for (const name of Object.keys(process.env)) if (!(name in env)) delete process.env[name]
+  Object.assign(process.env, env)
   left.push({ source: file.source, open: process.getActiveResourcesInfo().length })
 }
 setTimeout(() => process.send({ type: 'open', sources: leaving() }), END_MS_MAX).unref()
