@@ -6,6 +6,7 @@
 import type { ActorEvent } from '../../actors/command.js'
 import { OverloadedError } from '../../actors/errors.js'
 import { onAbort } from '../../actors/on-abort.js'
+import { Wakeup } from '../../actors/wakeup.js'
 import { Queue } from '../engine/inbox/queue.js'
 import type { EmittedEvent } from './resumed-events.js'
 
@@ -24,10 +25,10 @@ export function queuedEvents(
 ): AsyncIterable<EmittedEvent> {
   const waiting = new Queue<EmittedEvent>()
   let failure: Error | undefined
-  let wake = () => {}
+  const changed = new Wakeup()
   const stop = () => {
     for (const end of ends) end()
-    wake()
+    changed.notify()
   }
   const fail = (error: Error) => {
     failure ??= error
@@ -38,7 +39,7 @@ export function queuedEvents(
       if (waiting.size >= waitingMax)
         return fail(new OverloadedError('the queue of events for a reader', waitingMax, source.address))
       waiting.push({ event, seq })
-      wake()
+      changed.notify()
     }),
     source.onEnd(fail),
   ]
@@ -53,10 +54,7 @@ export function queuedEvents(
         const next = waiting.shift()
         if (next !== undefined) yield next
         else if (failure !== undefined) throw failure
-        else
-          await new Promise<void>(resolve => {
-            wake = resolve
-          })
+        else await changed.wait()
       }
     } finally {
       stop()

@@ -31,7 +31,6 @@ import type {
   TellReply,
 } from '../../actors/views.js'
 import { admitReason } from '../client/admission.js'
-import { changesOf } from '../client/changes.js'
 import { beaten, completed } from '../client/completing.js'
 import { neverFor } from '../client/first-state.js'
 import { selected } from '../client/selecting.js'
@@ -46,6 +45,7 @@ import {
   terminateCommand,
 } from '../client/sending.js'
 import type { SeenActor } from '../client/service.js'
+import { changesOf } from '../client/states.js'
 import type { EmbeddedService, Shard } from '../embedded/embedded-service.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Bindings } from '../engine/step/bindings.js'

@@ -14,7 +14,6 @@ import { isWorkInProgress } from '../../actors/revision.js'
 import type { ActorDefinition } from '../../machines/index.js'
 import { assertKnownState, matchesUntil } from '../engine/until.js'
 import { eventsOf } from './actor-events.js'
-import { changesOf } from './changes.js'
 import { durableSnapshot } from './durable-snapshot.js'
 import { firstFromNow, neverFor, type Sought } from './first-state.js'
 import { mapMaybePromise } from './map-maybe-promise.js'
@@ -31,6 +30,7 @@ import {
   waitForState,
 } from './sending.js'
 import type { ActorService, SeenActor } from './service.js'
+import { changesOf } from './states.js'
 import type {
   ActorHandle,
   Applied,

@@ -30,7 +30,7 @@ import { actorView } from '../api/views.js'
 import type { RemoteApi } from '../client/remote/watching.js'
 import { matchesUntil, neverAfter } from '../engine/until.js'
 import { workerVerbs } from './cluster-queues.js'
-import { hearStates, type OpenFeed, readStates } from './feed-reader.js'
+import { changesFromFeeds, type OpenFeed, readFeed } from './feed-reader.js'
 import { ShardRequests, type ShardWire } from './shard-requests.js'
 
 /** The connection to a cluster, as this API needs it. */
@@ -69,11 +69,11 @@ export function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
       return requests.of(shard, 'fork', { ...request, point: await ofOwner.restorePoint(request) })
     },
     ...workerVerbs(wire, requests, limits),
-    changes: request => changes(wire, limits, request),
+    changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
     events: request => events(wire, limits, request, ofOwner.published),
     eventLog: wire.eventLog,
     watch: (request, listener) =>
-      hearStates({ ...request, isBare: true }, feedsOf(wire, limits, request.address), listener),
+      readFeed({ ...request, isBare: true }, feedsOf(wire, limits, request.address), listener),
   }
 }
 
@@ -136,7 +136,8 @@ async function answerTo(
   const cancel = wire.clock.after(Math.max(0, waitMs - (wire.clock.elapsed() - began)), end)
   const removeAbortListener = signal && onAbort(signal, end)
   try {
-    for await (const snapshot of changes(wire, limits, { address, after, signal: ending.signal })) {
+    const feeds = feedsOf(wire, limits, address)
+    for await (const snapshot of changesFromFeeds({ address, after, signal: ending.signal }, feeds)) {
       if (fits(judged(snapshot))) return { ...reply, snapshot }
       const never = neverFrom(snapshot)
       if (never !== undefined) throw never
@@ -157,24 +158,6 @@ function replyOf(address: Address, applied: AppliedCommand): StartReply {
 
 function judged({ value, status, tags }: ActorView) {
   return { value, status, tags: new Set(tags) }
-}
-
-async function* changes(
-  wire: ClusterWire,
-  limits: Limits,
-  { address, after, signal, onOpen }: Input<'changes'>,
-): AsyncGenerator<ActorView> {
-  let cursor = after
-  while (signal?.aborted !== true) {
-    const request = { address, ...(cursor !== undefined && { after: cursor }) }
-    for await (const view of readStates(request, feedsOf(wire, limits, address), signal)) {
-      // Only now, since it means that the owner has answered.
-      onOpen?.()
-      const isBase = cursor === undefined
-      cursor = view?.seq ?? 0
-      if (!isBase) yield view as ActorView
-    }
-  }
 }
 
 /** Feeds from the shard's owner, each of which ends after a while. */

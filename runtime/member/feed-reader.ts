@@ -1,109 +1,87 @@
-/** Reads an actor's states from feeds, and opens the next feed when one ends. */
+/** Reads an actor's states from the feeds of its shard's owner. */
 import { encode } from '../../actors/codec.js'
+import type { Input } from '../../actors/contract.js'
 import { onAbort } from '../../actors/on-abort.js'
+import type { ActorView } from '../../actors/views.js'
+import { Wakeup } from '../../actors/wakeup.js'
 import type { OwnersFeed, OwnersFeedListener } from '../../cluster/index.js'
 import type { StatesListener } from '../client/remote/watching.js'
 import type { FeedRequest } from './feed.js'
-import { END_MESSAGE, type FeedMessage, readFeedMessage } from './feed-messages.js'
+import { readFeedMessage } from './feed-messages.js'
 
 /** Opens a feed at the owner of a shard. */
 export type OpenFeed = (request: Uint8Array, listener: OwnersFeedListener) => OwnersFeed
 
-/** Calls the listener until the returned function is called or the feed fails. @throws an error when the owner cannot be asked now */
-export function hearStates(request: FeedRequest, open: OpenFeed, listener: StatesListener): () => void {
-  let feed: OwnersFeed | undefined
-  let cursor = request.after
+/** Reads one feed, until it ends or the returned function is called. @throws an error when the owner cannot be asked now */
+export function readFeed(request: FeedRequest, open: OpenFeed, listener: StatesListener): () => void {
   let isOver = false
-  const lose = (error: unknown) => {
+  const finish = (last: () => void) => {
     if (isOver) return
     isOver = true
-    listener.lost(error)
+    last()
   }
-  const begin = () => {
-    const from = cursor === undefined ? request : { ...request, after: cursor }
-    feed = open(encode(from), {
-      next: bytes => orLose(() => take(bytes)),
-      moved: () => {
-        if (!isOver) orLose(begin)
-      },
-      lost: lose,
-    })
-  }
-  const take = (bytes: Uint8Array) => {
-    if (isOver) return
+  const lost = (error: unknown) => finish(() => listener.lost(error))
+  const receive = (bytes: Uint8Array) => {
     const message = readFeedMessage(bytes)
-    if (message.kind !== 'error') listener.answered()
-    if (message.kind === 'state') {
-      cursor = message.view.seq
-      listener.next(message.view)
-    } else if (message.kind === 'nobody') {
-      cursor = 0
-      listener.next(undefined)
-    } else {
-      feed?.end()
-      if (message.kind === 'error') lose(message.error)
-      else begin()
-    }
+    if (message.kind === 'end' || message.kind === 'error') feed.end()
+    if (message.kind === 'error') return lost(message.error)
+    listener.answered()
+    if (message.kind === 'end') finish(listener.ended)
+    else listener.next(message.kind === 'state' ? message.view : undefined)
   }
-  const orLose = (work: () => void) => {
-    try {
-      work()
-    } catch (error) {
-      lose(error)
-    }
-  }
-  begin()
-  return () => {
-    if (isOver) return
-    isOver = true
-    feed?.leave()
-  }
+  const feed = open(encode(request), {
+    next: bytes => {
+      try {
+        if (!isOver) receive(bytes)
+      } catch (error) {
+        feed.leave()
+        lost(error)
+      }
+    },
+    moved: () => finish(listener.ended),
+    lost,
+  })
+  return () => finish(() => feed.leave())
 }
 
-/** Reads the states of one feed at the reader's pace. Ends with the feed or the signal. */
-export async function* readStates(
-  request: FeedRequest,
+/** The verb `changes`. The next feed is opened only when the reader has consumed the last, which bounds what is buffered. */
+export async function* changesFromFeeds(
+  { address, after, signal, onOpen }: Input<'changes'>,
   open: OpenFeed,
-  signal: AbortSignal | undefined,
-): AsyncGenerator<Extract<FeedMessage, { kind: 'state' }>['view'] | undefined> {
-  const isAborted = () => signal?.aborted === true
-  if (isAborted()) return
-  const heard: Uint8Array[] = []
+): AsyncGenerator<ActorView> {
+  const changed = new Wakeup()
+  const views: ActorView[] = []
+  let cursor = after
   let failure: { readonly error: unknown } | undefined
-  let wake = () => {}
-  const hear = (bytes: Uint8Array) => {
-    heard.push(bytes)
-    wake()
-  }
-  const listener = {
-    next: hear,
-    moved: () => hear(END_MESSAGE),
-    lost: (error: unknown) => {
+  let closeFeed: (() => void) | undefined
+  const listener: StatesListener = {
+    answered: () => onOpen?.(),
+    next: view => {
+      // Without a cursor the feed begins with the present state, which is not a change.
+      if (cursor !== undefined) views.push(view as ActorView)
+      cursor = view?.seq ?? 0
+      changed.notify()
+    },
+    ended: () => {
+      closeFeed = undefined
+      changed.notify()
+    },
+    lost: error => {
       failure = { error }
-      wake()
+      changed.notify()
     },
   }
-  const feed = open(encode(request), listener)
-  const removeAbortListener = signal && onAbort(signal, () => wake())
-  let hasEnded = false
+  const removeAbortListener = signal && onAbort(signal, changed.notify)
   try {
-    while (!isAborted()) {
-      const bytes = heard.shift()
-      const message = bytes && readFeedMessage(bytes)
-      if (message !== undefined) {
-        hasEnded = message.kind === 'end' || message.kind === 'error'
-        if (message.kind === 'end') return
-        if (message.kind === 'error') throw message.error
-        yield message.kind === 'state' ? message.view : undefined
-      } else if (failure !== undefined) throw failure.error
+    while (signal?.aborted !== true) {
+      if (views.length > 0) yield views.shift()!
+      else if (failure !== undefined) throw failure.error
+      else if (closeFeed !== undefined) await changed.wait()
       else
-        await new Promise<void>(resolve => {
-          wake = resolve
-        })
+        closeFeed = readFeed(cursor === undefined ? { address } : { address, after: cursor }, open, listener)
     }
   } finally {
     removeAbortListener?.()
-    if (hasEnded) feed.end()
-    else feed.leave()
+    closeFeed?.()
   }
 }

@@ -2,14 +2,13 @@
  * Sends an actor's states to a subscriber in another process, each as soon as it is durable. A feed ends by itself after
  * `changesWaitMs` or `readAheadEntriesMax` states, so that nothing is sent for long to a subscriber that is gone; a subscriber that
  * is still there asks the present owner of the shard again, and continues after the last state it had.
- *
- * Invariant: states are sent in order, each once, none left out. Earlier ones, and those that were missed, are read from the history.
  */
 import type { Address } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
 import type { Limits } from '../../actors/limits.js'
 import { hasFailedTimer } from '../../actors/views.js'
 import type { ActorService, SeenActor } from '../client/service.js'
+import { StateFollower } from '../client/states.js'
 import { NO_ACTOR_MESSAGE, stateMessage } from './feed-messages.js'
 
 export interface FeedRequest {
@@ -31,12 +30,7 @@ export interface FeedDeps {
 export class Feed {
   readonly #deps: FeedDeps
   readonly #request: FeedRequest
-  /** Entry number of the last state sent. */
-  #cursor = 0
-  /** Entry number of the newest state that is known to exist. */
-  #newest = 0
   #left: number
-  #isReading = false
   #isOver = false
   readonly #stops: (() => void)[] = []
   #resolve: () => void = () => {}
@@ -68,51 +62,28 @@ export class Feed {
   #begin(): void {
     const { service, clock, limits } = this.#deps
     const { address, after } = this.#request
+    const follower = new StateFollower(address, service, {
+      next: seen => this.#push(seen),
+      failed: error => this.#over(() => this.#reject(error)),
+    })
     this.#stops.push(
-      service.follow(address, seen => this.#hear(seen)),
-      service.onEnd(error => this.#over(() => this.#reject(error))),
+      () => follower.stop(),
       clock.after(limits.changesWaitMs, () => this.end()),
     )
     const now = service.seeNow(address)
-    this.#newest = now?.seq ?? 0
-    this.#cursor = after ?? this.#newest
+    const lastSeq = now?.seq ?? 0
+    let afterSeq = lastSeq
     if (after === undefined) this.#tell(now)
-    // If the last entry is a heartbeat, it made no new state, and if a timer's step threw in it, that is to be told: the history knows.
+    // Only the history shows whether the last entry was a heartbeat, which makes no state, or a timer whose step threw.
     else if (now?.seq === after + 1 && now.heartbeats === undefined && !hasFailedTimer(now.waiting?.() ?? {}))
       this.#push(now)
-    else if (this.#newest > after) this.#read()
+    else afterSeq = after
+    follower.start(afterSeq, lastSeq)
   }
 
-  #hear(seen: SeenActor): void {
-    this.#newest = Math.max(this.#newest, seen.seq)
-    if (this.#isReading) return
-    if (seen.seq === this.#cursor + 1) this.#push(seen)
-    else if (seen.seq > this.#cursor) this.#read()
-  }
-
-  #push(seen: SeenActor): void {
-    this.#cursor = seen.seq
+  #push(seen: SeenActor): undefined {
     this.#tell(seen)
     if (--this.#left <= 0) this.end()
-  }
-
-  #read(): void {
-    this.#isReading = true
-    this.#readOn().catch((error: unknown) => this.#over(() => this.#reject(error)))
-  }
-
-  async #readOn(): Promise<void> {
-    const { service } = this.#deps
-    while (!this.#isOver && this.#newest > this.#cursor) {
-      const before = this.#cursor
-      for await (const seen of service.states(this.#request.address, before)) {
-        if (this.#isOver) return
-        this.#push(seen)
-      }
-      // States that the history no longer holds are left out.
-      if (this.#cursor === before) this.#cursor = this.#newest
-    }
-    this.#isReading = false
   }
 
   #tell(seen: SeenActor | undefined): void {

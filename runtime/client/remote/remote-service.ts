@@ -35,7 +35,7 @@ import { isAway, Reconnecting } from './reconnecting.js'
 import { appliedIn, RemoteApplied, type StateView, seenIn } from './remote-seen.js'
 import { SharedSubscription, type WatchListener } from './shared-subscription.js'
 import { SubscriptionBarrier } from './subscription-barrier.js'
-import { type RemoteApi, type StatesListener, watchByChanges, watchThroughRestarts } from './watching.js'
+import { type RemoteApi, watchThroughRestarts } from './watching.js'
 
 export interface RemoteDeps {
   readonly api: RemoteApi
@@ -61,10 +61,10 @@ export class RemoteService implements ActorService {
   readonly #reconnecting: Reconnecting
   /** Subscriptions and reads that have begun. The former delay reads and commands, the latter only commands. */
   readonly #subscriptionBarrier = new SubscriptionBarrier()
-  readonly #looks = new SubscriptionBarrier()
+  readonly #readBarrier = new SubscriptionBarrier()
   readonly #perActorLimiter: PerActorLimiter
   readonly #subscriptions = new Map<Address, SharedSubscription>()
-  readonly #eventFollowings = new Set<EventSubscription>()
+  readonly #eventSubscriptions = new Set<EventSubscription>()
   /** Listeners for the end of the runtime; each wait adds one. */
   readonly #ends = new ListenerList<(error: PerdureError) => void>()
 
@@ -84,7 +84,7 @@ export class RemoteService implements ActorService {
 
   submit(command: Command, until?: string): Promise<RemoteApplied> {
     const { target } = command
-    if (!this.#subscriptionBarrier.isHeld(target) && !this.#looks.isHeld(target))
+    if (!this.#subscriptionBarrier.isHeld(target) && !this.#readBarrier.isHeld(target))
       return this.#entered(command, until)
     const passed = this.#passed(target)
     const submitted = passed.then(() => this.#entered(command, until))
@@ -95,7 +95,7 @@ export class RemoteService implements ActorService {
 
   /** Computed now: reads that begin later wait for this command instead. */
   #passed(target: Address): Promise<unknown> {
-    return Promise.all([this.#subscriptionBarrier.passed(target), this.#looks.passed(target)])
+    return Promise.all([this.#subscriptionBarrier.passed(target), this.#readBarrier.passed(target)])
   }
 
   #entered(command: Command, until: string | undefined): Promise<RemoteApplied> {
@@ -220,9 +220,9 @@ export class RemoteService implements ActorService {
   }
 
   see(address: Address, atSeq?: number): Promise<SeenActor | undefined> {
-    const look = this.#see(address, atSeq)
-    this.#looks.hold(address, look)
-    return look
+    const read = this.#see(address, atSeq)
+    this.#readBarrier.hold(address, read)
+    return read
   }
 
   async #see(address: Address, atSeq: number | undefined): Promise<SeenActor | undefined> {
@@ -243,15 +243,15 @@ export class RemoteService implements ActorService {
 
   /** @throws OverloadedError as `follow` does. */
   watch(address: Address, listener: (seen: SeenActor) => void): Watch {
-    const following = this.#subscriptions.get(address) ?? this.#newFollowing(address)
-    const watch = following.add(listener)
+    const subscription = this.#subscriptions.get(address) ?? this.#subscribe(address)
+    const watch = subscription.add(listener)
     this.#subscriptionBarrier.hold(address, watch.now)
     return watch
   }
 
-  #newFollowing(address: Address): SharedSubscription {
+  #subscribe(address: Address): SharedSubscription {
     this.#assertRoom()
-    const following: SharedSubscription = new SharedSubscription(
+    const subscription: SharedSubscription = new SharedSubscription(
       {
         now: async () => this.#seenIn(await this.#get(address)),
         watch: listener => this.#watch(address, listener),
@@ -259,17 +259,17 @@ export class RemoteService implements ActorService {
         logger: this.#deps.logger,
       },
       () => {
-        if (this.#subscriptions.get(address) === following) this.#subscriptions.delete(address)
+        if (this.#subscriptions.get(address) === subscription) this.#subscriptions.delete(address)
       },
     )
-    this.#subscriptions.set(address, following)
-    return following
+    this.#subscriptions.set(address, subscription)
+    return subscription
   }
 
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void {
     this.#assertRoom()
     const { api, logger } = this.#deps
-    const following = new EventSubscription({
+    const subscription = new EventSubscription({
       events: opening => api.events({ address, ...opening }),
       reconnecting: this.#reconnecting,
       listener,
@@ -277,10 +277,10 @@ export class RemoteService implements ActorService {
       onFailed: error => this.#fail(error),
       logger,
     })
-    this.#eventFollowings.add(following)
+    this.#eventSubscriptions.add(subscription)
     return () => {
-      following.end()
-      this.#eventFollowings.delete(following)
+      subscription.end()
+      this.#eventSubscriptions.delete(subscription)
     }
   }
 
@@ -307,7 +307,7 @@ export class RemoteService implements ActorService {
 
   #assertRoom(): void {
     const { remoteStreamsMax } = this.limits
-    if (this.#subscriptions.size + this.#eventFollowings.size >= remoteStreamsMax)
+    if (this.#subscriptions.size + this.#eventSubscriptions.size >= remoteStreamsMax)
       throw new OverloadedError('the subscriptions of this client', remoteStreamsMax)
   }
 
@@ -316,42 +316,28 @@ export class RemoteService implements ActorService {
   }
 
   async *states(address: Address, after: number): AsyncGenerator<SeenActor> {
+    await this.#subscriptionBarrier.passed(address)
     const now = await this.#get(address)
     if (now === undefined || now.seq <= after) return
     if (now.seq === after + 1 && !hasFailedTimer(now)) return yield this.#seen(now)
-    const ending = new AbortController()
-    try {
-      for await (const seen of this.#statesFrom(address, after, ending.signal)) {
-        yield seen
-        if (seen.seq >= now.seq) return
-      }
-    } finally {
-      ending.abort()
+    let cursor = after
+    const views = this.#reconnecting.stream(
+      opening => this.#deps.api.changes({ address, after: cursor, ...opening }),
+      undefined,
+    )
+    for await (const view of views) {
+      cursor = view.seq
+      yield this.#seen(view)
+      if (cursor >= now.seq) return
     }
   }
 
   /** The present state and each one after it, none left out, over restarts of the runtime. */
   #watch(address: Address, listener: WatchListener): () => void {
-    const { api } = this.#deps
-    const from = (after: number | undefined, told: StatesListener) =>
-      api.watch?.({ address, after }, told) ?? watchByChanges({ api, address, after }, told)
-    return watchThroughRestarts(from, this.#reconnecting.outage(), {
+    return watchThroughRestarts(this.#deps.api, address, this.#reconnecting.outage(), {
       next: view => listener.next(view && this.#seen(view)),
       failed: error => listener.failed(error),
     })
-  }
-
-  /** Each state after an entry, none left out, over restarts of the runtime. */
-  async *#statesFrom(address: Address, after: number, signal: AbortSignal): AsyncGenerator<SeenActor> {
-    let cursor = after
-    const views = this.#reconnecting.stream(
-      opening => this.#deps.api.changes({ address, after: cursor, ...opening }),
-      signal,
-    )
-    for await (const view of views) {
-      cursor = view.seq
-      yield this.#seen(view)
-    }
   }
 
   async *entries(address: Address, after: number): AsyncGenerator<JournalEntry> {
@@ -399,9 +385,10 @@ export class RemoteService implements ActorService {
   /** Ends all waits and subscriptions. Nothing is requested after it. */
   end(error: PerdureError): void {
     this.#reconnecting.end(error)
-    for (const following of [...this.#subscriptions.values(), ...this.#eventFollowings]) following.end()
+    for (const subscription of [...this.#subscriptions.values(), ...this.#eventSubscriptions])
+      subscription.end()
     this.#subscriptions.clear()
-    this.#eventFollowings.clear()
+    this.#eventSubscriptions.clear()
     this.#tellEnd(error)
   }
 

@@ -10,7 +10,9 @@ export interface StatesListener {
   /** Called with each answer: the runtime is there. */
   answered(): void
   next(view: StateView | undefined): void
-  /** Nothing more will come. */
+  /** The subscription has expired, or the actor has moved: subscribe again to continue. */
+  ended(): void
+  /** The subscription has failed. */
   lost(error: unknown): void
 }
 
@@ -36,44 +38,46 @@ export interface RemoteApi extends Api {
   ): () => void
 }
 
-/** Delivers the states after an entry; without one, first the present state. Returns a function that ends it. @throws an error when the runtime cannot be asked now */
-type WatchFrom = (after: number | undefined, listener: StatesListener) => () => void
-
 interface RestartListener extends Pick<StatesListener, 'next'> {
   failed(error: unknown): void
 }
 
-/** Subscribes again after the last state whenever the runtime was away, for as long as `outage` allows. */
-export function watchThroughRestarts(from: WatchFrom, outage: Outage, listener: RestartListener): () => void {
-  let cursor: number | undefined
+/**
+ * Delivers the present state and each one after it, until the returned function is called. Subscribes again after the last state whenever
+ * a subscription ends or the runtime was away, for as long as `outage` allows.
+ */
+export function watchThroughRestarts(
+  api: RemoteApi,
+  address: Address,
+  outage: Outage,
+  listener: RestartListener,
+): () => void {
+  let after: number | undefined
   let stop = () => {}
   let isOver = false
-  const lost = (error: unknown) => {
+  const subscribe = () => {
     if (isOver) return
-    outage.waitOut(error).then(
-      () => {
-        if (!isOver) begin()
-      },
-      reason => {
-        if (!isOver) listener.failed(reason)
-      },
-    )
-  }
-  const begin = () => {
     try {
-      stop = from(cursor, {
-        answered: () => outage.answered(),
-        next: view => {
-          cursor = view?.seq ?? 0
-          if (!isOver) listener.next(view)
-        },
-        lost,
-      })
+      stop = api.watch?.({ address, after }, resuming) ?? watchByChanges(api, address, after, resuming)
     } catch (error) {
-      lost(error)
+      resuming.lost(error)
     }
   }
-  begin()
+  const resuming: StatesListener = {
+    answered: outage.answered,
+    next: view => {
+      after = view?.seq ?? 0
+      if (!isOver) listener.next(view)
+    },
+    ended: subscribe,
+    lost: error => {
+      if (isOver) return
+      outage.waitOut(error).then(subscribe, reason => {
+        if (!isOver) listener.failed(reason)
+      })
+    },
+  }
+  subscribe()
   return () => {
     isOver = true
     stop()
@@ -81,12 +85,10 @@ export function watchThroughRestarts(from: WatchFrom, outage: Outage, listener: 
 }
 
 /** For an `Api` without `watch`: reads the present state, then follows with `changes`. */
-export function watchByChanges(
-  {
-    api,
-    address,
-    after,
-  }: { readonly api: RemoteApi; readonly address: Address; readonly after: number | undefined },
+function watchByChanges(
+  api: RemoteApi,
+  address: Address,
+  after: number | undefined,
   { answered, next, lost }: StatesListener,
 ): () => void {
   const ending = new AbortController()
