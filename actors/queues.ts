@@ -29,27 +29,6 @@ export interface QueueOptions extends Throttle {
 /** `'elsewhere'` leaves all queues to workers. */
 export type QueueSettings = 'elsewhere' | Readonly<Record<string, QueueOptions>>
 
-export interface QueueLimits {
-  /** Waiting attempts of one activity that a shard keeps in memory; further ones wait only in their actors' records. */
-  readonly queueOffersMax: number
-  /** Attempts in the answer to one poll, and reports in one request. */
-  readonly queueBatchMax: number
-  /** Longest wait of a poll. */
-  readonly queuePollMsMax: number
-  /** Interval at which `createWorker` polls an empty queue, and at which lost messages about queues are repeated. */
-  readonly queueRefreshMs: number
-  /** A worker counts as connected for this long after its last poll or lease. */
-  readonly workerIdleMs: number
-}
-
-export const queueLimits: QueueLimits = {
-  queueOffersMax: 100_000,
-  queueBatchMax: 100,
-  queuePollMsMax: 60_000,
-  queueRefreshMs: 1_000,
-  workerIdleMs: 5_000,
-}
-
 /** Whether attempts of the activity must be claimed before they begin. */
 export function isQueued({
   queue,

@@ -4,9 +4,9 @@
  */
 
 import type { Clock } from '../../actors/clock.js'
-import { assertForMember } from '../../actors/cluster-limits.js'
 import type { LogPosition } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
+import { assertForMember } from '../../actors/limits.js'
 import type { QueueSettings } from '../../actors/queues.js'
 import {
   ClusterClient,

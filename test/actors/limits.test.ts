@@ -5,7 +5,7 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { limits, limitsWith } from '../../actors/limits.js'
+import { documentedLimits, limits, limitsWith } from '../../actors/limits.js'
 import { createRuntime } from '../../runtime/index.js'
 
 test('given limits replace the defaults, the rest stays', () => {
@@ -50,6 +50,7 @@ test('the page on limits names those there are, with their defaults', () => {
   const page = readFileSync('docs/limits.md', 'utf8')
   const rows = [...page.matchAll(/^\| `(\w+)` \| ([\d.,]+)(?: (\w+))? \|/gm)]
   assert.ok(rows.length > 30)
+  assert.deepEqual(rows.map(([, name]) => name).sort(), Object.keys(documentedLimits).sort())
   const units: Record<string, number> = {
     s: 1000,
     ms: 1,
