@@ -3,6 +3,7 @@
  * meant for programs; `retryable` tells whether the same call may succeed later without a change.
  */
 
+import { defined } from './defined.js'
 import { nearestFirst } from './similar-names.js'
 
 /** Codes of errors about one request to one actor. */
@@ -252,9 +253,7 @@ export class NeverReachedError extends PerdureError {
       actorId,
       details: {
         status,
-        ...(until === undefined ? {} : { until }),
-        ...(value === undefined ? {} : { value }),
-        ...(commandId === undefined ? {} : { commandId }),
+        ...defined({ until, value, commandId }),
       },
     })
   }
@@ -288,7 +287,7 @@ export class JournalFullError extends PerdureError {
     super('JournalFull', `${actorId}: the command cannot be committed now, ${then}: ${reason}`, {
       actorId,
       retryable: true,
-      ...(details === undefined ? {} : { details }),
+      details,
     })
   }
 }

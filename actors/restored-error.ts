@@ -1,6 +1,8 @@
 /**
  * Turns stored errors into errors again, with name, code, details, causes and, if known, their stack. Their class is not restored.
  */
+
+import { defined } from './defined.js'
 import { type ErrorValue, StepFailedError, type TracedErrorValue } from './errors.js'
 
 const HIDDEN = { writable: true, enumerable: false, configurable: true }
@@ -15,7 +17,7 @@ export function errorOf(value: TracedErrorValue): Error {
   Object.defineProperty(error, 'name', { value: name, ...HIDDEN })
   // The place where the error is restored would be misleading.
   Object.defineProperty(error, 'stack', { value: value.stack ?? `${name}: ${message}`, ...HIDDEN })
-  return Object.assign(error, code === undefined ? {} : { code }, details === undefined ? {} : { details })
+  return Object.assign(error, defined({ code, details }))
 }
 
 /** An error and its causes in one line. */

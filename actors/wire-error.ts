@@ -1,5 +1,6 @@
 /** Errors as they are sent to other processes, in JSON and MessagePack, and back. */
 import { toErrorValue } from './codec.js'
+import { defined } from './defined.js'
 import {
   type AnyRequestErrorCode,
   type ErrorValue,
@@ -63,8 +64,7 @@ export function toWireError(error: PublicError): WireError {
     code,
     message,
     retryable,
-    ...(actorId === undefined ? {} : { actorId }),
-    ...(details === undefined ? {} : { details }),
+    ...defined({ actorId, details }),
     ...(code === 'StepFailed' && error.cause !== undefined ? { cause: toErrorValue(error.cause) } : {}),
   }
 }
@@ -93,9 +93,9 @@ export function fromWireError(value: unknown): PublicError | undefined {
   if (!isOneOf(REQUEST_CODES, code)) return undefined
   return new PerdureError(code, String(message), {
     retryable: retryable === true,
-    ...(typeof actorId === 'string' ? { actorId } : {}),
-    ...(details === undefined ? {} : { details }),
-    ...(cause === undefined ? {} : { cause: errorOf(cause) }),
+    actorId: typeof actorId === 'string' ? actorId : undefined,
+    details,
+    cause: cause === undefined ? undefined : errorOf(cause),
   })
 }
 

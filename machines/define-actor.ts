@@ -3,6 +3,7 @@
  * later.
  */
 
+import { types } from 'node:util'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type {
   AnyStore,
@@ -33,7 +34,6 @@ import type { ActorDefinition, AnyDefinition, Selectors } from './definition-typ
 import { fingerprint, sourcesFingerprint } from './fingerprint.js'
 import { chosenLogic, referenceLogic } from './machine-logic.js'
 import { migrationOf, type OldSnapshot } from './migration/migration.js'
-import { checkAgainst } from './schemas.js'
 import { type EmittedBy, type StoreActorLogic, type StoreConfig, storeActorLogic } from './store-actor.js'
 import { type StoreShape, storeLogic } from './store-logic.js'
 
@@ -240,4 +240,28 @@ function storeStructure(store: unknown) {
   const { context, on, trigger, getInitialSnapshot } = store as StoreShape & Partial<AnyStore>
   if (getInitialSnapshot === undefined) return { context, on }
   return { context: getInitialSnapshot().context, on: Object.keys(trigger ?? {}).sort() }
+}
+
+/** A description of what is wrong; undefined when the value is valid. */
+type Verdict = Promise<string | undefined> | string | undefined
+
+/**
+ * Validates inputs and events with Standard Schemas. They only check: a value that a schema would transform is used
+ * unchanged.
+ */
+function checkAgainst(schema: StandardSchemaV1 | undefined, value: unknown): Verdict {
+  if (schema === undefined) return undefined
+  const result = schema['~standard'].validate(value)
+  return types.isPromise(result) ? result.then(verdictOf) : verdictOf(result)
+}
+
+function verdictOf({ issues }: StandardSchemaV1.Result<unknown>): string | undefined {
+  if (issues === undefined) return undefined
+  return issues.map(issue => `${pathOf(issue.path)}${issue.message}`).join('; ')
+}
+
+function pathOf(path: StandardSchemaV1.Issue['path']): string {
+  if (path === undefined || path.length === 0) return ''
+  const keys = path.map(part => String(typeof part === 'object' ? part.key : part))
+  return `${keys.join('.')}: `
 }

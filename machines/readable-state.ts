@@ -5,6 +5,7 @@
  * workflow's, a reducer's bare context. Runs no user code. Tags, meta and `can` need the definition and are left out.
  */
 import * as codec from '../actors/codec.js'
+import { defined } from '../actors/defined.js'
 import { isWorkflowState, readWorkflowState, WorkflowSnapshot } from './workflow/stored-workflow.js'
 import type { Stored } from './xstate/stored-state.js'
 
@@ -28,8 +29,7 @@ export function readableState(bytes: Uint8Array, value?: unknown): ReadableState
     return {
       value: own,
       context,
-      ...(rest.output === undefined ? {} : { output: rest.output }),
-      ...(rest.error === undefined ? {} : { error: rest.error }),
+      ...defined({ output: rest.output, error: rest.error }),
     }
   }
   const context = isStoreState(stored) ? stored.context : stored
@@ -38,7 +38,7 @@ export function readableState(bytes: Uint8Array, value?: unknown): ReadableState
 
 function readableWorkflow(bytes: Uint8Array): ReadableState {
   const { value, context, output, error } = new WorkflowSnapshot(readWorkflowState(bytes).seen)
-  return { value, context, ...(output !== undefined && { output }), ...(error !== undefined && { error }) }
+  return { value, context, ...defined({ output, error }) }
 }
 
 function isMachineState(stored: unknown, value: unknown): stored is Stored {

@@ -5,6 +5,8 @@
  * existing definitions: an omitted option is hashed as its default in the first release, and an option added later is
  * hashed only where it is set.
  */
+
+import { defined } from '../actors/defined.js'
 import type { ActorLogic, AskSource, TaskSource } from '../actors/logic.js'
 import { type ActivityOptions, activityPolicy } from './activity-policy.js'
 import { sourceStructure } from './source-tag.js'
@@ -52,13 +54,9 @@ function policyStructure(options: ActivityOptions): object {
     queue: policy.queue,
     // Steps depend on whether there is a limit, but not on its value, which may change without a new version.
     ...((concurrency ?? perSecond) !== undefined && { isLimited: true }),
-    ...set(newer),
-    ...set(newerOfRetry),
+    ...defined(newer),
+    ...defined(newerOfRetry),
   }
-}
-
-function set(options: object): object {
-  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
 }
 
 export function askStructure({ kind, actorType, selector }: AskSource, timeoutMs = ASK_TIMEOUT_MS): object {

@@ -218,8 +218,10 @@ export class StreamInbox implements Inbox {
     const wrapped = commandBatchSubject(subject)
     const items = wrapped === undefined ? undefined : unpackCommands(body)
     if (wrapped === undefined || !items?.every(({ key }) => this.#isHere(`${wrapped.type}/${key}`))) {
-      const odd = headersError === undefined ? {} : { headersError }
-      return this.#receiveCommand({ subject, sequence, fields: headerFields(headers), body, ...odd }, place)
+      return this.#receiveCommand(
+        { subject, sequence, fields: headerFields(headers), body, headersError },
+        place,
+      )
     }
     this.#itemsMost = Math.max(this.#itemsMost, items.length)
     for (let index = from; index < items.length; index++) {

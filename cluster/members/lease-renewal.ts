@@ -119,7 +119,7 @@ export class LeaseRenewal {
     const record: MemberRecord = {
       ...this.#about,
       clock,
-      ...(this.#life === undefined ? {} : { life: this.#life }),
+      life: this.#life,
     }
     return JSON.stringify(record)
   }

@@ -135,7 +135,7 @@ export class Requests {
   serve(subject: string, handler: Handler, queue?: string): () => void {
     const { nc, limits } = this.#deps
     const subscription = nc.subscribe(subject, {
-      ...(queue === undefined ? {} : { queue }),
+      queue,
       callback: (error, message) => {
         if (error !== null) return
         // An ignored request is repeated by its sender after a time-out.

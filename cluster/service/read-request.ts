@@ -155,7 +155,7 @@ function askOf({ body }: PublicMessage, { subject, fields, options, deps }: Part
     verb: 'ask',
     command,
     isNamed: fields.commandId !== undefined || fields.messageId !== undefined,
-    ...(until === undefined ? {} : { until }),
+    until,
     ...numberOf(command.target, options, 'timeoutMs', 0, deps),
   }
 }

@@ -8,10 +8,10 @@ import type { ClusterConnection } from '../connection.js'
 import type { Names } from '../names.js'
 
 /** Above any limit. */
-const FAR_BEHIND = 1_000_000_000
+const PROBE_SEQUENCE = 1_000_000_000
 const TOO_LARGE_CODE = 10199
 /** Default limit of the servers. */
-const USUAL = 1_000
+const DEFAULT_BATCH_MESSAGES = 1_000
 
 export async function batchMessagesMax(
   { nc }: ClusterConnection,
@@ -20,14 +20,14 @@ export async function batchMessagesMax(
 ): Promise<number> {
   const head = headers()
   head.set('Nats-Batch-Id', 'limit')
-  head.set('Nats-Batch-Sequence', `${FAR_BEHIND}`)
+  head.set('Nats-Batch-Sequence', `${PROBE_SEQUENCE}`)
   head.set('Nats-Batch-Commit', '1')
   try {
     const answer = await nc.request(names.commit(0, 0), '', { headers: head, timeout: clusterAckMs })
     const { error } = answer.json<{ error?: { err_code: number; description: string } }>()
     const named = error?.err_code === TOO_LARGE_CODE ? /\d+/.exec(error.description)?.[0] : undefined
-    return named === undefined ? USUAL : Number(named)
+    return named === undefined ? DEFAULT_BATCH_MESSAGES : Number(named)
   } catch {
-    return USUAL
+    return DEFAULT_BATCH_MESSAGES
   }
 }

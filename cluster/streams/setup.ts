@@ -9,6 +9,7 @@ import {
   jetstreamManager,
   type StreamInfo,
 } from '@nats-io/jetstream'
+import { defined } from '../../actors/defined.js'
 import { SetupError, UnavailableError } from '../../actors/errors.js'
 import { type Limits, limits as usual } from '../../actors/limits.js'
 import type { ClusterConnection } from '../connection.js'
@@ -115,7 +116,7 @@ export async function prepareStreams(
 
 function wantedShape(shape: ClusterShape, existing: StreamInfo | undefined, room: AccountRoom): StreamShape {
   const { mustExist, recreatedAbove, ...asked } = shape
-  const given = Object.fromEntries(Object.entries(asked).filter(([, value]) => value !== undefined))
+  const given = defined(asked)
   const made = existing === undefined ? undefined : shardsOf(existing)
   const shards = shape.shards ?? made ?? shardsWithin(room, DEFAULTS.shards)
   for (const [name, value] of Object.entries({ ...given, shards }))

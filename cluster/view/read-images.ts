@@ -34,7 +34,7 @@ export async function readImages(deps: {
         shard,
         images,
         areWhole: whole.length === images.length,
-        ...(floor === undefined ? {} : { floor }),
+        floor,
       }
     }),
   )

@@ -5,6 +5,7 @@
  */
 
 import { Kvm } from '@nats-io/kv'
+import { defined } from '../../actors/defined.js'
 import { UnavailableError } from '../../actors/errors.js'
 import type { ClusterConnection } from '../connection.js'
 import { assign } from '../members/assignment.js'
@@ -123,9 +124,9 @@ function tablesOf(members: Bucket, owners: Bucket, count: number, serverNowMs: n
     return {
       shard,
       ...(isOwned ? { owner: record.owner } : {}),
-      ...(standby === undefined ? {} : { standby }),
+      ...defined({ standby }),
       epoch: record?.epoch ?? 0,
-      ...(record === undefined ? {} : { since: record.since }),
+      ...defined({ since: record?.since }),
     }
   })
   const rows = living.map(({ record: { clock, life: _, ...about }, entry }): MemberRow => {

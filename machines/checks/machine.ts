@@ -6,12 +6,13 @@ import type { AnyActorLogic } from 'xstate'
 import * as codec from '../../actors/codec.js'
 import { isMachine } from '../logic-kind.js'
 import { machineLogic } from '../machine-logic.js'
+import { mayListenFor } from '../reserved-events.js'
 import { inertMachine } from '../xstate/inert-machine.js'
 import { sourceOf } from '../xstate/sources.js'
 import type { AnyStateMachine } from '../xstate/types.js'
 import { checkAlways } from './always.js'
 import { checkChildren } from './children.js'
-import { checkEvents } from './events.js'
+import { placeOf, statesOf } from './machine-parts.js'
 import { checkNames } from './names.js'
 import { Problems } from './problems.js'
 
@@ -59,4 +60,35 @@ function checkContext(machine: AnyStateMachine, problems: Problems): void {
   } catch (error) {
     problems.add('context', (error as Error).message)
   }
+}
+
+/**
+ * Finds event types that a machine handles but can never receive: types that only the engine may send, and wildcards that
+ * XState reads as part of a name.
+ */
+function checkEvents(machine: AnyStateMachine, problems: Problems): void {
+  for (const node of statesOf(machine)) {
+    for (const type of Object.keys(node.config.on ?? {})) {
+      if (!mayListenFor(type))
+        problems.add(
+          placeOf(node),
+          `listens for '${type}', which is reserved: use onDone, onError, onSnapshot, after, or an event name of your own`,
+        )
+      if (hasMisplacedWildcard(type))
+        problems.add(
+          placeOf(node),
+          `listens for '${type}', which matches no event: '*' stands alone or after the last dot, as in 'order.*'`,
+        )
+    }
+    if ((node.config as { route?: unknown }).route !== undefined)
+      problems.add(
+        placeOf(node),
+        "has a route, whose event 'xstate.route' is reserved: use an event name of your own",
+      )
+  }
+}
+
+function hasMisplacedWildcard(type: string): boolean {
+  const name = type === '*' ? '' : type.replace(/\.\*$/, '')
+  return name.includes('*')
 }

@@ -3,6 +3,7 @@
  * 1970.
  */
 import { Cron } from 'croner'
+import { defined } from '../../actors/defined.js'
 
 export interface Pattern {
   /** Five fields, or six with seconds first. */
@@ -54,7 +55,7 @@ export function plan({ pattern, after, now, missed }: PlanRequest): Planned {
   }
   const taken = isWhole ? now : due.at(-1)!
   const next = cron.nextRun(new Date(taken))?.getTime()
-  return { due, after: taken, ...(next === undefined ? {} : { next }) }
+  return { due, after: taken, ...defined({ next }) }
 }
 
 /** The ticks of a period, both ends included. @throws Error when there are more than can be started at once */

@@ -5,6 +5,8 @@
  *
  * Invariant: `createMachine(configView(machine))` has the same states and transitions as `machine`.
  */
+
+import { defined } from '../../actors/defined.js'
 import type { AnyStateMachine, AnyStateNode } from '../xstate/types.js'
 import { listOf, type Named, namedAction, namedGuard, plain } from './names.js'
 
@@ -16,7 +18,7 @@ export interface ConfigView {
 export function configView(machine: AnyStateMachine): ConfigView {
   const { version, context } = machine.config as Config
   return {
-    ...present({ id: machine.id, version, context: plain(context) }),
+    ...defined({ id: machine.id, version, context: plain(context) }),
     ...stateView(machine.root),
   }
 }
@@ -27,7 +29,7 @@ function stateView(node: AnyStateNode): ConfigView {
   const config = node.config as Config
   const children = Object.entries(node.states as Record<string, AnyStateNode>)
   const invokes = listOf(config.invoke) as readonly Config[]
-  return present({
+  return defined({
     id: config.id,
     type: config.type,
     description: config.description,
@@ -55,13 +57,13 @@ function stateView(node: AnyStateNode): ConfigView {
 function initialView(initial: unknown): unknown {
   if (typeof initial !== 'object' || initial === null) return initial
   const { target, actions } = initial as Config
-  return present({ target, actions: actionsView(actions) })
+  return defined({ target, actions: actionsView(actions) })
 }
 
 function invokeView(invoke: Config, node: AnyStateNode, index: number): ConfigView {
   // Inline logic has the name that XState gives it.
   const { src } = node.invoke[index] as { readonly src: unknown }
-  return present({
+  return defined({
     id: invoke.id,
     src,
     input: plain(invoke.input),
@@ -92,7 +94,7 @@ function transitionsView(given: unknown): unknown {
 function transitionView(given: unknown): ConfigView {
   if (typeof given === 'string') return { target: given }
   const { target, guard, actions, reenter, description, meta } = (given ?? {}) as Config
-  return present({
+  return defined({
     target,
     guard: guard === undefined ? undefined : nameOrBoth(namedGuard(guard)),
     actions: actionsView(actions),
@@ -113,9 +115,4 @@ function nameOrBoth(named: Named): unknown {
 /** Shortens a list of one item to the item, and an empty list to nothing; XState treats them alike. */
 function short(items: readonly unknown[]): unknown {
   return items.length > 1 ? items : items[0]
-}
-
-/** Removes undefined fields. */
-function present(fields: Config): ConfigView {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined))
 }

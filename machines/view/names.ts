@@ -3,6 +3,7 @@
  * XState's own are described by their data; a user's function has its own name. The names are for display: two different
  * inline functions may have the same one.
  */
+import { defined } from '../../actors/defined.js'
 
 /** An action or a guard by name, as a config in JSON has it. */
 export interface Named {
@@ -24,7 +25,7 @@ function named(part: unknown, ownName: (part: Fields) => string | undefined): Na
   if (typeof part === 'function') return { type: ownName(part as unknown as Fields) ?? functionName(part) }
   const { type, params } = part as Fields
   const shown = plain(params)
-  return { type: String(type), ...(shown === undefined ? {} : { params: shown }) }
+  return { type: String(type), ...defined({ params: shown }) }
 }
 
 /** The data in one of XState's own functions. */

@@ -78,5 +78,5 @@ function assertKnownType({ type, where }: Filter, { journal, bindings }: Listing
 }
 
 function rootsOf({ idleMs, ...same }: Filter, clock: Clock): ListFilter {
-  return { ...same, ...(idleMs === undefined ? {} : { idleSince: clock.now() - idleMs }), roots: true }
+  return { ...same, idleSince: idleMs === undefined ? undefined : clock.now() - idleMs, roots: true }
 }

@@ -4,6 +4,7 @@
 import { type Address, addressOf, idOf } from '../../actors/address.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { Api } from '../../actors/contract.js'
+import { defined } from '../../actors/defined.js'
 import { behaviour, type Definition } from '../../actors/definition.js'
 import { InvalidEventError, PerdureError, UnavailableError } from '../../actors/errors.js'
 import {
@@ -51,7 +52,7 @@ export async function batchOf(
     definition[behaviour],
     service.limits,
   )
-  const given = Object.fromEntries(Object.entries(query).filter(([, value]) => value !== undefined))
+  const given = defined(query)
   const input = { query: { ...given, type: of.type }, order: await admitOrder(address, of, order, service) }
   await handle.start(input, { id: BATCH_START_ID })
   return handle
@@ -86,8 +87,8 @@ export function batchReach({ service, bindings, api }: OwnClient): BatchReach {
         status: 'active',
         ...query,
         roots: true,
-        ...(idleMs === undefined ? {} : { idleSince: now - idleMs }),
-        ...(after === undefined ? {} : { after }),
+        idleSince: idleMs === undefined ? undefined : now - idleMs,
+        after,
         limit,
       })
       return found.map(({ address }) => address)
@@ -147,6 +148,6 @@ function replyOf(failures: readonly (string | undefined | { readonly again: unkn
   return {
     applied: failures.length - failed.length,
     failed: failed.length,
-    ...(failure === undefined ? {} : { failure }),
+    ...defined({ failure }),
   }
 }

@@ -3,6 +3,7 @@ import { readAttemptToken } from '../../actors/attempt-token.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { Command, Outcome } from '../../actors/command.js'
 import type { Input } from '../../actors/contract.js'
+import { defined } from '../../actors/defined.js'
 import { AttemptOverError, type ErrorValue, InvalidEventError } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import { idempotencyKeyOf } from '../engine/dispatch/attempt-commands.js'
@@ -68,15 +69,8 @@ function outcomeOf(actor: string, { output, error }: Input<'complete'>, { limits
     )
   if (retryAfterMs !== undefined && !isWait(retryAfterMs))
     throw new InvalidEventError(actor, "'retryAfterMs' as a number of milliseconds", String(retryAfterMs))
-  const value = { name, message, ...whatIsGiven({ code, details, cause: toErrorValue(error).cause }) }
+  const value = { name, message, ...defined({ code, details, cause: toErrorValue(error).cause }) }
   const taken = admitPayload(actor, 'an error', value, limits) as ErrorValue
   const stack = typeof error.stack === 'string' ? error.stack.slice(0, limits.errorBytesMax) : undefined
-  return { status: 'error', error: taken, retry, ...whatIsGiven({ retryAfterMs, stack }) }
-}
-
-/** Drops undefined fields, which would be stored. */
-function whatIsGiven<Fields extends object>(
-  fields: Fields,
-): { [Key in keyof Fields]?: NonNullable<Fields[Key]> } {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as never
+  return { status: 'error', error: taken, retry, ...defined({ retryAfterMs, stack }) }
 }

@@ -3,6 +3,7 @@
 import type { AnyActorLogic } from 'xstate'
 import { type Address, addressOf, idOf } from '../../actors/address.js'
 import type { Where } from '../../actors/attributes.js'
+import { defined } from '../../actors/defined.js'
 import { behaviour, type Definition } from '../../actors/definition.js'
 import { InvalidEventError, UnknownTypeError } from '../../actors/errors.js'
 import { filterFields, hasFields, isText } from '../../actors/field-checks.js'
@@ -142,7 +143,7 @@ function filterOf(
     status,
     version,
     retrying,
-    ...(idleMs === undefined ? {} : { idleSince: nowMs - idleMs }),
-    ...(where === undefined ? {} : { where: where as Where }),
+    idleSince: idleMs === undefined ? undefined : nowMs - idleMs,
+    ...defined({ where: where as Where | undefined }),
   }
 }

@@ -85,7 +85,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     if (!Number.isSafeInteger(at) || at < 0)
       throw new InvalidEventError(address, "milliseconds since 1970 as 'at'", String(at))
     const to = { address, behaviour: definition[behaviour], service }
-    const message = messageCommand(to, event, id === undefined ? {} : { id })
+    const message = messageCommand(to, event, { id })
     const applied = await mapMaybePromise(message, given => this.#queued({ ...given, at }))
     return { handled: applied.handled, ...receipt(applied) }
   }

@@ -4,6 +4,7 @@ import { type Address, addressOf, childAddress, parentOf, typeOf } from '../../a
 import { encode } from '../../actors/codec.js'
 import type { RevisionOrder } from '../../actors/command.js'
 import type { Input } from '../../actors/contract.js'
+import { defined } from '../../actors/defined.js'
 import {
   InvalidEventError,
   LaterEntryError,
@@ -56,7 +57,7 @@ export class OwnerRevisions implements Revisions {
     const point = request.point ?? (await this.restorePoint(request))
     return this.#submit(
       target,
-      { type: 'fork', of: address, ...(atSeq !== undefined && { atSeq }), rerun, ...carried(point) },
+      { type: 'fork', of: address, ...defined({ atSeq }), rerun, ...carried(point) },
       request,
     )
   }
@@ -119,8 +120,7 @@ export class OwnerRevisions implements Revisions {
     const start = startOf(then, this.#deps.service.journal)
     return {
       ...{ address, incarnation, version, seq, at, status, state, invocations, timers, children },
-      ...(terminated !== undefined && { terminated }),
-      ...(start !== undefined && { start }),
+      ...defined({ terminated, start }),
     }
   }
 
@@ -161,7 +161,7 @@ export class OwnerRevisions implements Revisions {
       commandId,
       target,
       order,
-      ...(trace !== undefined && { trace }),
+      ...defined({ trace }),
     })
   }
 }

@@ -17,6 +17,7 @@ import type { Command, MemberSession } from '../../actors/command.js'
 import { isJournalFull, type PerdureError, UnavailableError } from '../../actors/errors.js'
 import { CURRENT_FORMAT } from '../../actors/formats.js'
 import type { Delivery } from '../../actors/inbox.js'
+import { Wakeup } from '../../actors/wakeup.js'
 import type { BatchObserver } from '../observe/observer.js'
 import { ActorCache, activated } from './commit/actor-cache.js'
 import { AttributeBackfill } from './commit/attribute-backfill.js'
@@ -53,7 +54,6 @@ import { createDispatch } from './dispatch/create-dispatch.js'
 import type { Dispatcher } from './dispatch/dispatcher.js'
 import type { Followers } from './dispatch/followers.js'
 import { CommandSources } from './inbox/command-sources.js'
-import { Idle } from './inbox/idle.js'
 import { LoopTimer } from './inbox/loop-timer.js'
 import { ShardQueues } from './queues/shard-queues.js'
 import { LostAttempts } from './recovery/lost-attempts.js'
@@ -90,7 +90,7 @@ export class ShardHost {
   #state: 'running' | 'stopping' | 'stopped' | 'failed' = 'running'
   #turning = false
   readonly #loopTimer: LoopTimer
-  readonly #idle = new Idle()
+  readonly #idle = new Wakeup()
 
   constructor(options: ShardHostOptions) {
     const { journal, bindings, limits, clock } = options
@@ -223,7 +223,7 @@ export class ShardHost {
     this.#poisonDetector.end()
     abandon(this.#open, 'the runtime ended before the command was committed')
     this.#open = undefined
-    this.#idle.tell()
+    this.#idle.notify()
   }
 
   /** Whether there is anything to step beyond the open batch. */
@@ -441,13 +441,13 @@ export class ShardHost {
 
   /** Schedules the next turn: immediately if there is work, else at the next due time, materializing meanwhile. */
   #scheduleNext(): void {
-    if (this.isOver) return this.#idle.tell()
+    if (this.isOver) return this.#idle.notify()
     const { clock, limits } = this.#options
     this.#loopTimer.cancel()
     if (this.#canTurn) return this.#wake()
     if (this.#inFlightCommit !== undefined || this.#commitSlot?.isWaiting === true) return
     if (this.#hasMore && this.#isBlocked) return
-    this.#idle.tell()
+    this.#idle.notify()
     const sweepAt = this.#state === 'running' ? this.retention.nextAt : Number.POSITIVE_INFINITY
     const waitMs = Math.min(this.#sources.nextAt, sweepAt) - clock.now()
     this.#loopTimer.in(limits.settleAfterMs, () => this.#materialize())

@@ -41,7 +41,7 @@ export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limi
   const differences: Difference[] = []
   let after: Address | undefined
   for (;;) {
-    const page = journal.list({ limit: limits.pageRowsMax, ...(after === undefined ? {} : { after }) })
+    const page = journal.list({ limit: limits.pageRowsMax, after })
     for (const { address } of page) {
       const verified = verifyActor(address, journal, bindings, limits)
       actors++

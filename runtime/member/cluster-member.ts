@@ -340,7 +340,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const isInOrder = await this.#shards.get(number)?.release(limits.handOverMsMax)
     this.#shardEndpoints.leave(number)
     await membership.release(number, {
-      ...(to === undefined ? {} : { to }),
+      to,
       ...(isInOrder === true ? { isInOrder } : {}),
     })
     this.counts.given++

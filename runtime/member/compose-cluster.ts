@@ -162,9 +162,8 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
   const { api, service } = clientOf(client, parts)
   parts.own.client = { service, api }
   const metrics = await metricsOf(parts)
-  const observer = metrics === undefined ? {} : { observer: metrics.cluster }
   const deps = { connection, layout, form: commitForm, clock, limits }
-  const log = new ClusterCommitLog({ ...deps, member: id, storage, ...observer })
+  const log = new ClusterCommitLog({ ...deps, member: id, storage, observer: metrics?.cluster })
   const imaging = imagingOf({ ...parts, membership, client, shards: () => member.shards })
   const member: ClusterMember = new ClusterMember({
     ...imaging,
@@ -289,8 +288,8 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
 function shapeOf({ cluster, path, limits }: MemberParts): ClusterShape {
   const { shards, replicas, acceptLogLoss } = cluster
   return {
-    ...(shards === undefined ? {} : { shards }),
-    ...(replicas === undefined ? {} : { replicas }),
+    shards,
+    replicas,
     ...(acceptLogLoss === true ? { recreatedAbove: highestIncarnation(path, limits) } : {}),
   }
 }

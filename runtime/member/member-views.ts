@@ -3,6 +3,7 @@
  * (which are alive, which shard is whose) is read from the buckets instead.
  */
 import { decode, encode, toErrorValue } from '../../actors/codec.js'
+import { defined } from '../../actors/defined.js'
 import { UnavailableError } from '../../actors/errors.js'
 import type { StorageHealth } from '../observe/storage-health.js'
 import type { ClusterMember } from './cluster-member.js'
@@ -62,7 +63,7 @@ async function answerOf(views: MemberViews, verb: string, body: Uint8Array): Pro
   try {
     if (verb === 'shards') {
       const { trouble } = views
-      return { ok: true, shards: views.shardsHere(), ...(trouble === undefined ? {} : { trouble }) }
+      return { ok: true, shards: views.shardsHere(), ...defined({ trouble }) }
     }
     if (verb === 'drain') return { ok: true, drained: await views.drain() }
     if (verb === 'digest') return { ok: true, digest: views.digestOf(decode(body) as DigestRequest) }
@@ -107,11 +108,13 @@ function shardHere(member: ViewedMember, shard: number, storage: StorageHealth):
     shard,
     role: error !== undefined ? 'broken' : copy?.isOwned ? 'owner' : 'standby',
     position: journal?.position ?? 0,
-    ...(at === undefined ? {} : { sequence: at.sequence, incarnation: at.incarnation }),
-    ...(copy?.isOwned && epoch !== undefined ? { epoch } : {}),
-    ...(waiting === undefined ? {} : { waiting }),
+    ...defined({
+      sequence: at?.sequence,
+      incarnation: at?.incarnation,
+      epoch: copy?.isOwned ? epoch : undefined,
+      waiting,
+    }),
     ...((journal?.historyFrom ?? 1) > 1 ? { historyFrom: journal?.historyFrom } : {}),
-    ...(error === undefined ? {} : { error: toErrorValue(error).message }),
-    ...(noRoom === undefined ? {} : { noRoom }),
+    ...defined({ error: error === undefined ? undefined : toErrorValue(error).message, noRoom }),
   }
 }

@@ -10,6 +10,7 @@ import { encode, toErrorValue, toReplyJson } from '../../actors/codec.js'
 import type { Command } from '../../actors/command.js'
 import type { JournalEntry } from '../../actors/commit.js'
 import type { Api, Input } from '../../actors/contract.js'
+import { defined } from '../../actors/defined.js'
 import { InvalidEventError, NoStateError, TimeoutError, TooLargeError } from '../../actors/errors.js'
 import type { Limits } from '../../actors/limits.js'
 import type { ActorView, AskReply, ReceiptReply } from '../../actors/views.js'
@@ -115,14 +116,10 @@ export class WireService implements Answerer {
   async #completed({ verb, token, fields }: Asked<'done'>, write: Write): Promise<Uint8Array> {
     const { api } = this.#deps
     const { output, error, details } = fields as Omit<Input<'complete'>, 'token'> & { details?: unknown }
-    const result = {
-      ...(output === undefined ? {} : { output }),
-      ...(error === undefined ? {} : { error }),
-    }
     const receipt = await this.#retry(undefined, () =>
       verb === 'done'
-        ? api.complete({ token, ...result })
-        : api.beat({ token, ...(details === undefined ? {} : { details }) }),
+        ? api.complete({ token, ...defined({ output, error }) })
+        : api.beat({ token, ...defined({ details }) }),
     )
     return write({ ok: true, ...receipt })
   }
@@ -157,8 +154,7 @@ export class WireService implements Answerer {
     const { target: address, commandId: id, trace } = command
     const names = { address, id, trace }
     const common = { ...names, timeoutMs }
-    const waiting = until === undefined ? {} : { until }
-    if (command.kind === 'start') return api.start({ ...common, ...waiting, input: command.input })
+    if (command.kind === 'start') return api.start({ ...common, until, input: command.input })
     if (command.kind === 'operator' && command.order.type === 'terminate')
       return api.terminate({ ...names, reason: command.order.reason })
     if (command.kind !== 'message')
@@ -169,7 +165,7 @@ export class WireService implements Answerer {
       event,
       start,
       delayMs,
-      ...waiting,
+      until,
     })
   }
 
@@ -224,7 +220,7 @@ export class WireService implements Answerer {
 /** `next`: pass it as `after` to get the next page. A page without entries is past the end. */
 function page(entries: readonly JournalEntry[]): object {
   const last = entries.at(-1)
-  return { ok: true, entries, ...(last === undefined ? {} : { next: last.seq }) }
+  return { ok: true, entries, ...defined({ next: last?.seq }) }
 }
 
 function shown({ state: _, ...view }: ActorView): Omit<ActorView, 'state'> {

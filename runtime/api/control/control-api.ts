@@ -55,7 +55,7 @@ export async function requestVerb(
     path: target,
     headers: { accept: MSGPACK, ...headers, ...(body !== undefined && { 'content-type': MSGPACK }) },
     ...(body !== undefined && { body: encode(body) }),
-    ...(signal !== undefined && { signal }),
+    signal,
     replyMsMax: waitMs(verb, input, limits) + limits.remoteReplyMsMax,
   })
   try {
@@ -92,7 +92,7 @@ async function* stream(
       method,
       path: target,
       headers: { accept: 'text/event-stream' },
-      ...(signal !== undefined && { signal }),
+      signal,
     })
     yield* received(connection, limits, opened, verb.stream!.event, input)
   } catch (error) {

@@ -29,7 +29,7 @@ export async function copiesOf(
         const answer = await askedMember(cluster, member, 'shards')
         if (answer.ok && 'shards' in answer) {
           const { shards: copies, trouble } = answer
-          return { member, copies, ...(trouble === undefined ? {} : { trouble }) }
+          return { member, copies, trouble }
         }
         return { member, copies: [], silence: answer.ok ? 'it answers otherwise' : answer.message }
       } catch (error) {

@@ -58,7 +58,7 @@ export async function shardReports(cluster: ReachedCluster): Promise<readonly Sh
 function imageReport(row: ImageRow | undefined): Pick<ShardReport, 'image' | 'floor'> {
   const image = row?.images[0]?.position
   const floor = row?.floor?.position
-  return { ...(image === undefined ? {} : { image }), ...(floor === undefined ? {} : { floor }) }
+  return { image, floor }
 }
 
 type Tail = Awaited<ReturnType<typeof readTail>>
@@ -77,11 +77,12 @@ function reportOf(row: ShardRow, copies: ReadonlyMap<string, ShardHere>, tail: T
     (row.owner === undefined ? 'it has no owner' : own?.role === 'standby' ? 'not taken up yet' : undefined)
   return {
     ...row,
-    ...(position === undefined ? {} : { position }),
-    ...(lag === undefined ? {} : { lag }),
-    ...(own?.historyFrom === undefined ? {} : { historyFrom: own.historyFrom }),
-    ...(own?.waiting === undefined ? {} : { waiting: own.waiting }),
-    ...(tail === undefined ? {} : { incarnation: tail.incarnation, sequence: tail.sequence }),
-    ...(trouble === undefined ? {} : { trouble }),
+    position,
+    lag,
+    historyFrom: own?.historyFrom,
+    waiting: own?.waiting,
+    incarnation: tail?.incarnation,
+    sequence: tail?.sequence,
+    trouble,
   }
 }

@@ -2,6 +2,7 @@
  * `perdure done` and `perdure beat`: results and heartbeats of external workers, by the token of the attempt.
  */
 import { Command } from 'commander'
+import { defined } from '../../../actors/defined.js'
 import { json } from '../arguments.js'
 import { printJson, printLine } from '../output.js'
 import { receiptText } from '../receipt-text.js'
@@ -50,18 +51,14 @@ export function beatCommand(): Command {
 
 async function complete(token: string, output: unknown, flags: CompleteFlags): Promise<void> {
   const { error: message, code, retry } = flags
-  const error =
-    message === undefined ? {} : { error: { message, retry, ...(code === undefined ? {} : { code }) } }
-  const result = output === undefined ? {} : { output }
-  const receipt = await withApi(flags, api => api.complete({ token, ...result, ...error }))
+  const error = message === undefined ? undefined : { message, retry, ...defined({ code }) }
+  const receipt = await withApi(flags, api => api.complete({ token, ...defined({ output, error }) }))
   if (flags.json) printJson(receipt)
   else printLine(`the attempt is over: ${receiptText(receipt)}`)
 }
 
 async function beat(token: string, details: unknown, flags: Flags): Promise<void> {
-  const receipt = await withApi(flags, api =>
-    api.beat({ token, ...(details === undefined ? {} : { details }) }),
-  )
+  const receipt = await withApi(flags, api => api.beat({ token, ...defined({ details }) }))
   if (flags.json) printJson(receipt)
   else printLine(`the heartbeat is recorded: ${receiptText(receipt)}`)
 }

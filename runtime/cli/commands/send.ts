@@ -133,7 +133,7 @@ function requestOf(
   return {
     address: actor,
     event: eventOf(type, fields),
-    ...(start === undefined ? {} : { start: { input: start } }),
+    start: start === undefined ? undefined : { input: start },
     id,
     delayMs: delay,
   }

@@ -8,14 +8,13 @@
  * goes into `gaugesIn` and `levelsOf`, with its value in `Load` (load.ts).
  */
 
-import { Counter, Gauge, Histogram, Registry } from 'prom-client'
+import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
 import type { Address } from '../../../actors/address.js'
 import type { Outcome } from '../../../actors/command.js'
 import type { Commit } from '../../../actors/commit.js'
 import type { AttemptOrder } from '../../engine/dispatch/attempt-commands.js'
 import type { Load } from '../load.js'
 import { type StorageHealth, storagePlaces } from '../storage-health.js'
-import { processMetrics } from './process-metrics.js'
 import { QueueMetrics } from './queue-metrics.js'
 import { type StepCounts, typeOf } from './step-counts.js'
 
@@ -226,4 +225,18 @@ function levelsOf(load: Load): Readonly<Record<Level, number>> {
     unsettledBytes: load.unsettled.bytes,
     unsettledSeconds: load.unsettledMs / 1000,
   }
+}
+
+let processRegistry: Registry | undefined
+
+/**
+ * Metrics of the process: memory, garbage collection, lag of the event loop. Their listeners cannot be removed, so all runtimes of a process
+ * share them.
+ */
+function processMetrics(): Registry {
+  if (processRegistry === undefined) {
+    processRegistry = new Registry()
+    collectDefaultMetrics({ register: processRegistry })
+  }
+  return processRegistry
 }
