@@ -1,6 +1,6 @@
 /**
  * The token of an attempt as text, for whoever completes it outside the runtime. It is fit for URLs and NATS subjects. It only names the
- * attempt and is no secret: authentication is up to the transport.
+ * attempt and is not a secret: authentication is up to the transport.
  */
 import { rootOf } from './address.js'
 import type { InvocationToken } from './command.js'
@@ -11,7 +11,7 @@ export function attemptToken(token: InvocationToken): string {
   return Buffer.from(JSON.stringify([actor, incarnation, id, epoch, task, attempt])).toString('base64url')
 }
 
-/** @throws InvalidKeyError for a text that is no such token. */
+/** @throws InvalidKeyError for an invalid token. */
 export function readAttemptToken(text: string): InvocationToken {
   const [actor, incarnation, id, epoch, task, attempt] = listIn(text)
   const numbers = [incarnation, epoch, task, attempt]

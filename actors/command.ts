@@ -26,7 +26,7 @@ interface Envelope {
   readonly attempts?: number
   /** Nobody waits for its answer, so it must become a dead letter if it is refused. Set when it is stored before its step. */
   readonly unheard?: true
-  /** Id of the dead letter that it was, for a command that is stepped again; then its own id is no duplicate. */
+  /** Id of the dead letter that it was, for a command that is stepped again; then its own id is not a duplicate. */
   readonly redriven?: string
 }
 
@@ -102,7 +102,7 @@ export type OperatorOrder =
   | { readonly type: 'cancel'; readonly token: InvocationToken }
   /**
    * An attempt begins: after the wait before a retry, or because its start must be known after a crash: of `once`, and of one that is suspected
-   * of ending its process. A suspect begins together with `begunWith` others; the same order without that says that it is no suspect any more.
+   * of ending its process. A suspect begins together with `begunWith` others; the same order without that says that it is no longer a suspect.
    */
   | { readonly type: 'attempt'; readonly token: InvocationToken; readonly begunWith?: number }
   /**

@@ -1,5 +1,5 @@
 /**
- * Converts anything that was thrown into plain data: errors of any library with their causes and collected errors, or values that are no errors.
+ * Converts anything that was thrown into plain data: errors of any library with their causes and collected errors, or values that are not errors.
  * The result is bounded in parts, depth and bytes.
  *
  * Invariant: nothing here throws. A property whose getter throws counts as missing.

@@ -350,7 +350,7 @@ export type LogMismatch =
   | 'gone backwards'
   /** The message there, or what came after it, was purged. */
   | 'purged'
-  /** There is another message: the stream was created anew. */
+  /** There is another message: the stream was recreated. */
   | 'another stream'
   /** A commit holds the difference to a state that the journal does not have. */
   | 'another state'

@@ -225,13 +225,13 @@ export const internalLimits = {
   commandsPurgeSpan: 50_000,
   /** How often a member checks whether the cluster's streams exist and have space. */
   streamsCheckMs: 3_000,
-  /** Age at which the shards of a log that was created anew may be owned: until then members with longer journals may join. */
+  /** Age at which the shards of a log that was recreated may be owned: until then members with longer journals may join. */
   logRemadeWaitMs: 30_000,
   /** How long the owner of a shard sends states to one subscriber before that must ask again. */
   changesWaitMs: 5_000,
   /** Pause before a shard that has failed on a member is tried again. */
   shardRetryMs: 1_000,
-  /** Time for the owner of a shard to commit what it has in hand before handing it over. */
+  /** Time for the owner of a shard to commit its current batch before handing it over. */
   handOverMsMax: 1_000,
   /** Time to wait for a command's answer before it is sent again, first and longest. */
   clusterAnswerMs: 5_000,

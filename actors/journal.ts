@@ -26,7 +26,7 @@ export interface CommitLog {
 
 /** The position of a commit in a cluster's log. */
 export interface LogPosition {
-  /** Incarnation of the log: it grows when the log was created anew. */
+  /** Incarnation of the log: it grows when the log was recreated. */
   readonly incarnation: number
   /** Sequence of the commit's first message in the stream. */
   readonly sequence: number
@@ -102,7 +102,7 @@ export interface Journal extends CommitLog {
   /** Whether the files may still hold bytes of an erased actor. The journal compacts itself until they do not. */
   readonly hasErasure: boolean
   /**
-   * Writes the file anew without free pages and without anything that was removed before the call. Commits continue meanwhile.
+   * Rewrites the file without free pages and without anything that was removed before the call. Commits continue meanwhile.
    * @throws SetupError `JournalFull` without room for the copy, `DirectoryHeld` while another program reads the file.
    */
   compact(): Promise<Compacted>

@@ -3,7 +3,7 @@
 import type { ActorEvent, Command } from './command.js'
 import { requestOf } from './revision.js'
 
-/** Commands that are no event of the actor get a type that begins with `$`. */
+/** Commands that are not events of the actor get a type that begins with `$`. */
 export function shownEvent(command: Command): ActorEvent {
   switch (command.kind) {
     case 'message':

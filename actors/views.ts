@@ -83,7 +83,7 @@ export const PendingView = object(
     src: text,
     /**
      * `running`, or about to · `waiting` for its next attempt · `elsewhere`: with whoever has its token · `queued` for a worker, a limit or the
-     * concurrency of its `each` · `parked`: its result came and could not be applied yet, or for good (a dead letter says why).
+     * concurrency of its `each` · `parked`: its result came and could not be applied yet, or ever (a dead letter says why).
      */
     state: oneOf('running', 'waiting', 'elsewhere', 'queued', 'parked'),
     /** The attempt that is under way, or comes next; from 1. */

@@ -84,7 +84,7 @@ export function internalError(what: string, retryable = false): UnavailableError
   return new UnavailableError(`${what} failed for a reason that was logged`, undefined, retryable)
 }
 
-/** Undefined for what is no error of ours. */
+/** Undefined for anything but a Perdure error. */
 export function fromWireError(value: unknown): PublicError | undefined {
   const { code, message, retryable, actorId, details, cause } = (value ?? {}) as Partial<WireError>
   // `JournalFull` exists as a request error, which is retryable, and as a setup error.

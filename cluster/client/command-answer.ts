@@ -57,7 +57,7 @@ export class CommandAnswer implements FeedListener, StoreListener, OwnershipList
 
   /**
    * Resolves to undefined when no answer came within `ms` after a copy was stored, when it is lost, or after `end`.
-   * @param onFailed decides how to go on when the copy could not be stored.
+   * @param onFailed decides how to continue when the copy could not be stored.
    */
   within(ms: number, onFailed: (why: Unstored) => Came = nothingMore): Promise<Uint8Array | undefined> {
     return new Promise(resolve => {

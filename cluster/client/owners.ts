@@ -165,5 +165,5 @@ export class Owners {
 
 /** Fails at once instead of waiting for an answer that cannot come. */
 export function assertConnected({ isConnected, label }: ClusterConnection): void {
-  if (!isConnected) throw new UnavailableError(`the connection '${label}' to NATS is away`)
+  if (!isConnected) throw new UnavailableError(`the connection '${label}' to NATS is down`)
 }

@@ -10,7 +10,7 @@ export interface StoreError {
   readonly description: string
 }
 
-/** @throws Error when the bytes are no such reply. */
+/** @throws Error when the bytes are not a valid reply. */
 export function storeReply(body: Uint8Array): StoreReply {
   return JSON.parse(Buffer.from(body.buffer, body.byteOffset, body.length).toString('utf8'))
 }

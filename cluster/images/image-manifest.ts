@@ -23,7 +23,7 @@ export function imageId(before: number, unique: string): string {
   return `${before}-${unique}`
 }
 
-/** The sequence an id begins with; 0 for what is no id of an image. */
+/** The sequence an id begins with; 0 for an invalid id. */
 export function followedBy(id: string): number {
   return Number(/^(\d+)-/.exec(id)?.[1] ?? 0)
 }

@@ -70,7 +70,7 @@ function floorKey(shard: number): string {
   return `${KEY}.${shard}`
 }
 
-/** Undefined for what is no floor. */
+/** Undefined for an invalid floor. */
 function readFloor(bytes: Uint8Array): LogFloor | undefined {
   try {
     const floor = JSON.parse(Buffer.from(bytes).toString()) as LogFloor

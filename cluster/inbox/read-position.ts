@@ -144,7 +144,7 @@ export async function assertPosition(
 }
 
 /**
- * Read positions of a shard after the log was created anew. What shards had sent each other is gone with the former log. The
+ * Read positions of a shard after the log was recreated. What shards had sent each other is gone with the former log. The
  * position in the stream of commands stays if it still holds, else that stream is read from its beginning.
  */
 export async function positionsAfterNewLog(

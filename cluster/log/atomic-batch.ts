@@ -87,7 +87,7 @@ function batchFields(batch: string, place: number, isLast: boolean): [string, st
   return fields
 }
 
-/** @throws Error when the bytes are no reply. */
+/** @throws Error when the bytes are not a reply. */
 function replyIn(body: Uint8Array): PublishReply {
   return JSON.parse(Buffer.from(body.buffer, body.byteOffset, body.length).toString())
 }

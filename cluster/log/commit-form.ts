@@ -5,7 +5,7 @@ import type { LoggedCommit, StatesBefore } from '../../actors/logged-commit.js'
 export interface CommitForm {
   /** A writer for the commits of one shard since a claim, in order. */
   writer(): CommitWriter
-  /** @throws Error when the bytes are no commit. */
+  /** @throws Error when the bytes are not a commit. */
   unpack(bytes: Buffer): LoggedCommit
 }
 

@@ -88,7 +88,7 @@ export class ClusterCommitLog {
    * Claims the shard: from then on every append by another member fails, until the next claim.
    * @param after the shard's last commit or claim that this member has read; undefined: there never was one.
    * @param known the end of the shard's log, if it was just looked up.
-   * @returns undefined when another member was faster: the log goes on after `after`, or has a higher epoch.
+   * @returns undefined when another member was faster: the log continues after `after`, or has a higher epoch.
    * @throws LogMismatchError when the log does not hold `after`.
    */
   async claim(
@@ -99,7 +99,7 @@ export class ClusterCommitLog {
   ): Promise<ShardLog | undefined> {
     const last = known ?? (await this.last(shard))
     if (last?.sequence !== after?.sequence || last?.hash !== after?.hash) {
-      // The log goes on after it, or no longer holds it.
+      // The log continues after it, or no longer holds it.
       if (after !== undefined) await verifyPosition(this.#deps, shard, after)
       return undefined
     }

@@ -23,7 +23,7 @@ export interface ReaderDeps extends VerifyDeps {
 export interface CommitReader {
   /**
    * Resolves once everything in the log now, or up to a sequence, has been passed on.
-   * @throws the error that ended the reading; UnavailableError when the servers do not tell where the log ends (reading goes on).
+   * @throws the error that ended the reading; UnavailableError when the servers do not tell where the log ends (reading continues).
    */
   caughtUp(to?: number): Promise<void>
   /** Resolves once stopped. @throws LogMismatchError; what `onCommit` threw; UnavailableError when the connection was closed. */

@@ -1,5 +1,5 @@
 /**
- * Checks that the log still holds the message that a member's journal ends with. If the stream was truncated or created anew,
+ * Checks that the log still holds the message that a member's journal ends with. If the stream was truncated or recreated,
  * a consumer would otherwise skip messages without an error.
  */
 import type { Clock } from '../../actors/clock.js'
@@ -52,7 +52,7 @@ export async function whyMissing(
   if (state === undefined) return { kind: 'another stream', found: 'no stream' }
   if (state.created !== deps.layout.journalCreated)
     return { kind: 'another stream', found: `a stream made at ${state.created}` }
-  if (there === 'foreign') return { kind: 'another stream', found: 'a message that is no commit' }
+  if (there === 'foreign') return { kind: 'another stream', found: 'a message that is not a commit' }
   if (there !== undefined)
     return {
       kind: 'another stream',

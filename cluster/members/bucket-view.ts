@@ -2,7 +2,7 @@
  * A local copy of a bucket, kept up to date by a watch, with the time at which each revision was first seen here. A watch that
  * stops or falls behind is opened again; a bucket that is missing is created again.
  *
- * When a bucket was created anew or truncated, its former values stay here with revision 0 until they are written again.
+ * When a bucket was recreated or truncated, its former values stay here with revision 0 until they are written again.
  *
  * Invariant: values may be out of date, but were all written by somebody. Decisions based on them must write conditionally.
  */
@@ -29,9 +29,9 @@ export interface BucketDeps<Value> {
   readonly clock: Clock
   /** How often the watch is compared with the bucket. */
   readonly checkMs: number
-  /** Undefined for what is no value of ours. */
+  /** Undefined for an invalid value. */
   decode(key: string, bytes: Uint8Array): Value | undefined
-  /** Called after each change with its key; without a key after the bucket was opened or read anew. */
+  /** Called after each change with its key; without a key after the bucket was opened or read again. */
   onChange(key: string | undefined): void
   onTrouble(message: string): void
 }

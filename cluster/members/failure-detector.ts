@@ -5,7 +5,7 @@
  * (lease-renewal.ts).
  *
  * Invariant: a member that is cut off removes nobody. Silence counts only while this member's own heartbeats come back through
- * the watch; after a gap in them the wait begins anew for all.
+ * the watch; after a gap in them the wait restarts for all.
  */
 import type { Clock } from '../../actors/clock.js'
 import type { Limits } from '../../actors/limits.js'

@@ -57,13 +57,13 @@ export class Heartbeat {
     }
     const worker = new Worker(program, { workerData: task, eval: typeof program === 'string' })
     this.#worker = worker
-    worker.on('message', (news: HeartbeatNews) => this.#hear(news))
-    worker.on('error', error => this.#deps.onTrouble(`the thread of the heartbeats failed: ${error.message}`))
+    worker.on('message', (news: HeartbeatNews) => this.#receive(news))
+    worker.on('error', error => this.#deps.onTrouble(`the heartbeat thread failed: ${error.message}`))
     worker.on('exit', code => {
       if (this.#isEnding || worker !== this.#worker) return
       this.#worker = undefined
       this.#cell.lost()
-      this.#lose(`the thread of the heartbeats ended with ${code}`)
+      this.#lose(`the heartbeat thread ended with ${code}`)
       clock.after(limits.leaseMs / 3, () => {
         if (!this.#isEnding) this.start()
       })
@@ -112,7 +112,7 @@ export class Heartbeat {
     this.#cell.lost()
   }
 
-  #hear(news: HeartbeatNews): void {
+  #receive(news: HeartbeatNews): void {
     if (this.#isEnding) return
     if (news.kind === 'trouble') this.#deps.onTrouble(news.message)
     if (news.kind === 'missed') this.#miss(news.message)

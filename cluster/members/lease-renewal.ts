@@ -105,7 +105,7 @@ export class LeaseRenewal {
     this.#deps.cell.lost()
     this.#deps.onLost(
       record === undefined
-        ? 'its key was removed: other members considered it dead, or the bucket was created anew'
+        ? 'its key was removed: other members considered it dead, or the bucket was recreated'
         : `another process uses the same id: ${record.program} on ${record.host}, pid ${record.pid}`,
     )
   }

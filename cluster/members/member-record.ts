@@ -44,14 +44,14 @@ export function beganBy(life: string, created: string, revision: number): boolea
   return isOfBucket(life, created) && Number(life.slice(0, life.indexOf('@'))) <= revision
 }
 
-/** Undefined for what is no heartbeat. */
+/** Undefined for an invalid heartbeat. */
 export function readMember(key: string, bytes: Uint8Array): MemberRecord | undefined {
   const value = readObject(bytes)
   if (value === undefined || value.id !== key || typeof value.clock !== 'number') return undefined
   return value as unknown as MemberRecord
 }
 
-/** Undefined for what is no JSON object. */
+/** Undefined for anything but a JSON object. */
 export function readObject(bytes: Uint8Array): Record<string, unknown> | undefined {
   try {
     const value: unknown = JSON.parse(Buffer.from(bytes).toString())

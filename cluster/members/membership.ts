@@ -127,7 +127,7 @@ export class Membership {
       this.#failureDetector.formats.assertRead()
       const { leaseMs, clusterConnectMs } = this.#deps.limits
       if (!(await this.#until(() => this.#isHeard(), leaseMs + clusterConnectMs)))
-        throw new UnavailableError(`member ${this.id}: no heartbeat of it came back in time`)
+        throw new UnavailableError(`member ${this.id}: its heartbeat was not confirmed in time`)
       // The format may have been raised just before this member's first heartbeat.
       this.#failureDetector.formats.assertRead()
     } catch (error) {

@@ -72,7 +72,7 @@ export class OwnedShards {
   }
 
   /**
-   * A shard without an entry is free only if the table is complete. If the bucket was lost and created anew, somebody may own the
+   * A shard without an entry is free only if the table is complete. If the bucket was lost and recreated, somebody may own the
    * shard; so an entry may be missing for `leaseMs`, unless the bucket is as old as the cluster.
    */
   #isNew(): boolean {

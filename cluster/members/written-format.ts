@@ -25,7 +25,7 @@ export interface WrittenFormat {
 /** No member can have this id. */
 export const WRITTEN_FORMAT = 'format.written'
 
-/** Undefined for what is no such record. */
+/** Undefined for a malformed record. */
 export function readWrittenFormat(bytes: Uint8Array): WrittenFormat | undefined {
   const value = readObject(bytes)
   return typeof value?.written === 'number' ? (value as unknown as WrittenFormat) : undefined
@@ -87,7 +87,7 @@ export class FormatAgreement {
     const { format, clock, limits } = this.#deps
     this.#seen = seen
     const read = Math.min(format, ...living.map(one => one.format ?? FIRST_FORMAT))
-    // After the bucket was created anew the format must be written again before it counts.
+    // After the bucket was recreated the format must be written again before it counts.
     const written = seen === undefined || seen.revision === 0 ? FIRST_FORMAT : seen.value.written
     this.#mayWrite = Math.min(read, written)
     // A member of an older version that is gone may be restarting.

@@ -53,7 +53,7 @@ export class Requests {
     this.#outgoing = new OutgoingAnswers(nc, clock)
     this.#subscription = nc.subscribe(`${answers}.*`, {
       callback: (error, message) => {
-        if (error === null) this.#hear(message)
+        if (error === null) this.#receive(message)
       },
     })
   }
@@ -172,7 +172,7 @@ export class Requests {
     for (const waiting of [...this.#waiting]) waiting?.lose(closed())
   }
 
-  #hear(message: Msg): void {
+  #receive(message: Msg): void {
     const { subject, data } = message
     const token = subject.slice(subject.lastIndexOf('.') + 1)
     if (token === BATCH_TOKEN) return unpackReplies(data, (one, body) => this.#waitingFor(one)?.take(body))

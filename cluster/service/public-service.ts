@@ -146,6 +146,6 @@ function respond(message: Msg, { body, contentType, error }: PublicAnswer): void
   try {
     message.respond(body, { headers: head })
   } catch {
-    // The connection is closed for good: the client gets no answer and asks another member.
+    // The connection is closed permanently: the client gets no answer and asks another member.
   }
 }

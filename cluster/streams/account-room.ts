@@ -72,7 +72,7 @@ export function sizesWithin(room: AccountRoom, shape: StreamShape): StreamShape 
   }
 }
 
-/** Also for a bucket that is created anew. */
+/** Also for a bucket that is recreated. */
 export function bucketSize(room: AccountRoom): Pick<StreamShape, 'bucketBytesMax'> {
   return room.mustBound ? { bucketBytesMax: shareOf(room, 1 / 32, BUCKET_BYTES_MAX) } : {}
 }

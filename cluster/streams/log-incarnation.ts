@@ -1,5 +1,5 @@
 /**
- * The incarnation of the log: a number that grows whenever the log's stream was created anew. It is part of every subject of the log
+ * The incarnation of the log: a number that grows whenever the log's stream was recreated. It is part of every subject of the log
  * and of every position in it. The bucket of shards holds it together with the creation time of its stream.
  */
 import type { StreamInfo } from '@nats-io/jetstream'
@@ -19,7 +19,7 @@ const KEY = 'log'
 const TRIES_MAX = 10
 
 /**
- * @param recreatedAbove absent: a stream that was created anew is refused. Given: a new incarnation begins, above that number. It also
+ * @param recreatedAbove absent: a stream that was recreated is refused. Given: a new incarnation begins, above that number. It also
  * begins when the number is known but the log is empty, since the bucket may then be older than the log.
  * @throws SetupError `StreamMismatch`.
  */
@@ -52,7 +52,7 @@ export async function incarnationOf(
 }
 
 /**
- * For a log that may have been created anew while no member here remembers the old one: a member that joins later with a journal of
+ * For a log that may have been recreated while no member here remembers the old one: a member that joins later with a journal of
  * the old log must find a newer incarnation. Seconds since 1970.
  */
 function aboveAll({ created }: StreamInfo): number {

@@ -41,7 +41,7 @@ export interface ClusterShape extends Partial<StreamShape> {
   /** Refuse missing streams instead of creating them, for clients. */
   readonly mustExist?: boolean
   /**
-   * What to do when the log's stream was created anew. Absent: it is refused. Given: a new incarnation of the log begins, above this
+   * What to do when the log's stream was recreated. Absent: it is refused. Given: a new incarnation of the log begins, above this
    * number, which is the highest in any journal.
    */
   readonly recreatedAbove?: number

@@ -1,5 +1,5 @@
 /**
- * Which members are alive and which shards they own, read once from the two buckets, for processes that are no members.
+ * Which members are alive and which shards they own, read once from the two buckets, for processes that are not members.
  *
  * Only for display. Whether a silent member is dead is decided by members (members/failure-detector.ts).
  */

@@ -42,7 +42,7 @@ function passingOf(error: PerdureError): WireError {
   return error instanceof OutcomeUnknownError ? { ...wire, code: 'Unavailable' } : wire
 }
 
-/** Never throws: bytes that are no answer give an error. The snapshot is plain data, without methods. */
+/** Never throws: malformed bytes give an error. The snapshot is plain data, without methods. */
 export function readAnswer(bytes: Uint8Array): Answer {
   try {
     const { head, state } = readFrame(bytes)

@@ -85,7 +85,7 @@ export function packCommands(items: readonly BatchedCommand[]): Uint8Array {
   return bytes
 }
 
-/** Never throws; undefined for what is no batch. */
+/** Never throws; undefined for a malformed batch. */
 export function unpackCommands(given: Uint8Array): readonly PackedCommand[] | undefined {
   const bytes = Buffer.from(given.buffer, given.byteOffset, given.length)
   const commands: PackedCommand[] = []

@@ -23,11 +23,11 @@ export function packFrame(head: unknown, state: Uint8Array = NO_STATE): Uint8Arr
   return bytes
 }
 
-/** @throws Error for what is no such frame. */
+/** @throws Error for a malformed frame. */
 export function readFrame(bytes: Uint8Array): StateFrame {
   const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = LENGTH_BYTES + (all.length < LENGTH_BYTES ? 0 : all.readUInt32LE())
-  if (end > all.length) throw new Error(`${all.length} bytes that are no answer of a member`)
+  if (end > all.length) throw new Error(`${all.length} bytes are not a valid answer from a member`)
   const state = new Uint8Array(bytes.buffer, bytes.byteOffset + end, bytes.length - end)
   return { head: decode(all.subarray(LENGTH_BYTES, end)), state }
 }

@@ -15,7 +15,7 @@ interface Parts {
   getInitialSnapshot?(): { readonly context: unknown }
 }
 
-/** @throws SetupError `InvalidDefinition` for a value that is no store, or a store that cannot be restored. */
+/** @throws SetupError `InvalidDefinition` for a value that is not a store, or a store that cannot be restored. */
 export function checkStore(type: string, store: unknown): void {
   const problems = new Problems(`store '${type}'`)
   const parts: Parts = typeof store === 'object' && store !== null ? store : {}
@@ -33,7 +33,7 @@ export function checkStore(type: string, store: unknown): void {
 
 function checkOpened(store: Parts, problems: Problems): void {
   const types = Object.keys(store.trigger ?? {})
-  if (types.length === 0) problems.add('', 'declares no event types, so none could be told from a stranger')
+  if (types.length === 0) problems.add('', 'declares no event types, so unknown events could not be detected')
   for (const each of types) checkType(each, problems)
   checkContext(store.getInitialSnapshot?.().context, problems)
 }
@@ -47,7 +47,7 @@ function checkTransitions(on: Record<string, unknown>, problems: Problems): void
 }
 
 function checkType(type: string, problems: Problems): void {
-  if (isReservedType(type)) problems.add(`on '${type}'`, 'the type is reserved: nobody could send it')
+  if (isReservedType(type)) problems.add(`on '${type}'`, 'the type is reserved: it cannot be sent')
   if (type.split('.').includes('*'))
     problems.add(`on '${type}'`, 'matches no event: a store has no wildcards, so name each event type')
 }

@@ -239,7 +239,7 @@ export class Body {
         return
       default:
         throw new WorkflowMistake(
-          'the body gave something that is no step: write yield* (with the asterisk) before a step',
+          'the body yielded something that is not a step: write yield* (with the asterisk) before a step',
         )
     }
   }

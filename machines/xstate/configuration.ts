@@ -10,7 +10,7 @@ import type { AnyStateNode, OpenSnapshot } from './types.js'
 
 /**
  * Sorts the nodes of a fresh snapshot and updates its value and tags, in place.
- * @throws Error when the active states are no legal configuration.
+ * @throws Error when the active states are not a legal configuration.
  */
 export function settleConfiguration(snapshot: OpenSnapshot): void {
   const nodes = snapshot._nodes

@@ -335,7 +335,7 @@ export class LiveApi implements Api {
     return Math.min(limit ?? pageRowsMax, pageRowsMax)
   }
 
-  /** @throws UnknownTypeError; UnavailableError once the runtime has ended, since a follower would never hear of that. */
+  /** @throws UnknownTypeError; UnavailableError once the runtime has ended, since a follower would never be notified. */
   #assertFollowable(address: Address): void {
     this.#assertKnown(address)
     void this.#deps.service.journal

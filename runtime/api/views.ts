@@ -75,7 +75,7 @@ export function typeView(current: Behaviour): TypeView {
   }
 }
 
-/** States and events of a machine or a store, for whoever asks for one that there is not. */
+/** States and events of a machine or a store, to suggest when an unknown one is requested. */
 function namesIn(versions: readonly Behaviour[]): Pick<TypeView, 'states' | 'events'> {
   if (versions.some(({ kind }) => kind === 'workflow')) return {}
   const states = new Set<string>()

@@ -21,7 +21,7 @@ export class SourceWatch {
     const folder = dirname(file)
     if (this.#folders.has(folder)) return
     try {
-      const watcher = watch(folder, (_, name) => this.#hear(folder, name))
+      const watcher = watch(folder, (_, name) => this.#receive(folder, name))
       // Stops watching a folder that was deleted.
       watcher.on('error', () => watcher.close())
       this.#folders.set(folder, watcher)
@@ -44,7 +44,7 @@ export class SourceWatch {
   }
 
   /** @param name name of the changed file; some systems do not provide it. */
-  #hear(folder: string, name: string | null): void {
+  #receive(folder: string, name: string | null): void {
     const file = [...this.#files].find(
       one => dirname(one) === folder && (name === null || basename(one) === name),
     )

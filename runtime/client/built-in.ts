@@ -16,7 +16,7 @@ function nowhere(): never {
   throw new UnavailableError('built-in actors run where their runtime does')
 }
 
-/** Editing one of its functions is our business: a user need not be told. */
+/** Fixes the source hash, so that a new release of Perdure causes no warning about changed code. */
 function carried(definition: AnyDefinition): AnyDefinition {
   const own: Behaviour = { ...definition[behaviour], sources: 'built in' }
   return { ...definition, [behaviour]: own }

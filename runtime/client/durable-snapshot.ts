@@ -7,7 +7,7 @@ import type { SeenActor } from './service.js'
 import type { DurableSnapshot } from './types.js'
 
 /**
- * Properties with values of the user. The actor goes on using these objects, and later steps may change them in place. So users get copies,
+ * Properties with values of the user. The actor keeps using these objects, and later steps may change them in place. So users get copies,
  * made on first access: decoded from the stored state where that is possible.
  */
 const OWN: ReadonlySet<string> = new Set(['value', 'context', 'output', 'error'])
@@ -18,7 +18,7 @@ export function durableSnapshot<L extends AnyActorLogic>(seen: SeenActor): Durab
 }
 
 /**
- * One is created for every answer and every state that is looked at during a wait, and most are hardly used. So the getters are defined
+ * One is created for every answer and every state that is read during a wait, and most are hardly used. So the getters are defined
  * once for all, and values are decoded on first access.
  */
 class ShownSnapshot {

@@ -1,5 +1,5 @@
 /**
- * Like `then`, but synchronous for a value that is no promise. So calls of one turn keep their order.
+ * Like `then`, but synchronous for a value that is not a promise. So calls of one turn keep their order.
  */
 export function mapMaybePromise<Given, Made>(
   value: Given | Promise<Given>,

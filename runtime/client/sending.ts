@@ -137,7 +137,7 @@ export async function firstLater<Found>(
   return firstSince(to.address, to.service, sought, { ...waiting, leftMs }, applied)
 }
 
-/** What a sender is told of a command that was applied. */
+/** The receipt for an applied command. */
 export function receipt(applied: AppliedCommand): Receipt {
   return {
     id: applied.commandId,

@@ -36,13 +36,13 @@ export interface SeenActor {
   readonly state: Uint8Array
   /** Decodes `state`. Absent: `snapshot` was made for this object alone. */
   readonly logic?: ActorLogic
-  /** Not from `see`: what a timer's step threw that left the actor in this state. Nothing else comes of that timer by itself. */
+  /** Not from `see`: the error of a timer's failed step, which left the actor in this state. The timer does not fire again by itself. */
   readonly failure?: ErrorValue | undefined
   /** Only from `see`, for an actor that is quarantined. */
   readonly quarantine?: QuarantineView
   /** Only from `see`, if activities have sent heartbeats. */
   readonly heartbeats?: readonly HeartbeatView[]
-  /** Where it is looked at: what it waits for. */
+  /** Only from `see`: the actor's pending work, timers and children. */
   waiting?(): Pick<ActorView, 'pending' | 'timers' | 'children'>
 }
 

@@ -33,7 +33,7 @@ export interface Schedule {
   trigger(): Promise<string>
   /** Starts an actor for each tick of a time gone by, both ends included, and answers how many. */
   backfill(from: Date, to: Date): Promise<number>
-  /** Ends it. Actors it has started go on. */
+  /** Ends it. Actors it has started keep running. */
   remove(): Promise<void>
 }
 

@@ -22,7 +22,7 @@ export class Viewer {
     if (this.#missed > 0 || !this.#push(text)) this.#missed++
   }
 
-  /** Sends a part of the present state. If the queue is full it is dropped, otherwise catching up could go on for ever. */
+  /** Sends a part of the present state. If the queue is full it is dropped, otherwise catching up might never end. */
   show(text: string): void {
     this.#push(text)
   }

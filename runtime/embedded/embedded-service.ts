@@ -288,7 +288,7 @@ export class EmbeddedService implements ActorService {
   }
 
   async list(query: ListQuery): Promise<readonly ListedActor[]> {
-    // Whoever asks for page after page would else keep everybody waiting.
+    // Otherwise a reader of many pages would block all other work.
     if (query.after !== undefined) await this.#turn()
     return this.lookThrough(this.#open().journal.listing(query))
   }

@@ -286,7 +286,7 @@ function nameOf(shard: number, id: string): string {
   return `${shard}.${id}`
 }
 
-/** @throws InvalidEventError for what is no id of a dead letter. */
+/** @throws InvalidEventError for an invalid dead letter id. */
 function placeOf(letter: string): { readonly shard: number; readonly id: string } {
   const at = letter.indexOf('.')
   const shard = Number(letter.slice(0, at))

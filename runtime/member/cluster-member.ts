@@ -225,7 +225,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const shard = this.#shards.get(number)
     const isOrphan = membership.owner(number) === undefined
     if (shard?.isOwned) {
-      // Owned again in a new epoch: it must start anew.
+      // Owned again in a new epoch: it must restart.
       if (membership.held.get(number) !== shard.epoch) return () => this.#drop(number)
       const to = meant.leaving.get(number)
       return to === undefined ? undefined : () => this.#handOver(number, to)
@@ -396,7 +396,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
   /** Hands over all shards, ends what is running, and leaves the cluster. */
   async #leave(outage: LongDisconnect): Promise<void> {
     const { membership, limits, keeper } = this.#deps
-    // Attempts are told first, so they have all the time until the end.
+    // Attempts are signalled first, so they have all the time until the end.
     this.#detachedAttempts.interrupt()
     for (const shard of this.#shards.values()) shard.interrupt()
     await Promise.race([keeper.stop(), outage.lasted])

@@ -66,9 +66,9 @@ export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'sha
   /** This member's name: a token, unique in the cluster. Made of host and process id when absent. */
   readonly member?: string
   /**
-   * Confirms, for one start, that data may be lost. If the log was created anew it continues from the journals, for each shard from the
+   * Confirms, for one start, that data may be lost. If the log was recreated it continues from the journals, for each shard from the
    * longest. If the log lost its end it continues without it, and longer journals are set aside. If the stream of commands was lost or
-   * created anew it is read from its beginning; commands that were applied before are recognised as long as actors remember their ids.
+   * recreated it is read from its beginning; commands that were applied before are recognised as long as actors remember their ids.
    */
   readonly acceptLogLoss?: boolean
 }

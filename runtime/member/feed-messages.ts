@@ -13,7 +13,7 @@ export type FeedMessage =
   /** Without the state's contents, if the request did not ask for them. */
   | { readonly kind: 'state'; readonly view: StateView | ActorView }
   | { readonly kind: 'nobody' }
-  /** The feed ends regularly: to hear more, ask again. */
+  /** A normal end: open another feed to continue. */
   | { readonly kind: 'end' }
   | { readonly kind: 'error'; readonly error: PerdureError | SetupError }
 
@@ -39,7 +39,7 @@ export function errorMessage(error: PerdureError | SetupError): Uint8Array {
   return packFrame([ERROR, errorBody(error)])
 }
 
-/** @throws Error for what is no such message. */
+/** @throws Error for a malformed message. */
 export function readFeedMessage(bytes: Uint8Array): FeedMessage {
   const { head, state } = readFrame(bytes)
   const [kind, ...facts] = head as [number, ...unknown[]]

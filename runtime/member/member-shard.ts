@@ -67,7 +67,7 @@ export interface ShardStreams {
   readonly log: string
   readonly incarnation: number
   follow(after: LogPosition | undefined, take: (read: Read) => Promise<void>): Follower
-  /** Undefined when the log goes on after that position, or another member was faster. */
+  /** Undefined when the log continues after that position, or another member was faster. */
   claim(
     epoch: number,
     after: LogPosition | undefined,
@@ -186,7 +186,7 @@ export class MemberShard {
     if (this.#follower !== undefined || this.#owned !== undefined) return
     this.#journal ??= this.#deps.openJournal()
     const journal = this.#journal
-    // After the log was created anew there is nothing to read from before: the journal continues in the new one.
+    // After the log was recreated there is nothing to read from before: the journal continues in the new one.
     if (!this.isOfEarlierLog) this.#readTo ??= journal.logPosition
     const follower = this.#deps.streams.follow(this.#readTo, async ({ commit, at, epoch }) => {
       this.#epochRead = Math.max(this.#epochRead, epoch)

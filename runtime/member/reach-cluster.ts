@@ -1,5 +1,5 @@
 /**
- * Connects to a cluster from a process that is no member: for `connect({ servers })` and the command line. Imported only when needed.
+ * Connects to a cluster from a process that is not a member: for `connect({ servers })` and the command line. Imported only when needed.
  */
 import type { Clock } from '../../actors/clock.js'
 import type { Limits } from '../../actors/limits.js'

@@ -1,7 +1,7 @@
 /**
- * After a log was lost and created anew, each shard continues from the longest journal on any member. So no shard is owned until all
+ * After a log was lost and recreated, each shard continues from the longest journal on any member. So no shard is owned until all
  * members had time to join; then the member with the longest journal takes it over, whether it should own the shard or not. A shorter
- * journal cannot be told from a complete one, so no other member may own the shard before that one has written to the new log.
+ * journal cannot be distinguished from a complete one, so no other member may own the shard before that one has written to the new log.
  */
 import type { Clock } from '../../actors/clock.js'
 import type { Limits } from '../../actors/limits.js'

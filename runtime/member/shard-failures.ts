@@ -1,6 +1,6 @@
 /**
  * Decides what to do when a shard fails on this member. If its journal does not match the log, the journal is repaired
- * (shard-healing.ts), or the shard is stopped here for good. After other failures it is tried again later.
+ * (shard-healing.ts), or the shard is stopped here permanently. After other failures it is tried again later.
  */
 import { toErrorValue } from '../../actors/codec.js'
 import { LogMismatchError } from '../../actors/errors.js'

@@ -26,7 +26,7 @@ export type WorkerOptions = ({ readonly path: string } | ClusterOptions | Worker
   readonly concurrency?: number
   /** Attempts begun in a second by all workers of the queue together. */
   readonly perSecond?: number
-  /** The worker's attempts fail when it was not heard of for this long; 15 s when absent. It renews its leases by itself. */
+  /** The worker's attempts fail when it is silent for this long; 15 s when absent. It renews its leases by itself. */
   readonly leaseMs?: number
   /** How long `stop` lets attempts run before it aborts their signals; 5 s when absent. */
   readonly graceMs?: number

@@ -17,7 +17,7 @@ export interface WorkerUrl {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** @throws SetupError `InvalidDefinition` for what is no HTTP URL. */
+/** @throws SetupError `InvalidDefinition` for anything but an HTTP URL. */
 export function urlApi({ url, headers }: WorkerUrl, clock: Clock, limits: Limits): WorkerApi {
   if (!URL.canParse(url) || !/^https?:/i.test(url)) refuseOption('url', 'an http or https URL', url)
   const { origin, pathname, username, search } = new URL(url)

@@ -5,7 +5,7 @@ import { fromWireError } from '../../../actors/wire-error.js'
 import { MSGPACK } from '../http/places.js'
 import type { WireReply } from './connection.js'
 
-/** @throws PerdureError or SetupError from the other side; `Unavailable` when that is no runtime of ours. */
+/** @throws PerdureError or SetupError from the other side; `Unavailable` when that is not a Perdure runtime. */
 export function answered(reply: WireReply): Record<string, unknown> {
   const value = read(reply)
   if (value.ok === true) return value

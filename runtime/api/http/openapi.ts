@@ -95,8 +95,8 @@ const IDEMPOTENCY_KEY = header(
   'Idempotency-Key',
   'Names the command within its actor: the same again is answered, not applied. Minted when absent.',
 )
-const TRACEPARENT = header('traceparent', 'W3C trace context the command goes on with.')
-const LAST_EVENT_ID = header('Last-Event-ID', 'The id of the last event seen; the stream goes on after it.')
+const TRACEPARENT = header('traceparent', 'W3C trace context that the command continues.')
+const LAST_EVENT_ID = header('Last-Event-ID', 'The id of the last event seen; the stream resumes after it.')
 
 function header(name: string, description: string): Json {
   return { name, in: 'header', required: false, description, schema: text }

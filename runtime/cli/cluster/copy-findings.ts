@@ -98,7 +98,7 @@ async function digestOf(
   try {
     const answer = await askedMember(cluster, member, 'digest', { body: encode(request) })
     if (answer.ok && 'digest' in answer) return answer.digest
-    return answer.ok ? 'it answers otherwise' : answer.message
+    return answer.ok ? 'its answer has an unexpected form' : answer.message
   } catch (error) {
     return toErrorValue(error).message
   }

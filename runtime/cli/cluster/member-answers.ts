@@ -31,7 +31,11 @@ export async function copiesOf(
           const { shards: copies, trouble } = answer
           return { member, copies, trouble }
         }
-        return { member, copies: [], silence: answer.ok ? 'it answers otherwise' : answer.message }
+        return {
+          member,
+          copies: [],
+          silence: answer.ok ? 'its answer has an unexpected form' : answer.message,
+        }
       } catch (error) {
         return { member, copies: [], silence: toErrorValue(error).message }
       }

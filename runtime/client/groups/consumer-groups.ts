@@ -70,7 +70,7 @@ export class ConsumerGroups {
     return [...this.#consumers].every(consumer => !consumer.isAboutToAct)
   }
 
-  /** Stops all consumers for good. Undefined if there is none to wait for. */
+  /** Stops all consumers permanently. Undefined if there is none to wait for. */
   stop(graceMs = this.#service.limits.stopMsMax): Promise<unknown> | undefined {
     this.#isStopped = true
     if (this.#consumers.size === 0) return undefined

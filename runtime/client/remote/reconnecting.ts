@@ -115,7 +115,7 @@ export class Reconnecting {
   }
 }
 
-/** For a stream that ended although it should go on: the runtime is stopping. */
+/** For a stream that ended although it should continue: the runtime is stopping. */
 export function streamEnded(): PerdureError {
   return new UnavailableError('the runtime ended the stream; it stops, or was stopped')
 }

@@ -34,7 +34,7 @@ export class RemoteClient extends LocalClient implements Client {
 
 /**
  * Checks that the runtime knows each type of the client, that they have a version in common, and that its structure is the same. Which
- * version an actor runs is known only when its state is looked at.
+ * version an actor runs is known only when its state is read.
  * @throws UnknownTypeError; UnavailableError without a common version; SetupError `InvalidDefinition` for different structures
  */
 export function assertUnderstood(held: Bindings, { types, path }: Description): void {

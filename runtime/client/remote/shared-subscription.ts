@@ -64,7 +64,7 @@ export class SharedSubscription {
     this.#isOver = true
     this.#stop()
     this.#giveUp()
-    // Whoever still has a reference to this object must not keep the source alive.
+    // A remaining reference to this object must not keep the source alive.
     this.#stop = nothing
     this.#giveUp = nothing
   }
@@ -75,7 +75,7 @@ export class SharedSubscription {
       this.#giveUp = () => resolve(undefined)
       const stop = this.#source.watch({
         next: seen => {
-          if (!isBase) return seen && this.#hear(seen)
+          if (!isBase) return seen && this.#receive(seen)
           isBase = false
           listener.after = seen?.seq ?? 0
           resolve(seen)
@@ -100,7 +100,7 @@ export class SharedSubscription {
     return seen
   }
 
-  #hear(seen: SeenActor): void {
+  #receive(seen: SeenActor): void {
     for (const listener of [...this.#listeners]) {
       if (listener.after === undefined) listener.held.push(seen)
       else if (seen.seq > listener.after) this.#tell(listener, seen)

@@ -190,7 +190,7 @@ export class PendingWorkScan {
   }
 
   /**
-   * Whether the actor must count its losses before its work is dispatched: when a loss ends an attempt for good or
+   * Whether the actor must count its losses before its work is dispatched: when a loss ends an attempt permanently or
    * returns it to its queue, or the oldest mark must be removed.
    */
   #isToBeCounted(record: ActorRecord, counted: ActorRecord): boolean {

@@ -115,13 +115,7 @@ function countersIn(registry: Registry) {
   const counter = <const Label extends string>(name: string, help: string, ...labelNames: Label[]) =>
     new Counter({ name, help, labelNames, registers: [registry] })
   return {
-    commands: counter(
-      'perdure_commands_total',
-      'Commands looked at, by what came of them',
-      'type',
-      'kind',
-      'outcome',
-    ),
+    commands: counter('perdure_commands_total', 'Commands processed, by outcome', 'type', 'kind', 'outcome'),
     deadLetters: counter('perdure_dead_letters_total', 'Commands that became dead letters', 'type'),
     deadLetterCauses: counter(
       'perdure_dead_letter_causes_total',
@@ -194,7 +188,7 @@ function gaugesIn(registry: Registry) {
     inside: gauge('perdure_inside_commands', 'Results, due timers and orders of the engine that wait'),
     pending: gauge('perdure_pending_commands', 'Commands that actors sent and no batch has stepped'),
     held: gauge('perdure_held_commands', 'Commands for actors whose version is not here'),
-    deadLetters: gauge('perdure_dead_letters', 'Dead letters that nobody has settled'),
+    deadLetters: gauge('perdure_dead_letters', 'Dead letters that were neither retried nor dropped'),
     running: gauge('perdure_activities_running', 'Attempts of activities that run'),
     waiting: gauge('perdure_activities_waiting', 'Attempts of activities that wait for a place'),
     actors: gauge('perdure_cache_actors', 'Actors in memory'),
