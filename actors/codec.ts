@@ -334,8 +334,11 @@ function copy(value: unknown): unknown {
     // `assemble` copies bytes itself.
     return assemble(kind, Buffer.isBuffer(parts) ? parts : copy(parts))
   }
-  const copied: Record<string, unknown> = {}
-  for (const key in value) setOwn(copied, key, copy((value as Record<string, unknown>)[key]))
+  const copied: Record<string, unknown> = { ...value }
+  for (const key in copied) {
+    const member = copied[key]
+    if (typeof member === 'object' && member !== null) setOwn(copied, key, copy(member))
+  }
   return copied
 }
 

@@ -7,7 +7,8 @@
 
 /** A listener's place in the list, by which it is removed. */
 export interface Place<Listener> {
-  readonly listener: Listener
+  /** Cleared on leaving: a dead place in the old generation would keep its listener until the next full collection. */
+  listener: Listener | undefined
   at: number
 }
 
@@ -30,6 +31,7 @@ export class ListenerList<Listener> {
   /** Calling it twice does no harm. */
   leave(place: Place<Listener>): void {
     if (this.#places[place.at] !== place) return
+    place.listener = undefined
     const last = this.#places.pop()!
     if (last === place) return
     last.at = place.at
@@ -42,6 +44,6 @@ export class ListenerList<Listener> {
 
   /** A copy, so that listeners may come and go while it is used. */
   all(): Listener[] {
-    return this.#places.map(({ listener }) => listener)
+    return this.#places.map(({ listener }) => listener!)
   }
 }

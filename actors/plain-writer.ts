@@ -115,29 +115,20 @@ export class PlainWriter {
     this.#view.setUint32(at, value, true)
   }
 
+  /** Not a `switch`: V8 would compute the name of the type, where it compiles these comparisons to type checks. */
   #value(value: unknown, depth: number): boolean {
+    if (typeof value === 'string') return this.#text(value)
     this.#makeRoom(WORD_BYTES)
-    switch (typeof value) {
-      case 'string':
-        return this.#text(value)
-      case 'number':
-        return this.#number(value)
-      case 'boolean':
-        this.#bytes[this.#end++] = value ? 0xc3 : 0xc2
-        return true
-      case 'undefined':
-        // An extension type with one byte, as in msgpackr.
-        this.#bytes[this.#end++] = 0xd4
-        this.#bytes[this.#end++] = 0
-        this.#bytes[this.#end++] = 0
-        return true
-      case 'object':
-        if (value !== null) return depth <= this.#levels && this.#object(value, depth)
-        this.#bytes[this.#end++] = 0xc0
-        return true
-      default:
-        return false
-    }
+    if (typeof value === 'number') return this.#number(value)
+    if (value === undefined) {
+      // An extension type with one byte, as in msgpackr.
+      this.#bytes[this.#end++] = 0xd4
+      this.#bytes[this.#end++] = 0
+      this.#bytes[this.#end++] = 0
+    } else if (value === null) this.#bytes[this.#end++] = 0xc0
+    else if (typeof value === 'boolean') this.#bytes[this.#end++] = value ? 0xc3 : 0xc2
+    else return typeof value === 'object' && depth <= this.#levels && this.#object(value, depth)
+    return true
   }
 
   #object(value: object, depth: number): boolean {

@@ -18,9 +18,13 @@ export function leadingItems(bytes: Buffer, count: number, from = 0): readonly I
   return items
 }
 
+const SHORT_BYTES_MAX = 10
+
 class Reader {
   #bytes: Buffer = Buffer.alloc(0)
   #at = 0
+  /** The last text of each length. Versions and statuses repeat, and comparing is cheaper than decoding. */
+  readonly #shortTexts: (string | undefined)[] = []
 
   begin(bytes: Buffer, from: number): void {
     this.#bytes = bytes
@@ -63,9 +67,20 @@ class Reader {
   }
 
   #text(length: number): string {
+    const from = this.#at
     this.#at += length
-    return this.#bytes.toString('utf8', this.#at - length, this.#at)
+    const known = this.#shortTexts[length]
+    if (known !== undefined && isAsciiAt(this.#bytes, from, known)) return known
+    const text = this.#bytes.toString('utf8', from, this.#at)
+    if (length <= SHORT_BYTES_MAX && text.length === length) this.#shortTexts[length] = text
+    return text
   }
+}
+
+function isAsciiAt(bytes: Buffer, from: number, text: string): boolean {
+  for (let index = 0; index < text.length; index++)
+    if (bytes[from + index] !== text.charCodeAt(index)) return false
+  return true
 }
 
 /** Shared to avoid an allocation per call, which is safe because decoding is synchronous. */

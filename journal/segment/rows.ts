@@ -80,7 +80,12 @@ type IndexRow = [
 ]
 
 export const indexRow = {
-  pack: (index: RecordIndex): Row => pack(indexFields, index),
+  pack: (index: RecordIndex): Row => {
+    const { value, tags, timerDueAt, retryDueAt, owes, quarantined, retrying, attributes } = index
+    // Avoids the lookups by name for the usual fields.
+    const isUsual = quarantined === undefined && retrying === undefined && attributes === undefined
+    return isUsual ? [value, tags, timerDueAt, retryDueAt, owes] : pack(indexFields, index)
+  },
   unpack: (row: Row): RecordIndex => {
     const [value, tags, timerDueAt, retryDueAt, owes, quarantined, retrying, attributes] = row as IndexRow
     return {

@@ -298,8 +298,10 @@ export function recordsIn(records: Buffer): SegmentRecord[] {
 export function contentsOf({ entries, records }: PackedSegment): SegmentContents {
   const { deadLetters, settledLetters } = tailOf(entries)
   const stored = recordsIn(records)
+  const heads: EntryHead[] = []
+  for (let at = 0, count = entryCount(entries); at < count; at++) heads.push(entryHead(frameAt(entries, at)))
   return {
-    entries: Array.from({ length: entryCount(entries) }, (_, at) => entryHead(frameAt(entries, at))),
+    entries: heads,
     records: stored.map(({ bytes, index, persistSnapshot }) => ({
       record: recordHead(bytes),
       index,

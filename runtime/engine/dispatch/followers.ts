@@ -104,7 +104,7 @@ export class Followers {
     for (const listener of listeners) {
       try {
         const returned: unknown = listener(item)
-        if (types.isPromise(returned)) returned.catch(this.#onError)
+        if (returned !== undefined && types.isPromise(returned)) returned.catch(this.#onError)
       } catch (error) {
         this.#onError(error)
       }
