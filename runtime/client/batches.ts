@@ -84,8 +84,8 @@ export function batchReach({ service, bindings, api }: OwnClient): BatchReach {
       // Throws for an unknown type, which would otherwise look like a successful empty batch.
       bindings.current(query.type)
       const found = await service.list({
-        status: 'active',
         ...query,
+        status: query.status ?? 'active',
         roots: true,
         idleSince: idleMs === undefined ? undefined : now - idleMs,
         after,

@@ -2,6 +2,7 @@
 import { Command } from 'commander'
 import { addressOf } from '../../../actors/address.js'
 import type { Api } from '../../../actors/contract.js'
+import { defined } from '../../../actors/defined.js'
 import { InvalidEventError, PerdureError, StepFailedError } from '../../../actors/errors.js'
 import type { ActorView } from '../../../actors/views.js'
 import { BATCH_TYPE, type BatchContext, type BatchInput, type BatchOrder } from '../../../machines/index.js'
@@ -87,7 +88,7 @@ function named(command: Command): Command {
 async function run(type: string, order: BatchOrder, flags: Flags): Promise<void> {
   const id = flags.id ?? mintCommandId()
   const address = addressOf(BATCH_TYPE, id)
-  const input: BatchInput = { query: { ...filterOf(flags), type }, order }
+  const input: BatchInput = { query: { ...defined(filterOf(flags)), type }, order }
   const ended = await interruptible(signal =>
     withApi(
       flags,

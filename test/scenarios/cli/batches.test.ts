@@ -50,6 +50,10 @@ test('a batch sends to and ends those that fit, and says how it went', async t =
   assert.deepEqual(counts, { matched: 1, applied: 1, failed: 0 })
   assert.equal((await runtime.actor(counter, 'c-3').getSnapshot())?.status, 'stopped')
 
+  const toAll = await run('send', 'counter', 'ADD', '{"by":1}')
+  assert.equal(toAll.stdout, '2 matched, 2 applied, 0 failed\n', 'ended actors do not match')
+  assert.equal((await run('retry', 'counter')).stdout, '0 matched, 0 applied, 0 failed\n', 'none is retrying')
+
   const unknown = await run('terminate', 'countr', 'x')
   assert.notEqual(unknown.code, 0)
   assert.match(unknown.stderr, /countr/)
