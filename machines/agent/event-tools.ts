@@ -32,7 +32,7 @@ const NO_FIELDS = jsonSchema<object>(
  */
 export function eventTools<Event extends { type: string }>(
   target: (key: string) => Target<Event>,
-  events: { readonly [One in NoInfer<Event> as One['type']]?: EventTool<Omit<One, 'type'>> },
+  events: NoInfer<{ readonly [One in Event as One['type']]?: EventTool<Omit<One, 'type'>> }>,
 ): Record<string, Tool<object, { state: unknown }>> {
   const tools = Object.entries(events as Record<string, EventTool>).map(
     ([type, { example, ...described }]) => [

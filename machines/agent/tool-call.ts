@@ -47,7 +47,10 @@ async function callTool(given: Settings, call: ActivityCall): Promise<unknown> {
     await notifyEnd({ type: 'tool-error', error })
     // Interrupted by a stop of the runtime, it is repeated after the next start.
     if (call.signal.aborted) throw error
-    throw Object.assign(new Error(toErrorValue(error).message), { name: 'ToolFailed' })
+    const failed = Object.assign(new Error(toErrorValue(error).message), { name: 'ToolFailed' })
+    // The log shows where the tool threw.
+    if (error instanceof Error) failed.stack = error.stack
+    throw failed
   }
 }
 

@@ -100,6 +100,8 @@ test('the model is offered the events that a machine can take now', async () => 
     PAY: { inputSchema: z.object({ cents: z.number() }), example: { cents: 1 } },
     'order.ship': { description: 'Ships the order' },
   })
+  // @ts-expect-error `cents` is a number
+  eventTools(key => client.actor(order, key), { PAY: { example: { cents: '1' } } })
   const script = [
     callsTools(['PAY', { cents: 0 }]),
     callsTools(['PAY', { cents: 5 }]),
