@@ -34,6 +34,7 @@ const FILES = {
   broken: `import './nowhere.js'`,
   late: `test('ends first', () => void setTimeout(() => { throw new Error('too late') }, 5))
     test('still runs', () => new Promise(resolve => setTimeout(resolve, 50)))`,
+  hook: `test('passes', () => {}); after(() => { throw new Error('in a hook') })`,
   last: `test('well again', () => {})`,
 }
 
@@ -45,7 +46,7 @@ test('a file that fails, exits, hangs or cannot be loaded is named with its reas
     const compiled = join(folder, `${source}.mjs`)
     writeFileSync(
       compiled,
-      `import assert from 'node:assert'\nimport { suite, test } from 'node:test'\n${text}`,
+      `import assert from 'node:assert'\nimport { after, suite, test } from 'node:test'\n${text}`,
     )
     return { source, compiled }
   })
@@ -66,6 +67,7 @@ test('a file that fails, exits, hangs or cannot be loaded is named with its reas
   const { 'fails › a suite › ill': ill, 'broken › can be loaded': unloaded, ...others } = failures
   assert.match(ill ?? '', /strictly|deep-equal|deepEqual/i)
   assert.match(unloaded ?? '', /nowhere\.js/)
+  assert.match(others.hook ?? '', /in a hook/)
   const late = Object.entries(others).find(([name]) => name.startsWith('after the end'))
   assert.match(late?.[1] ?? '', /too late/)
   const ends = Object.entries(others).filter(([name]) => /^(exits|hangs)/.test(name))

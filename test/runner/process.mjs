@@ -2,7 +2,8 @@
  * Runs the test files assigned by pool.mjs one after another, sharing loaded modules. Each file is wrapped in a suite
  * to scope its hooks.
  */
-import { after, mock, suite, test } from 'node:test'
+import { once } from 'node:events'
+import { mock, suite, test } from 'node:test'
 import fc from 'fast-check'
 
 /** Time within which the process must exit by itself after its last file. */
@@ -46,20 +47,18 @@ function next() {
   })
 }
 
-function run({ source, url }) {
-  return new Promise(resolve => {
-    suite(source, async () => {
-      try {
-        await import(url)
-      } catch (error) {
-        test('can be loaded', () => {
-          throw error
-        })
-      }
-      after(() => {
-        mock.reset()
-        resolve()
+/** Waits for the reporter, not for an `after` hook, which is skipped if an earlier one throws. */
+async function run({ source, url }) {
+  const ended = once(process, 'test-file-ended')
+  suite(source, async () => {
+    try {
+      await import(url)
+    } catch (error) {
+      test('can be loaded', () => {
+        throw error
       })
-    })
+    }
   })
+  await ended
+  mock.reset()
 }

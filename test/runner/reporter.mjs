@@ -36,6 +36,7 @@ export default async function* report(events) {
       else if (type === 'test:pass' || error?.failureType === REPEATED)
         process.send({ ...message, type: type === 'test:pass' ? 'passed' : 'repeated' })
       else process.send({ ...message, type: 'failed', place: placeOf(data), why: describe(error) })
+      if (nesting === 0) process.emit('test-file-ended')
     }
   }
 }
