@@ -71,7 +71,9 @@ class Lines implements DemoProgress {
     if (performance.now() < this.#nextAt) return
     this.#nextAt = performance.now() + lineEveryMs
     const percent = Math.floor(progress * 100)
-    this.#screen.write(`${percent} %: ${orders} orders, ${commands} commands applied, ${kills} kills\n`)
+    this.#screen.write(
+      `${percent} %: ${orders} orders, ${commands} commands applied, ${kills} ${kills === 1 ? 'kill' : 'kills'}\n`,
+    )
   }
 
   stop(): void {}

@@ -80,7 +80,7 @@ export function demoTable(result: DemoResult, inColour: boolean): string {
     ['sent → applied, p50 / p99', milliseconds(json.sendToAppliedMs)],
     ['sent → settled, p50 / p99', milliseconds(json.sendToSettledMs)],
     ['journal, bytes an order', count(orders === 0 ? 0 : Math.round(journal.bytes / orders))],
-    ['runtime killed (kill -9)', `${kills} times`],
+    ['runtime killed (kill -9)', kills === 1 ? 'once' : `${kills} times`],
     ['acknowledged commands lost', count(journal.lost)],
     ['commands applied twice', count(journal.surplus)],
     ['charges', count(ledger.charges)],
@@ -110,7 +110,10 @@ function speeds({ seconds, kills, speed }: DemoResult, json: DemoJson): [string,
     ['orders a second, without kills', count(speed.ordersPerSecond)],
     ['commands a second, without kills', count(speed.commandsPerSecond)],
     time,
-    ...found.map(([what, many]): [string, string] => [`${what}, with ${kills} kills`, many]),
+    ...found.map(([what, many]): [string, string] => [
+      `${what}, with ${kills} ${kills === 1 ? 'kill' : 'kills'}`,
+      many,
+    ]),
   ]
 }
 

@@ -43,7 +43,7 @@ export function clusterDemoTable(result: ClusterDemoResult, inColour: boolean): 
     ['commands', count(commands)],
     ['time', `${seconds.toFixed(1)} s`],
     ['members', count(members)],
-    ['members killed (kill -9)', `${kills} times`],
+    ['members killed (kill -9)', kills === 1 ? 'once' : `${kills} times`],
     ['longest pause of all orders together', `${count(longestPauseMs)} ms`],
     ['acknowledged commands lost', count(lost)],
     ['commands applied twice', count(surplus)],
