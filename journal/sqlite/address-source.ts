@@ -15,7 +15,7 @@ export interface Stretch {
 export type AddressSource = (after: Address, length: number) => Shares<Stretch>
 
 /** Rows of an index that are read in one share. */
-const SHARE_ROWS = 4_096
+const SHARE_ROWS = 1_024
 /** The same when each row is returned. */
 const SORTED_ROWS = 256
 
@@ -69,7 +69,7 @@ export class SecondaryIndex {
       .prepare(
         `SELECT address FROM ${table}
          WHERE ${name} = @name AND (${value}, no) > (@value, @no) AND (${value}, no) <= (@lastValue, @lastNo)
-           AND address > @after
+           AND address > @after AND address < @before
          ORDER BY address LIMIT @length`,
       )
       .pluck()
@@ -86,16 +86,7 @@ export class SecondaryIndex {
   }
 
   source(ranges: readonly IndexRange[]): AddressSource {
-    const scan = (range: IndexRange, after: Address, length: number) => this.#scan(range, after, length)
-    return function* (after, length) {
-      let first: Address[] = []
-      for (const range of ranges)
-        for (const found of scan(range, after, length)) {
-          first = [...new Set([...first, ...found])].sort().slice(0, length)
-          yield
-        }
-      return stretchOf(first, length)
-    }
+    return (after, length) => this.#first(ranges, after, length)
   }
 
   /** The rows of a range in the order of their values, a share at a time. */
@@ -111,16 +102,26 @@ export class SecondaryIndex {
     }
   }
 
-  /** The first addresses of each share of a range. */
-  *#scan(range: IndexRange, after: Address, length: number): Generator<Address[]> {
-    for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined; ) {
-      const next = this.#after.get({ ...range, ...cursor }) as Cursor | undefined
-      const last: Cursor = next ?? { value: range.to, no: Number.MAX_SAFE_INTEGER }
-      const to = { lastValue: last.value, lastNo: last.no }
-      yield this.#between.all({ ...range, ...cursor, ...to, after, length }) as Address[]
-      cursor = next
-    }
+  *#first(ranges: readonly IndexRange[], after: Address, length: number): Shares<Stretch> {
+    let first: Address[] = []
+    for (const range of ranges)
+      for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined; ) {
+        const next = this.#after.get({ ...range, ...cursor }) as Cursor | undefined
+        const last: Cursor = next ?? { value: range.to, no: Number.MAX_SAFE_INTEGER }
+        // Addresses are ASCII. Once there are enough, only smaller ones matter.
+        const bounds = { lastValue: last.value, lastNo: last.no, after, before: first[length - 1] ?? '\x7f' }
+        const found = this.#between.all({ ...range, ...cursor, ...bounds, length }) as Address[]
+        if (found.length > 0) first = merged(first, found).slice(0, length)
+        cursor = next
+        yield
+      }
+    return stretchOf(first, length)
   }
+}
+
+/** Merges two ordered lists without duplicates. */
+export function merged(one: readonly Address[], other: readonly Address[]): Address[] {
+  return [...one, ...other].sort().filter((address, at, all) => at === 0 || address !== all[at - 1])
 }
 
 function stretchOf(addresses: readonly Address[], length: number): Stretch {

@@ -18,6 +18,7 @@ import { byAddress, listedActor, matches } from '../query.js'
 import { actorCounts } from './actor-counts.js'
 import type { ActorIndex } from './actor-index.js'
 import type { ActorTable } from './actor-table.js'
+import { merged } from './address-source.js'
 import type { MemTableActor } from './mem-table.js'
 import type { MemTables } from './mem-tables.js'
 import { orderedPage } from './ordered-list.js'
@@ -104,7 +105,7 @@ export class Lists {
       const { addresses, end } = yield* rows(from, length)
       const begin = next
       while (next < inMemory.length && (end === undefined || inMemory[next]! <= end)) next++
-      for (const address of inOrder(addresses, inMemory.slice(begin, next))) {
+      for (const address of merged(addresses, inMemory.slice(begin, next))) {
         const actor = this.#now(address)
         if (actor !== undefined && matches(filter, actor) && !take(actor)) return
         if (++looked % SHARE_ROWS === 0) yield
@@ -142,11 +143,6 @@ export class Lists {
     }
     return count
   }
-}
-
-/** Merges two ordered lists without duplicates. */
-function inOrder(one: readonly Address[], other: readonly Address[]): readonly Address[] {
-  return other.length === 0 ? one : [...new Set([...one, ...other])].sort()
 }
 
 function hasEnded({ address, status, at }: MemTableActor, type: string, until: number): boolean {
