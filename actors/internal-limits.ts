@@ -80,7 +80,7 @@ export const internalLimits = {
   markSyncCommitsMax: 256,
   /** Pages that a backup copies at a time, and bytes after which it syncs. */
   backupStepPages: 256,
-  backupSyncBytes: 8 * 1024 * 1024,
+  backupSyncBytes: 2 * 1024 * 1024,
   /** Tables are written once no commit has come for that long. */
   settleAfterMs: 50,
   /** Expired actors of a type that one commit removes. */

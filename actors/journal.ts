@@ -167,6 +167,8 @@ export interface JournalBacklog {
   readonly bytes: number
   /** `at` of the oldest of them; undefined when there is none. */
   readonly since: number | undefined
+  /** Removed root actors whose rows are not deleted yet. */
+  readonly removed: number
 }
 
 export interface DueActor {

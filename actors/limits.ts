@@ -76,6 +76,8 @@ export const documentedLimits = {
   retentionSweepMs: 60_000,
   /** Expired actors of a type that a process removes in a second; more when it steps more actors than that. */
   retentionPerSecond: 8_000,
+  /** A period in which actors expired ends with a compaction, which removes their bytes from the files. */
+  retentionEraseMs: 86_400_000,
   /** A journal compacts itself when so many bytes, and half of its file, are free. */
   compactFreeBytesMin: 64 * 1024 * 1024,
   /** Rows in one page of a query. */

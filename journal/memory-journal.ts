@@ -291,7 +291,7 @@ export class MemoryJournal implements Journal {
   }
 
   backlog(): JournalBacklog {
-    return { segments: 0, bytes: 0, since: undefined }
+    return { segments: 0, bytes: 0, since: undefined, removed: 0 }
   }
 
   async backup(directory: string): Promise<never> {

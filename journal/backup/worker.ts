@@ -1,10 +1,22 @@
 /** Worker thread for a backup, a restore or a compaction's copy: runs one task, posts the result and exits. */
 
+import { getPriority, platform, setPriority } from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
 import { type CompactTask, makeCopy } from '../compaction/compact-copy.js'
 import { answerOf } from '../threads/answer.js'
 import type { ThreadData } from '../threads/start-thread.js'
 import { runTask, type Task } from './tasks.js'
+
+/** Commands get the CPU first, but a copy still advances on a busy machine. */
+const NICER_BY = 5
+const NICE_MAX = 19
+
+try {
+  // Only on Linux does the priority belong to the thread; elsewhere it is that of the whole process.
+  if (platform() === 'linux') setPriority(Math.min(NICE_MAX, getPriority() + NICER_BY))
+} catch {
+  // A sandbox may forbid it.
+}
 
 const task = (workerData as ThreadData).task as Task | CompactTask
 // Disk errors are attributed to the target, since only that can run out of space.

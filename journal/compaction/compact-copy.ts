@@ -4,17 +4,24 @@
  *
  * Invariant: the journal's own file is complete until the rename, and the copy is complete and synced before it.
  */
-import { chmodSync, close, existsSync, openSync, renameSync, statSync } from 'node:fs'
+import { chmodSync, closeSync, existsSync, openSync, renameSync, statSync } from 'node:fs'
 import { SetupError } from '../../actors/errors.js'
 import { journalFiles, syncDirectory, syncFile } from '../files/directory.js'
 import type { Segment } from '../segment/segment.js'
 import { type Connection, checkpoint, connect } from '../sqlite/database.js'
 import { endOf, wholeSegments } from '../sqlite/load.js'
 import { MetadataRow } from '../sqlite/metadata-row.js'
+import { openDatabase } from '../sqlite/native.js'
 import { SegmentTable } from '../sqlite/segment-table.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
 import { Writer } from '../sqlite/writer/writer.js'
 import { clearErasureMark } from './file-space.js'
+import { flushInSteps } from './paced-io.js'
+
+/** SQLite syncs the database only in a checkpoint during which no commit arrived. All but the first are short. */
+const CHECKPOINTS = 8
+/** How often the copy catches up with the journal. */
+const PASSES = 4
 
 export interface CompactTask {
   readonly kind: 'compact'
@@ -27,7 +34,7 @@ export interface CompactTask {
 }
 
 /** Makes the copy, or continues it, until it is less than one round behind. Runs in a thread of its own. */
-export function makeCopy({ from, to, upTo, limits }: CompactTask): void {
+export async function makeCopy({ from, to, upTo, limits }: CompactTask): Promise<void> {
   const files = journalFiles(to)
   const source = connect(journalFiles(from).journal, {
     readOnly: true,
@@ -36,23 +43,23 @@ export function makeCopy({ from, to, upTo, limits }: CompactTask): void {
   })
   let db: Connection | undefined
   try {
-    if (!existsSync(files.journal)) source.prepare('VACUUM INTO ?').run(files.journal)
+    if (!existsSync(files.journal)) {
+      source.pragma('synchronous = OFF')
+      source.prepare('VACUUM INTO ?').run(files.journal)
+      if (existsSync(to)) checkpointBeside(source.name)
+      await flushInSteps(files.journal)
+    }
     syncFile(files.journal)
     db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
     clearErasureMark(db, upTo)
     const [original, copied] = [new SegmentTable(source, source.name), new SegmentTable(db, db.name)]
     const writer = new Writer({ ...files, db, durability: 'normal', limits, notify: () => {} })
     try {
-      for (let isBehind = true; isBehind && existsSync(to); ) {
-        const round: Segment[] = []
-        let bytes = 0
-        isBehind = false
-        for (const segment of wholeSegments(original, endOf(copied.newest()).number)) {
-          bytes += segment.entries.length + segment.records.length
-          isBehind = round.push(segment) >= limits.copyHeldCommitsMax || bytes >= limits.unsettledBytesMax
-          if (isBehind) break
-        }
+      // Each pass is shorter than the one before, so few commits are left for `replaceByCopy`.
+      for (let passes = 0; passes < PASSES && existsSync(to); ) {
+        const { round, isLast } = nextRound(wholeSegments(original, endOf(copied.newest()).number), limits)
         if (round.length > 0) writer.commitAsRows(round, undefined)
+        if (isLast && ++passes < PASSES) checkpointBeside(source.name)
       }
     } finally {
       writer.close()
@@ -63,15 +70,41 @@ export function makeCopy({ from, to, upTo, limits }: CompactTask): void {
   }
 }
 
+function nextRound(
+  segments: Iterable<Segment>,
+  limits: JournalLimits,
+): { round: Segment[]; isLast: boolean } {
+  const round: Segment[] = []
+  let bytes = 0
+  for (const segment of segments) {
+    bytes += segment.entries.length + segment.records.length
+    if (round.push(segment) >= limits.copyHeldCommitsMax || bytes >= limits.unsettledBytesMax)
+      return { round, isLast: false }
+  }
+  return { round, isLast: true }
+}
+
+/** The write-ahead log has grown during the copy. A checkpoint in this thread spares commits the wait for it. */
+function checkpointBeside(file: string): void {
+  const db = openDatabase(file, { fileMustExist: true })
+  try {
+    for (let count = 0; count < CHECKPOINTS; count++) db.pragma('wal_checkpoint(PASSIVE)')
+  } finally {
+    db.close()
+  }
+}
+
 /**
  * Adds the last commits to the copy and puts it in the place of the journal's file. Closes `source` if it succeeds.
  * @param source the only connection of this process to the journal.
+ * @param replaced receives descriptors of the old files, for `releaseFile`, so that they are not freed in this call.
  * @throws SetupError `DirectoryHeld` when another program has the file open: it would go on reading the old one.
  */
-export function replaceByCopy(source: Connection, directory: string): void {
+export function replaceByCopy(source: Connection, directory: string, replaced: number[]): void {
   const { journal: copy } = journalFiles(directory)
   completeCopy(source, copy)
   chmodSync(copy, statSync(source.name).mode)
+  replaced.push(openSync(`${source.name}-wal`, 'r+'))
   try {
     source.exec('PRAGMA query_only = OFF; PRAGMA busy_timeout = 0; PRAGMA locking_mode = EXCLUSIVE')
     // Removes the write-ahead log, which must not be applied to the new file.
@@ -81,15 +114,18 @@ export function replaceByCopy(source: Connection, directory: string): void {
       ? inUse(source.name)
       : error
   }
-  // Freeing the blocks of a large file takes long. It happens with the last close, which is left to the thread pool.
-  const old = openSync(source.name, 'r')
+  const old = openSync(source.name, 'r+')
   try {
     renameSync(copy, source.name)
     syncDirectory(source.name)
+  } catch (error) {
+    // It may still be the journal, whose locks a later close would drop.
+    closeSync(old)
+    throw error
   } finally {
     source.close()
-    close(old, () => {})
   }
+  replaced.push(old)
 }
 
 export function inUse(file: string): SetupError {

@@ -6,24 +6,23 @@
  * 2. A small file is vacuumed in place. A large one is copied in another thread (compact-copy.ts), while commits
  *    continue.
  * 3. The copy replaces the file. Only this step makes commits wait, and it does not depend on the size of the file.
+ * 4. The old file is freed in steps.
  */
 import { mkdtempSync, readdirSync, rmSync, statfsSync } from 'node:fs'
-import { open, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { SetupError, UnavailableError } from '../../actors/errors.js'
 import type { AttributesEntry, Compacted } from '../../actors/journal.js'
-import { type JournalFiles, journalFiles } from '../files/directory.js'
+import type { JournalFiles } from '../files/directory.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
 import type { JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { inWorker } from '../threads/in-worker.js'
 import { readingThreads } from '../threads/reading-threads.js'
 import { type CompactTask, inUse } from './compact-copy.js'
 import type { FileSpace } from './file-space.js'
+import { releaseFile } from './paced-io.js'
 
 const PREFIX = 'compacting-'
-/** Unsynced pages of the copy would delay the syncs of commits. */
-const SYNC_EVERY_MS = 5
 const RETRY_MS = 60_000
 /** Free disk space that is required, as a multiple of the live data: commits need room too. */
 const SPACE_FACTOR = 1.2
@@ -38,8 +37,8 @@ export interface CompactionDeps {
   /** Whether the files may hold bytes of an erased actor. */
   hasErasure(): boolean
   materialize(): void
-  /** Replaces the journal's file by the one in that directory. */
-  replace(directory: string): void
+  /** Replaces the journal's file by the one in that directory, as `replaceByCopy` does. */
+  replace(directory: string, replaced: number[]): void
   onFailed(error: unknown): void
 }
 
@@ -178,15 +177,17 @@ export class Compaction {
     this.#assertSpace()
     const to = mkdtempSync(join(files.directory, PREFIX))
     const task: CompactTask = { kind: 'compact', from: files.directory, to, upTo, limits }
+    const replaced: number[] = []
     try {
       do {
         await Promise.allSettled(readingThreads(files.directory))
-        await whileSyncing(journalFiles(to).journal, inWorker('copy', task, 'a compaction'))
+        await inWorker('copy', task, 'a compaction')
         this.#assertRunning()
       } while (readingThreads(files.directory).length > 0)
-      this.#deps.replace(to)
+      this.#deps.replace(to, replaced)
       for (const entry of attributes) writing.runLater({ kind: 'attributes', entry })
     } finally {
+      for (const file of replaced) await releaseFile(file, () => this.#isStopped)
       await rm(to, { recursive: true, force: true })
     }
   }
@@ -211,18 +212,4 @@ export class Compaction {
       if (name.startsWith(PREFIX))
         rmSync(join(directory, name), { recursive: true, force: true, maxRetries: 3 })
   }
-}
-
-async function whileSyncing(path: string, work: Promise<unknown>): Promise<void> {
-  let isOver = false
-  const end = () => {
-    isOver = true
-  }
-  work.then(end, end)
-  while (!isOver) {
-    const file = await open(path, 'r').catch(() => undefined)
-    await file?.datasync().finally(() => file.close())
-    await delay(SYNC_EVERY_MS)
-  }
-  await work
 }

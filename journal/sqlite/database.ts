@@ -19,6 +19,8 @@ export type Durability = 'full' | 'normal'
 /** Older versions can lose commits when a checkpoint races with a write (the WAL-reset bug, fixed in 3.51.3). */
 const SQLITE_VERSION_MIN = [3, 51, 3] as const
 const BUSY_MS_MAX = 5_000
+/** How long a checkpoint under load waits for readers: enough for one share of a search. */
+const SHORT_READ_MS = 3
 const CACHE_KIB = 32 * 1024
 /** Twice SQLite's default: actor rows have a few hundred bytes, segments tens of kilobytes. */
 const PAGE_BYTES = 8192
@@ -85,11 +87,12 @@ function checkVersion(db: Connection): void {
  * Checkpoints and truncates the WAL. The WAL then never holds pages older than the database, so losing any part of its
  * tail leaves a consistent journal. Returns false if a reader is active or the disk is full; the commits in the WAL are
  * unaffected.
+ * @param mode with `RESTART`, the old pages stay valid until the next write.
  */
-export function checkpoint(db: Connection): boolean {
-  db.pragma('busy_timeout = 0')
+export function checkpoint(db: Connection, mode: 'TRUNCATE' | 'RESTART' = 'TRUNCATE'): boolean {
+  db.pragma(`busy_timeout = ${mode === 'RESTART' ? SHORT_READ_MS : 0}`)
   try {
-    return db.pragma('wal_checkpoint(TRUNCATE)', { simple: true }) === 0
+    return db.pragma(`wal_checkpoint(${mode})`, { simple: true }) === 0
   } catch (error) {
     if (isJournalFull(translated(error, db.name))) return false
     throw error

@@ -80,6 +80,7 @@ export class MemTables {
       segments: this.#memTables.reduce((sum, memTable) => sum + memTable.segments.length, 0),
       bytes: this.#memTables.reduce((sum, memTable) => sum + memTable.bytes, 0),
       since: this.#first?.at,
+      removed: this.#memTables.reduce((sum, memTable) => sum + memTable.removed.size, 0),
     }
   }
 

@@ -112,7 +112,7 @@ export class SqliteJournal implements Journal {
         space: () => fileSpace(this.#tables.db),
         hasErasure: () => this.hasErasure,
         materialize: () => this.materialize(),
-        replace: directory => this.#replaceFile(directory),
+        replace: (directory, replaced) => this.#replaceFile(directory, replaced),
         onFailed: error => onDamage({ what: 'compaction', reason: (error as Error).message }),
       })
     if (this.hasErasure) this.#compaction?.runIfDue()
@@ -321,14 +321,14 @@ export class SqliteJournal implements Journal {
     return await this.#compaction!.run()
   }
 
-  #replaceFile(directory: string): void {
+  #replaceFile(directory: string, replaced: number[]): void {
     const { files, onDamage, limits } = this.#opened
     this.flush()
     if (!this.#lag.isNone)
       throw new SetupError('JournalFull', `no room to compact ${files.journal}`, { file: files.journal })
     this.#writer().reopen?.(() => {
       try {
-        translating(files.journal, () => replaceByCopy(this.#tables.db, directory))
+        translating(files.journal, () => replaceByCopy(this.#tables.db, directory, replaced))
       } finally {
         this.#tables = new Tables(this.#opened.reconnect(), onDamage, limits)
         this.#load()

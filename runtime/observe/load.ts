@@ -21,7 +21,7 @@ export interface Load {
   readonly cacheMisses: number
   readonly journalPosition: number
   readonly journalBytes: number
-  readonly unsettled: JournalBacklog
+  readonly unsettled: Omit<JournalBacklog, 'removed'>
   /** Age of the oldest unsettled commit in ms; 0 when there is none. */
   readonly unsettledMs: number
 }

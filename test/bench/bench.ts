@@ -24,6 +24,7 @@ export interface BenchOptions {
    */
   readonly syncAlways?: boolean
   readonly floor?: boolean
+  readonly scattered?: boolean
   readonly shards?: number
   readonly profiles?: string
   /** Where data directories are made; removed afterwards. */

@@ -82,6 +82,7 @@ await new Command('bench')
     ]),
   )
   .option('--most <n>', 'largest size of a dimension (growth)', positive, 5_000_000)
+  .option('--scattered', 'expiring actors have random keys (maintenance)')
   .option('--sync-always', 'the server syncs each append (cluster)')
   .option('--floor', 'the same messages, and nothing done for them (cluster)')
   .option('--shards <n>', 'shards of the member (cluster: 16, cold: 64)', positive)

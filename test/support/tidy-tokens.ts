@@ -68,7 +68,12 @@ const allowed: readonly Allowed[] = [
   {
     path: /^journal\/compaction\/compaction\.ts$/,
     kinds: ['timers'],
-    because: 'it paces the syncs of a file that another thread writes, and retries after errors of the disk',
+    because: 'it retries after errors of the disk',
+  },
+  {
+    path: /^journal\/compaction\/paced-io\.ts$/,
+    kinds: ['clock', 'timers'],
+    because: 'it paces real disk writes',
   },
   {
     path: /^runtime\/system-clock\.ts$/,

@@ -40,8 +40,12 @@ export type BacklogLimits = Pick<
   | 'settleSliceEntriesMax'
 >
 
-/** Removed roots per memtable. Until it is materialized, each adds a row lookup to every count. */
-const REMOVED_MAX = 4_096
+/**
+ * Removed roots at which materialization begins if the writer is free, and at which commits wait for it. Until then,
+ * each adds a row lookup to every count.
+ */
+const REMOVED_DUE = 512
+const REMOVED_MAX = 16_384
 
 interface Materializing {
   readonly memTable: MemTable
@@ -49,8 +53,6 @@ interface Materializing {
   /** The first `stepsBefore` are done before the actors are written, the others after. */
   readonly steps: readonly RemovalStep[]
   readonly stepsBefore: number
-  /** Actors and steps to process per new commit, so that this finishes when the active memtable is about half full. */
-  readonly share: number
   readonly cursor: Cursor
 }
 
@@ -100,16 +102,20 @@ export class Backlog {
 
   /** Whether materialization must begin before more commits are added. */
   get isFull(): boolean {
+    return this.#fill >= 1 || (!this.isMaterializing && this.#active.removed.size >= REMOVED_DUE)
+  }
+
+  /** The size of the active memtable, as a fraction of the nearest limit. */
+  get #fill(): number {
     const { segments, bytes, statesBytes, removed } = this.#active
-    const { unsettledSegmentsMax, unsettledBytesMax, unsettledStatesBytesMax, unsettledSharedBytesMax } =
-      this.#limits
+    const limits = this.#limits
     const journals = this.#journals()
-    return (
-      segments.length >= unsettledSegmentsMax ||
-      bytes >= unsettledBytesMax ||
-      removed.size >= REMOVED_MAX ||
-      statesBytes >= unsettledStatesBytesMax ||
-      (journals > 1 && bytes + statesBytes >= unsettledSharedBytesMax / journals)
+    return Math.max(
+      segments.length / limits.unsettledSegmentsMax,
+      bytes / limits.unsettledBytesMax,
+      removed.size / REMOVED_MAX,
+      statesBytes / limits.unsettledStatesBytesMax,
+      journals > 1 ? ((bytes + statesBytes) * journals) / limits.unsettledSharedBytesMax : 0,
     )
   }
 
@@ -117,11 +123,11 @@ export class Backlog {
     return this.#materializing !== undefined
   }
 
-  /** Whether materialization has fallen behind the commits added since it began. */
+  /** Whether materialization lags the pace at which it ends when the active memtable is half full. */
   get isBehind(): boolean {
     if (this.#materializing === undefined) return false
-    const { share, cursor } = this.#materializing
-    return cursor.actor + cursor.step < share * this.#active.segments.length
+    const { actors, steps, cursor } = this.#materializing
+    return cursor.actor + cursor.step < (actors.length + steps.length) * 2 * this.#fill
   }
 
   /** Freezes the active memtable for materialization. No other may be in progress. */
@@ -131,10 +137,8 @@ export class Backlog {
     const actors = memTable.keptActors()
     const removals = removal.removals(memTable)
     const steps = [...removals, ...removal.prunings(memTable)]
-    const commits = Math.max(1, Math.floor(memTable.segments.length / 2))
     const cursor = { step: 0, actor: 0, entry: 0, numbers: [] }
-    const share = Math.ceil((actors.length + steps.length) / commits)
-    this.#materializing = { memTable, actors, steps, stepsBefore: removals.length, share, cursor }
+    this.#materializing = { memTable, actors, steps, stepsBefore: removals.length, cursor }
   }
 
   /** Writes rows for about `settleSliceEntriesMax` entries. Call it in a transaction, and `materialized` after that. */

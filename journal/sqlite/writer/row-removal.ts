@@ -13,14 +13,15 @@ import type { KeptRecord, MemTable, MemTableActor } from '../mem-table.js'
 import type { LetterRows } from './letter-rows.js'
 
 /** Limits of one call. */
-const ROOTS_MAX = 8
-const ACTORS_MAX = 32
+const ROOTS_MAX = 32
+const ACTORS_MAX = 64
 const ENTRIES_MAX = 256
 
 /** Called until it is done. `rows` counts the entries and actors that the call has handled. */
 export type RemovalStep = () => { readonly rows: number; readonly isDone: boolean }
 
 interface ActorPage extends PageRow {
+  readonly rowid: number
   readonly actor: number
 }
 
@@ -31,7 +32,7 @@ export class RowRemoval {
   readonly #number: Statement
   readonly #families: Statement
   readonly #pages: Statement
-  readonly #deletePage: Statement
+  readonly #deletePages: Statement
   readonly #writePage: Statement
   readonly #queue: Statement
   readonly #writeBase: Statement
@@ -43,8 +44,10 @@ export class RowRemoval {
     this.#letters = letters
     this.#number = db.prepare('SELECT no FROM actor WHERE address = ?').pluck()
     this.#families = db.prepare(`SELECT no FROM ${inFamilies('actor')} LIMIT ${ACTORS_MAX}`).pluck()
-    this.#pages = db.prepare(`SELECT actor, seq, last, entries FROM page WHERE actor ${IN_LIST} AND seq <= ?`)
-    this.#deletePage = db.prepare('DELETE FROM page WHERE actor = ? AND seq = ?')
+    this.#pages = db.prepare(
+      `SELECT rowid, actor, seq, last, entries FROM page WHERE actor ${IN_LIST} AND seq <= ?`,
+    )
+    this.#deletePages = db.prepare(`DELETE FROM page WHERE rowid ${IN_LIST}`)
     // After a crash the shortened page of the first try may be there too.
     this.#writePage = db.prepare(
       `INSERT INTO page (actor, seq, last, entries) VALUES (?, ?, ?, ?)
@@ -117,11 +120,11 @@ export class RowRemoval {
       rows += page.last - page.seq + 1
       if (rows >= ENTRIES_MAX) break
     }
+    this.#deletePages.run(JSON.stringify(pages.map(page => page.rowid)))
     const positions: number[] = []
     for (const page of pages) {
       const entries = JSON.parse(page.entries) as PageEntry[]
       for (const [seq, position] of entries) if (seq <= upToSeq && position < before) positions.push(position)
-      this.#deletePage.run(page.actor, page.seq)
       const kept = entries.filter(([seq]) => seq > upToSeq)
       if (kept.length > 0) this.#writePage.run(page.actor, kept[0]![0], page.last, JSON.stringify(kept))
     }

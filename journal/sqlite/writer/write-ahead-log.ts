@@ -1,36 +1,86 @@
 /**
- * Decides when to checkpoint the write-ahead log: when it is large, or at a lower threshold when the writer is idle.
+ * Checkpoints the write-ahead log: when it is long, or at a lower threshold when the writer is idle.
+ *
+ * A busy writer reuses the file, since overwriting and syncing blocks costs less than allocating them. A file that has
+ * grown during a long read, such as a backup, shrinks in steps, since freeing it at once would hold up commits.
  */
+import { isJournalFull } from '../../../actors/errors.js'
 import type { Limits } from '../../../actors/limits.js'
 import { fileBytes } from '../../files/directory.js'
-import { type Connection, checkpoint } from '../database.js'
+import { type Connection, checkpoint, type Statement, translated } from '../database.js'
+
+const SHRINK_BYTES = 4 * 1024 * 1024
+
+type Frames = [busy: number, frames: number, copied: number]
 
 export class WriteAheadLog {
   readonly #db: Connection
   readonly #file: string
   readonly #limits: Pick<Limits, 'walBytesMax' | 'walPauseBytesMax'>
-  #emptiedAtBytes: number
+  readonly #frames: Statement
+  readonly #pageBytes: number
+  /** Length of the log after the last checkpoint. */
+  #leftBytes = 0
 
   constructor(db: Connection, journal: string, limits: Pick<Limits, 'walBytesMax' | 'walPauseBytesMax'>) {
     this.#db = db
     this.#file = `${journal}-wal`
     this.#limits = limits
-    this.#emptiedAtBytes = limits.walBytesMax
+    this.#frames = db.prepare('PRAGMA wal_checkpoint(NOOP)').raw()
+    this.#pageBytes = db.pragma('page_size', { simple: true }) as number
   }
 
   get isLong(): boolean {
-    return fileBytes(this.#file) >= this.#emptiedAtBytes
+    const used = this.#usedBytes()
+    // SQLite restarts a checkpointed log by itself once the readers are gone.
+    if (used < this.#leftBytes) this.#leftBytes = 0
+    return used - this.#leftBytes >= this.#limits.walBytesMax
+  }
+
+  /** Whether a checkpoint would take several times as long as usual. */
+  get isFarBehind(): boolean {
+    const [, frames, copied] = this.#frames.get() as Frames
+    return (frames - copied) * this.#pageBytes > 4 * this.#limits.walBytesMax
   }
 
   get needsIdleCheckpoint(): boolean {
     return fileBytes(this.#file) >= this.#limits.walPauseBytesMax
   }
 
-  /** Returns whether the log was truncated. */
+  /** Whether the file is too large to be truncated in one step. */
+  get isOversized(): boolean {
+    return fileBytes(this.#file) > 2 * this.#limits.walBytesMax + SHRINK_BYTES
+  }
+
+  /** Checkpoints the log and truncates its file. Returns false if a reader or a full disk prevented that. */
   empty(): boolean {
-    const isEmpty = checkpoint(this.#db)
-    // A reader may have prevented truncation. Try again after another `walBytesMax` bytes.
-    this.#emptiedAtBytes = fileBytes(this.#file) + this.#limits.walBytesMax
-    return isEmpty
+    return this.#tried(checkpoint(this.#db))
+  }
+
+  /** As `empty`, but keeps the file for the next commits. */
+  restart(): boolean {
+    if (!checkpoint(this.#db, 'RESTART')) return this.#tried(false)
+    const keptBytes = Math.max(2 * this.#limits.walBytesMax, fileBytes(this.#file) - SHRINK_BYTES)
+    this.#db.pragma(`journal_size_limit = ${keptBytes}`)
+    try {
+      // The first write invalidates the old frames. Until then, a log that lost its end would bring old pages back.
+      this.#db.pragma(`user_version = ${this.#db.pragma('user_version', { simple: true })}`)
+    } catch (error) {
+      if (!isJournalFull(translated(error, this.#db.name))) throw error
+      return this.empty()
+    }
+    return this.#tried(true)
+  }
+
+  /** The next try comes after another `walBytesMax` bytes, also if this one has failed. */
+  #tried(isDone: boolean): boolean {
+    this.#leftBytes = this.#usedBytes()
+    return isDone
+  }
+
+  #usedBytes(): number {
+    const [, frames] = this.#frames.get() as Frames
+    // Unknown while another connection checkpoints.
+    return frames < 0 ? this.#leftBytes : frames * this.#pageBytes
   }
 }

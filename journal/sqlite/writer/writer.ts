@@ -173,7 +173,7 @@ export class Writer {
   #afterCommit(work = () => {}): void {
     try {
       work()
-      if (this.#wal.isLong) this.#checkpoint()
+      this.#checkpointIfDue()
     } catch (error) {
       this.#deps.notify({ kind: 'failed', error })
     }
@@ -228,6 +228,7 @@ export class Writer {
       return true
     }
     if (!this.#isIdle) return false
+    if (this.#wal.isOversized && this.#wal.restart()) return true
     this.#isIdle = false
     this.#mark.sync()
     if (this.#wal.needsIdleCheckpoint) this.#checkpoint()
@@ -320,7 +321,7 @@ export class Writer {
     this.#setSynchronous('normal')
     if (this.#rows(this.#deps.db.transaction(() => this.#kindBackfill.next()).immediate))
       this.#kindBackfill.ended()
-    if (this.#wal.isLong) this.#checkpoint()
+    this.#checkpointIfDue()
   }
 
   #begin(): void {
@@ -368,7 +369,7 @@ export class Writer {
       this.#cleaner.rewind()
       throw error
     }
-    if (this.#wal.isLong) this.#checkpoint()
+    this.#checkpointIfDue()
     return true
   }
 
@@ -405,6 +406,14 @@ export class Writer {
     if (this.#synchronous === durability) return
     this.#deps.db.pragma(`synchronous = ${durability}`)
     this.#synchronous = durability
+  }
+
+  #checkpointIfDue(): void {
+    if (!this.#wal.isLong) return
+    // What has accumulated during a compaction's copy is checkpointed by the thread that copies.
+    if (this.#materializer.keepsRecords && this.#wal.isFarBehind) return
+    this.#setSynchronous('normal')
+    if (this.#wal.restart()) this.#markEnd()
   }
 
   #checkpoint(): void {

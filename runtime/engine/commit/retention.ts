@@ -19,6 +19,8 @@ const FORMAT = 4
 /** Time between two shares while more actors have expired, and between two sweeps while actors keep expiring. */
 const SHARE_MS = 5
 const BUSY_SWEEP_MS = 250
+/** Backpressure: with this many removals waiting for the journal's writer, only as many actors are removed as end. */
+const UNAPPLIED_MAX = 2_048
 
 interface Erasure {
   readonly root: Address
@@ -42,8 +44,12 @@ export class Retention {
   #unread: ReadonlyMap<string, number> | undefined
   #nextAt: number
   #lastAt = 0
+  /** Actors that have ended, and that no share has made up for yet. */
+  #ended = 0
   /** Doubles with each sweep that finds nothing. */
   #sweepMs = Number.POSITIVE_INFINITY
+  /** When the bytes of expired actors are due to be erased. */
+  #eraseAt = Number.POSITIVE_INFINITY
   #waiting: Erasure[] = []
   #inFlight: Erasure[] = []
 
@@ -93,6 +99,8 @@ export class Retention {
 
   /** The removals for a commit that is about to be written. */
   offer({ records, pending }: Commit): Pick<Commit, 'removals'> | undefined {
+    if (this.#retainMs.size > 0)
+      for (const { record } of records) if (record.status !== 'active') this.#ended++
     if (!this.wantsCommit) return undefined
     // What an actor has sent is stepped first: it may start or stop children.
     const busy = new Set(pending.flatMap(({ sender }) => (sender === undefined ? [] : rootOf(sender))))
@@ -102,11 +110,18 @@ export class Retention {
     const expired = this.#expired(records.length).filter(root => !busy.has(root))
     const roots = [...this.#inFlight.map(({ root }) => root), ...expired]
     const bases = this.pruner.take()
-    if (roots.length + bases.length === 0) return undefined
-    return { removals: { roots, bases, isErasure: this.#inFlight.length > 0 } }
+    const isErasure = this.#inFlight.length > 0 || this.#deps.clock.now() >= this.#eraseAt
+    if (roots.length + bases.length === 0 && !isErasure) return undefined
+    return { removals: { roots, bases, isErasure } }
   }
 
-  committed({ roots }: Removals): void {
+  committed({ roots, isErasure }: Removals): void {
+    if (isErasure) this.#eraseAt = Number.POSITIVE_INFINITY
+    else if (roots.length > 0) {
+      // Periods count from 1970, not from the start, so that frequent restarts do not postpone the erasure for ever.
+      const [now, periodMs] = [this.#deps.clock.now(), Math.max(1, this.#deps.limits.retentionEraseMs)]
+      this.#eraseAt = Math.min(this.#eraseAt, now - (now % periodMs) + periodMs)
+    }
     // The children of an expired root have ended, and the cache holds no ended children.
     for (const root of roots) this.#cache.forgetState(root)
     for (const { root, resolve } of this.#inFlight.splice(0)) {
@@ -133,11 +148,14 @@ export class Retention {
 
   /** @param stepped actors in the commit: removal must be able to outrun any rate of work. */
   #expired(stepped: number): Address[] {
-    const { clock, limits, hosts } = this.#deps
+    const { clock, limits, hosts, journal } = this.#deps
     const now = clock.now()
     if (now < this.#nextAt) return []
     const allowed = ((now - this.#lastAt) * limits.retentionPerSecond) / 1000 / Math.max(1, hosts?.() ?? 1)
-    const share = Math.min(limits.retentionShareMax, Math.max(1, stepped, Math.ceil(allowed)))
+    const wanted =
+      journal.backlog().removed < UNAPPLIED_MAX ? Math.max(stepped, Math.ceil(allowed)) : this.#ended
+    this.#ended = Math.max(0, Math.min(this.#ended, UNAPPLIED_MAX) - limits.retentionShareMax)
+    const share = Math.min(limits.retentionShareMax, Math.max(1, wanted))
     const found = this.#mayRemove ? this.#find(now, share) : []
     this.#sweepMs = Math.min(limits.retentionSweepMs, found.length > 0 ? BUSY_SWEEP_MS : 2 * this.#sweepMs)
     this.#lastAt = now

@@ -1,9 +1,14 @@
 /** Finished actors are kept as long as their definition says, and not forever when it says so. */
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { setup } from 'xstate'
-import { defineActor } from '../../../../runtime/index.js'
+import { createRuntime, defineActor } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
+import { filesWith } from '../../../support/person.js'
+import { until } from '../../../support/until.js'
 
 const machine = setup({ types: { events: {} as { type: 'END' } } }).createMachine({
   id: 'task',
@@ -32,4 +37,18 @@ test('a finished actor is forgotten after its time, an unfinished one never', as
   assert.equal(await ended.getSnapshot(), undefined, 'it is not found again after a crash')
   const { created, snapshot } = await ended.start(undefined)
   assert.deepEqual([created, snapshot.seq], [true, 1], 'the key may be used again')
+})
+
+test('the bytes of an expired actor leave the files without a call to erase', async t => {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-retention-'))
+  t.after(() => rmSync(path, { recursive: true }))
+  const task = defineActor({ machine, version: '1', retainMs: 1 })
+  const limits = { retentionSweepMs: 20, retentionEraseMs: 100 }
+  await using runtime = await createRuntime({ actors: [task], path, limits })
+  const [expiring, staying] = [runtime.actor(task, 'of-a-person'), runtime.actor(task, 'staying')]
+  await Promise.all([expiring.start(undefined), staying.start(undefined)])
+  assert.notDeepEqual(filesWith(path, 'of-a-person'), [])
+  await expiring.send({ type: 'END' })
+  await until(() => filesWith(path, 'of-a-person').length === 0 || undefined)
+  assert.equal((await staying.getSnapshot())?.status, 'active')
 })

@@ -1,0 +1,51 @@
+/** A write-ahead log that is reused: its size, and what is left when its end is lost. */
+import assert from 'node:assert/strict'
+import { copyFileSync, mkdtempSync, rmSync, statSync, truncateSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { type Connection, connect } from '../../../../journal/sqlite/database.js'
+import { WriteAheadLog } from '../../../../journal/sqlite/writer/write-ahead-log.js'
+
+const MB = 2 ** 20
+
+function opened(t: TestContext) {
+  const directory = mkdtempSync(join(tmpdir(), 'perdure-wal-'))
+  const connections: Connection[] = []
+  t.after(() => {
+    for (const connection of connections) connection.close()
+    rmSync(directory, { recursive: true })
+  })
+  const open = (file: string) => {
+    connections.push(connect(file, { readOnly: false, durability: 'normal', bytesMax: undefined }))
+    return connections.at(-1)!
+  }
+  const db = open(join(directory, 'journal.db'))
+  db.exec('CREATE TABLE item (bytes)')
+  const wal = new WriteAheadLog(db, db.name, { walBytesMax: MB, walPauseBytesMax: 0 })
+  const write = (bytes: number) => db.exec(`INSERT INTO item VALUES (zeroblob(${bytes}))`)
+  return { db, wal, open, write, walBytes: () => statSync(`${db.name}-wal`).size }
+}
+
+test('a log that grew during a long read shrinks in steps afterwards', t => {
+  const { db, wal, open, write, walBytes } = opened(t)
+  const reader = open(db.name).exec('BEGIN; SELECT * FROM item')
+  write(16 * MB)
+  assert.deepEqual([wal.isLong, wal.restart(), wal.isLong], [true, false, false])
+  reader.exec('COMMIT')
+  const sizes = Array.from({ length: 5 }, () => wal.restart() && Math.floor(walBytes() / MB))
+  assert.deepEqual(sizes, [12, 8, 4, 2, 2])
+  assert.equal(wal.isLong, false, 'the size of the file does not count')
+  write(MB)
+  assert.equal(wal.isLong, true)
+})
+
+test('a restarted log that loses its end brings no old pages back', t => {
+  const { db, wal, open, write, walBytes } = opened(t)
+  for (let row = 0; row < 20; row++) write(10)
+  assert.ok(wal.restart())
+  const copy = `${db.name}.copy`
+  for (const suffix of ['', '-wal']) copyFileSync(db.name + suffix, copy + suffix)
+  truncateSync(`${copy}-wal`, Math.floor(walBytes() / 2))
+  assert.equal(open(copy).prepare('SELECT count(*) FROM item').pluck().get(), 20)
+})
