@@ -129,7 +129,7 @@ test('a renewal counts from before its write was sent, and is refused once other
   assert.equal(cell.isFresh(PATIENCE_MS, 1), true)
   assert.deepEqual(told, [
     'life after 0',
-    'its key was removed: other members considered it dead, or the bucket was created anew',
+    'its key was removed: other members considered it dead, or the bucket was recreated',
     'life after 1',
   ])
 })
