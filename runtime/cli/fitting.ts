@@ -8,7 +8,8 @@ const COLUMN_MIN = 8
 /** Spaces between two columns. */
 const GAP = 2
 
-const characters = new Intl.Segmenter()
+/** Made on first use, which takes 20 ms. */
+let segmenter: Intl.Segmenter | undefined
 
 /** The width of the terminal; infinite when the output is not a terminal. */
 export function terminalColumns(): number {
@@ -20,7 +21,7 @@ export function cut(text: string, columns: number): string {
   if (columns === Number.POSITIVE_INFINITY || stringWidth(text) <= columns) return text
   let kept = ''
   let width = 1
-  for (const { segment } of characters.segment(text)) {
+  for (const { segment } of characters(text)) {
     width += stringWidth(segment)
     if (width > columns) break
     kept += segment
@@ -46,4 +47,9 @@ export function fitToWidth(
     else break
   }
   return rows.map(row => row.map((text, column) => cut(text, widths[column] ?? columns)))
+}
+
+function characters(text: string): Intl.Segments {
+  segmenter ??= new Intl.Segmenter()
+  return segmenter.segment(text)
 }

@@ -6,12 +6,13 @@
  * with another host or origin are refused.
  */
 import { once } from 'node:events'
-import { createServer, type IncomingMessage } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { toErrorValue } from '../../actors/codec.js'
 import { SetupError } from '../../actors/errors.js'
 import { HttpRefusal } from '../api/http/refusal.js'
 import { replyError } from '../api/http/replies.js'
+import { http } from '../api/node-http.js'
 import type { Runtime } from '../client/types.js'
 
 const HOST = '127.0.0.1'
@@ -32,7 +33,7 @@ export async function startHttpServer(
   port: number,
   withMetrics: boolean,
 ): Promise<HttpDoor> {
-  const server = createServer((request, response) => {
+  const server = http.createServer((request, response) => {
     if (!isFromHere(request)) {
       const refusal = new HttpRefusal(403, `expected a Host and an Origin of ${HERE.join(', ')}`, {
         hosts: HERE,

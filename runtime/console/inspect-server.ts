@@ -4,11 +4,12 @@
  *
  * Any web page may try to open a WebSocket to this machine, so the origin is checked. Programs other than browsers send none.
  */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { type AddressInfo, isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
 import { SetupError } from '../../actors/errors.js'
+import { http } from '../api/node-http.js'
 import type { Inspector } from './inspector.js'
 import type { InspectOptions } from './options.js'
 import { pages } from './page/pages.js'
@@ -33,7 +34,7 @@ export async function serveInspector(
     maxPayload: messageBytesMax,
     perMessageDeflate: false,
   })
-  const server = createServer(answer)
+  const server = http.createServer(answer)
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     // Node removes its own listener from an upgraded socket; without one, a client that is gone would end the process.
     socket.on('error', () => socket.destroy())

@@ -4,11 +4,12 @@
  * Invariants: the socket is looked up again for each connection, so a restarted runtime is found; a failure of the connection is an
  * `Unavailable` that tells whether the request may have arrived.
  */
-import { Agent, type ClientRequest, request as httpRequest, type IncomingMessage } from 'node:http'
+import type { Agent, ClientRequest, IncomingMessage } from 'node:http'
 import type { Clock } from '../../../actors/clock.js'
 import { OverloadedError, TooLargeError } from '../../../actors/errors.js'
 import type { Limits } from '../../../actors/limits.js'
 import { onAbort } from '../../../actors/on-abort.js'
+import { http } from '../node-http.js'
 import { ConnectionLostError, NoSocketError, NotRunningError, SilentError } from './connection-errors.js'
 import { livingHolder } from './holder.js'
 import { findControl } from './places.js'
@@ -50,7 +51,7 @@ export class ControlConnection {
     this.#directory = directory
     this.#clock = clock
     this.#limits = limits
-    this.#agent = new Agent({
+    this.#agent = new http.Agent({
       keepAlive: true,
       maxSockets: limits.remoteConnectionsMax,
       maxFreeSockets: limits.remoteConnectionsMax,
@@ -130,7 +131,7 @@ export class ControlConnection {
       return undefined
     }
     const length = body === undefined ? {} : { 'content-length': String(body.length) }
-    const outgoing = httpRequest({
+    const outgoing = http.request({
       socketPath,
       method,
       path,

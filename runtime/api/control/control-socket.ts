@@ -6,12 +6,13 @@
  * without a control socket if none can be created.
  */
 import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer, type RequestListener, type Server } from 'node:http'
+import type { RequestListener, Server } from 'node:http'
 import { dirname, join } from 'node:path'
 import type { Clock } from '../../../actors/clock.js'
 import { toErrorValue } from '../../../actors/codec.js'
 import type { Limits } from '../../../actors/limits.js'
 import type { HostLogger } from '../../observe/observer.js'
+import { http } from '../node-http.js'
 import { type ControlFiles, controlFiles, fitsSocket, makeOutpost, pipeOf } from './places.js'
 
 export interface ControlOptions {
@@ -54,7 +55,7 @@ export async function openControlSocket(options: ControlOptions): Promise<Contro
 }
 
 function serverOf({ handler, limits }: ControlOptions): Server {
-  const server = createServer({ keepAliveTimeout: limits.controlIdleMsMax }, handler)
+  const server = http.createServer({ keepAliveTimeout: limits.controlIdleMsMax }, handler)
   // Node's own time-out covers only the time between two requests. This one covers connections that never send any. During a request
   // it is off, since waits and streams may be silent for long.
   server.on('connection', socket => socket.setTimeout(limits.controlIdleMsMax))
