@@ -17,7 +17,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
 import { rolldown } from 'rolldown'
 import { dts } from 'rolldown-plugin-dts'
@@ -148,9 +148,19 @@ function replaceModules({ onLoad, onResolve }) {
     return { contents, loader: 'ts' }
   })
   onResolve({ filter: /\?/ }, ({ path }) => ({ path, namespace: 'thread' }))
-  onLoad({ filter: /./, namespace: 'thread' }, async ({ path }) => ({
-    contents: `export default ${JSON.stringify(await textOfThread(...path.split('?')))}${NO_SOURCE}`,
-  }))
+  onLoad({ filter: /./, namespace: 'thread' }, async ({ path }) => {
+    const [name, entry] = path.split('?')
+    const text = await textOfThread(name, entry)
+    useInCompiled(name, text)
+    return { contents: `export default ${JSON.stringify(text)}${NO_SOURCE}` }
+  })
+}
+
+/** Lets tests run the thread that is shipped. It also starts in half the time, and they start hundreds. */
+function useInCompiled(name, text) {
+  const source = Object.keys(THREADS).find(path => THREADS[path] === name)
+  const program = JSON.stringify(text + pathToFileURL(join(OUT, name)))
+  writeFileSync(join('dist', source.replace(/ts$/, 'js')), `export const program = ${program}\n`)
 }
 
 /** Bundles a worker thread into one string, with all dependencies except native modules. */

@@ -31,7 +31,7 @@ const SUITES = {
     silenceMinutesMax: 5,
     inMemory: true,
   },
-  all: { takes: () => true, effort: 'full', silenceMinutesMax: 15, inMemory: false },
+  all: { takes: () => true, effort: 'full', silenceMinutesMax: 15, inMemory: false, bytesMax: 600 * 2 ** 20 },
 }
 
 const { name, prefixes, repeat } = readArguments()
@@ -54,6 +54,9 @@ if (missing.length > 0) fail(`not compiled: ${missing.join(', ')}; run 'npm run 
 process.env.PERDURE_TEST_EFFORT ??= suite.effort
 // Hundreds of processes load the same modules: with the cache each starts in two thirds of the time.
 process.env.NODE_COMPILE_CACHE ??= join(process.cwd(), 'dist/compile-cache')
+// The cores are always busy, so parallel garbage collection only adds work.
+process.env.NODE_OPTIONS ??= '--v8-pool-size=1'
+process.env.GOGC ??= '400'
 if (suite.inMemory) process.env.TMPDIR ??= inMemory()
 if (!process.stdout.isTTY) process.env.NO_COLOR = '1'
 
@@ -68,6 +71,7 @@ const summary = new Summary({ isWrittenShown: prefixes.length > 0, log: `dist/te
 await runFiles({
   queues: queuesOf(jobs),
   silenceMsMax: suite.silenceMinutesMax * 60_000,
+  bytesMax: suite.bytesMax,
   tell: result => summary.take(result),
 })
 if (!summary.end()) process.exitCode = 1
@@ -90,14 +94,14 @@ function readArguments() {
 }
 
 /**
- * Uses two more processes than cores, because many files mostly wait. Every second process takes those files first and
+ * Uses more processes than cores, because many files mostly wait. Every second process takes those files first and
  * the others take them last, which evens out the CPU load.
  */
 function queuesOf(jobs) {
   const waiting = jobs.filter(({ source }) => source.startsWith(WAITING))
   const working = jobs.filter(job => !waiting.includes(job))
-  return Array.from({ length: availableParallelism() + 2 }, (_, at) =>
-    at % 2 === 0 ? [...working, ...waiting] : [...waiting, ...working],
+  return Array.from({ length: availableParallelism() + (waiting.length > 0 ? 3 : 2) }, (_, at) =>
+    at % 2 === 1 ? [...working, ...waiting] : [...waiting, ...working],
   )
 }
 

@@ -5,9 +5,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
+import { bundled } from '../support/bundled.js'
 
-const program = fileURLToPath(new URL('../support/deadly-program.js', import.meta.url))
+const program = bundled(new URL('../support/deadly-program.js', import.meta.url))
 
 suite('an activity that ends its process', () => {
   for (const how of ['exit', 'abort', 'memory'])

@@ -5,11 +5,11 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { limits } from '../../actors/limits.js'
 import { openJournal } from '../../journal/index.js'
+import { bundled } from '../support/bundled.js'
 
-const program = fileURLToPath(new URL('../support/poisonous-program.js', import.meta.url))
+const program = bundled(new URL('../support/poisonous-program.js', import.meta.url))
 
 test('a command that kills its process becomes a dead letter, and no innocent one with it', t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-poison-'))

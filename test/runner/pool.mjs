@@ -15,21 +15,22 @@ const REPORTER = new URL('reporter.mjs', import.meta.url).href
 /**
  * @param queues for each process, the files it may take in order of preference; the lists share their files
  * @param silenceMsMax a file counts as hanging if no test starts or ends for this long
+ * @param bytesMax memory at which a process is replaced: starting a child takes time in proportion to it
  * @param tell receives each test result and each line of output
  */
-export async function runFiles({ queues, silenceMsMax, tell }) {
+export async function runFiles({ queues, silenceMsMax, bytesMax = Infinity, tell }) {
   const taken = new Set()
   await Promise.all(
     queues.map(async queue => {
       while (queue.some(job => !taken.has(job)))
         // Do not replace a process that failed to start, or this would loop forever.
-        if (!(await runProcess({ queue, taken, silenceMsMax, tell }))) return
+        if (!(await runProcess({ queue, taken, silenceMsMax, bytesMax, tell }))) return
     }),
   )
 }
 
-function runProcess({ queue, taken, silenceMsMax, tell }) {
-  const execArgv = ['--max-semi-space-size=64', `--test-reporter=${REPORTER}`]
+function runProcess({ queue, taken, silenceMsMax, bytesMax, tell }) {
+  const execArgv = ['--max-semi-space-size=32', `--test-reporter=${REPORTER}`]
   const child = fork(PROCESS, [], { execArgv, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
   /** A process can run each file only once, because modules are cached. */
   const sources = new Set()
@@ -53,9 +54,9 @@ function runProcess({ queue, taken, silenceMsMax, tell }) {
     const seconds = silenceMsMax / 1_000
     hanging = setTimeout(() => kill(`has made no progress for ${seconds} s`), silenceMsMax)
   }
-  const give = () => {
+  const give = bytes => {
     clearTimeout(hanging)
-    job = queue.find(one => !taken.has(one) && !sources.has(one.source))
+    job = bytes > bytesMax ? undefined : queue.find(one => !taken.has(one) && !sources.has(one.source))
     if (job === undefined) {
       hanging = undefined
       return child.send({})
@@ -69,7 +70,7 @@ function runProcess({ queue, taken, silenceMsMax, tell }) {
     if (hanging !== undefined) watch()
     if (message.type === 'next') {
       hasAsked = true
-      give()
+      give(message.bytes)
     }
     if (message.type === 'begun') begun = [...begun.slice(0, message.nesting), message.name]
     else if (message.type === 'open') {

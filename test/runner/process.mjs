@@ -43,7 +43,7 @@ function next() {
       channel.unref()
       resolve(file)
     })
-    process.send({ type: 'next' })
+    process.send({ type: 'next', bytes: process.memoryUsage.rss() })
   })
 }
 

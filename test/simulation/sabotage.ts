@@ -12,6 +12,8 @@ export interface Sabotage {
   readonly name: string
   /** Where it shows: a place in a stream is nothing to a runtime on a disk. Absent: there. */
   readonly in?: Kind
+  /** A seed that has noticed it. It is tried first, to save time. */
+  readonly likelySeed?: number
   /** Puts itself between the runtime and its journal. */
   journal?(journal: Journal): Journal
   /** What a member's commits are changed to on their way to the log of a cluster; for each shard a process owns anew. */
@@ -36,10 +38,14 @@ export const sabotages: readonly Sabotage[] = [
       })
     },
   },
-  { name: 'a disk that loses what was synced', diskLies: true },
+  { name: 'a disk that loses what was synced', likelySeed: 5, diskLies: true },
   { name: 'a workflow that takes other steps when it runs again', impureBody: true },
-  { name: 'pending commands lost', journal: journal => instead(journal, { pending: () => [] }) },
-  { name: 'losses forgotten', journal: journal => instead(journal, { losses: () => [] }) },
+  {
+    name: 'pending commands lost',
+    likelySeed: 26,
+    journal: journal => instead(journal, { pending: () => [] }),
+  },
+  { name: 'losses forgotten', likelySeed: 5, journal: journal => instead(journal, { losses: () => [] }) },
   { name: 'command ids forgotten', journal: journal => reading(journal, () => ({ recent: [] })) },
   { name: 'epochs counted anew', journal: journal => reading(journal, () => ({ epoch: 0 })) },
   {
@@ -48,6 +54,7 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'a beginning forgotten of what runs once',
+    likelySeed: 13,
     journal: journal =>
       reading(journal, record => ({
         invocations: record.invocations.map(one => ({
@@ -79,10 +86,12 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'dead letters that come back',
+    likelySeed: 4,
     journal: journal => committing(journal, commit => ({ ...commit, settledLetters: [] })),
   },
   {
     name: 'sent commands sent twice',
+    likelySeed: 13,
     journal: journal => instead(journal, { pending: () => journal.pending().flatMap(one => [one, one]) }),
   },
   {

@@ -54,7 +54,7 @@ suite('the simulation', () => {
   for (const sabotage of isFull ? sabotages : [])
     test(`catches ${sabotage.name}`, async t => {
       const simulate = simulations[sabotage.in ?? 'embedded']
-      const found = await firstFailure(seed => simulate({ seed, sabotage }))
+      const found = await firstFailure(seed => simulate({ seed, sabotage }), sabotage.likelySeed)
       assert.ok(found !== undefined, `${SEEDS_TO_NOTICE} seeds did not notice`)
       t.diagnostic(`seed ${found.seed}: ${found.failure?.split('\n')[0]}`)
     })
@@ -72,8 +72,8 @@ suite('the simulation', () => {
   })
 })
 
-async function firstFailure(run: (seed: number) => Promise<SimulationResult>) {
-  for (let seed = 1; seed <= SEEDS_TO_NOTICE; seed++) {
+async function firstFailure(run: (seed: number) => Promise<SimulationResult>, first = 1) {
+  for (const seed of new Set([first, ...Array.from({ length: SEEDS_TO_NOTICE }, (_, at) => at + 1)])) {
     const result = await run(seed)
     if (result.failure !== undefined) return result
   }

@@ -3,8 +3,10 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface, type Interface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { bundled } from './bundled.js'
 
 const LEAVE_WITH_PARENT = new URL('./leave-with-parent.js', import.meta.url).href
+const OFTEN_STARTED = /((troubled|counter|press)-member|(till|order|erasing)-program|control-child)\.js$/
 
 export interface ChildSetting {
   /** Besides the environment here. */
@@ -23,7 +25,7 @@ export class ChildProgram {
 
   /** @param program beside the module that asks: `new URL('./program.js', import.meta.url)` */
   constructor(program: URL, args: readonly string[], { env = {}, execArgv = [] }: ChildSetting = {}) {
-    const path = fileURLToPath(program)
+    const path = OFTEN_STARTED.test(program.pathname) ? bundled(program) : fileURLToPath(program)
     this.#name = [path, ...args].join(' ')
     this.process = spawn(process.execPath, ['--import', LEAVE_WITH_PARENT, ...execArgv, path, ...args], {
       // The end of its input is the end of the test, however that came.

@@ -1,0 +1,28 @@
+/** Bundles a program that tests start often, so that each start loads one file instead of some four hundred. */
+import { renameSync, statSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { buildSync } from 'esbuild'
+
+const BUILD_MARKS = ['../../.tsbuildinfo', '../../bundle/.made'].map(path => new URL(path, import.meta.url))
+
+/** Returns the bundle's path. It is made once after each build. */
+export function bundled(program: URL): string {
+  const path = fileURLToPath(program)
+  const bundle = path.replace(/js$/, 'bundle.js')
+  const madeAt = statSync(bundle, { throwIfNoEntry: false })?.mtimeMs ?? 0
+  if (BUILD_MARKS.every(mark => statSync(mark).ctimeMs < madeAt)) return bundle
+  // Another test process may be starting the same program.
+  const outfile = `${bundle}.${process.pid}`
+  buildSync({
+    entryPoints: [path],
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    packages: 'external',
+    alias: { perdure: fileURLToPath(new URL('../../runtime/index.js', import.meta.url)) },
+    tsconfigRaw: {},
+  })
+  renameSync(outfile, bundle)
+  return bundle
+}
