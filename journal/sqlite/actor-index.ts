@@ -85,7 +85,7 @@ export class ActorIndex {
   /** @param limit number of actors that the caller wants. */
   source(filter: ListFilter, limit: number): AddressSource {
     const { type } = filter
-    const all = sum(this.#kindsOf(type === undefined ? {} : { type }).map(({ count }) => count))
+    const all = sum(this.#kindsOf({ type }).map(({ count }) => count))
     const sizeMax = Math.sqrt(INDEX_ENTRIES_PER_ROW * Math.min(limit, all) * all)
     let best: AccessPath = { size: sizeMax, source: this.#all(filter) }
     for (const path of [...this.#pathsByKind(filter, sizeMax), ...this.#pathsByAttribute(filter, sizeMax)])

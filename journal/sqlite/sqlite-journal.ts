@@ -44,6 +44,7 @@ import { directoryBytes, type JournalFiles } from '../files/directory.js'
 import type { HighWaterMark } from '../files/high-water.js'
 import { emptyMetadata, type JournalMetadata, metadataAfter } from '../journal-metadata.js'
 import { atOnce } from '../query.js'
+import type { PackedSegment } from '../segment/segment.js'
 import { packSegment, pendingBytes, type SegmentStub, tailOf, unpackPending } from '../segment/segment.js'
 import type { Damage } from './actor-table.js'
 import { ActorsWithWork } from './actors-with-work.js'
@@ -52,7 +53,6 @@ import { type Connection, translating } from './database.js'
 import { keptCommits } from './kept-commits.js'
 import { endOf, readMaterialized } from './load.js'
 import type { DueKind } from './mem-tables.js'
-import type { PendingCommit, PreparedCommit } from './pending-commit.js'
 import { Tables } from './tables.js'
 import type { JournalLimits } from './writer/backlog.js'
 import type { JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
@@ -75,6 +75,19 @@ export interface OpenedFiles {
    */
   begin(notify: (report: Report) => void): JournalWriter | undefined
   close(): void
+}
+
+/** A commit that is prepared for the writer. */
+interface PreparedCommit {
+  readonly segment: PackedSegment
+  readonly commit: Commit
+  /** The journal's metadata after this commit. */
+  readonly metadata: JournalMetadata
+}
+
+interface PendingCommit extends PreparedCommit {
+  readonly resolve: () => void
+  readonly reject: (error: unknown) => void
 }
 
 export class SqliteJournal implements Journal {

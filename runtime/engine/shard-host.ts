@@ -35,7 +35,6 @@ import type { BatchDeps } from './commit/batch-deps.js'
 import type { CommitSlot } from './commit/commit-scheduler.js'
 import { LetterBounds } from './commit/letter-bounds.js'
 import { abandon, abandonSent, assertOurs, rollBack } from './commit/lost-batches.js'
-import { materializeRows } from './commit/materialize-rows.js'
 import { partitionPending } from './commit/missing-versions.js'
 import { PoisonDetector } from './commit/poison-detector.js'
 import {
@@ -461,5 +460,15 @@ export class ShardHost {
     } catch (error) {
       this.#fail(error)
     }
+  }
+}
+
+/** A full disk is not fatal here: tables may lag, because the segments hold the same data. */
+function materializeRows({ journal, logger }: Pick<ShardHostOptions, 'journal' | 'logger'>): void {
+  try {
+    journal.materialize()
+  } catch (error) {
+    if (!isJournalFull(error)) throw error
+    logger.warn({ error: toErrorValue(error) }, 'no disk space to update the tables of the journal')
   }
 }

@@ -93,7 +93,7 @@ export class AttributeBackfill {
       type,
       version,
       limit: ACTORS,
-      ...(after === undefined ? {} : { after }),
+      after,
     })
     const isEnd = page.length < ACTORS
     const entered = { by, to: isEnd ? undefined : page.at(-1)!.address }

@@ -5,6 +5,7 @@
  * Invariant: it returns either a new instance with its entry, or leaves everything as it was.
  */
 
+import type { Address } from '../../../actors/address.js'
 import { toTracedError } from '../../../actors/codec.js'
 import type { Command, MessageCommand, StartCommand } from '../../../actors/command.js'
 import type { JournalEntry } from '../../../actors/commit.js'
@@ -28,7 +29,6 @@ import { applyResult, awaits } from './apply-result.js'
 import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
 import { childCreation, rootCreation } from './create-actor.js'
-import { isSampled } from './digest-sample.js'
 import { type Creation, Draft, type Writable } from './draft.js'
 import { failed } from './failed-step.js'
 import { duringQuarantine, hold } from './quarantine.js'
@@ -358,4 +358,20 @@ function changedValue(before: ActorInstance | undefined, after: ActorInstance): 
 
 function isSameValue(one: unknown, other: unknown): boolean {
   return one === other || (typeof other === 'object' && JSON.stringify(one) === JSON.stringify(other))
+}
+
+/**
+ * Selects the entries that carry a digest besides those with a snapshot: one in every `every` entries of an actor.
+ * The first one depends on a hash of the address, so that actors with few entries are sampled too, and every run
+ * selects the same entries.
+ */
+function isSampled(address: Address, seq: number, every: number): boolean {
+  return every === 1 || (seq + offsetOf(address)) % every === 0
+}
+
+function offsetOf(address: Address): number {
+  let hash = 0
+  for (let index = 0; index < address.length; index++)
+    hash = Math.imul(hash ^ address.charCodeAt(index), 0x5bd1e995)
+  return (hash ^ (hash >>> 15)) >>> 0
 }
