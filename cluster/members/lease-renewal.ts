@@ -67,8 +67,11 @@ export class LeaseRenewal {
       await this.#conflict()
       return false
     }
-    if (this.#life === undefined) await this.#begin()
+    const isFirst = this.#life === undefined
+    this.#life ??= sessionOf((await kv.status()).streamInfo.created, this.#revision)
+    // Before the main thread is told: if it found no valid lease, it would wait for the next heartbeat.
     cell.renewed(begun)
+    if (isFirst) this.#deps.onLife({ name: this.#life, losses: cell.losses })
     return true
   }
 
@@ -81,12 +84,6 @@ export class LeaseRenewal {
     await this.#deps.kv.purge(this.#about.id, { previousSeq, ttl: REMOVED_FOR }).catch((error: unknown) => {
       if (!isRevisionConflict(error)) throw error
     })
-  }
-
-  async #begin(): Promise<void> {
-    const status = await this.#deps.kv.status()
-    this.#life = sessionOf(status.streamInfo.created, this.#revision)
-    this.#deps.onLife({ name: this.#life, losses: this.#deps.cell.losses })
   }
 
   /** The key has another revision: after a write of this member whose reply was lost, or because another process wrote or removed it. */
