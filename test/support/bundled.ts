@@ -1,5 +1,6 @@
 /** Bundles a program that tests start often, so that each start loads one file instead of some four hundred. */
 import { renameSync, statSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 
@@ -8,7 +9,7 @@ const BUILD_MARKS = ['../../.tsbuildinfo', '../../bundle/.made'].map(path => new
 /** Returns the bundle's path. It is made once after each build. */
 export function bundled(program: URL): string {
   const path = fileURLToPath(program)
-  const bundle = path.replace(/js$/, 'bundle.js')
+  const bundle = join(dirname(path), `bundled-${basename(path)}`)
   const madeAt = statSync(bundle, { throwIfNoEntry: false })?.mtimeMs ?? 0
   if (BUILD_MARKS.every(mark => statSync(mark).ctimeMs < madeAt)) return bundle
   // Another test process may be starting the same program.

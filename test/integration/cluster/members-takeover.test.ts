@@ -1,6 +1,9 @@
 /** Members that die or freeze: others take over within a term, and nobody owns what another does. */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '../../../actors/limits.js'
@@ -121,9 +124,13 @@ for (const [word, offMs] of [
   test(`a member whose clock is ${word} the servers' may not own, says why, and is meant for nothing`, async t => {
     const world = await OwnersWorld.open(t, { shards: SHARDS })
     const a = await world.join('a')
-    const shift = `const now = Date.now; Date.now = () => now() + ${offMs}`
+    const directory = mkdtempSync(join(tmpdir(), 'perdure-skew-'))
+    t.after(() => rmSync(directory, { recursive: true }))
+    const shift = join(directory, 'shift.cjs')
+    writeFileSync(shift, `const now = Date.now; Date.now = () => now() + ${offMs}`)
+    // Unlike `--import`, `--require` also reaches the heartbeat thread.
     const child = await childFor(t, world, 'b', {
-      NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shift)}`,
+      NODE_OPTIONS: `--require ${JSON.stringify(shift)}`,
     })
     const isOff = (): boolean => a.membership.members().some(one => one.id === 'b' && one.skewed)
     await until('b says that its clock is off', isOff)
