@@ -334,11 +334,8 @@ function copy(value: unknown): unknown {
     // `assemble` copies bytes itself.
     return assemble(kind, Buffer.isBuffer(parts) ? parts : copy(parts))
   }
-  const copied: Record<string, unknown> = { ...value }
-  for (const key in copied) {
-    const member = copied[key]
-    if (typeof member === 'object' && member !== null) setOwn(copied, key, copy(member))
-  }
+  const copied: Record<string, unknown> = {}
+  for (const key of Object.keys(value)) setOwn(copied, key, copy((value as Record<string, unknown>)[key]))
   return copied
 }
 

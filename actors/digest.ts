@@ -6,6 +6,7 @@
  */
 import { hash } from 'node:crypto'
 import { UnserialisableError } from './errors.js'
+import { codeAt } from './plain-writer.js'
 import { prototypeHere } from './realm.js'
 import { dismantle } from './special.js'
 
@@ -105,8 +106,8 @@ let end = 0
 function put(text: string): void {
   makeRoom(text.length)
   const start = end
-  for (let index = 0; index < text.length; index++) {
-    const code = text.charCodeAt(index)
+  for (let index = 0, length = text.length; index < length; index++) {
+    const code = codeAt(text, index)
     if (code > ASCII_MAX) {
       end = start + bytes.write(text, start, 'utf8')
       return
@@ -121,8 +122,8 @@ function putQuoted(text: string): void {
   makeRoom(text.length)
   const start = end
   bytes[end++] = QUOTE
-  for (let index = 0; index < text.length; index++) {
-    const code = text.charCodeAt(index)
+  for (let index = 0, length = text.length; index < length; index++) {
+    const code = codeAt(text, index)
     if (code < FIRST_SHOWN || code > ASCII_MAX || code === QUOTE || code === BACKSLASH) {
       end = start
       return put(JSON.stringify(text))

@@ -136,29 +136,15 @@ export class PlainWriter {
     if (prototype === Array.prototype) return this.#list(value as readonly unknown[], depth)
     if (prototype !== Object.prototype) return false
     if (this.#looksForSymbols && Object.getOwnPropertySymbols(value).length > 0) return false
-    // The number of keys is written afterwards, since an array of the keys would be garbage for every object.
-    const headAt = this.#end++
-    let count = 0
-    for (const key in value) {
+    // Not `for…in`: after one unusual object, Node 26 optimizes and deoptimizes that loop without end (a quarter more CPU in a member).
+    const keys = Object.keys(value)
+    this.#head(keys.length, 0x80, 0xde)
+    for (let index = 0; index < keys.length; index++) {
+      const key = keys[index]!
       if (mayBeReserved(key) && this.#isReserved(key)) return false
       if (!this.#text(key) || !this.#value((value as Record<string, unknown>)[key], depth + 1)) return false
-      count++
     }
-    if (count < 16) this.#bytes[headAt] = 0x80 | count
-    else this.#longObject(headAt, count)
     return true
-  }
-
-  /** Replaces the short head of an object by a longer one. */
-  #longObject(headAt: number, count: number): void {
-    const behind = headAt + 1
-    const longer = count <= 0xffff ? 2 : 4
-    this.#makeRoom(longer)
-    const end = this.#end + longer
-    this.#bytes.copyWithin(behind + longer, behind, this.#end)
-    this.#end = headAt
-    this.#head(count, 0x80, 0xde)
-    this.#end = end
   }
 
   #list(items: readonly unknown[], depth: number): boolean {
@@ -213,7 +199,7 @@ export class PlainWriter {
     let at = this.#textHead(start, length)
     const bytes = this.#bytes
     for (let index = 0; index < length; index++) {
-      const code = text.charCodeAt(index)
+      const code = codeAt(text, index)
       if (code > 0x7f) return this.#longText(text)
       bytes[at++] = code
     }
@@ -277,4 +263,11 @@ const UNDERSCORE = 0x5f
 
 function viewOf(bytes: Buffer): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+}
+
+const { charCodeAt } = String.prototype
+
+/** `text.charCodeAt(index)` for hot loops. V8 has many kinds of string, and would look the method up for each character. */
+export function codeAt(text: string, index: number): number {
+  return charCodeAt.call(text, index)
 }

@@ -6,12 +6,14 @@ import type { Commit } from '../actors/commit.js'
 export function checkCommit(commit: Commit, position: number, hasLetter: (id: string) => boolean): void {
   if (commit.first !== position + 1)
     throw new Error(`a commit begins at position ${commit.first}: expected ${position + 1}`)
-  const recorded = new Set<Address>()
-  for (const { record } of commit.records) recorded.add(record.address)
+  let recorded: Set<Address> | undefined
   for (let index = 0; index < commit.entries.length; index++) {
     const entry = commit.entries[index]!
     if (entry.position !== commit.first + index)
       throw new Error(`entry ${index} has position ${entry.position}: expected ${commit.first + index}`)
+    // Usually each actor has one entry, and the records are in the same order.
+    if (commit.records[index]?.record.address === entry.address) continue
+    recorded ??= new Set(commit.records.map(({ record }) => record.address))
     if (!recorded.has(entry.address))
       throw new Error(
         `the commit at position ${commit.first} has an entry of ${entry.address}, but no record of it`,

@@ -68,7 +68,7 @@ function put(fields: Fields, name: string, value: string): void {
 }
 
 export function headerText(text: string): string {
-  return text.replace(/[^!-$&-~]+/g, encodeURIComponent)
+  return /[^!-$&-~]/.test(text) ? text.replace(/[^!-$&-~]+/g, encodeURIComponent) : text
 }
 
 /** Undefined when it is not well encoded. */

@@ -95,8 +95,8 @@ export function targetOf(
   const parts = subject.split('.')
   const [, , , type = '', key = ''] = parts
   const isRoot = child === undefined && parts.length === 5
-  // Fast path: most commands have nothing else.
-  if (isRoot && isToken(type, limits) && isToken(key, limits)) return `${type}/${key}`
+  // Fast path: most commands have nothing else. `join` gives a flat string, which is faster to hash and to encode.
+  if (isRoot && isToken(type, limits) && isToken(key, limits)) return [type, key].join('/')
   const path = child === undefined ? [] : child.split('/')
   const tokens = [type, key, ...path]
   const wrong = tokens.find(token => !isToken(token, limits))
