@@ -15,7 +15,7 @@ export interface Stretch {
 export type AddressSource = (after: Address, length: number) => Shares<Stretch>
 
 /** Rows of an index that are read in one share. */
-const SHARE_ROWS = 1_024
+const SHARE_ROWS = 512
 /** The same when each row is returned. */
 const SORTED_ROWS = 256
 
@@ -121,7 +121,13 @@ export class SecondaryIndex {
 
 /** Merges two ordered lists without duplicates. */
 export function merged(one: readonly Address[], other: readonly Address[]): Address[] {
-  return [...one, ...other].sort().filter((address, at, all) => at === 0 || address !== all[at - 1])
+  const all: Address[] = []
+  let at = 0
+  for (const address of other) {
+    while (at < one.length && one[at]! < address) all.push(one[at++]!)
+    if (one[at] !== address && all.at(-1) !== address) all.push(address)
+  }
+  return all.concat(one.slice(at))
 }
 
 function stretchOf(addresses: readonly Address[], length: number): Stretch {
