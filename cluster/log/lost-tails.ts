@@ -4,6 +4,7 @@
  */
 import { type KV, Kvm } from '@nats-io/kv'
 import type { ClusterConnection } from '../connection.js'
+import { isRevisionConflict } from '../members/buckets.js'
 import type { Names } from '../names.js'
 
 export interface LostTail {
@@ -36,8 +37,13 @@ export class LostTails {
     const bucket = await this.#bucket()
     const entry = await bucket.get(key(shard))
     const known = entry === null || entry.operation !== 'PUT' ? undefined : entry.json<LostTail>()
-    if ((known?.position ?? 0) < tail.position)
+    if ((known?.position ?? 0) >= tail.position) return
+    try {
       await bucket.put(key(shard), JSON.stringify(tail), { previousSeq: entry?.revision ?? 0 })
+    } catch (error) {
+      if (!isRevisionConflict(error)) throw error
+      await this.note(shard, tail)
+    }
   }
 
   async forget(shard: number): Promise<void> {

@@ -282,8 +282,14 @@ export class ClusterMember extends RemoteClient implements Runtime {
     })
     this.#shards.set(number, shard)
     shard.stand()
-    if (shard.isOfEarlierLog && (await this.#deps.log.last(number)) === undefined)
-      await this.#deps.healing.announce(number, shard.journal?.position ?? 0)
+    try {
+      if (shard.isOfEarlierLog && (await this.#deps.log.last(number)) === undefined)
+        await this.#deps.healing.announce(number, shard.journal?.position ?? 0)
+    } catch (error) {
+      // The next try must announce it again.
+      await this.#drop(number)
+      throw error
+    }
     return shard
   }
 
@@ -312,7 +318,9 @@ export class ClusterMember extends RemoteClient implements Runtime {
     if (epoch === undefined) return false
     try {
       const end = await looking
+      const { isOfEarlierLog } = shard
       if ((end?.epoch ?? 0) < epoch && (await shard.own(epoch, left, end))) {
+        if (isOfEarlierLog) this.#deps.healing.continued(number)
         this.counts.taken(left.wasKilled)
         this.#shardEndpoints.open(number, shard)
         return true
@@ -330,7 +338,9 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const { log, healing } = this.#deps
     const [end, tail] = await Promise.all([log.last(number), healing.lostTail(number)])
     await shard.caughtUp(end === undefined ? 0 : end.sequence + end.chunks - 1)
-    await healing.assertWhole(number, { position: shard.journal?.position ?? 0, isEmpty: !end, tail })
+    // A journal that has caught up and is still of the earlier log has read nothing but claims.
+    const isEmpty = end === undefined || shard.isOfEarlierLog
+    await healing.assertWhole(number, { position: shard.journal?.position ?? 0, isEmpty, tail })
     return end
   }
 

@@ -46,7 +46,7 @@ const OF_AN_EMPTY_LOG =
 export interface LogCheck {
   /** Position of the journal here. */
   readonly position: number
-  /** Whether the log has nothing of the shard. */
+  /** Whether the log has no commit of the shard. */
   readonly isEmpty: boolean
   readonly tail: LostTail | undefined
 }
@@ -140,7 +140,13 @@ export class ShardHealing {
       )
     if (position < tail.position)
       logger.error({ shard, position, lost: tail }, 'a shard continues without what its log has lost')
-    await lostTails.forget(shard)
+    // While the log is empty, only the note keeps a shorter journal from continuing the shard.
+    if (!isEmpty) await lostTails.forget(shard)
+  }
+
+  /** The longest journal has written to the new log. If its note cannot be deleted now, the next takeover does that. */
+  continued(shard: number): void {
+    this.#deps.lostTails.forget(shard).catch(() => {})
   }
 
   async #held(shard: number): Promise<{ readonly position: number; readonly survey: LogSurvey }> {

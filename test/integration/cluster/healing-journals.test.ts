@@ -230,7 +230,7 @@ test('each of many shards goes on from its longest journal, whoever comes first'
   await removeStreams(await managerOf(await connectionTo(t, world.server.url)), /./)
   const accepting = { ...all, acceptLogLoss: true }
   // On a busy machine the second member takes many seconds to open and announce eight journals.
-  const limits = { logRemadeWaitMs: 25_000 }
+  const limits = { logRemadeWaitMs: 12_000 }
   const behind = await world.start('m2', accepting, limits)
   await world.start('m1', accepting, limits)
   for (const key of keys) assert.equal(await add(behind, key, 1), 3, key)

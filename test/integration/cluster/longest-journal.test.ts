@@ -1,0 +1,49 @@
+/** After the log was lost, members agree on the longest journal, in whatever order their requests arrive. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { LostTails } from '../../../cluster/index.js'
+import { MemberShard } from '../../../runtime/member/member-shard.js'
+import { ShardHealing } from '../../../runtime/member/shard-healing.js'
+import { add, HealingWorld } from '../../support/healing-world.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { until } from '../../support/until.js'
+
+const accepting = { acceptLogLoss: true }
+
+/** The journal of `short` counts to 5, that of `long` to 10, and the servers have lost everything. */
+async function afterLoss(t: test.TestContext): Promise<HealingWorld> {
+  const world = await HealingWorld.open(t)
+  await world.live('short')
+  await world.live('long')
+  const jsm = await managerOf(await connectionTo(t, world.server.url))
+  for (const name of await jsm.streams.names().next()) await jsm.streams.delete(name)
+  return world
+}
+
+test('a shorter journal is still refused after the member with the longest has failed to take the shard', async t => {
+  const world = await afterLoss(t)
+  const { own } = MemberShard.prototype
+  const failing = t.mock.method(MemberShard.prototype, 'own', async () => false)
+  const limits = { logRemadeWaitMs: 1 }
+  await world.start('long', accepting, limits)
+  await until(async () => failing.mock.callCount() > 0 || undefined)
+  await world.stop('long')
+  failing.mock.mockImplementation(own)
+  const checks = t.mock.method(ShardHealing.prototype, 'assertWhole')
+  const short = await world.start('short', accepting, limits)
+  const { result } = await until(async () => checks.mock.calls[0])
+  await assert.rejects(result!, /the journal of member 'long' holds/)
+  await world.start('long', accepting, limits)
+  assert.equal(await add(short, 's-1', 1), 11)
+})
+
+test('a failed announcement is repeated, and of concurrent ones the longest is kept', async t => {
+  const world = await afterLoss(t)
+  const notes = t.mock.method(LostTails.prototype, 'note')
+  notes.mock.mockImplementationOnce(() => Promise.reject(new Error('timeout')))
+  await world.start('long', accepting, { logRemadeWaitMs: 600_000 })
+  const tails = (await until(async () => notes.mock.calls[0])).this as LostTails
+  await Promise.all([1, 2, 3].map(position => tails.note(1, { member: 'm', position, logPosition: 0 })))
+  assert.equal((await tails.get(1))?.position, 3)
+  assert.equal((await until(() => tails.get(0))).member, 'long')
+})
