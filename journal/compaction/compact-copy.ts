@@ -4,7 +4,7 @@
  *
  * Invariant: the journal's own file is complete until the rename, and the copy is complete and synced before it.
  */
-import { chmodSync, closeSync, existsSync, openSync, renameSync, statSync } from 'node:fs'
+import { chmodSync, closeSync, existsSync, fsyncSync, openSync, renameSync, statSync } from 'node:fs'
 import { SetupError } from '../../actors/errors.js'
 import { journalFiles, syncDirectory, syncFile } from '../files/directory.js'
 import type { Segment } from '../segment/segment.js'
@@ -16,25 +16,29 @@ import { SegmentTable } from '../sqlite/segment-table.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
 import { Writer } from '../sqlite/writer/writer.js'
 import { clearErasureMark } from './file-space.js'
-import { flushInSteps } from './paced-io.js'
+import { flushInSteps, type SyncedBytes } from './paced-io.js'
 
-/** SQLite syncs the database only in a checkpoint during which no commit arrived. All but the first are short. */
-const CHECKPOINTS = 8
-/** How often the copy catches up with the journal. */
-const PASSES = 4
+/** Each covers what was committed during the one before, so all but the first are short. */
+const CHECKPOINTS = 3
+/** How often the copy catches up with the journal, and after how many of these passes both files are checkpointed. */
+const PASSES = 6
+const PASSES_WITH_CHECKPOINT = 4
 
 export interface CompactTask {
   readonly kind: 'compact'
   /** Directories. Removing `to` cancels the task. */
   readonly from: string
   readonly to: string
+  /** Of the journal's file. The task cannot open its own: closing that would drop SQLite's locks. */
+  readonly descriptor: number
+  readonly synced: SyncedBytes
   /** Number of the commit up to which all removals are applied to rows and segments. */
   readonly upTo: number
   readonly limits: JournalLimits
 }
 
 /** Makes the copy, or continues it, until it is less than one round behind. Runs in a thread of its own. */
-export async function makeCopy({ from, to, upTo, limits }: CompactTask): Promise<void> {
+export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: CompactTask): Promise<void> {
   const files = journalFiles(to)
   const source = connect(journalFiles(from).journal, {
     readOnly: true,
@@ -43,11 +47,11 @@ export async function makeCopy({ from, to, upTo, limits }: CompactTask): Promise
   })
   let db: Connection | undefined
   try {
-    if (!existsSync(files.journal)) {
+    if (statSync(files.journal).size === 0) {
       source.pragma('synchronous = OFF')
       source.prepare('VACUUM INTO ?').run(files.journal)
-      if (existsSync(to)) checkpointBeside(source.name)
-      await flushInSteps(files.journal)
+      if (existsSync(to)) checkpointBeside(source, descriptor)
+      await flushInSteps(files.journal, synced[0]!)
     }
     syncFile(files.journal)
     db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
@@ -59,7 +63,11 @@ export async function makeCopy({ from, to, upTo, limits }: CompactTask): Promise
       for (let passes = 0; passes < PASSES && existsSync(to); ) {
         const { round, isLast } = nextRound(wholeSegments(original, endOf(copied.newest()).number), limits)
         if (round.length > 0) writer.commitAsRows(round, undefined)
-        if (isLast && ++passes < PASSES) checkpointBeside(source.name)
+        if (!isLast || ++passes > PASSES_WITH_CHECKPOINT) continue
+        // Otherwise closing would do this, while commits accumulate.
+        checkpoint(db)
+        for (const connection of [source, db]) connection.pragma('shrink_memory')
+        checkpointBeside(source, descriptor)
       }
     } finally {
       writer.close()
@@ -85,10 +93,17 @@ function nextRound(
 }
 
 /** The write-ahead log has grown during the copy. A checkpoint in this thread spares commits the wait for it. */
-function checkpointBeside(file: string): void {
-  const db = openDatabase(file, { fileMustExist: true })
+function checkpointBeside(source: Connection, descriptor: number): void {
+  const db = openDatabase(source.name, { fileMustExist: true })
+  // SQLite syncs the file only in a checkpoint that reaches the last commit, which under load is the writer's.
+  // The open read keeps the writer from that until the pages are on the disk.
+  const checkpointAndSync = source.transaction(() => {
+    source.pragma('user_version')
+    db.pragma('wal_checkpoint(PASSIVE)')
+    fsyncSync(descriptor)
+  })
   try {
-    for (let count = 0; count < CHECKPOINTS; count++) db.pragma('wal_checkpoint(PASSIVE)')
+    for (let count = 0; count < CHECKPOINTS; count++) checkpointAndSync()
   } finally {
     db.close()
   }

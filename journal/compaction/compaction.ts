@@ -8,19 +8,19 @@
  * 3. The copy replaces the file. Only this step makes commits wait, and it does not depend on the size of the file.
  * 4. The old file is freed in steps.
  */
-import { mkdtempSync, readdirSync, rmSync, statfsSync } from 'node:fs'
+import { closeSync, mkdtempSync, openSync, readdirSync, rmSync, statfsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { SetupError, UnavailableError } from '../../actors/errors.js'
 import type { AttributesEntry, Compacted } from '../../actors/journal.js'
-import type { JournalFiles } from '../files/directory.js'
+import { type JournalFiles, journalFiles } from '../files/directory.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
 import type { JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { inWorker } from '../threads/in-worker.js'
 import { readingThreads } from '../threads/reading-threads.js'
 import { type CompactTask, inUse } from './compact-copy.js'
 import type { FileSpace } from './file-space.js'
-import { releaseFile } from './paced-io.js'
+import { releaseFile, syncWhileWriting } from './paced-io.js'
 
 const PREFIX = 'compacting-'
 const RETRY_MS = 60_000
@@ -52,6 +52,8 @@ export class Compaction {
   /** Attributes backfilled during the copy. They are in no commit, so they are written to the new file afterwards. */
   #attributes: AttributesEntry[] | undefined
   #retry: NodeJS.Timeout | undefined
+  /** Of the journal's file. It stays open after a failed copy, since closing it would drop SQLite's locks. */
+  #descriptor: number | undefined
   #isStopped = false
   #onFailed: ((error: unknown) => void) | undefined
 
@@ -100,6 +102,12 @@ export class Compaction {
     clearTimeout(this.#retry)
     this.#onCleaned?.()
     if (this.#running !== undefined) this.#removeCopies()
+  }
+
+  /** Call once SQLite has closed the journal's file. */
+  fileClosed(): void {
+    if (this.#descriptor !== undefined) closeSync(this.#descriptor)
+    this.#descriptor = undefined
   }
 
   #start(): { readonly upTo: number; readonly done: Promise<Compacted> } {
@@ -175,16 +183,26 @@ export class Compaction {
     this.#attributes = attributes
     await this.#clean(upTo)
     this.#assertSpace()
+    this.#descriptor ??= openSync(files.journal, 'r+')
+    const descriptor = this.#descriptor
     const to = mkdtempSync(join(files.directory, PREFIX))
-    const task: CompactTask = { kind: 'compact', from: files.directory, to, upTo, limits }
+    const task: Omit<CompactTask, 'synced'> = {
+      kind: 'compact',
+      from: files.directory,
+      to,
+      descriptor,
+      upTo,
+      limits,
+    }
     const replaced: number[] = []
     try {
       do {
         await Promise.allSettled(readingThreads(files.directory))
-        await inWorker('copy', task, 'a compaction')
+        await copyInThread(task)
         this.#assertRunning()
       } while (readingThreads(files.directory).length > 0)
       this.#deps.replace(to, replaced)
+      this.fileClosed()
       for (const entry of attributes) writing.runLater({ kind: 'attributes', entry })
     } finally {
       for (const file of replaced) await releaseFile(file, () => this.#isStopped)
@@ -211,5 +229,17 @@ export class Compaction {
     for (const name of readdirSync(directory))
       if (name.startsWith(PREFIX))
         rmSync(join(directory, name), { recursive: true, force: true, maxRetries: 3 })
+  }
+}
+
+/** The thread writes two files: the copy, and the journal when it checkpoints that. */
+async function copyInThread(task: Omit<CompactTask, 'synced'>): Promise<void> {
+  const copy = openSync(journalFiles(task.to).journal, 'a')
+  try {
+    await syncWhileWriting(copy, synced =>
+      syncWhileWriting(task.descriptor, () => inWorker('copy', { ...task, synced }, 'a compaction')),
+    )
+  } finally {
+    closeSync(copy)
   }
 }

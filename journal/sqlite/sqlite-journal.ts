@@ -339,14 +339,22 @@ export class SqliteJournal implements Journal {
     this.flush()
     if (!this.#lag.isNone)
       throw new SetupError('JournalFull', `no room to compact ${files.journal}`, { file: files.journal })
-    this.#writer().reopen?.(() => {
-      try {
-        translating(files.journal, () => replaceByCopy(this.#tables.db, directory, replaced))
-      } finally {
-        this.#tables = new Tables(this.#opened.reconnect(), onDamage, limits)
-        this.#load()
+    let { db } = this.#tables
+    try {
+      this.#writer().reopen?.(() => {
+        try {
+          translating(files.journal, () => replaceByCopy(db, directory, replaced))
+        } finally {
+          db = this.#opened.reconnect()
+        }
+      })
+    } finally {
+      // The writer opens the file at the same time.
+      if (db !== this.#tables.db) {
+        this.#tables = new Tables(db, onDamage, limits)
+        db.transaction(() => this.#load())()
       }
-    })
+    }
   }
 
   bytes(): number {
@@ -387,7 +395,11 @@ export class SqliteJournal implements Journal {
     this.#compaction?.stop()
     try {
       if (this.#writing === undefined) this.#opened.close()
-      else this.#writing.close(() => this.#opened.close())
+      else
+        this.#writing.close(() => {
+          this.#opened.close()
+          this.#compaction?.fileClosed()
+        })
     } finally {
       this.#isOpen = false
       this.#failCommit(new Error(`${this.#opened.files.directory} was closed`))

@@ -27,9 +27,12 @@ export async function inWorker<Done>(
       worker.once('error', reject)
       worker.once('exit', code => reject(new Error(`the thread of ${what} ended with ${code}`)))
     })
-  } finally {
-    signal?.removeEventListener('abort', stop)
+  } catch (error) {
     // Wait for the exit, so that the caller can safely remove partial output.
     await worker.terminate()
+    throw error
+  } finally {
+    signal?.removeEventListener('abort', stop)
+    void worker.terminate()
   }
 }

@@ -68,6 +68,9 @@ export class WriteAheadLog {
     } catch (error) {
       if (!isJournalFull(translated(error, this.#db.name))) throw error
       return this.empty()
+    } finally {
+      // Otherwise a log that SQLite restarts by itself would be cut to this size at once, however large it is by then.
+      this.#db.pragma('journal_size_limit = -1')
     }
     return this.#tried(true)
   }

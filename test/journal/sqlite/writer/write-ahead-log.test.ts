@@ -49,3 +49,12 @@ test('a restarted log that loses its end brings no old pages back', t => {
   truncateSync(`${copy}-wal`, Math.floor(walBytes() / 2))
   assert.equal(open(copy).prepare('SELECT count(*) FROM item').pluck().get(), 20)
 })
+
+test('a long log that another connection has checkpointed is not freed by the next commit', t => {
+  const { db, wal, open, write, walBytes } = opened(t)
+  assert.ok(wal.restart())
+  write(16 * MB)
+  open(db.name).pragma('wal_checkpoint(PASSIVE)')
+  write(10)
+  assert.ok(walBytes() >= 16 * MB)
+})
