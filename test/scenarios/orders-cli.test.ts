@@ -89,7 +89,7 @@ describe('perdure demo', () => {
     assert.equal(bad.stderr.trimEnd().split('\n').length, 1)
     const missing = perdure('demo', '--input', join(directory, 'nowhere'))
     assert.equal(missing.status, 2)
-    assert.match(missing.stderr, /^perdure: .*nowhere: expected a file of orders, found no such file\n$/)
+    assert.match(missing.stderr, /^perdure: ENOENT.*nowhere'\n$/)
     assert.equal(
       perdure('demo', '--input', directory).stderr,
       `perdure: ${directory}: expected a file of orders, found a directory\n`,

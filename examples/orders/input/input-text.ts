@@ -33,9 +33,7 @@ export async function inputText(path: string): Promise<string> {
 }
 
 async function fileBytes(path: string): Promise<Buffer> {
-  const stats = await stat(path).catch((error: NodeJS.ErrnoException) => {
-    throw error.code === 'ENOENT' ? new InputError(path, 'a file of orders', 'no such file') : error
-  })
+  const stats = await stat(path)
   if (stats.isDirectory()) throw new InputError(path, 'a file of orders', 'a directory')
   if (stats.size > BYTES_MAX) throw tooLarge(path, stats.size)
   return readFile(path)
