@@ -116,6 +116,8 @@ export class ShardOwner {
     for (const { shard, to } of membership.handOvers())
       this.#once(shard, async () => {
         await delay(this.#setting.drainMs ?? 0)
+        // A shard may be owned for less than the time between two samples.
+        this.sample()
         this.released++
         await membership.release(shard, { to })
       })
@@ -161,7 +163,9 @@ export class OwnersWorld {
     return owner
   }
 
+  /** Includes the present moment. */
   get samples(): OwnSample[] {
+    for (const owner of this.owners) owner.sample()
     return this.owners.flatMap(owner => owner.samples)
   }
 
