@@ -66,6 +66,11 @@ interface Allowed {
 
 const allowed: readonly Allowed[] = [
   {
+    path: /^journal\/sqlite\/writer\/journal-thread\.ts$/,
+    kinds: ['timers'],
+    because: 'it ends an idle thread that belongs to no runtime',
+  },
+  {
     path: /^journal\/compaction\/compaction\.ts$/,
     kinds: ['timers'],
     because: 'it retries after errors of the disk',

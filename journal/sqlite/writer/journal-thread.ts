@@ -1,6 +1,7 @@
 /**
  * Manages a thread that writes one or more journals, each through its own message port. If the thread has exited, the
- * next `open` starts a new one.
+ * next `open` starts a new one. A thread without journals is kept for a while, because its start takes most of the time
+ * that a runtime needs to start.
  *
  * Invariant: when the thread exits, all its open journals are notified.
  */
@@ -15,7 +16,8 @@ export interface ThreadChannel {
   readonly turn: number
   /** Keeps the process alive while a write is pending. */
   keepAlive(isBusy: boolean): void
-  close(): void
+  /** @param isClean whether the thread has confirmed that it closed the journal. */
+  close(isClean: boolean): void
 }
 
 interface Running {
@@ -23,16 +25,24 @@ interface Running {
   /** The number of journals that keep the process alive. */
   busy: number
   opened: number
+  hasEnded: boolean
+  /** False once a journal was not closed in order: the thread may still have its files open. */
+  isReusable: boolean
   /** One callback per journal, called with the reason when the thread exits. */
   readonly ends: Set<(reason: string) => void>
 }
+
+const SPARE_MS = 5_000
+
+/** At most one thread of the process waits for a journal. */
+let spare: { readonly running: Running; readonly timer: NodeJS.Timeout } | undefined
 
 export class JournalThread {
   #running: Running | undefined
 
   /** @param ended called if the thread exits before the channel is closed. */
   open(setup: Omit<ThreadSetup, 'port'>, ended: (reason: string) => void): ThreadChannel {
-    this.#running ??= this.#begin()
+    if (this.#running === undefined || this.#running.hasEnded) this.#running = takeSpare() ?? start()
     const running = this.#running
     const { worker, ends } = running
     const { port1, port2 } = new MessageChannel()
@@ -48,37 +58,55 @@ export class JournalThread {
       if (running.busy === 0) worker.unref()
       else if (isBusy && running.busy === 1) worker.ref()
     }
-    const close = () => {
+    const close = (isClean: boolean) => {
       keepAlive(false)
-      ends.delete(ended)
       port1.close()
-      if (ends.size === 0) void this.#endOf(running)
+      if (!ends.delete(ended)) return
+      running.isReusable &&= isClean
+      if (ends.size > 0) return
+      if (this.#running === running) this.#running = undefined
+      retire(running)
     }
     return { port: port1, turn: running.opened++, keepAlive, close }
   }
 
   /** Terminates the thread, even if it is busy. Resolves once it has exited. */
   async end(): Promise<void> {
-    if (this.#running !== undefined) await this.#endOf(this.#running)
+    await terminate(this.#running)
   }
+}
 
-  async #endOf(running: Running): Promise<void> {
-    if (this.#running === running) this.#running = undefined
-    await running.worker.terminate()
+function start(): Running {
+  const worker = startThread({ job: 'write' })
+  const running: Running = { worker, busy: 0, opened: 0, hasEnded: false, isReusable: true, ends: new Set() }
+  const gone = (reason: string) => {
+    running.hasEnded = true
+    const ends = [...running.ends]
+    running.ends.clear()
+    for (const notify of ends) notify(reason)
   }
+  worker.on('error', error => gone(String(error)))
+  worker.on('exit', code => gone(`it ended with ${code}`))
+  worker.unref()
+  return running
+}
 
-  #begin(): Running {
-    const worker = startThread({ job: 'write' })
-    const running: Running = { worker, busy: 0, opened: 0, ends: new Set() }
-    const gone = (reason: string) => {
-      if (this.#running === running) this.#running = undefined
-      const ends = [...running.ends]
-      running.ends.clear()
-      for (const notify of ends) notify(reason)
-    }
-    worker.on('error', error => gone(String(error)))
-    worker.on('exit', code => gone(`it ended with ${code}`))
-    worker.unref()
-    return running
-  }
+async function terminate(running: Running | undefined): Promise<void> {
+  if (running === undefined) return
+  running.hasEnded = true
+  await running.worker.terminate()
+}
+
+function retire(running: Running): void {
+  if (spare !== undefined || !running.isReusable) return void terminate(running)
+  running.opened = 0
+  spare = { running, timer: setTimeout(() => void terminate(takeSpare()), SPARE_MS).unref() }
+}
+
+function takeSpare(): Running | undefined {
+  if (spare === undefined) return undefined
+  const { running, timer } = spare
+  spare = undefined
+  clearTimeout(timer)
+  return running.hasEnded ? undefined : running
 }

@@ -119,7 +119,7 @@ export class ThreadWriter implements JournalWriter {
       this.#isClosed = true
       // Before closing the channel: closing the last one terminates the thread without a promise to wait for.
       const isEnded = this.#isUnresponsive ? this.#thread.end() : undefined
-      this.#channel.close()
+      this.#channel.close(this.#failure === undefined)
       if (isEnded === undefined) then()
       else void isEnded.then(then)
     }

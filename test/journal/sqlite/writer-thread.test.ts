@@ -179,14 +179,33 @@ describe('a thread that writes', () => {
     assertAlike(journal, model, ADDRESSES)
   })
 
+  it('writes the next journal when its own is closed', async t => {
+    const reopen = async () => {
+      journal.close()
+      journal = openJournal({ path, holder: testHolder, ownThread: true })
+      await commit([{ address: 'order/1' }])
+    }
+    await reopen()
+    const started = t.mock.fn()
+    process.on('worker', started)
+    t.after(() => void process.off('worker', started))
+    await reopen()
+    await reopen()
+    assert.equal(started.mock.callCount(), 0)
+    assertAlike(journal, model, ADDRESSES)
+  })
+
   it('that ends rejects the commit on its way, and all after it, with a name', async () => {
     journal.close()
+    // Takes the idle thread, so that the next journal starts one.
+    const other = openJournal({ path: join(path, 'other'), holder: testHolder, ownThread: true })
     const workers: Worker[] = []
     const note = (worker: Worker) => workers.push(worker)
     process.on('worker', note)
     journal = openJournal({ path, holder: testHolder, ownThread: true })
     await commit([{ address: 'order/1' }])
     process.off('worker', note)
+    other.close()
     // Node tells of one a moment after it was begun: the first may be that of the journal before.
     const ended = workers.at(-1)!.terminate()
     const lost = journal.append(maker.make([{ address: 'order/1' }]))
