@@ -6,7 +6,7 @@ import { toErrorValue } from '../../actors/codec.js'
 import type { Api } from '../../actors/contract.js'
 import { defined } from '../../actors/defined.js'
 import { behaviour, type Definition } from '../../actors/definition.js'
-import { InvalidEventError, PerdureError, UnavailableError } from '../../actors/errors.js'
+import { InvalidEventError, PerdureError } from '../../actors/errors.js'
 import {
   type ApplyReply,
   BATCH_TYPE,
@@ -14,19 +14,14 @@ import {
   type BatchOrder,
   type BatchQuery,
   type BatchReach,
-  batchActor,
 } from '../../machines/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { LocalActorHandle } from './actor-handle.js'
 import { admitEvent, admitInput, admitReason } from './admission.js'
+import { batchBehaviour } from './built-in-behaviours.js'
 import { messageCommand, type Recipient, terminateCommand } from './sending.js'
 import type { ActorService } from './service.js'
 import type { ActorHandle, BatchHandle } from './types.js'
-
-/** Only for handles: its activities never run here. */
-const definition = batchActor(() => {
-  throw new UnavailableError('batches run where their runtime does')
-})
 
 /** A fixed command id, so that restarting a batch with a different query or order is refused. */
 export const BATCH_START_ID = 'batch'
@@ -42,14 +37,14 @@ export async function batchOf(
   const address = addressOf(BATCH_TYPE, id)
   const handle: ActorHandle<BatchActor['machine'], BatchActor['selectors']> = new LocalActorHandle(
     address,
-    definition[behaviour],
+    batchBehaviour(),
     service,
   )
   // Before undefined fields are dropped: `{ customer: undefined }` must not match every actor.
   await admitInput(
     address,
     { query: query && { ...query, type: of.type }, order },
-    definition[behaviour],
+    batchBehaviour(),
     service.limits,
   )
   const given = defined(query)

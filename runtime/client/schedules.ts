@@ -18,20 +18,15 @@ import {
   type ScheduleActor,
   type SchedulePlan,
   type ScheduleReach,
-  scheduleActor,
 } from '../../machines/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { LocalActorHandle } from './actor-handle.js'
 import { admitInput } from './admission.js'
+import { scheduleBehaviour } from './built-in-behaviours.js'
 import type { ActorService } from './service.js'
 import type { ActorHandle, ListedSchedule, Schedule, ScheduleOptions } from './types.js'
 
 type Handle = ActorHandle<ScheduleActor['machine'], ScheduleActor['selectors']>
-
-/** Only for handles: its activities never run here. */
-const definition = scheduleActor(() => {
-  throw new UnavailableError('schedules run where their runtime does')
-})
 
 /** @throws InvalidEventError for an invalid pattern, time zone or input; NotBornError if there is no such schedule */
 export async function scheduleOf<L extends AnyActorLogic>(
@@ -40,7 +35,7 @@ export async function scheduleOf<L extends AnyActorLogic>(
   options: ScheduleOptions<L> | undefined,
 ): Promise<Schedule> {
   const address = addressOf(SCHEDULE_TYPE, id)
-  const handle: Handle = new LocalActorHandle(address, definition[behaviour], service)
+  const handle: Handle = new LocalActorHandle(address, scheduleBehaviour(), service)
   if (options === undefined) {
     const found = await handle.getSnapshot()
     if (found === undefined || found.matches({ clock: 'removed' })) throw new NotBornError(address)
@@ -58,7 +53,7 @@ export async function* schedulesOf(service: ActorService): AsyncGenerator<Listed
   for (let after: Address = ''; ; ) {
     const page = await service.list({ ...query, after })
     for (const { address } of page) {
-      const handle: Handle = new LocalActorHandle(address, definition[behaviour], service)
+      const handle: Handle = new LocalActorHandle(address, scheduleBehaviour(), service)
       const found = await handle.getSnapshot()
       if (found === undefined || found.matches({ clock: 'removed' })) continue
       const { id, plan, next, paused, started, skipped, failed, failure } = found.context

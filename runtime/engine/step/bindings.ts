@@ -66,8 +66,15 @@ export class Bindings {
         `two definitions of ${name}: give the newer one another version`,
       )
     this.#versions.set(name, one)
-    const roots = this.#roots.get(type) ?? new Map<string, Binding>()
-    this.#roots.set(type, roots.set(one.version, { behaviour: one, logic: this.#guarded(one.logic) }))
+  }
+
+  /** On first use, because the logic of a built-in type is made when it is read. */
+  #bindRoot(type: string, version: string): Binding | undefined {
+    const one = this.#versions.get(`${type}@${version}`)
+    if (one?.type !== type) return undefined
+    const binding = { behaviour: one, logic: this.#guarded(one.logic) }
+    this.#roots.set(type, (this.#roots.get(type) ?? new Map<string, Binding>()).set(version, binding))
+    return binding
   }
 
   get all(): readonly Behaviour[] {
@@ -95,7 +102,7 @@ export class Bindings {
   }
 
   find(type: string, version: string, srcs: readonly string[], address: string): Binding {
-    const binding = this.#roots.get(type)?.get(version)
+    const binding = this.#roots.get(type)?.get(version) ?? this.#bindRoot(type, version)
     if (binding !== undefined && srcs.length === 0) return binding
     const name = `${type}@${version}`
     if (binding === undefined)
