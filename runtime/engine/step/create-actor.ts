@@ -63,8 +63,18 @@ export function rootCreation(
   // The message was for an earlier instance, and no sender waits for it.
   if (command.kind === 'message' && command.instance !== undefined) return { kind: 'dropped' }
   if (command.kind === 'message' || isOrderFromOutside(command))
-    return { kind: 'refused', error: new NotBornError(command.target) }
+    return { kind: 'refused', error: notBorn(command.target) }
   return { kind: 'dropped' }
+}
+
+/** Without a stack, which costs as much as a step: every actor that is created by its first message comes this way. */
+function notBorn(address: string): NotBornError {
+  const { stackTraceLimit } = Error
+  // An assignment would throw under `--frozen-intrinsics`.
+  Reflect.set(Error, 'stackTraceLimit', 0)
+  const error = new NotBornError(address)
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+  return error
 }
 
 export function childCreation(
