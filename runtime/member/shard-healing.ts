@@ -146,7 +146,12 @@ export class ShardHealing {
 
   /** The longest journal has written to the new log. If its note cannot be deleted now, the next takeover does that. */
   continued(shard: number): void {
-    this.#deps.lostTails.forget(shard).catch(() => {})
+    this.#deps.lostTails.forget(shard).catch((error: unknown) => {
+      this.#deps.logger.warn(
+        { shard, reason: String(error) },
+        'the note of the longest journal was not deleted; the next takeover tries again',
+      )
+    })
   }
 
   async #held(shard: number): Promise<{ readonly position: number; readonly survey: LogSurvey }> {
