@@ -17,8 +17,9 @@ import type { OrderSource } from './order-source.js'
 import { FileSource, GeneratedSource } from './order-source.js'
 import { needsPerson } from './order-state.js'
 import { startPipeline } from './pipeline.js'
-import { measureSpeed, type Speed } from './speed.js'
+import { measureSpeed, type Speed, speedOrdersMax } from './speed.js'
 import type { Supervisor } from './supervisor.js'
+import { measureVerdictTime, type VerdictTime } from './verdict-time.js'
 
 export interface DemoOptions {
   /** Number of orders to generate, and the seed. */
@@ -27,6 +28,10 @@ export interface DemoOptions {
   /** A file of records instead of generated orders. */
   readonly input?: string
   readonly kills: number
+  /** Whether to measure the speed without kills first. */
+  readonly speedFirst?: boolean
+  /** Whether to measure the time of a fraud verdict too. */
+  readonly latency?: boolean
   /** Simulated faults of the payment gateway. */
   readonly faults?: Partial<GatewayFaults>
   /** Directory for all files. */
@@ -44,8 +49,9 @@ export interface DemoProgress {
 
 export interface DemoResult {
   readonly title: string
-  /** Speed for the same orders before the first kill; absent when nothing is killed. */
+  /** Speed for the same orders before the first kill; only with `speedFirst`. */
   readonly speed?: Speed
+  readonly verdictTime?: VerdictTime
   readonly orders: number
   readonly commands: number
   /** Commands applied without a transition. */
@@ -81,11 +87,19 @@ export function isFaultless({ journal, ledger, money, agreement }: DemoResult): 
  * input, the signal's reason.
  */
 export async function runDemo(options: DemoOptions, progress: DemoProgress): Promise<DemoResult> {
+  const result = await runWithSpeed(options, progress)
+  if (options.latency !== true) return result
+  progress.begin('Last, the time from a purchase to its fraud verdict')
+  return { ...result, verdictTime: await measureVerdictTime(options).finally(() => progress.stop()) }
+}
+
+async function runWithSpeed(options: DemoOptions, progress: DemoProgress): Promise<DemoResult> {
   const { input, orders, seed, kills } = options
   const first = input === undefined ? new GeneratedSource(orders, seed) : new FileSource(input)
-  if (kills === 0) return await runOrders(first, options, progress, first.title)
+  if (options.speedFirst !== true) return await runOrders(first, options, progress, first.title)
   progress.begin(`${first.title}, first for some seconds without a kill`)
-  const speed = await measureSpeed(first, options).finally(() => progress.stop())
+  const sample = input === undefined ? new GeneratedSource(Math.min(orders, speedOrdersMax), seed) : first
+  const speed = await measureSpeed(sample, options).finally(() => progress.stop())
   const { ordersPerSecond, commandsPerSecond } = speed
   const figures = `${count(ordersPerSecond)} orders a second, ${count(commandsPerSecond)} commands a second`
   const title = `${figures}. Now with ${kills === 1 ? 'one kill' : `${kills} kills`} (kill -9):`

@@ -24,6 +24,8 @@ export interface JournalFindings {
   /** Commands that are in the journal more than once, or were never sent. */
   readonly surplus: number
   readonly digest: string
+  /** Steps of all actors: orders, their fraud agents and risk profiles. */
+  readonly steps: number
   /** Size of the journal's files. */
   readonly bytes: number
 }
@@ -59,7 +61,9 @@ export async function auditJournal(
   const states = new Map<string, string>()
   const amounts = new Map<string, number>()
   const hash = createHash('sha256')
+  let steps = 0
   try {
+    steps = database.prepare<[], number>('SELECT total(seq) FROM actors').pluck().get() ?? 0
     const orders = database.prepare<[], { address: string; value: string }>(
       "SELECT address, value FROM actors WHERE address GLOB 'order/*' AND address NOT GLOB 'order/*/*' ORDER BY address",
     )
@@ -85,7 +89,7 @@ export async function auditJournal(
     database.close()
   }
   const bytes = readdirSync(path).reduce((sum, name) => sum + statSync(join(path, name)).size, 0)
-  return { states, amounts, ...commands.result, digest: hash.digest('hex'), bytes }
+  return { states, amounts, steps, ...commands.result, digest: hash.digest('hex'), bytes }
 }
 
 /** Compares the commands in the journal with the acknowledged ones. */

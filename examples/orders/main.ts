@@ -18,6 +18,7 @@ interface ProgramOptions {
   readonly seed: number
   readonly input?: string
   readonly kills: number
+  readonly latency?: boolean
   /** Number of cluster members to run on. */
   readonly cluster?: number
   readonly nats?: string
@@ -63,6 +64,8 @@ async function demo(given: ProgramOptions): Promise<boolean> {
     const shown = await run(given, {
       ...{ orders, seed, kills, faults, directory: directory.path, signal: interruption.signal },
       input,
+      speedFirst: kills > 0,
+      latency: given.latency,
     })
     console.log(shown.table)
     if (directory.isKept) console.log(`kept in ${plain(directory.path)}`)

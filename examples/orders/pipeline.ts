@@ -18,7 +18,7 @@ export interface PipelineOptions {
 export interface Pipeline {
   readonly supervisor: Supervisor
   /** @throws PerdureError `Unavailable` when a process ends unexpectedly, the signal's reason, or the error of the work. */
-  race(work: Promise<void>): Promise<void>
+  race<Result>(work: Promise<Result>): Promise<Result>
   /** Stops all processes at once. */
   end(): Promise<void>
 }
@@ -40,7 +40,7 @@ export async function startPipeline({ directory, faults = {}, signal }: Pipeline
   return {
     supervisor,
     end,
-    race: work => Promise.race([work, supervisor.failed, aborted(signal)]),
+    race: work => Promise.race([work, supervisor.failed.then(() => work), aborted(signal)]),
   }
 }
 

@@ -18,7 +18,7 @@ export function showProgress(screen: Screen & NodeJS.WritableStream): DemoProgre
   return screen.isTTY === true ? new Bar(screen) : new Lines(screen)
 }
 
-type PublicError = Parameters<DemoProgress['update']>[0]
+type ProgressState = Parameters<DemoProgress['update']>[0]
 
 class Bar implements DemoProgress {
   readonly #bar: SingleBar
@@ -43,7 +43,7 @@ class Bar implements DemoProgress {
     this.#bar.start(100, 0, { orders: 0, commands: 0, kills: 0 })
   }
 
-  update({ progress, ...told }: PublicError): void {
+  update({ progress, ...told }: ProgressState): void {
     if (performance.now() < this.#nextAt) return
     this.#nextAt = performance.now() + barEveryMs
     this.#bar.update(Math.floor(progress * 100), told)
@@ -67,7 +67,7 @@ class Lines implements DemoProgress {
     this.#nextAt = performance.now() + lineEveryMs
   }
 
-  update({ progress, orders, commands, kills }: PublicError): void {
+  update({ progress, orders, commands, kills }: ProgressState): void {
     if (performance.now() < this.#nextAt) return
     this.#nextAt = performance.now() + lineEveryMs
     const percent = Math.floor(progress * 100)

@@ -6,6 +6,7 @@ import type { Percentiles } from './commands-in-flight.js'
 import type { DemoResult } from './demo.js'
 import { plain } from './plain-text.js'
 import type { Speed } from './speed.js'
+import { type VerdictTime, wantedPerSecond } from './verdict-time.js'
 
 /** The object that `--json` prints. Rates are for each second, times in milliseconds, sizes in bytes. */
 export interface DemoJson {
@@ -16,6 +17,8 @@ export interface DemoJson {
   readonly commandsPerSecond: number
   /** Speed before the first kill; absent when nothing was killed. */
   readonly withoutKills?: Speed
+  /** With `--latency`. */
+  readonly verdictTime?: VerdictTime
   readonly sendToAppliedMs: Percentiles
   readonly sendToSettledMs: Percentiles
   readonly chargesAsked: number
@@ -45,6 +48,7 @@ export function demoJson(result: DemoResult): DemoJson {
     ordersPerSecond: perSecond(orders, seconds),
     commandsPerSecond: perSecond(commands, seconds),
     ...(result.speed === undefined ? {} : { withoutKills: result.speed }),
+    ...(result.verdictTime && { verdictTime: result.verdictTime }),
     sendToAppliedMs,
     sendToSettledMs,
     chargesAsked: ledger.chargesAsked,
@@ -76,9 +80,11 @@ export function demoTable(result: DemoResult, inColour: boolean): string {
     ...Object.entries(json.byState).map(([state, many]): [string, string] => [`  ${state}`, count(many)]),
     ['commands', count(commands)],
     ['  without a transition', count(unhandled)],
+    ['durable steps, of all actors', count(journal.steps)],
     ...speeds(result, json),
     ['sent → applied, p50 / p99', milliseconds(json.sendToAppliedMs)],
     ['sent → settled, p50 / p99', milliseconds(json.sendToSettledMs)],
+    ...verdicts(result),
     ['journal, bytes an order', count(orders === 0 ? 0 : Math.round(journal.bytes / orders))],
     ['runtime killed (kill -9)', kills === 1 ? 'once' : `${kills} times`],
     ['acknowledged commands lost', count(journal.lost)],
@@ -114,6 +120,20 @@ function speeds({ seconds, kills, speed }: DemoResult, json: DemoJson): [string,
       `${what}, with ${kills} ${kills === 1 ? 'kill' : 'kills'}`,
       many,
     ]),
+  ]
+}
+
+function verdicts({ verdictTime }: DemoResult): [string, string][] {
+  if (verdictTime === undefined) return []
+  const { perSecondMax, perSecond, mean } = verdictTime
+  const reduced = perSecond < wantedPerSecond ? ` (${count(wantedPerSecond)} is too many here)` : ''
+  return [
+    ['fraud verdicts a second, at full load', count(perSecondMax)],
+    ['purchase → verdict, p50 / p99', milliseconds(verdictTime)],
+    [`  purchases a second${reduced}`, count(perSecond)],
+    ['  mean: waiting for earlier work', `${mean.waiting} ms`],
+    ['  mean: steps of the batch', `${mean.steps} ms`],
+    ['  mean: commit, synced to disk', `${mean.commit} ms`],
   ]
 }
 

@@ -1,12 +1,17 @@
 /**
- * Measures the speed without kills, with the first seconds of a demo's input. Its files are in a separate directory, which
+ * Measures the speed without kills, with the first orders of a demo's input. Its files are in a separate directory, which
  * is deleted at the end.
+ *
+ * Orders are sent in groups, each with all its commands. The start of the input alone would be mostly purchases, which
+ * take several times the work of other commands.
  */
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { GatewayFaults } from './gateway/faults.js'
+import type { OrderCommand } from './order-record.js'
 import type { OrderSource } from './order-source.js'
 import { startPipeline } from './pipeline.js'
+import type { Supervisor } from './supervisor.js'
 
 export interface Speed {
   readonly ordersPerSecond: number
@@ -15,7 +20,16 @@ export interface Speed {
 
 const measuredMs = 3_000
 /** Not measured, since Node is still compiling the code. Ends at whichever limit is reached first. */
-const warmUp = { commands: 1_000, ms: 2_000 }
+const warmUp = { share: 1 / 3, ms: 3_000 }
+const groupOrders = 200
+
+/** More than a machine gets through in the time measured. */
+export const speedOrdersMax = 10_000
+
+interface Group {
+  orders: number
+  readonly commands: OrderCommand[]
+}
 
 export interface SpeedOptions {
   readonly directory: string
@@ -25,34 +39,46 @@ export interface SpeedOptions {
 
 /** @throws as `runDemo` */
 export async function measureSpeed(source: OrderSource, options: SpeedOptions): Promise<Speed> {
+  const groups = await groupsOf(source)
   const directory = join(options.directory, 'without-kills')
   await mkdir(directory)
-  const pipeline = await startPipeline({ ...options, directory })
-  const { inFlight } = pipeline.supervisor
-  const first = { applied: 0, at: performance.now() }
-  let [records, isWarm] = [0, false]
-  const feed = async () => {
-    for await (const command of source.commands()) {
-      records++
-      const now = performance.now()
-      if (!isWarm && (inFlight.applied >= warmUp.commands || now - first.at >= warmUp.ms)) {
-        isWarm = true
-        Object.assign(first, { applied: inFlight.applied, at: now })
-      }
-      // The remaining records are only counted, since the number of commands for each order is known at the end.
-      if (now - first.at < measuredMs) await pipeline.supervisor.send(command)
-    }
-    await inFlight.until(() => inFlight.size === 0)
+  const { supervisor, race, end } = await startPipeline({ ...options, directory })
+  const measure = async () => {
+    await sendFor(warmUp.ms, groups.splice(0, Math.floor(groups.length * warmUp.share)), supervisor)
+    return await sendFor(measuredMs, groups, supervisor)
   }
-  try {
-    await pipeline.race(feed())
-  } finally {
-    await pipeline.end()
-  }
-  const seconds = (performance.now() - first.at) / 1000
+  const speed = await race(measure()).finally(end)
   // After an error, the directory is kept for its log.
   await rm(directory, { recursive: true, force: true, maxRetries: 20 })
-  const commandsPerSecond = (inFlight.applied - first.applied) / seconds
-  const ordersPerSecond = records === 0 ? 0 : (commandsPerSecond * source.counts.size) / records
-  return { ordersPerSecond: Math.round(ordersPerSecond), commandsPerSecond: Math.round(commandsPerSecond) }
+  return speed
+}
+
+async function groupsOf(source: OrderSource): Promise<Group[]> {
+  const groups: Group[] = []
+  const byOrder = new Map<string, Group>()
+  for await (const command of source.commands()) {
+    if (!byOrder.has(command.orderId) && byOrder.size < speedOrdersMax) {
+      if (byOrder.size % groupOrders === 0) groups.push({ orders: 0, commands: [] })
+      const last = groups.at(-1)!
+      last.orders++
+      byOrder.set(command.orderId, last)
+    }
+    byOrder.get(command.orderId)?.commands.push(command)
+  }
+  return groups
+}
+
+/** Sends whole groups until the time is up, and waits until they are settled. */
+async function sendFor(ms: number, groups: readonly Group[], supervisor: Supervisor): Promise<Speed> {
+  const began = performance.now()
+  let [orders, commands] = [0, 0]
+  for (const group of groups) {
+    for (const command of group.commands) await supervisor.send(command)
+    orders += group.orders
+    commands += group.commands.length
+    if (performance.now() - began >= ms) break
+  }
+  await supervisor.inFlight.until(() => supervisor.inFlight.size === 0)
+  const seconds = (performance.now() - began) / 1000
+  return { ordersPerSecond: Math.round(orders / seconds), commandsPerSecond: Math.round(commands / seconds) }
 }

@@ -10,9 +10,7 @@
 import { join } from 'node:path'
 import type { OrderServices } from '../../examples/orders/machines/order-activities.js'
 import { orderV1, riskProfileActor } from '../../examples/orders/machines/order-actors.js'
-import type { OrderFact } from '../../examples/orders/machines/order-events.js'
-import { generateOrders } from '../../examples/orders/order-generator.js'
-import { commandOf } from '../../examples/orders/order-record.js'
+import { generatePurchases, type Purchase } from '../../examples/orders/verdict-time.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { createRuntime, type Runtime } from '../../runtime/index.js'
 import type { Bench, Line } from './bench.js'
@@ -21,7 +19,6 @@ import { Latencies, round } from './statistics.js'
 /** Orders a second, unless told otherwise. */
 const PER_SECOND = 1_000
 const WARM_UP_SECONDS = 5
-const DELIVERY_MS = 14 * 24 * 3_600_000
 const SEED = 1
 
 const services: OrderServices = {
@@ -33,8 +30,6 @@ const services: OrderServices = {
   cancelBooking: async () => ({ cancelled: true }),
 }
 const order = orderV1(services)
-
-type Purchase = Extract<OrderFact, { type: 'PURCHASED' }>
 
 export const decisionBench: Bench = {
   name: 'decision',
@@ -85,7 +80,7 @@ class Seen {
   }
 
   async drive(perSecond: number, seconds: number): Promise<void> {
-    const purchases = purchasesOf((WARM_UP_SECONDS + seconds) * perSecond)
+    const purchases = generatePurchases((WARM_UP_SECONDS + seconds) * perSecond, SEED)
     const { journal } = (this.#runtime as EmbeddedRuntime).shard
     const lives = new Set<Promise<void>>()
     const failures: unknown[] = []
@@ -116,10 +111,9 @@ class Seen {
     if (failures.length > 0) throw failures[0]
   }
 
-  async #life({ orderId, purchase }: Placed, dueAt: number): Promise<void> {
+  async #life({ orderId, event }: Purchase, dueAt: number): Promise<void> {
     const actor = orderOf(this.#runtime, orderId)
-    const now = Date.now()
-    const times = await this.#timed(actor, { ...purchase, at: now, estimated: now + DELIVERY_MS })
+    const times = await this.#timed(actor, event)
     this.#verdict.note(times.verdict - dueAt)
     this.#purchase.note(times.purchase - dueAt)
     this.#features.note(times.features - times.purchase)
@@ -129,7 +123,7 @@ class Seen {
   }
 
   /** When each was durable. */
-  #timed(actor: ReturnType<typeof orderOf>, event: Purchase): Promise<Times> {
+  #timed(actor: ReturnType<typeof orderOf>, event: Purchase['event']): Promise<Times> {
     return new Promise((resolve, reject) => {
       const times = { purchase: 0, features: 0 }
       const decided = () => {
@@ -181,19 +175,4 @@ interface Times {
   readonly purchase: number
   readonly features: number
   readonly verdict: number
-}
-
-interface Placed {
-  readonly orderId: string
-  readonly purchase: Purchase
-}
-
-function purchasesOf(count: number): Placed[] {
-  const placed: Placed[] = []
-  for (const record of generateOrders(count, SEED)) {
-    if (record.type !== 'PURCHASED') continue
-    const { orderId, event } = commandOf(record, 1)
-    placed.push({ orderId, purchase: event as unknown as Purchase })
-  }
-  return placed
 }

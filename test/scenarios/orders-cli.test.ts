@@ -24,7 +24,7 @@ function perdure(...args: string[]) {
 describe('perdure demo', () => {
   it('ends with a table, keeps its files where it was told, and they verify', () => {
     const path = join(directory, 'kept')
-    const demo = perdure('demo', '--orders', '40', '--kill', '2', '--path', path, '--json')
+    const demo = perdure('demo', '--orders', '40', '--kill', '2', '--latency', '--path', path, '--json')
     assert.equal(demo.status, 0, demo.stdout + demo.stderr)
     assert.match(demo.stdout, /acknowledged commands lost +│ +0 │/)
     assert.match(demo.stdout, /runtime killed \(kill -9\) +│ +2 times │/)
@@ -34,6 +34,9 @@ describe('perdure demo', () => {
     // Shown first, and measured before the first kill.
     assert.match(demo.stdout, /^.*without a kill\n\d[\d,]* orders a second, .*\. Now with 2 kills/)
     assert.ok(json.withoutKills.commandsPerSecond > 0, demo.lastLine)
+    const { p50, p99, mean } = json.verdictTime
+    assert.ok(0 < p50 && p50 <= p99 && mean.steps > 0 && mean.commit > 0, demo.lastLine)
+    assert.match(demo.stdout, new RegExp(`purchase → verdict, p50 / p99 +│ +${p50} / ${p99} ms`))
 
     const verified = perdure('verify', path)
     assert.equal(verified.status, 0, verified.stdout + verified.stderr)

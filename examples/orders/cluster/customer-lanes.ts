@@ -32,8 +32,8 @@ export async function customerLanes(orders: OrderSource): Promise<Lane[]> {
 export interface Driving {
   /** Number of customers in parallel. */
   readonly atOnce: number
-  /** Called for each command when it is applied and all its activities have ended. */
-  settled(command: OrderCommand): void
+  /** Called for each command when it is applied and all its activities have ended. Its lane waits for a promise. */
+  settled(command: OrderCommand): Promise<void> | void
   readonly signal?: AbortSignal
 }
 
@@ -45,7 +45,7 @@ export async function driveLanes(client: Client, lanes: readonly Lane[], driving
       for (const command of lane) {
         driving.signal?.throwIfAborted()
         await driveOne(client, command)
-        driving.settled(command)
+        await driving.settled(command)
       }
   }
   await Promise.all(Array.from({ length: driving.atOnce }, worker))

@@ -38,7 +38,7 @@ export class GatewayClient {
   constructor(port: number, answerMsMax: number) {
     this.#port = port
     this.#answerMsMax = answerMsMax
-    this.#patience = timeout(answerMsMax, TimeoutStrategy.Cooperative)
+    this.#patience = timeout(answerMsMax, { strategy: TimeoutStrategy.Cooperative, abortOnReturn: false })
   }
 
   /** @throws RefusedError, NoAnswerError, or the error of the connection. */

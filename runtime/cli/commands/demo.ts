@@ -5,7 +5,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import { UnavailableError } from '../../../actors/errors.js'
 import { fromWireError } from '../../../actors/wire-error.js'
 import { wholeNumber, wholeNumberFrom1 } from '../arguments.js'
@@ -24,6 +24,7 @@ interface Flags {
   readonly seed: number
   readonly input?: string
   readonly kill?: number
+  readonly latency?: boolean
   readonly cluster?: number
   readonly nats?: string
   readonly gatewayMs: number
@@ -56,6 +57,9 @@ export function demoCommand(): Command {
       '--kill <n>',
       'kill -9 the runtime process that often (not at all; on a cluster once)',
       wholeNumber,
+    )
+    .addOption(
+      new Option('--latency', 'also measure the time from purchase to fraud verdict').conflicts('cluster'),
     )
     .option('--cluster <members>', 'run on a cluster of so many members, in real time', wholeNumberFrom1)
     .option('--nats <url>', 'the NATS server of the cluster; one is found or fetched when absent')

@@ -17,6 +17,7 @@ const result: DemoResult = {
   unresolved: 0,
   money: { misplaced: 0, cancelledUnrefunded: 0 },
   journal: {
+    steps: 0,
     amounts: new Map(),
     states: new Map([
       ['a', 'delivered'],
