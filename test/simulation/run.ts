@@ -6,7 +6,7 @@
 import { parseArgs } from 'node:util'
 import { simulations } from './kinds.js'
 import { sabotages } from './sabotage.js'
-import { replayCommand, runSeeds } from './seeds.js'
+import { replayCommand, runSeeds, seedRange } from './seeds.js'
 
 const { values } = parseArgs({
   options: {
@@ -32,7 +32,7 @@ if (values.seed !== undefined) {
   if (result.failure !== undefined) process.exitCode = 1
 } else {
   const [from, count] = [Number(values.from), Number(values.seeds)]
-  const summary = await runSeeds({ from, count, workers: Number(values.workers), kind })
+  const summary = await runSeeds({ seeds: seedRange(from, count), workers: Number(values.workers), kind })
   for (const { seed, failure } of summary.failures)
     console.error(`seed ${seed}: ${failure}\n  ${replayCommand(seed, kind)}`)
   console.log(JSON.stringify({ ...summary, failures: summary.failures.length }, undefined, 2))

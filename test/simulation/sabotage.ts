@@ -14,6 +14,8 @@ export interface Sabotage {
   readonly in?: Kind
   /** A seed that has noticed it. It is tried first, to save time. */
   readonly likelySeed?: number
+  /** Whether it keeps a run from ending. */
+  readonly stalls?: boolean
   /** Puts itself between the runtime and its journal. */
   journal?(journal: Journal): Journal
   /** What a member's commits are changed to on their way to the log of a cluster; for each shard a process owns anew. */
@@ -70,7 +72,11 @@ export const sabotages: readonly Sabotage[] = [
         timers: record.timers.map(timer => ({ ...timer, dueAt: timer.dueAt - 100 })),
       })),
   },
-  { name: 'timers that are never due', journal: journal => instead(journal, { due: () => [] }) },
+  {
+    name: 'timers that are never due',
+    stalls: true,
+    journal: journal => instead(journal, { due: () => [] }),
+  },
   {
     name: 'a record left out of its commit',
     journal: journal => committing(journal, commit => ({ ...commit, records: commit.records.slice(1) })),
@@ -116,6 +122,7 @@ export const sabotages: readonly Sabotage[] = [
   },
   {
     name: 'what is sent to other shards lost',
+    stalls: true,
     in: 'cluster',
     committing:
       () =>

@@ -23,17 +23,22 @@ export function replayCommand(seed: number, kind: Kind = 'embedded'): string {
 }
 
 export async function runSeeds(options: {
-  from: number
-  count: number
+  seeds: readonly number[]
   workers: number
   kind?: Kind
 }): Promise<Summary> {
-  const { from, count, kind = 'embedded' } = options
+  const { seeds, kind = 'embedded' } = options
   const began = performance.now()
   const results: SimulationResult[] = []
-  const workers = Math.max(1, Math.min(options.workers, count))
+  const workers = Math.max(1, Math.min(options.workers, seeds.length))
   await Promise.all(
-    Array.from({ length: workers }, (_, at) => work(kind, from + at, from + count, workers, results)),
+    Array.from({ length: workers }, (_, at) =>
+      work(
+        kind,
+        seeds.filter((_, index) => index % workers === at),
+        results,
+      ),
+    ),
   )
   const counts: Record<string, number> = {}
   for (const result of results)
@@ -53,16 +58,15 @@ export async function runSeeds(options: {
   }
 }
 
-/** One process with every n-th seed. */
-function work(
-  kind: Kind,
-  from: number,
-  until: number,
-  stride: number,
-  results: SimulationResult[],
-): Promise<void> {
+export function seedRange(from: number, count: number): number[] {
+  return Array.from({ length: count }, (_, at) => from + at)
+}
+
+/** Runs the seeds in one process. */
+function work(kind: Kind, seeds: readonly number[], results: SimulationResult[]): Promise<void> {
   return new Promise((resolve, reject) => {
-    const child = fork(WORKER, [kind, String(from), String(until), String(stride)], { execArgv: [] })
+    const child = fork(WORKER, [kind], { execArgv: [] })
+    child.send(seeds)
     let ended: SimulationResult | undefined
     child.on('message', (result: SimulationResult) => {
       ended = result

@@ -3,15 +3,24 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { isFull, slowTest } from '../support/effort.js'
+import { isFull, isSoak, slowTest } from '../support/effort.js'
 import { EXPECTED } from './checks/happenings.js'
 import { simulations } from './kinds.js'
 import { sabotages } from './sabotage.js'
-import { replayCommand, runSeeds } from './seeds.js'
+import { replayCommand, runSeeds, seedRange } from './seeds.js'
 import type { SimulationResult } from './simulation.js'
 
-/** Seeds run in rounds until everything that can happen has happened. `npm run soak` runs thousands. */
-const SEEDS = { round: 40, max: 240 }
+/**
+ * Seeds run in rounds until everything that can happen has happened. The first round has seeds that are known to reach
+ * the rare events, so it is usually the last. `npm run soak` runs thousands.
+ */
+const FIRST_ROUND = {
+  embedded: [...seedRange(1, 10), 25, 49, 51, 70, 72],
+  cluster: [...seedRange(1, 10), 17, 23, 26, 47, 49, 70],
+}
+const LATER_ROUNDS = seedRange(0, 12).map(round => seedRange(11 + 20 * round, 20))
+/** A run has stalled if it takes this many times the tasks that its seed takes without sabotage. */
+const STALLED_FACTOR = 2
 const KINDS = ['embedded', 'cluster'] as const
 /** Runs within which a broken promise must be noticed. */
 const SEEDS_TO_NOTICE = 60
@@ -21,17 +30,18 @@ suite('the simulation', () => {
   for (const kind of isFull ? KINDS : [])
     test(`random runs keep every promise: ${kind}`, async t => {
       let missing = [...EXPECTED[kind]]
-      for (let from = 1; missing.length > 0 && from <= SEEDS.max; from += SEEDS.round) {
+      for (const seeds of [FIRST_ROUND[kind], ...LATER_ROUNDS]) {
+        if (missing.length === 0) break
         // One process: the other tests have the rest of the machine.
-        const summary = await runSeeds({ from, count: SEEDS.round, workers: 1, kind })
+        const summary = await runSeeds({ seeds, workers: 1, kind })
         const failures = summary.failures.map(
           ({ seed, failure }) => `${failure}\n  ${replayCommand(seed, kind)}`,
         )
         assert.equal(failures.length, 0, failures.join('\n'))
-        assert.equal(summary.seeds, SEEDS.round)
+        assert.equal(summary.seeds, seeds.length)
         missing = missing.filter(what => summary.counts[what] === undefined)
         t.diagnostic(
-          `from seed ${from}: ${summary.crashes} deaths, ${summary.seconds} s; not yet: ${missing}`,
+          `from seed ${seeds[0]}: ${summary.crashes} deaths, ${summary.seconds} s; not yet: ${missing}`,
         )
       }
       assert.deepEqual(missing, [], 'what never happened was not tested')
@@ -54,7 +64,11 @@ suite('the simulation', () => {
   for (const sabotage of isFull ? sabotages : [])
     test(`catches ${sabotage.name}`, async t => {
       const simulate = simulations[sabotage.in ?? 'embedded']
-      const found = await firstFailure(seed => simulate({ seed, sabotage }), sabotage.likelySeed)
+      const found = await firstFailure(async seed => {
+        const stepsMax =
+          sabotage.stalls && !isSoak ? STALLED_FACTOR * (await simulate({ seed })).steps : undefined
+        return await simulate({ seed, sabotage, stepsMax })
+      }, sabotage.likelySeed)
       assert.ok(found !== undefined, `${SEEDS_TO_NOTICE} seeds did not notice`)
       t.diagnostic(`seed ${found.seed}: ${found.failure?.split('\n')[0]}`)
     })

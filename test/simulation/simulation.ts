@@ -42,6 +42,8 @@ export interface SimulationOptions {
   readonly seed: number
   /** What is to be noticed. */
   readonly sabotage?: Sabotage
+  /** A run that needs more tasks fails. */
+  readonly stepsMax?: number
   /** Told each step of the run. */
   readonly onTrace?: (line: string) => void
 }
@@ -204,9 +206,10 @@ class Simulation {
   }
 
   async #runUntil(isDone: () => boolean): Promise<void> {
+    const { stepsMax = STEPS_MAX } = this.#options
     const { deathAtTask, stopAtTask } = this.#plan
     while (this.#record.failure === undefined && !isDone()) {
-      if (this.#scheduler.steps > STEPS_MAX) return this.#record.fail(`no rest after ${STEPS_MAX} tasks`)
+      if (this.#scheduler.steps > stepsMax) return this.#record.fail(`no rest after ${stepsMax} tasks`)
       if (!(await this.#scheduler.step())) return
       this.#queues.check()
       if (this.#process === undefined) continue

@@ -1,10 +1,10 @@
 /** A process that runs its share of the seeds and sends each result to the one that began it. */
+import { once } from 'node:events'
 import { kindOf, simulations } from './kinds.js'
 
-const [kind, ...numbers] = process.argv.slice(2)
-const [from = 1, until = 1, stride = 1] = numbers.map(Number)
-const simulate = simulations[kindOf(kind)]
-for (let seed = from; seed < until; seed += stride) {
+const [seeds] = (await once(process, 'message')) as [number[]]
+const simulate = simulations[kindOf(process.argv[2])]
+for (const seed of seeds) {
   const result = await simulate({ seed })
   await new Promise<void>(resolve => process.send?.(result, () => resolve()))
 }

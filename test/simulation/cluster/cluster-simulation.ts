@@ -183,8 +183,9 @@ class ClusterSimulation {
   }
 
   async #runUntil(isDone: () => boolean): Promise<void> {
+    const { stepsMax = STEPS_MAX } = this.#options
     while (this.#record.failure === undefined && !isDone()) {
-      if (this.#scheduler.steps > STEPS_MAX) return this.#record.fail(`no rest after ${STEPS_MAX} tasks`)
+      if (this.#scheduler.steps > stepsMax) return this.#record.fail(`no rest after ${stepsMax} tasks`)
       if (!(await this.#scheduler.step())) return
       this.#queues.check()
       this.#members.tempt()

@@ -32,7 +32,7 @@ export interface Sent extends Stored {
 }
 
 /** A command from outside. */
-export interface PublicError extends Stored {
+export interface ClientMessage extends Stored {
   readonly command: Command
   /** What the door finds wrong with it. */
   readonly refusal?: PerdureError
@@ -65,7 +65,7 @@ export class SharedStreams {
   readonly #shards: number
   readonly #logged: Logged[] = []
   readonly sent: Sent[] = []
-  readonly #told: PublicError[] = []
+  readonly #told: ClientMessage[] = []
   readonly #published = new Set<string>()
   readonly #listeners = new Set<() => void>()
   readonly #onCommit: (shard: number, commit: Commit) => void
@@ -103,7 +103,7 @@ export class SharedStreams {
     this.#tell()
   }
 
-  publish(messageId: string, told: Omit<PublicError, 'sequence' | 'shard'>): void {
+  publish(messageId: string, told: Omit<ClientMessage, 'sequence' | 'shard'>): void {
     if (this.#published.has(messageId)) return
     this.#published.add(messageId)
     const shard = shardOf(told.command.target, this.#shards)
@@ -133,7 +133,7 @@ export class SharedStreams {
     return next(this.sent, shard, after)
   }
 
-  toldTo(shard: number, after: number): PublicError | undefined {
+  toldTo(shard: number, after: number): ClientMessage | undefined {
     return next(this.#told, shard, after)
   }
 }

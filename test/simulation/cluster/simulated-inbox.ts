@@ -6,7 +6,7 @@ import type { InboxPosition } from '../../../actors/commit.js'
 import type { Delivery, Inbox } from '../../../actors/inbox.js'
 import type { Random } from '../random.js'
 import type { Owner, Scheduler } from '../scheduler.js'
-import { hashOf, type PublicError, type Sent, type SharedStreams } from './shared-streams.js'
+import { type ClientMessage, hashOf, type Sent, type SharedStreams } from './shared-streams.js'
 import { StreamReader } from './stream-reader.js'
 
 export interface InboxDeps {
@@ -24,7 +24,7 @@ export interface InboxDeps {
 export class SimulatedInbox implements Inbox {
   readonly #deps: InboxDeps
   #arrived: Delivery[] = []
-  #reader: StreamReader<Sent | PublicError> | undefined
+  #reader: StreamReader<Sent | ClientMessage> | undefined
   #isOver = false
   #listener = () => {}
 
@@ -54,7 +54,7 @@ export class SimulatedInbox implements Inbox {
     if (after !== undefined && this.#next(sequence - 1)?.sequence !== sequence)
       fail(`shard ${shard}: there is no message ${sequence} in its ${kind}, and it was read`)
     let taken = after?.index ?? 0
-    this.#reader = new StreamReader<Sent | PublicError>(
+    this.#reader = new StreamReader<Sent | ClientMessage>(
       {
         ...this.#deps,
         next: last => this.#next(last),
@@ -75,12 +75,12 @@ export class SimulatedInbox implements Inbox {
     void this.#reader?.stop()
   }
 
-  #next(after: number): Sent | PublicError | undefined {
+  #next(after: number): Sent | ClientMessage | undefined {
     const { streams, shard, kind } = this.#deps
     return kind === 'sends' ? streams.sentTo(shard, after) : streams.toldTo(shard, after)
   }
 
-  #deliveriesOf(message: Sent | PublicError): Delivery[] {
+  #deliveriesOf(message: Sent | ClientMessage): Delivery[] {
     const { kind, random, process } = this.#deps
     const place: InboxPosition = { inbox: kind, sequence: message.sequence, hash: hashOf(message) }
     if ('command' in message) {
