@@ -30,7 +30,7 @@ const kid = setup({
   },
 })
 
-type PublicError = { what: string }
+type Note = { what: string }
 
 const machine = setup({
   types: {
@@ -44,7 +44,7 @@ const machine = setup({
       | { type: 'AGAIN' | 'LEAVE' | 'SPAWN' | 'INTRODUCE' }
       | { type: 'HEARD'; by: number; what: string }
       | { type: 'ME'; me: AnyActorRef }
-      | ({ type: 'LATER' | 'BY_ID' | 'SPAWNED' | 'INTRODUCED' } & PublicError),
+      | ({ type: 'LATER' | 'BY_ID' | 'SPAWNED' | 'INTRODUCED' } & Note),
   },
   actors: { kid },
 }).createMachine({

@@ -6,12 +6,12 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import { fileURLToPath } from 'node:url'
+import { bundled } from '../support/bundled.js'
 import { runs } from '../support/effort.js'
 import { openForTest, temporaryDirectory, writers } from '../support/journal-files.js'
 import { refusal } from '../support/journal-refusal.js'
 
-const childProgram = fileURLToPath(new URL('../support/journal-child.js', import.meta.url))
+const childProgram = bundled(new URL('../support/journal-child.js', import.meta.url))
 
 let path = ''
 let remove = () => {}

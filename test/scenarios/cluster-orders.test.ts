@@ -17,6 +17,7 @@ import { startGateway } from '../../examples/orders/gateway/start-gateway.js'
 import { FileSource, GeneratedSource, type OrderSource } from '../../examples/orders/order-source.js'
 import { type Client, connect } from '../../runtime/index.js'
 import { startNatsCluster } from '../../runtime/testing/nats-server/start-cluster.js'
+import { isSoak } from '../support/effort.js'
 import { patient } from '../support/patience.js'
 
 const REAL = join(process.cwd(), '../shared/data/orders.events.ndjson')
@@ -27,7 +28,9 @@ const AT_ONCE = 64
 const actors = [order, riskProfile]
 
 function source(): OrderSource {
-  return process.env.PERDURE_CLUSTER_ORDERS === 'real' ? new FileSource(REAL) : new GeneratedSource(200, 11)
+  return process.env.PERDURE_CLUSTER_ORDERS === 'real'
+    ? new FileSource(REAL)
+    : new GeneratedSource(isSoak ? 200 : 100, 11)
 }
 
 async function outcomes(client: Client, lanes: readonly Lane[]) {
@@ -56,7 +59,7 @@ async function run(
   directory: string,
   lanes: readonly Lane[],
   begin: (gateway: { port: number; answerMsMax: number }) => Promise<Client>,
-  during: (count: number) => void,
+  during: (count: number) => Promise<void> | void,
 ): Promise<Run> {
   const ledger = join(directory, 'ledger.ndjson')
   const gateway = await startGateway({ ledger, log: join(directory, 'gateway.log') })
@@ -110,8 +113,13 @@ test(`orders on ${MEMBERS} members with ${KILLS} kills end as on one runtime wit
       await fleet.start()
       return connect({ actors, ...cluster, limits: patient })
     },
-    count => {
-      if (!fleet.isKilling && count > ((fleet.kills + 0.5) * commands) / (KILLS + 1)) fleet.killNext()
+    async count => {
+      const isDue = () => fleet.kills < KILLS && count > ((fleet.kills + 1) * commands) / (KILLS + 1)
+      // Otherwise the orders could be done before the last kill.
+      while (isDue()) {
+        await fleet.whole()
+        if (isDue()) fleet.killNext()
+      }
     },
   )
   await fleet.whole()

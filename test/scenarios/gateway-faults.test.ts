@@ -22,11 +22,12 @@ import { openJournal } from '../../journal/index.js'
 import { type Client, connect } from '../../runtime/index.js'
 import { dayMs, hourMs, noon } from '../examples/orders/machines/order-life.js'
 import { ChildProgram } from '../support/child-program.js'
+import { isSoak } from '../support/effort.js'
 import { patient } from '../support/patience.js'
 
 const PROGRAM = new URL('../support/order-program.js', import.meta.url)
 /** More for those who ask for them: PERDURE_GATEWAY_ORDERS=1000. */
-const ORDERS = Number(process.env.PERDURE_GATEWAY_ORDERS ?? 400)
+const ORDERS = Number(process.env.PERDURE_GATEWAY_ORDERS ?? (isSoak ? 400 : 250))
 const KILLS = 6
 const AT_ONCE = 100
 /** On a busy machine answers come late, so that more of them are asked for again: an order may take minutes. */

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { describe, it } from 'node:test'
+import { before, describe, it } from 'node:test'
 import { type DemoOptions, type DemoResult, isFaultless, runDemo } from '../../examples/orders/demo.js'
 import { generateOrders } from '../../examples/orders/order-generator.js'
 import { type OrderRecord, timeOf } from '../../examples/orders/order-record.js'
@@ -29,9 +29,12 @@ async function demo(options: Partial<DemoOptions>): Promise<DemoResult> {
 
 describe('made-up orders', () => {
   const [orders, seed] = [200, 10]
+  let calm: DemoResult
+  before(async () => {
+    calm = await demo({ orders, seed })
+  })
 
   it('end the same with five kills as with none, and nothing is lost or doubled', async () => {
-    const calm = await demo({ orders, seed })
     const killed = await demo({ orders, seed, kills: 5 })
     assert.ok(isFaultless(calm))
     assert.ok(isFaultless(killed))
@@ -43,7 +46,6 @@ describe('made-up orders', () => {
   })
 
   it('end the same when the gateway is slow, so that kills meet charges in flight', async () => {
-    const calm = await demo({ orders, seed })
     const slow = await demo({ orders, seed, kills: 4, faults: { latency: 300 } })
     assert.ok(isFaultless(slow))
     assert.ok(slow.ledger.requests > slow.ledger.charges + slow.ledger.refunds, 'no kill met a charge')

@@ -5,6 +5,11 @@ import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 
 const BUILD_MARKS = ['../../.tsbuildinfo', '../../bundle/.made'].map(path => new URL(path, import.meta.url))
+/** Native modules, and packages of which a process must have one copy. */
+const EXTERNAL = ['better-sqlite3', 'msgpackr-extract', 'tsx', 'xstate']
+/** Node writes its compile cache only at a normal exit, and these programs are killed. */
+const BANNER =
+  "import nodeModule from 'node:module'; nodeModule.flushCompileCache?.(); const require = nodeModule.createRequire(import.meta.url);"
 
 /** Returns the bundle's path. It is made once after each build. */
 export function bundled(program: URL): string {
@@ -20,7 +25,8 @@ export function bundled(program: URL): string {
     bundle: true,
     platform: 'node',
     format: 'esm',
-    packages: 'external',
+    external: EXTERNAL,
+    banner: { js: BANNER },
     alias: { perdure: fileURLToPath(new URL('../../runtime/index.js', import.meta.url)) },
     tsconfigRaw: {},
   })

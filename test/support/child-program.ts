@@ -6,7 +6,8 @@ import { fileURLToPath } from 'node:url'
 import { bundled } from './bundled.js'
 
 const LEAVE_WITH_PARENT = new URL('./leave-with-parent.js', import.meta.url).href
-const OFTEN_STARTED = /((troubled|counter|press)-member|(till|order|erasing)-program|control-child)\.js$/
+const OFTEN_STARTED =
+  /((troubled|counter|press|strict)-member|(till|order|erasing|consumer)-program|-child)\.js$/
 
 export interface ChildSetting {
   /** Besides the environment here. */

@@ -40,7 +40,7 @@ export class CounterLoad {
         asks.add(one)
         void one.finally(() => asks.delete(one))
       }
-      await delay(1)
+      await delay(Math.max(1, began + begun * this.#everyMs - performance.now()))
     }
     await Promise.all(asks)
   }

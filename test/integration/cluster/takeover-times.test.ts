@@ -27,7 +27,7 @@ const KILLS = Number(process.env.PERDURE_TAKEOVER_KILLS ?? 3)
 const SHARDS = 24
 const COUNTERS = 96
 /** The rarer, the longer before the kill the last commit of a shard is. */
-const ASK_EVERY_MS = Number(process.env.PERDURE_TAKEOVER_EVERY_MS ?? 16)
+const ASK_EVERY_MS = Number(process.env.PERDURE_TAKEOVER_EVERY_MS ?? 50)
 const CALM_MS = 2_000
 const NAME = 'takers'
 const MEMBERS = ['a', 'b', 'c']

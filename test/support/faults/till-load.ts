@@ -5,13 +5,14 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../../../runtime/index.js'
 import { PerdureError } from '../../../runtime/index.js'
+import { isSoak } from '../effort.js'
 import { until } from '../until.js'
 import { tillOf } from './till.js'
 
 const till = tillOf()
 const PAY_EVERY = 3
 /** Between a command that was answered and the next: enough goes on at every moment, and the machine is not full of it. */
-const PAUSE_MS = 10
+const PAUSE_MS = isSoak ? 10 : 150
 /** How long one who was refused waits. */
 const AGAIN_MS = 25
 

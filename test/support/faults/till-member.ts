@@ -14,7 +14,7 @@ export class TillMember {
 
   private constructor(program: TillProgram) {
     this.id = program.cluster.member
-    this.#child = new ChildProgram(PROGRAM, [JSON.stringify(program)], { execArgv: ['--enable-source-maps'] })
+    this.#child = new ChildProgram(PROGRAM, [JSON.stringify(program)])
     this.#child.output.on('line', line => this.said.push(JSON.parse(line) as TillSaid))
   }
 

@@ -12,11 +12,11 @@ import {
   gate,
 } from '../../../support/engine-world.js'
 
-type PublicError = { type: 'TOLD'; n: number }
+type ToldEvent = { type: 'TOLD'; n: number }
 
 /** Writes down what it is told, has a timer, a child and works. */
 function worldOf(work: (call: { attempt: number }) => Promise<string>, once = false) {
-  const kid = setup({ types: { context: {} as { n: number }, events: {} as PublicError } }).createMachine({
+  const kid = setup({ types: { context: {} as { n: number }, events: {} as ToldEvent } }).createMachine({
     id: 'kid',
     context: { n: 0 },
     on: { TOLD: { actions: assign({ n: ({ event }) => event.n }) } },
@@ -26,7 +26,7 @@ function worldOf(work: (call: { attempt: number }) => Promise<string>, once = fa
       types: {
         context: {} as { log: readonly unknown[] },
         events: {} as
-          | PublicError
+          | ToldEvent
           | { type: 'WORK' }
           | { type: 'BEAR' }
           | { type: 'KID'; n: number }
@@ -77,14 +77,14 @@ function tellerOf() {
         context: {} as { heard: unknown },
         events: {} as { type: 'TELL'; n: number } | { type: 'ASK' },
       },
-      actors: { ask: asks<PublicError, number>('till', 'count') },
+      actors: { ask: asks<ToldEvent, number>('till', 'count') },
     }).createMachine({
       id: 'teller',
       context: { heard: undefined },
       initial: 'idle',
       on: {
         TELL: {
-          actions: sendTo(ref<PublicError>('till', 't'), ({ event }) => ({ type: 'TOLD', n: event.n })),
+          actions: sendTo(ref<ToldEvent>('till', 't'), ({ event }) => ({ type: 'TOLD', n: event.n })),
         },
       },
       states: {
