@@ -114,7 +114,7 @@ export class Membership {
   }
 
   /**
-   * Resolves once all members see this one alive, and it knows the others.
+   * Resolves once this member sees its own heartbeat and knows the others. They may see it a little later.
    * @throws UnavailableError when that does not happen in time; SetupError `JournalTooNew` when the cluster has written data that
    * this member cannot read. After an error nothing of the member remains.
    */

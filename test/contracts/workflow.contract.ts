@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { activity, starts, workflow } from '../../runtime/index.js'
 import { PATIENCE_MS } from '../support/patience.js'
+import { until } from '../support/until.js'
 import type { WorldMaker } from './client-worlds.js'
 
 const patience = { timeoutMs: PATIENCE_MS }
@@ -123,6 +124,8 @@ export function workflowContract(name: string, makeWorld: WorldMaker): void {
       await Promise.all(deals.slice(1).map(one => one.send({ type: 'YES', by: 'ann' })))
       const ends = await Promise.all(buyers.map(one => one.output(patience)))
       assert.deepEqual(ends, ['stopped', 'deal', 'deal', 'deal', 'deal', 'deal'])
+      // On another shard the stop arrives after the buyer's end is committed.
+      await until(async () => (await deals[0]!.getSnapshot())?.status !== 'active' || undefined)
       assert.equal((await deals[0]!.getSnapshot())?.status, 'stopped')
     })
   })

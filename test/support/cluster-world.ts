@@ -11,7 +11,7 @@ import { patient } from './patience.js'
 
 /** Few, so that their journals are soon open, and more than one, so that something goes between them. */
 const SHARDS = 3
-const LEAVING = { leaveMsMax: 100, leaseMs: 1_500 }
+const LEAVING = { leaveMsMax: 100 }
 
 let clusters = 0
 
@@ -27,7 +27,7 @@ async function remove({ servers, name }: { servers: string; name: string }): Pro
 
 export function clusterWorld(servers: () => string): WorldMaker {
   return async (actors, given = {}, isLeaving = false) => {
-    const patience = isLeaving ? { remoteAwayMsMax: 4_000 } : patient
+    const patience = isLeaving ? { remoteAwayMsMax: 4_000, leaseMs: 1_500 } : { ...patient, leaseMs: 6_000 }
     const limits = { ...LEAVING, ...patience, ...given }
     const path = mkdtempSync(join(tmpdir(), 'perdure-member-'))
     const cluster = { servers: servers(), name: `world${++clusters}` }

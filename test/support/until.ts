@@ -11,7 +11,7 @@ const LOOK_MS = { first: 2, last: 40, factor: 1.2 }
  *
  * @param seen what there was instead, for who reads the failure.
  */
-export async function until<T>(
+export async function until<T extends object | string | number | bigint | true | null>(
   look: () => Promise<T | undefined> | T | undefined,
   seen?: () => string,
 ): Promise<T> {

@@ -11,7 +11,7 @@ import type { Client } from '../../../runtime/index.js'
 import type { ClusterApi } from '../../../runtime/member/cluster-api.js'
 import { freeze, thaw } from '../../support/faults/processes.js'
 import { managerOf } from '../../support/nats/nats-world.js'
-import { Span } from '../../support/patience.js'
+import { PATIENCE_MS, Span } from '../../support/patience.js'
 import { counter, ticker } from '../../support/troubled-actors.js'
 import { TroubledMembers } from '../../support/troubled-members.js'
 import { until } from '../../support/until.js'
@@ -93,7 +93,9 @@ test('while its member is frozen a client holds so much and no more, and all it 
 test('a full stream of commands refuses at the door; what is in it is applied, and with room it goes on', async t => {
   // Longer than a busy server takes to say that it has a command.
   const clusterAnswerMs = 3_000
-  const members = await TroubledMembers.on(t, { name: 'full', shards: 2 })
+  // A purge of applied commands would make room while the stream is expected to be full.
+  const limits = { commandsPurgeMs: PATIENCE_MS }
+  const members = await TroubledMembers.on(t, { name: 'full', shards: 2, limits })
   const member = await members.start('m0')
   const client = await members.client({ clusterAnswerMs })
   const { api, reach } = await members.reach()

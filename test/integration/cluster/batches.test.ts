@@ -51,14 +51,16 @@ test('each actor gets the event once, whoever owns the batch, and failed activit
   const batch = await client.batch('add', counter, {}, { send: { type: 'ADD' } })
   await batch.waitFor(({ context }) => context.matched > 0)
   const shard = shardOf(`${BATCH_TYPE}/add`, SHARDS)
-  await members.find(member => member.owned.includes(shard))!.stop()
+  // During a hand-over the shard has no owner.
+  const owner = await until(() => members.find(member => member.owned.includes(shard)))
+  await owner.stop()
   assert.deepEqual(await batch.output(), { matched: ACTORS, applied: ACTORS, failed: 0 })
   const states = await Promise.all(handles.map(handle => handle.getSnapshot()))
   assert.deepEqual(new Set(states.map(state => state?.context.count)), new Set([1]))
 
   const jobs = Array.from({ length: 2 * SHARDS }, (_, n) => client.actor(job, `j-${n}`))
   await Promise.all(jobs.map(handle => handle.start(undefined)))
-  await until(async () => (await client.count(job, { retrying: true })) === jobs.length)
+  await until(async () => (await client.count(job, { retrying: true })) === jobs.length || undefined)
   isDown = false
   const retried = await client.batch('up-again', job, {}, { retry: true })
   assert.deepEqual(await retried.output(), { matched: jobs.length, applied: jobs.length, failed: 0 })

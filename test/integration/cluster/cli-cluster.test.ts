@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { after, before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { assign } from '../../../cluster/members/assignment.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { assertGolden } from '../../scenarios/cli/golden.js'
 import { until } from '../../support/until.js'
@@ -126,7 +127,9 @@ test('a cluster that is not there is said not to be', async () => {
 test('members share actors, commands find them, and a drained one has none', async () => {
   const { banner } = await startMember('a1', '--http', '0', '--metrics', '--stately', '0')
   await startMember('a2')
-  const rows = await settledShards()
+  // All shards also have an owner before a1 begins to hand some over.
+  const owners = assign([{ id: 'a1' }, { id: 'a2' }], 4).map(one => one.owner)
+  const rows = await shardsOnce(one => one.trouble === undefined && one.owner === owners[Number(one.shard)])
   assert.deepEqual(
     rows.lines.map(one => one.shard),
     [0, 1, 2, 3],

@@ -59,7 +59,11 @@ test('commands between shards are heard once by members that begin with images',
       await world.stop(id)
       await rm(world.path(id), { recursive: true, maxRetries: 20 })
     }
-    const events = (await connection.jsm.streams.info(names.eventsStream)).state.messages
+    // The server copies events from the log to their stream after the commit.
+    const events = await until(async () => {
+      const { messages } = (await connection.jsm.streams.info(names.eventsStream)).state
+      return messages >= told ? messages : undefined
+    })
     assert.equal(events, told)
     const last = await world.start('m4', { shards: SHARDS }, LIMITS)
     assert.equal(await heardBy(last), told)

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { readdir } from 'node:fs/promises'
+import { watch } from 'node:fs'
+import { mkdir, readdir } from 'node:fs/promises'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { JetStreamClient, JetStreamManager } from '@nats-io/jetstream'
@@ -162,7 +163,9 @@ World.test('an empty disk begins with an image where the log has let go of its b
   await world.settled(first)
   const total = await world.addUntilFloor(first, 20)
   const floor = await world.floors.get(SHARD)
-  assert.ok(floor !== undefined && (await world.firstCommit()) >= floor.log.sequence)
+  assert.ok(floor !== undefined)
+  // The floor is stored before the log is purged.
+  await until(async () => (await world.firstCommit()) >= floor.log.sequence || undefined)
   await world.healing.stop('m1')
   const second = await world.start('m2')
   assert.equal(await add(second, 's-1', 1), total + 1)
@@ -280,8 +283,10 @@ World.test('without an image that can be used the shard is refused, and both are
 
 World.test('a standby that lags behind the floor takes an image; its journal is set aside', async world => {
   const first = await world.start('m1')
-  await world.start('m2')
+  const lagging = await world.start('m2')
   await add(first, 's-1', 3)
+  // Until it has followed the log, it has no journal to set aside.
+  await until(() => lagging.shard(SHARD)?.journal?.position || undefined)
   await world.healing.stop('m2')
   const total = await world.addUntilFloor(first, 20)
   const second = await world.start('m2')
@@ -313,7 +318,7 @@ World.test(
     await world.healing.stop(owning)
     const again = await world.start(owning, { imagePatience: 1_000_000 })
     await world.start(standby)
-    const { position = 0 } = again.shard(SHARD)?.journal ?? {}
+    const position = await until(() => again.shard(SHARD)?.journal?.position)
     // Only with images that are still to be made, and the owner makes none.
     await world.addUntilFloor(again, position + 1)
     assert.ok((await world.makers()).includes(standby))
@@ -323,8 +328,8 @@ World.test(
 World.test(
   'a member that is killed while it makes an image leaves nothing that is in the way',
   async world => {
-    // Slow enough to be met in the middle.
-    await world.spawn('m1', { imageBytesPerSecond: 2_000, imageChunkBytes: 500 })
+    // So slow that it does not get beyond the first chunk.
+    await world.spawn('m1', { imageBytesPerSecond: 1, imageChunkBytes: 500 })
     await world.send(12)
     const chunks = async () => {
       const info = await world.jsm.streams.info(names.imagesStream, { subjects_filter: names.images(SHARD) })
@@ -345,8 +350,13 @@ World.test(
 World.test('a member that is killed while it begins with an image begins anew', async world => {
   const total = await world.addUntilFloor(await world.start('m1'), 20)
   await world.healing.stop('m1')
+  // The directory exists only while the image is loaded, so polling for it may miss it.
+  const path = world.healing.path('m2')
+  await mkdir(path, { mode: 0o700 })
+  const seen = new Set<string | null>()
+  const watcher = watch(path, (_, name) => void seen.add(name))
   const starting = world.spawn('m2', {}).catch(() => undefined)
-  await until(async () => (await world.files('m2')).includes('shard-0.beginning') || undefined)
+  await until(() => seen.has('shard-0.beginning') || undefined).finally(() => watcher.close())
   await world.killAll()
   await starting
   const again = await world.start('m2')

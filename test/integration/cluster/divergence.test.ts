@@ -77,7 +77,11 @@ test('verify has exactly that actor quarantined; others go on, and so it stays o
   for (let n = 0; n < 3; n++) await honest.ask({ type: 'PASS' })
 
   const into = ['--quarantine', '--nats', members.server.url, '--cluster-name', 'rest']
-  const { code, report } = await verify(members.journal('m0', 0), '1000', ...into)
+  // A member writes its journal to disk after it has answered.
+  const { code, report } = await until(async () => {
+    const found = await verify(members.journal('m0', 0), '1000', ...into)
+    return found.report.differences.length > 0 ? found : undefined
+  })
   assert.equal(code, 1)
   assert.deepEqual(
     report.differences.map(({ actor, seq }) => [actor, seq]),

@@ -3,7 +3,7 @@
  * own text protocol over a socket.
  */
 import assert from 'node:assert/strict'
-import { after, before, test } from 'node:test'
+import { after, before, type TestContext, test } from 'node:test'
 import { assign, emit, setup } from 'xstate'
 import { activity, defineActor } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
@@ -77,6 +77,12 @@ interface Answer {
 
 const answerIn = ({ body }: RawMessage) => JSON.parse(body) as Answer
 
+/** A member takes its shards after it has joined, and a read waits only a few seconds for an owner. */
+async function serveOrders(t: TestContext): Promise<void> {
+  const member = await runningMember(t, [order], { servers: server.url, shards: 8 })
+  await until(() => member.owned.length === 8 || undefined)
+}
+
 /** What JetStream says of a message that was published to a stream. */
 async function stored(raw: RawNats, subject: string, event: object, fields = {}) {
   const { body } = await raw.request(subject, JSON.stringify(event), fields)
@@ -111,7 +117,7 @@ async function following(raw: RawNats, filter: string): Promise<RawMessage[]> {
 }
 
 test('an order is started, told, asked, looked at and followed in lines of text', async t => {
-  await runningMember(t, [order], { servers: server.url, shards: 8 })
+  await serveOrders(t)
   const raw = await RawNats.open(server.url)
   t.after(() => raw.close())
 
@@ -218,7 +224,7 @@ test('an activity is completed elsewhere, by a client that was only told its tok
 })
 
 test('two orders that are given the same command id both get their command', async t => {
-  await runningMember(t, [order], { servers: server.url, shards: 8 })
+  await serveOrders(t)
   const raw = await RawNats.open(server.url)
   t.after(() => raw.close())
   for (const key of ['t-1', 't-2']) {
@@ -244,7 +250,7 @@ test('a wrong request is refused in words, and one nobody can serve says so at o
   const raw = await RawNats.open(server.url)
   t.after(() => raw.close())
   await assert.rejects(raw.request('perdure.get.order.o-1'), /nobody serves it/)
-  await runningMember(t, [order], { servers: server.url, shards: 8 })
+  await serveOrders(t)
   const refused = await raw.request('perdure.ask.order.o-1', 'no JSON')
   assert.equal(answerIn(refused).error.code, 'InvalidEvent')
   assert.equal(refused.headers['Nats-Service-Error-Code'], '400')

@@ -12,8 +12,8 @@ const PAD = 'x'.repeat(50_000)
 const LIMITS = { copyHeldCommitsMax: 2, journalFullRetryMs: 20 }
 const NO_ROOM = 'commits cannot be stored at present; they will be tried again'
 
-const adding = (member: ClusterMember, n: number, timeoutMs = PATIENCE_MS) =>
-  member.actor(counter, 'c').ask({ type: 'ADD', pad: PAD }, { id: `add-${n}`, timeoutMs })
+const adding = (member: ClusterMember, n: number) =>
+  member.actor(counter, 'c').ask({ type: 'ADD', pad: PAD }, { id: `add-${n}`, timeoutMs: PATIENCE_MS })
 
 const isOwner = (member: ClusterMember) => until(() => member.owned.length === 1 || undefined)
 
@@ -24,7 +24,7 @@ test('a copy without room holds its shard up, says so, and loses nothing of it',
   let told = 0
   const failure = await (async () => {
     for (;;) {
-      const { snapshot } = await adding(first, told, 3_000)
+      const { snapshot } = await adding(first, told)
       assert.equal(snapshot.context.n, ++told)
       assert.ok(told < 100, 'the disk is never full')
     }

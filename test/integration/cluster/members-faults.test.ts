@@ -12,6 +12,7 @@ import { OwnersWorld, reignsOf, type ShardOwner, until } from '../../support/clu
 import { between, type Link } from '../../support/faults/link.js'
 import { connectionTo } from '../../support/nats/nats-world.js'
 import { PATIENCE_MS, Span } from '../../support/patience.js'
+import { until as untilFound } from '../../support/until.js'
 
 const SHARDS = 16
 
@@ -22,6 +23,8 @@ async function settled(owners: readonly ShardOwner[]): Promise<void> {
     `${owners.length} members own ${SHARDS} shards`,
     () =>
       Array.from({ length: SHARDS }, (_, shard) => shard).every(isOwned) &&
+      // A member that has not seen a new one yet still wants and owns that one's shards.
+      owners.every(one => one.owned.length === one.membership.wanted().own.size) &&
       owners.reduce((sum, one) => sum + one.owned.length, 0) === SHARDS,
   )
 }
@@ -60,10 +63,11 @@ test('the bucket of shards is deleted: its members write it again, and keep what
   await new Kvm(nc).open('perdure_shards').then(kv => kv.destroy())
   await delay(limits.leaseMs)
   assert.deepEqual(epochs(owners), before)
-  const table = await new Kvm(nc).open('perdure_shards')
+  const table = await untilFound(() => new Kvm(nc).open('perdure_shards'))
   for (const [member, shard, epoch] of before) {
-    const record = (await table.get(String(shard)))?.json<{ owner: string; epoch: number }>()
-    assert.deepEqual([record?.owner, record?.epoch], [member, epoch])
+    const entry = await untilFound(async () => (await table.get(String(shard))) ?? undefined)
+    const record = entry.json<{ owner: string; epoch: number }>()
+    assert.deepEqual([record.owner, record.epoch], [member, epoch])
   }
   // One that knows nothing of before learns it from what was written again.
   const c = await world.join('c')

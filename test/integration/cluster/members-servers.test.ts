@@ -5,6 +5,7 @@ import { limits } from '../../../actors/limits.js'
 import { startNatsCluster } from '../../../runtime/testing/nats-server/start-cluster.js'
 import { reignsOf, ShardOwner, until } from '../../support/cluster-member.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { until as untilFound } from '../../support/until.js'
 
 const SHARDS = 16
 
@@ -25,7 +26,8 @@ test('the server that leads the buckets of members and shards is killed: nobody 
 
   const jsm = await managerOf(await connectionTo(t, servers.urls))
   for (const bucket of ['KV_perdure_members', 'KV_perdure_shards']) {
-    const leader = (await jsm.streams.info(bucket)).cluster?.leader
+    // After the first kill, this bucket may still be electing its leader.
+    const leader = await untilFound(async () => (await jsm.streams.info(bucket)).cluster?.leader || undefined)
     const named = await Promise.all(
       servers.servers.map(async one => ({ one, name: (await one.monitor('/varz'))?.server_name })),
     )

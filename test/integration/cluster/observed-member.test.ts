@@ -83,6 +83,19 @@ async function scraped(member: ClusterMember): Promise<Scrape> {
   return new Scrape(await member.metrics())
 }
 
+/** The first scrape for which the condition holds. */
+function scrapedWhen(member: ClusterMember, holds: (scrape: Scrape) => boolean): Promise<Scrape> {
+  let text = ''
+  return until(
+    async () => {
+      text = await member.metrics()
+      const scrape = new Scrape(text)
+      return holds(scrape) ? scrape : undefined
+    },
+    () => text,
+  )
+}
+
 /** Both own something, and each stands by for what the other owns. */
 function settled(member: ClusterMember): true | undefined {
   const roles = member.shards.map(shard => shard.isOwned)
@@ -95,8 +108,12 @@ test('a trace begun outside goes on over a failover; metrics count what came of 
   const hanging = await hangingMember(t, 'failover')
   const member = await observedMember(t, 'failover')
   await until(() => settled(member))
-  const before = await scraped(member)
   const own = member.owned.length
+  // A standby reports no lag until the owner has written its claim to the log.
+  const before = await scrapedWhen(member, scrape => {
+    const lags = scrape.byLabels('perdure_cluster_standby_lag_messages', 'shard')
+    return Object.keys(lags).length >= SHARDS - own
+  })
   assert.ok(own > 0 && own < SHARDS, `${own} of ${SHARDS}`)
   assert.deepEqual(before.byLabels('perdure_cluster_shards', 'role'), {
     owner: own,
@@ -122,14 +139,24 @@ test('a trace begun outside goes on over a failover; metrics count what came of 
 
   await member.actor(order, key!).waitFor(snapshot => snapshot.matches('packed'), { timeoutMs: PATIENCE_MS })
   await until(() => (member.owned.length === SHARDS ? true : undefined))
-  const traced = exporter.getFinishedSpans().filter(span => span.spanContext().traceId === TRACE)
-  const names = traced.map(span => span.name)
+  const traced = () => exporter.getFinishedSpans().filter(span => span.spanContext().traceId === TRACE)
+  const names = () => traced().map(span => span.name)
+  // The ledger may apply BOOK after the order is packed.
   for (const name of ['apply order/$recover', 'run order/charge', 'apply order/$result', 'apply ledger/BOOK'])
-    assert.ok(names.includes(name), `${name} in ${names.join(', ')}`)
-  const run = traced.find(span => span.name === 'run order/charge')
+    await until(
+      () => names().includes(name) || undefined,
+      () => `no ${name} in ${names().join(', ')}`,
+    )
+  const run = traced().find(span => span.name === 'run order/charge')
   assert.equal(run?.attributes['perdure.attempt'], 2)
 
-  const now = await scraped(member)
+  // An inbox may still hold messages, and a lease renewal may be late.
+  const now = await scrapedWhen(
+    member,
+    scrape =>
+      scrape.value('perdure_cluster_inbox_messages') === 0 &&
+      scrape.value('perdure_cluster_lease_valid') === 1,
+  )
   assert.deepEqual(now.byLabels('perdure_cluster_shards', 'role'), { owner: SHARDS, standby: 0, broken: 0 })
   const taken = now.byLabels('perdure_cluster_shards_taken_total', 'from')
   assert.equal(taken.dead, SHARDS - own)
@@ -181,6 +208,9 @@ test('its handles trace what they send, its inspector shows actors of its shards
   using late = await Listener.open(member.inspectUrl!.replace(/^http/, 'ws'))
   for (const key of keys)
     await late.until(({ sessionId }) => sessionId.includes(`order/${key}`), `order/${key}, late`)
+  // An order that moved before it was packed would change its state after its last snapshot here.
+  for (const key of keys)
+    await member.actor(order, key).waitFor(snapshot => snapshot.matches('packed'), { timeoutMs: PATIENCE_MS })
   // Of those that go to another member it is said that they did, and of nobody else.
   await observedMember(t, 'shown', { cluster: clusterOf('shown', 'other') })
   await until(() => member.owned.length < SHARDS || undefined)

@@ -12,12 +12,12 @@ import { freeze, thaw } from '../../support/faults/processes.js'
 import { HealingWorld } from '../../support/healing-world.js'
 import { strict } from '../../support/http-world.js'
 import { eventsFor, type InboxWorld, inboxWorld, numbers } from '../../support/nats/inbox-world.js'
-import { PATIENCE_MS } from '../../support/patience.js'
+import { ANSWER_MS, PATIENCE_MS } from '../../support/patience.js'
 import { until } from '../../support/until.js'
 
 function outgoing(t: TestContext, { connection, layout }: InboxWorld, given: Partial<Limits> = {}) {
   const clock = new SystemClock()
-  const limits = limitsWith(given)
+  const limits = limitsWith({ clusterAckMs: ANSWER_MS, ...given })
   const requests = new Requests({ nc: connection.nc, answers: 'perdure.r.me', clock, limits })
   t.after(() => requests.close())
   const commands = new OutgoingCommands({ connection, layout, id: 'me', requests, clock, limits })
@@ -130,7 +130,9 @@ test('a parcel that holds a command of another shard is refused whole, as is one
 test('who sends after a pause is not taken for one whom nobody has heard for as long', async t => {
   const world = await inboxWorld(t)
   const { add, commands, clock } = outgoing(t, world, { clusterAckMs: 300 })
-  await add(0, eventsFor(0, 1)[0]!).stored()
+  const first = add(0, eventsFor(0, 1)[0]!)
+  // A busy server may take longer than 300 ms.
+  await until(() => first.stored())
   const stored = clock.elapsed()
   assert.ok(commands.notStoredSince >= stored)
   await until(() => clock.elapsed() > stored + 20 || undefined)

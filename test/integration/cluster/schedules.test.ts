@@ -42,9 +42,14 @@ test('each tick starts one actor, whoever owns the schedule', async t => {
   const before = await until(async () => ((await ticks()).length > 2 ? ticks() : undefined))
 
   const shard = shardOf(`${SCHEDULE_TYPE}/often`, SHARDS)
-  const owner = members.find(member => member.owned.includes(shard))
-  await owner!.stop()
-  const found = await until(async () => ((await ticks()).length > before.length + 3 ? ticks() : undefined))
+  const owner = await until(() => members.find(member => member.owned.includes(shard)))
+  await owner.stop()
+  // Ticks start actors on different shards, so a later one may be listed before an earlier one.
+  const found = await until(async () => {
+    const listed = await ticks()
+    assert.ok(listed.at(-1)! - listed[0]! < listed.length, `a tick is missing: ${listed}`)
+    return listed.length > before.length + 3 ? listed : undefined
+  })
   assert.deepEqual(
     found,
     found.map((_, n) => found[0]! + n),

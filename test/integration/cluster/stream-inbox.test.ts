@@ -10,6 +10,8 @@ import { InvalidEventError, type PerdureError } from '../../../actors/errors.js'
 import { readAnswer } from '../../../cluster/wire/answer.js'
 import { startNatsCluster } from '../../../runtime/testing/nats-server/start-cluster.js'
 import { eventsFor, type InboxWorld, inboxWorld, keysIn, numbers } from '../../support/nats/inbox-world.js'
+import { ANSWER_MS, Span } from '../../support/patience.js'
+import { until } from '../../support/until.js'
 
 const SENT = 'perdure.j.1.3.send.0'
 
@@ -155,8 +157,12 @@ suite('an inbox of commands', () => {
     await read.stop()
     assert.deepEqual([read.inbox.size, read.inbox.shift()], [0, undefined])
     await sendAll(world, eventsFor(0, 5, 5))
-    const consumers = await world.jsm.consumers.list(world.layout.names.commandsStream).next()
-    assert.deepEqual([read.inbox.size, consumers], [0, []])
+    // Stopping does not wait for the server to delete the consumer.
+    const consumers = () => world.jsm.consumers.list(world.layout.names.commandsStream).next()
+    const span = new Span()
+    await until(async () => (await consumers()).length === 0 || undefined)
+    assert.ok(span.ms < ANSWER_MS, 'the consumer is deleted, not left to expire after a minute')
+    assert.deepEqual([read.inbox.size, await consumers()], [0, []])
   })
 })
 
@@ -310,7 +316,10 @@ test('an inbox loses nothing and repeats nothing when the server of its consumer
     if (name !== undefined && name !== nc.info?.server_name) {
       await read.until(100)
       const monitored = await Promise.all(
-        cluster.servers.map(async server => ({ server, name: (await server.monitor('/varz'))?.server_name })),
+        cluster.servers.map(async server => ({
+          server,
+          name: (await until(() => server.monitor('/varz'))).server_name,
+        })),
       )
       await monitored.find(one => one.name === name)!.server.kill()
       break

@@ -46,6 +46,7 @@ test('commits and their readers outlive the leaders of the stream: each once, in
   }
   isDone = true
   await load
-  await Promise.all(readers.map(reader => reader.caughtUp()))
+  // It asks the stream's leader once, and throws if the answer is late.
+  await Promise.all(readers.map(reader => until(() => reader.caughtUp().then(() => true))))
   assert.deepEqual(read, written)
 })

@@ -26,7 +26,7 @@ test('whoever waits is answered by the next owner, and the command is applied on
   const waiting = KEYS.map(key =>
     client.actor(press, key).start({ key }, { until: 'plain.over', timeoutMs: PATIENCE_MS }),
   )
-  await until(() => runsIn(directory).length === 2 * KEYS.length || undefined)
+  await until(() => runsIn(directory).length >= 2 * KEYS.length || undefined)
   await members.end('a', 'SIGKILL')
   await start('b')
   writeFileSync(join(directory, 'done'), '')

@@ -189,8 +189,9 @@ suite('batches in flight', () => {
     const { nc, lastSeq } = await world(t)
     const told = nc.subscribe('$JS.EVENT.ADVISORY.STREAM.BATCH_ABANDONED.J', { max: 1 })
     const id = nuid.next()
-    await openBatch(nc, id, { subject: 'j.1' })
+    // The server's timer starts before its answer arrives.
     const begun = performance.now()
+    await openBatch(nc, id, { subject: 'j.1' })
     for await (const message of told) {
       const { batch, reason } = message.json<{ batch: string; reason: string }>()
       assert.deepEqual({ batch, reason }, { batch: id, reason: 'timeout' })

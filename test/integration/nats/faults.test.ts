@@ -20,6 +20,7 @@ import {
   serverFor,
   streamFor,
 } from '../../support/nats/nats-world.js'
+import { ANSWER_MS } from '../../support/patience.js'
 import { until } from '../../support/until.js'
 
 const SKEWED = fileURLToPath(new URL('../../support/faults/skewed-program.js', import.meta.url))
@@ -37,7 +38,7 @@ suite('a link', () => {
     })
     const before = { ...link.bytes }
     const payload = new Uint8Array(300_000).map((_, index) => index % 251)
-    assert.deepEqual((await nc.request('echo', payload)).data, payload)
+    assert.deepEqual((await nc.request('echo', payload, { timeout: ANSWER_MS })).data, payload)
     assert.ok(link.bytes.toServer - before.toServer > 2 * payload.length)
     assert.ok(link.bytes.toClient - before.toClient > 2 * payload.length)
     assert.equal(link.connections, 1)
@@ -120,11 +121,11 @@ suite('a link', () => {
     t.after(() => link.close())
     const nc = await connect({ servers: link.url })
     const clients = async () => (await server.monitor('/connz'))?.num_connections
-    assert.equal(await clients(), 1)
+    assert.equal(await until(clients), 1)
     await link.partition()
     await nc.close()
     await delay(50)
-    assert.equal(await clients(), 1, 'the server has not heard')
+    assert.equal(await until(clients), 1, 'the server has not heard')
     await link.heal()
     await until(async () => (await clients()) === 0 || undefined)
   })

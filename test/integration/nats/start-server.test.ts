@@ -74,7 +74,7 @@ suite('one server', () => {
     const nc = await connect({ servers: server.url })
     assert.equal(nc.info?.max_payload, 2_000)
     await nc.close()
-    const { config } = (await server.monitor('/jsz')) as {
+    const { config } = (await until(() => server.monitor('/jsz'))) as {
       config: { sync_always?: boolean; domain?: string }
     }
     assert.equal(config.sync_always, true)
@@ -119,7 +119,7 @@ suite('three servers', () => {
     assert.equal((await jsm.streams.info('S')).cluster?.replicas?.length, 2)
     const js = jetstreamOf(nc)
     await until(() => js.publish('s', '1', { msgID: '1' }))
-    const leader = await cluster.leader()
+    const leader = await until(() => cluster.leader())
     assert.ok(leader)
     await leader.kill()
     assert.notEqual(await until(() => cluster.leader()), leader)

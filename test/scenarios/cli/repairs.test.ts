@@ -83,7 +83,7 @@ test('an actor is quarantined and released while no runtime runs', async t => {
   {
     await using runtime = await start()
     await runtime.actor(job, 'a').start(undefined)
-    await until(() => attempts.length === 1)
+    await until(() => attempts.length === 1 || undefined)
   }
   result = gate()
   assert.equal((await perdure(path, 'quarantine', 'job/none', 'why')).code, 1)
@@ -98,7 +98,7 @@ test('an actor is quarantined and released while no runtime runs', async t => {
     assert.match(JSON.stringify(await json('get', 'job/a/c')), /a bug/)
     assert.deepEqual(attempts, [1])
     await json('release', 'job/a')
-    await until(() => attempts.length === 2)
+    await until(() => attempts.length === 2 || undefined)
     await json('quarantine', 'job/a', 'again')
     result.open()
   }

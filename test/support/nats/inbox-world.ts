@@ -46,7 +46,11 @@ export async function inboxWorld(
   cluster?: NatsCluster,
 ): Promise<InboxWorld> {
   const server = cluster?.servers[0] ?? (await serverFor(t))
-  const connection = await connectCluster({ servers: server.url }, 'inbox', limitsWith(patient))
+  const connection = await connectCluster(
+    { servers: server.url },
+    'inbox',
+    limitsWith({ ...patient, clusterAckMs: 4_000 }),
+  )
   t.after(() => connection.nc.close())
   const shape = { shards: SHARDS, replicas: cluster?.servers.length ?? 1 }
   const own = { clock: new SystemClock(), limits: limitsWith() }
