@@ -16,7 +16,7 @@ import {
   utimesSync,
   writeFileSync,
 } from 'node:fs'
-import { basename, dirname, join, relative } from 'node:path'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
 import { rolldown } from 'rolldown'
@@ -156,11 +156,23 @@ function replaceModules({ onLoad, onResolve }) {
   })
 }
 
-/** Lets tests run the thread that is shipped. It also starts in half the time, and they start hundreds. */
+/**
+ * Lets tests run the thread that is shipped. They start a thousand, so it is loaded from a file, with all its functions
+ * in Node's compile cache.
+ */
 function useInCompiled(name, text) {
   const source = Object.keys(THREADS).find(path => THREADS[path] === name)
-  const program = JSON.stringify(text + pathToFileURL(join(OUT, name)))
-  writeFileSync(join('dist', source.replace(/ts$/, 'js')), `export const program = ${program}\n`)
+  const file = resolve('dist', name.replace(/js$/, 'cjs'))
+  writeFileSync(file, `//# allFunctionsCalledOnLoad\n${text}${pathToFileURL(join(OUT, name))}`)
+  const program = [
+    `require('node:module').enableCompileCache?.(${JSON.stringify(resolve('dist/compile-cache'))})`,
+    `require(${JSON.stringify(file)})`,
+    "require('node:module').flushCompileCache?.()",
+  ].join(';')
+  writeFileSync(
+    join('dist', source.replace(/ts$/, 'js')),
+    `export const program = ${JSON.stringify(program)}\n`,
+  )
 }
 
 /** Bundles a worker thread into one string, with all dependencies except native modules. */

@@ -10,11 +10,12 @@ import { before, describe, it } from 'node:test'
 import { type DemoOptions, type DemoResult, isFaultless, runDemo } from '../../examples/orders/demo.js'
 import { generateOrders } from '../../examples/orders/order-generator.js'
 import { type OrderRecord, timeOf } from '../../examples/orders/order-record.js'
+import { isSoak } from '../support/effort.js'
 
 /** Beside the project, never in it; not for commercial use. */
 const realOrders = join(process.cwd(), '../shared/data/orders.events.ndjson')
 /** Each takes more than a second: a hundred are for those who ask for them. */
-const realKills = Number(process.env.PERDURE_KILLS ?? 10)
+const realKills = Number(process.env.PERDURE_KILLS ?? (isSoak ? 10 : 5))
 
 const silent = { begin() {}, update() {}, stop() {} }
 

@@ -2,10 +2,12 @@
  * Every simple path of the order pipeline again, with the process dying once: at each commit of each path,
  * before it is written and just after, when nobody has heard of it. The outcome, and what was charged,
  * refunded, booked and said by idempotency key, must be what it is without a death.
+ *
+ * Outside a soak, the moves that several paths begin with get their deaths on the first of those paths only.
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { nameOf, pathsOf } from '../examples/orders/machines/pipeline-paths.js'
+import { nameOf, type Path, pathsOf } from '../examples/orders/machines/pipeline-paths.js'
 import { runPath } from '../examples/orders/machines/pipeline-run.js'
 import { PipelineWorld } from '../examples/orders/machines/pipeline-world.js'
 import { isSoak } from '../support/effort.js'
@@ -19,9 +21,12 @@ describe('the order pipeline, dying at every commit of every path', () => {
       const world = new PipelineWorld()
       const paths = pathsOf(kind, mishapsMax)
       let deaths = 0
-      for (const path of paths) {
+      for (const [index, path] of paths.entries()) {
         const calm = await runPath(path, world)
-        for (let commit = 1; commit <= calm.commits; commit++)
+        const shared = isSoak
+          ? 0
+          : Math.max(0, ...paths.slice(0, index).map(other => sharedMoves(path, other)))
+        for (let commit = calm.commitsBefore[shared]! + 1; commit <= calm.commits; commit++)
           for (const written of [true, false]) {
             const ended = await runPath(path, world, { commit, written })
             const when = `${nameOf(path)}: commit ${commit}, ${written ? 'written' : 'lost'}`
@@ -33,3 +38,7 @@ describe('the order pipeline, dying at every commit of every path', () => {
       t.diagnostic(`${paths.length} paths, ${deaths} deaths`)
     })
 })
+
+function sharedMoves(path: Path, other: Path): number {
+  return path.moves.findIndex((move, index) => move.name !== other.moves[index]?.name)
+}

@@ -6,7 +6,7 @@ import { buildSync } from 'esbuild'
 
 const BUILD_MARKS = ['../../.tsbuildinfo', '../../bundle/.made'].map(path => new URL(path, import.meta.url))
 /** Native modules, and packages of which a process must have one copy. */
-const EXTERNAL = ['better-sqlite3', 'msgpackr-extract', 'tsx', 'xstate']
+const EXTERNAL = ['better-sqlite3', 'msgpackr-extract', 'tsx', 'xstate', 'ai']
 /** Node writes its compile cache only at a normal exit, and these programs are killed. */
 const BANNER =
   "import nodeModule from 'node:module'; nodeModule.flushCompileCache?.(); const require = nodeModule.createRequire(import.meta.url);"

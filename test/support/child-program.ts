@@ -7,7 +7,7 @@ import { bundled } from './bundled.js'
 
 const LEAVE_WITH_PARENT = new URL('./leave-with-parent.js', import.meta.url).href
 const OFTEN_STARTED =
-  /((troubled|counter|press|strict)-member|(till|order|erasing|consumer)-program|-child)\.js$/
+  /((troubled|counter|press|strict|hanging)-member|(till|order|erasing|consumer)-program|-child)\.js$/
 
 export interface ChildSetting {
   /** Besides the environment here. */

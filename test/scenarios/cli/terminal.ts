@@ -4,10 +4,9 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { fileURLToPath } from 'node:url'
 import { bundled } from '../../support/bundled.js'
 
-const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
+const main = bundled(new URL('../../../runtime/cli/main.js', import.meta.url))
 export const shop = bundled(new URL('./shop.js', import.meta.url))
 
 export interface Seen {

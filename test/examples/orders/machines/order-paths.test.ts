@@ -65,7 +65,7 @@ describe('the order pipeline', () => {
         await drive(path, `o-${nth}`, world, {
           engine,
           clock,
-          crashBefore: async move => {
+          beforeMove: async move => {
             if (move % 2 === nth % 2) return
             world.forget()
             await runtime.crash()

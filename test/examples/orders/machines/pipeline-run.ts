@@ -31,6 +31,8 @@ export interface Ended {
   /** What was done in the world, by idempotency key. */
   readonly effects: readonly string[]
   readonly commits: number
+  /** The number of commits before each move. */
+  readonly commitsBefore: readonly number[]
   readonly died: boolean
 }
 
@@ -39,7 +41,7 @@ export interface Driven {
   readonly engine: EmbeddedRuntime
   readonly clock: VirtualClock
   /** Told before each move. */
-  readonly crashBefore?: (move: number) => Promise<void>
+  readonly beforeMove?: (move: number) => Promise<void>
 }
 
 const retryMs = 5_000
@@ -49,12 +51,16 @@ const turnsMax = 2_000
 export async function runPath(path: Path, world: PipelineWorld, death?: Death): Promise<Ended> {
   const mortal = new Mortal(world, death)
   try {
-    await drive(path, 'o-1', world, mortal, mortal)
+    const commitsBefore: number[] = []
+    const { engine, clock } = mortal
+    const beforeMove = async () => void commitsBefore.push(mortal.commits)
+    await drive(path, 'o-1', world, { engine, clock, beforeMove }, mortal)
     const { output } = look(mortal.engine, addressOf('order', 'o-1'))!
     return {
       output: output as OrderOutput,
       effects: [...world.effects].sort(),
       commits: mortal.commits,
+      commitsBefore,
       died: mortal.hasDied,
     }
   } finally {
@@ -70,14 +76,14 @@ export async function drive(
   path: Path,
   key: string,
   world: PipelineWorld,
-  { engine, clock, crashBefore }: Driven,
+  { engine, clock, beforeMove }: Driven,
   mortal?: Mortal,
 ): Promise<void> {
   const address = addressOf('order', key)
   world.isSplit = path.kind === 'split'
   const birth = clock.now()
   for (const [index, move] of path.moves.entries()) {
-    await crashBefore?.(index)
+    await beforeMove?.(index)
     const until = clock.now() + (move.cause.kind === 'wait' ? move.cause.ms : 0)
     await perform(move, `${key}:${index}`, address, birth, world, { engine, clock }, mortal)
     await reach(path, index, address, until, { engine, clock })
