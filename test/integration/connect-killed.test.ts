@@ -10,6 +10,7 @@ import { test } from 'node:test'
 import { connect } from '../../runtime/index.js'
 import { ChildProgram } from '../support/child-program.js'
 import { counter } from '../support/control-child.js'
+import { isSoak } from '../support/effort.js'
 import { historyOf } from '../support/engine-world.js'
 import { PATIENCE_MS, patient } from '../support/patience.js'
 
@@ -81,7 +82,7 @@ test(`a client lives through ${KILLS} kills of its runtime`, async () => {
   }
 })
 
-for (const round of [1, 2, 3])
+for (const round of isSoak ? [1, 2, 3] : [2])
   test(`asks by the hundred to one actor are applied once over a kill, ${round}`, async () => {
     const path = mkdtempSync(join(tmpdir(), 'perdure-crowd-'))
     let child = await start(path)

@@ -27,9 +27,9 @@ import { patient } from '../support/patience.js'
 
 const PROGRAM = new URL('../support/order-program.js', import.meta.url)
 /** More for those who ask for them: PERDURE_GATEWAY_ORDERS=1000. */
-const ORDERS = Number(process.env.PERDURE_GATEWAY_ORDERS ?? (isSoak ? 400 : 250))
-const KILLS = 6
-const AT_ONCE = 100
+const ORDERS = Number(process.env.PERDURE_GATEWAY_ORDERS ?? (isSoak ? 400 : 150))
+const KILLS = isSoak ? 6 : 3
+const AT_ONCE = isSoak ? 100 : 75
 /** On a busy machine answers come late, so that more of them are asked for again: an order may take minutes. */
 const PATIENCE_MS = 480_000
 const definition = orderV1(noServices)

@@ -67,14 +67,18 @@ describe('made-up orders', () => {
 })
 
 describe('the real orders', { skip: !existsSync(realOrders) && `no ${realOrders}` }, () => {
-  it(`end as the shop says, the same with ${realKills} kills as with none`, async () => {
-    const calm = await demo({ input: realOrders })
-    assert.ok(isFaultless(calm))
-    assert.deepEqual([calm.orders, calm.commands, calm.agreement?.agreeing], [2_000, 9_389, 2_000])
-    const killed = await demo({ input: realOrders, kills: realKills })
-    assert.ok(isFaultless(killed))
-    assert.deepEqual([killed.kills, killed.agreement?.agreeing], [realKills, 2_000])
-    assert.equal(killed.journal.digest, calm.journal.digest)
+  it(`end as the shop says, with ${realKills} kills${isSoak ? ' as with none' : ''}`, async () => {
+    const digests = new Set<string>()
+    for (const kills of isSoak ? [0, realKills] : [realKills]) {
+      const run = await demo({ input: realOrders, kills })
+      assert.ok(isFaultless(run))
+      assert.deepEqual(
+        [run.kills, run.orders, run.commands, run.agreement?.agreeing],
+        [kills, 2_000, 9_389, 2_000],
+      )
+      digests.add(run.journal.digest)
+    }
+    assert.equal(digests.size, 1)
   })
 })
 

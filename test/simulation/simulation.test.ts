@@ -15,10 +15,10 @@ import type { SimulationResult } from './simulation.js'
  * the rare events, so it is usually the last. `npm run soak` runs thousands.
  */
 const FIRST_ROUND = {
-  embedded: [...seedRange(1, 10), 25, 49, 51, 70, 72],
-  cluster: [...seedRange(1, 10), 17, 23, 26, 47, 49, 70],
+  embedded: [1, 2, 7, 9, 25, 49, 51, 70, 72],
+  cluster: [1, 2, 17, 23, 26, 47, 49, 70],
 }
-const LATER_ROUNDS = seedRange(0, 12).map(round => seedRange(11 + 20 * round, 20))
+const LATER_ROUNDS = seedRange(0, 12).map(round => seedRange(3 + 20 * round, 20))
 /** A run has stalled if it takes this many times the tasks that its seed takes without sabotage. */
 const STALLED_FACTOR = 2
 const KINDS = ['embedded', 'cluster'] as const

@@ -104,6 +104,19 @@ function settled(member: ClusterMember): true | undefined {
     : undefined
 }
 
+async function assertTraceContinued(): Promise<void> {
+  const traced = () => exporter.getFinishedSpans().filter(span => span.spanContext().traceId === TRACE)
+  const names = () => traced().map(span => span.name)
+  // The ledger may apply BOOK after the order is packed.
+  for (const name of ['apply order/$recover', 'run order/charge', 'apply order/$result', 'apply ledger/BOOK'])
+    await until(
+      () => names().includes(name) || undefined,
+      () => `no ${name} in ${names().join(', ')}`,
+    )
+  const run = traced().find(span => span.name === 'run order/charge')
+  assert.equal(run?.attributes['perdure.attempt'], 2)
+}
+
 test('a trace begun outside goes on over a failover; metrics count what came of it', async t => {
   const hanging = await hangingMember(t, 'failover')
   const member = await observedMember(t, 'failover')
@@ -139,16 +152,7 @@ test('a trace begun outside goes on over a failover; metrics count what came of 
 
   await member.actor(order, key!).waitFor(snapshot => snapshot.matches('packed'), { timeoutMs: PATIENCE_MS })
   await until(() => (member.owned.length === SHARDS ? true : undefined))
-  const traced = () => exporter.getFinishedSpans().filter(span => span.spanContext().traceId === TRACE)
-  const names = () => traced().map(span => span.name)
-  // The ledger may apply BOOK after the order is packed.
-  for (const name of ['apply order/$recover', 'run order/charge', 'apply order/$result', 'apply ledger/BOOK'])
-    await until(
-      () => names().includes(name) || undefined,
-      () => `no ${name} in ${names().join(', ')}`,
-    )
-  const run = traced().find(span => span.name === 'run order/charge')
-  assert.equal(run?.attributes['perdure.attempt'], 2)
+  await assertTraceContinued()
 
   // An inbox may still hold messages, and a lease renewal may be late.
   const now = await scrapedWhen(

@@ -16,6 +16,7 @@ import type { ShardRecord } from '../../../cluster/members/shard-table.js'
 import { connect, defineActor } from '../../../runtime/index.js'
 import { startNatsCluster } from '../../../runtime/testing/nats-server/start-cluster.js'
 import { CounterLoad, counterMembers } from '../../support/counter-load.js'
+import { isSoak } from '../../support/effort.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { connectionTo, jetstreamOf, serverFor } from '../../support/nats/nats-world.js'
 import { PATIENCE_MS, patient, Span } from '../../support/patience.js'
@@ -23,11 +24,11 @@ import { until } from '../../support/until.js'
 
 const SERVERS = Number(process.env.PERDURE_TAKEOVER_SERVERS ?? 1)
 const PAUSE_MS_MAX = Number(process.env.PERDURE_TAKEOVER_MS_MAX ?? 4 * limits.leaseMs)
-const KILLS = Number(process.env.PERDURE_TAKEOVER_KILLS ?? 3)
+const KILLS = Number(process.env.PERDURE_TAKEOVER_KILLS ?? (isSoak ? 3 : 1))
 const SHARDS = 24
 const COUNTERS = 96
 /** The rarer, the longer before the kill the last commit of a shard is. */
-const ASK_EVERY_MS = Number(process.env.PERDURE_TAKEOVER_EVERY_MS ?? 50)
+const ASK_EVERY_MS = Number(process.env.PERDURE_TAKEOVER_EVERY_MS ?? (isSoak ? 16 : 50))
 const CALM_MS = 2_000
 const NAME = 'takers'
 const MEMBERS = ['a', 'b', 'c']
