@@ -1,6 +1,6 @@
 /**
- * The clients: they give each order, and again with the same id when they heard nothing; now and then they
- * repeat one that was answered, or use its id for something else. Each remembers what it was answered.
+ * Simulated clients. They send each order, and retry with the same id if no answer arrives. Sometimes they repeat an
+ * answered order, or reuse its id for another event. All answers are recorded.
  */
 import type { AnyActorLogic } from 'xstate'
 import { PerdureError } from '../../actors/errors.js'
@@ -11,7 +11,7 @@ import type { Plan } from './plan.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
 
-/** What a client learned of one giving of an order. */
+/** The answer to one submission of an order. */
 export interface Answer {
   readonly sentStep: number
   readonly step: number
@@ -19,7 +19,7 @@ export interface Answer {
   readonly position: number
   readonly duplicate: boolean
   readonly created?: boolean
-  /** The state after it, when asked for. */
+  /** The state after the command, if the client asked for it. */
   readonly seen?: Seen
 }
 
@@ -34,9 +34,9 @@ export interface Given {
   readonly order: Order
   readonly address: string
   readonly answers: Answer[]
-  /** The code it was refused with, for good. */
+  /** The error code of its final refusal. */
   refused?: string
-  /** Nobody will give it again. */
+  /** The client has given up and will not retry. */
   abandoned: boolean
   /** Other payloads that were tried under its id. */
   conflicts: number
@@ -53,21 +53,21 @@ export interface ClientDeps {
   readonly random: Random
   readonly definitions: Definitions
   process(): ClientProcess | undefined
-  /** An answer came: whatever it says must be durable. */
+  /** Called for each answer. The entry that it refers to must be durable. */
   answered(given: Given, answer: Answer): void
   trace(what: string): void
   fail(what: string): void
 }
 
-/** What may be tried again with the same id. */
+/** Error codes after which a client retries with the same id. */
 export const AGAIN: ReadonlySet<string> = new Set(['Unavailable', 'Overloaded', 'Timeout', 'JournalFull'])
-/** What an order may be refused with, by what it is. */
+/** Error codes that refuse an order permanently. */
 export const REFUSALS: ReadonlySet<string> = new Set(['NotFound', 'NotHandled', 'StepFailed'])
 
 export class Clients {
   readonly given: Given[]
   readonly #deps: ClientDeps
-  /** From now on nothing is abandoned or repeated. */
+  /** Once true, clients no longer abandon orders or repeat answered ones. */
   patient = false
 
   constructor(deps: ClientDeps, plan: Plan) {
@@ -85,7 +85,7 @@ export class Clients {
     }
   }
 
-  /** Orders nobody has an end of yet. */
+  /** Orders that are not yet answered, refused or abandoned. */
   get open(): readonly Given[] {
     return this.given.filter(one => one.answers.length === 0 && one.refused === undefined && !one.abandoned)
   }
@@ -109,7 +109,7 @@ export class Clients {
     const sentStep = scheduler.steps
     trace(`client: ${one.order.id} to ${one.address} ${JSON.stringify(one.order.wish)}`)
     let isGivenUp = false
-    // Who hears nothing for long asks again: a process that died never answers.
+    // Retry after a timeout: a process that died never answers.
     const stopWaiting = scheduler.schedule(this.#deps.random.between(500, 8_000), () => {
       isGivenUp = true
       this.#later(one)
@@ -147,7 +147,7 @@ export class Clients {
     else one.refused = error.code
   }
 
-  /** The same id for something else, or an event that nobody may send. */
+  /** Reuses the order's id for another event, or sends a reserved event type. Both must be refused. */
   #misuse(one: Given): void {
     const { definitions, random, fail, trace } = this.#deps
     const process = this.#deps.process()
@@ -172,7 +172,7 @@ type Result = Pick<Answer, 'position' | 'duplicate' | 'created' | 'seen'>
 
 async function give(runtime: Runtime, definitions: Definitions, order: Order): Promise<Result> {
   const { id, wish, asks } = order
-  // One order has many types; the wish says which, and the definitions fit it.
+  // The actor's type varies by order, so the handle is untyped; `wish.to` selects the matching definition.
   const handle = handleOf(runtime, definitions, order) as ActorHandle<AnyActorLogic, unknown>
   if ('start' in wish) {
     const started = await handle.start(wish.start as never, { id })

@@ -1,4 +1,4 @@
-/** All that lives in a simulation. */
+/** The definitions of all actors in a simulation. */
 
 import { accountDefinition } from './machines/account.js'
 import { counterDefinition } from './machines/counter.js'

@@ -1,6 +1,6 @@
 /**
- * What a journal is kept on, and what a crash leaves of it. A disk keeps what was synced; of what was written
- * and not yet synced it keeps any part from the beginning.
+ * Simulated storage for a journal. A crash keeps all synced data, and a random prefix of the data that was not yet
+ * synced.
  */
 import {
   copyFileSync,
@@ -21,19 +21,19 @@ import { instead } from './instead.js'
 import type { Random } from './random.js'
 
 export interface Disk {
-  /** Opens the journal as the disk has it. */
+  /** Opens the journal from the disk's current contents. */
   open(): Journal
   /** Runs a write, and crashes in the middle of it. */
   tear(write: () => Promise<void>): Promise<void>
-  /** Runs a write that nobody waits to be synced. */
+  /** Runs a write that is not followed by a sync. */
   unsynced(write: () => void): void
-  /** Said once a write is known to be synced, and all before it. */
+  /** Marks all writes so far as synced. */
   synced(): void
   crash(): void
   remove(): void
 }
 
-/** Whole commits or none. */
+/** A disk in memory: a crash keeps or loses a commit as a whole. */
 export class MemoryDisk implements Disk {
   readonly #random: Random
   readonly #journal = new MemoryJournal()
@@ -67,7 +67,7 @@ export class MemoryDisk implements Disk {
   remove(): void {}
 }
 
-/** Bytes that the write-ahead log surely has, and the high-water files that may be found with it. */
+/** The synced length of the write-ahead log, and the versions of the high-water file that a crash may leave with it. */
 interface Safe {
   readonly walBytes: number
   readonly marks: readonly Buffer[]
@@ -79,12 +79,12 @@ const HOLDER = 'holder.json'
 export interface FileDiskOptions {
   readonly random: Random
   readonly limits: Limits
-  /** It may lose what it said was synced. */
+  /** Whether a crash may also lose synced data. */
   readonly lies: boolean
   onDamage(what: string): void
 }
 
-/** Real files. A crash copies them as they are, cuts what was not synced, and begins a new directory. */
+/** A disk of real files. A crash copies them to a new directory and cuts off part of the unsynced data. */
 export class FileDisk implements Disk {
   readonly #options: FileDiskOptions
   readonly #random: Random
@@ -147,7 +147,7 @@ export class FileDisk implements Disk {
       }
     }
     writeFileSync(join(this.path, 'high-water'), this.#torn(this.#random.pick(marks), marks.at(-1)!))
-    // Written and never synced: most often it is there, and tells the next process that this one was killed.
+    // The holder file is never synced. It usually survives, and shows the next process that this one was killed.
     if (this.#random.chance(0.9)) copyFileSync(join(from, HOLDER), join(this.path, HOLDER))
     this.#journal?.close()
     rmSync(from, { recursive: true, force: true })
@@ -163,7 +163,7 @@ export class FileDisk implements Disk {
     this.#safe ??= { walBytes: walSize(this.path), marks: [...this.#marks, this.#mark()] }
   }
 
-  /** The end of the log never came, or came without a piece in the middle. */
+  /** Truncates the write-ahead log, or zeroes a piece of its unsynced part. */
   #lose(left: number, bytes: number): void {
     if (this.#random.chance(0.7)) return tearWal(this.path, left)
     const file = join(this.path, 'journal.db-wal')
@@ -180,7 +180,7 @@ export class FileDisk implements Disk {
     return readFileSync(join(path, 'high-water'))
   }
 
-  /** A mark of which only the first bytes were written over an older one. */
+  /** Returns the older mark, or a torn write: the first bytes of the newer mark over the older one. */
   #torn(older: Buffer, newer: Buffer): Buffer {
     if (older.length !== newer.length || this.#random.chance(0.5)) return older
     const at = this.#random.between(0, older.length)

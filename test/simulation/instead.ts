@@ -1,4 +1,4 @@
-/** A journal that is another one, but for a few things that it does in its own way. */
+/** Wraps a journal, overriding the members given in `own`. */
 import type { Journal } from '../../actors/journal.js'
 
 export function instead(journal: Journal, own: Partial<Journal>): Journal {

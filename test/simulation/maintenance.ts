@@ -81,7 +81,7 @@ export class Maintenance {
           api.tell({ address: SCHEDULE, id, event, start }),
         ),
       )
-    // Just after a tick, so that a trigger may come while that is being started.
+    // Just after a tick, so that a trigger may arrive while the tick's actor is being started.
     for (const tickMs of [0, 2_000, 4_000]) tell(tickMs + random.between(1, 25), { type: 'TRIGGER' })
     tell(7_000, { type: 'PAUSE', reason: 'enough' })
   }

@@ -1,14 +1,14 @@
 /**
- * The person on call: now and then takes a dead letter and redrives or drops it. One that was settled is gone
- * for good, also after a crash; one that was refused, or whose order was lost with its process, is still there.
- * Now and then quarantines an actor, and releases it again: at the latest when nothing more is ordered.
+ * A simulated operator, who redrives or drops random dead letters. A settled letter must stay gone, also after a crash;
+ * a letter remains if the request was refused or lost in a crash. The operator also quarantines random actors, and
+ * releases them at the latest when the run winds down.
  */
 import { LetterNotFoundError, PerdureError } from '../../actors/errors.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
 
-/** What an operator sees of a shard, and orders. */
+/** The parts of a runtime that an operator uses. */
 export type Operated = Pick<EmbeddedRuntime, 'shard' | 'api' | 'service'>
 
 export interface OperatorDeps {
@@ -20,9 +20,9 @@ export interface OperatorDeps {
   fail(what: string): void
 }
 
-/** Letters at once on the desk. */
+/** The most dead letters or actors in one listing. */
 const DESK_MAX = 100
-/** How often it looks at the least when it leaves, 200 ms apart: what was ordered last may be applied yet. */
+/** The least number of checks for quarantined actors at the end, 200 ms apart: a last quarantine may still be in flight. */
 const LAST_LOOKS = 10
 
 export class Operator {
@@ -38,7 +38,7 @@ export class Operator {
       deps.scheduler.schedule(deps.random.between(0, untilMs), () => this.#quarantine())
   }
 
-  /** Nothing more is ordered, but that nobody is left in quarantine. */
+  /** Stops operating, and releases all quarantined actors. */
   leave(): void {
     this.#isOff = true
     this.#releaseAll(LAST_LOOKS)
@@ -55,7 +55,7 @@ export class Operator {
     scheduler.schedule(random.between(0, 3_000), () => this.#release(address))
   }
 
-  /** Until it is told that it has: who waits for an actor that rests waits for a person. */
+  /** Retries until the release is confirmed: otherwise actors that wait for this one would wait forever. */
   #release(address: string): void {
     const { scheduler } = this.#deps
     const runtime = this.#deps.process()?.runtime
@@ -96,7 +96,7 @@ export class Operator {
     const letters = runtime.shard.journal.deadLetters(undefined, DESK_MAX)
     for (const { id } of letters)
       if (this.#settled.has(id)) fail(`letter ${id} was settled, and is there again`)
-    // One that kills its process would do it again, and what the door refused it would let in.
+    // Redriving the poison command would kill the process again, and redriving an invalid one would bypass validation.
     const harmless = letters.filter(({ command }) => !/^(poison|broken)/.test(command.commandId))
     if (harmless.length === 0) return
     const { id, command } = random.pick(harmless)

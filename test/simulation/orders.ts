@@ -1,6 +1,6 @@
 /**
- * What the clients of a simulation want: orders to actors, each with an id of its own, some of them bad. Plain
- * data; how an order is given, and given again, is the clients' business.
+ * Generates the orders (commands to actors) of the simulated clients, each with its own id, some meant to fail. They
+ * are plain data: the clients send and retry them.
  */
 import type { AccountEvent } from './machines/account.js'
 import type { CounterEvent } from './machines/counter.js'
@@ -28,16 +28,16 @@ export interface Order {
   readonly id: string
   readonly key: string
   readonly wish: Wish
-  /** Whether the client wants to see the state after it. */
+  /** Whether the client asks for the state after the command. */
   readonly asks: boolean
 }
 
 export const ACCOUNTS = ['a', 'b', 'c'] as const
 export const BALANCE = 100
-/** Never started. */
+/** The key of an account that is never started. */
 const GHOST = 'ghost'
 
-/** Orders in the order in which they are first given; the accounts are opened first. */
+/** Generates the orders of a run, beginning with those that open the accounts. */
 export function ordersFor(random: Random, count: number, poisonous: boolean): Order[] {
   const opened = ACCOUNTS.map(
     (key): Order => ({

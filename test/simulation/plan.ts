@@ -1,6 +1,6 @@
 /**
- * What one seed decides before anything runs: the bounds of the runtime, what it is kept on, how often it
- * dies and how.
+ * The parameters that a seed fixes before a run: the runtime's limits, the kind of disk, and the kinds and rates of
+ * crashes.
  */
 import { limits as defaults, type Limits } from '../../actors/limits.js'
 import type { Random } from './random.js'
@@ -12,23 +12,23 @@ export interface Plan {
   readonly snapshotEvery: number
   /** Whether there are commands whose step kills the process. */
   readonly poisonous: boolean
-  /** Orders of the clients. */
+  /** The number of client orders. */
   readonly orders: number
-  /** When the last of them is first given, in milliseconds from the start. */
+  /** The period in which clients first send their orders, in milliseconds from the start. */
   readonly busyMs: number
   readonly crashesMax: number
   readonly writeFaults: Readonly<Partial<Record<WriteFault, number>>>
   readonly settleFaults: Readonly<Partial<Record<SettleFault, number>>>
-  /** How likely the process dies at any task, and right after it began an attempt or let out a commit. */
+  /** The probability that the process dies after a task, after an attempt began, and after a commit was dispatched. */
   readonly deathAtTask: number
   readonly deathAtAttempt: number
   readonly deathAtCommit: number
-  /** How likely a task of the process stops it in order, to be started again. */
+  /** The probability of a graceful stop and restart after a task. */
   readonly stopAtTask: number
 }
 
 export function planFor(random: Random): Plan {
-  // Where a command kills, nothing else does: or what was stepped when the disk failed would be taken for poison.
+  // With a poison command no other crash is injected: it would make an innocent command look like poison.
   const poisonous = random.chance(0.1)
   return {
     limits: { ...limitsFor(random), poisonAttemptsMax: poisonous ? random.between(2, 3) : 1_000 },

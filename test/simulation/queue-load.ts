@@ -71,7 +71,7 @@ export class QueueLoad {
   readonly #mailings: Address[] = []
   readonly #processes: { alive: boolean }[] = []
   readonly #leases = new Set<string>()
-  /** Until all mailings have ended. */
+  /** The owner of the tasks that start workers. Alive until all mailings have ended. */
   readonly #load = { alive: true }
 
   constructor(deps: QueueLoadDeps) {

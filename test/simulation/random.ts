@@ -1,6 +1,6 @@
 /**
- * Chance that a seed decides: the same seed, the same choices. Streams drawn from one seed do not disturb each
- * other, so that a client more or less leaves the faults where they were.
+ * A seeded random number generator. The named streams of one seed are independent, so that adding a client does not
+ * change the faults.
  */
 
 export class Random {
@@ -34,7 +34,7 @@ export class Random {
     return items[this.between(0, items.length - 1)]!
   }
 
-  /** One of the names, each as likely as its weight says. */
+  /** Picks a name with a probability in proportion to its weight. */
   weighted<Name extends string>(weights: Readonly<Partial<Record<Name, number>>>): Name {
     const entries = Object.entries(weights) as [Name, number][]
     let left = this.next() * entries.reduce((sum, [, weight]) => sum + weight, 0)

@@ -1,9 +1,9 @@
 /**
- * Simulates retention, `keep`, erasure and compaction on real files, among crashes and torn writes. The model is a journal in memory that
- * gets every durable commit.
+ * Simulates retention, `keep`, erasure and compaction on real files, with crashes and torn writes. The model is an
+ * in-memory journal that gets every durable commit.
  *
- * Checks: a commit removes only what may go; every recovery equals the model and verifies; no file has a byte of an erased actor; in the end
- * all that should be gone is gone.
+ * Checks: a commit removes only data that may be removed; every recovery equals the model and verifies; no file has a
+ * byte of an erased actor; at the end all expired data is gone.
  */
 import assert from 'node:assert/strict'
 import type { Commit } from '../../actors/commit.js'
@@ -44,7 +44,7 @@ class RemovalSimulation {
   readonly #model = new MemoryJournal()
   /** Addresses whose erasure this process was asked for. */
   readonly #erasing = new Set<string>()
-  /** By key, how often an erasure was requested: it is part of every text, to tell the texts before one from those after. */
+  /** The number of erasure requests for each key. Every text includes it, to distinguish texts from before and after an erasure. */
   readonly #erasures = new Map<string, number>()
   #process = { alive: false }
   #runtime: EmbeddedRuntime | undefined
@@ -150,7 +150,7 @@ class RemovalSimulation {
       settleFault: () => (this.#mayDie ? random.weighted(this.#plan.settleFaults) : 'none'),
       die: (why, isDone) => this.#die(why, isDone),
     })
-    // The read position tells after a crash whether a commit without entries is there.
+    // After a crash, the read position shows whether a commit without entries was stored.
     const append = (commit: Commit) =>
       journal.append({ ...commit, taken: [{ inbox: 'sends', sequence: ++this.#ids, hash: '' }] })
     this.#process = process

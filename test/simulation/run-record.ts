@@ -1,4 +1,4 @@
-/** What is noted of one simulated run: what happened, how often, and what went wrong first. */
+/** The record of one simulated run: its trace, its event counts and its first failure. */
 import { createHash } from 'node:crypto'
 import type { Scheduler } from './scheduler.js'
 
@@ -17,12 +17,11 @@ export class RunRecord {
     this.#onTrace = onTrace
   }
 
-  /** What went wrong first. */
   get failure(): string | undefined {
     return this.#failure
   }
 
-  /** Of all that was traced, once it is over: the same run has the same. */
+  /** The hash of the whole trace, equal for identical runs. Call it once, at the end. */
   digest(): string {
     return this.#hash.digest('hex')
   }
@@ -43,7 +42,7 @@ export class RunRecord {
   }
 }
 
-/** What is logged beside a message, for the trace. Where an error was thrown depends on who called the simulation. */
+/** Formats the fields of a log message for the trace. Omits stack traces, which depend on the simulation's caller. */
 export function factsText(facts: object): string {
   return JSON.stringify(facts, (key, value) => (key === 'stack' ? undefined : value))
 }

@@ -1,7 +1,8 @@
 /**
- * The simulation as a program: `--seed 123` shows one run step by step; `--seeds 1000 --from 1` runs many, on
- * two processes, and says how to see each that failed. `--cluster` simulates members on streams instead of one runtime on
- * a disk, `--removal` retention, pruning, erasure and compaction. `--sabotage <name>` breaks a promise on purpose.
+ * The simulation's command line. `--seed 123` prints one run step by step. `--seeds 1000 --from 1` runs many seeds in
+ * two processes and prints a replay command for each failure. `--cluster` simulates a cluster instead of an embedded
+ * runtime; `--removal` simulates retention, pruning, erasure and compaction. `--sabotage <name>` injects a bug on
+ * purpose.
  */
 import { parseArgs } from 'node:util'
 import { simulations } from './kinds.js'

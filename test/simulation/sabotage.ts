@@ -1,6 +1,6 @@
 /**
- * Ways to break the runtime's promises from outside of it, each as a journal that does not do what it says.
- * A simulation that does not notice one of them is blind.
+ * Deliberate bugs that break the runtime's guarantees from outside, mostly through a faulty journal. The simulation
+ * must detect each of them.
  */
 import type { Commit, InboxPosition } from '../../actors/commit.js'
 import type { Journal } from '../../actors/journal.js'
@@ -10,17 +10,17 @@ import type { Kind } from './kinds.js'
 
 export interface Sabotage {
   readonly name: string
-  /** Where it shows: a place in a stream is nothing to a runtime on a disk. Absent: there. */
+  /** The simulation that can detect it; 'embedded' by default. Stream positions matter only in a cluster. */
   readonly in?: Kind
-  /** A seed that has noticed it. It is tried first, to save time. */
+  /** A seed that is known to detect it. It is tried first, to save time. */
   readonly likelySeed?: number
   /** Whether it keeps a run from ending. */
   readonly stalls?: boolean
-  /** Puts itself between the runtime and its journal. */
+  /** Wraps the runtime's journal. */
   journal?(journal: Journal): Journal
-  /** What a member's commits are changed to on their way to the log of a cluster; for each shard a process owns anew. */
+  /** Returns a function that alters commits before they reach the cluster's log. Called once for each process and shard. */
   committing?(): (commit: Commit) => Commit
-  /** The disk loses what it said was synced. */
+  /** The disk loses synced data in a crash. */
   readonly diskLies?: boolean
   /** A workflow's steps depend on a variable outside its body. */
   readonly impureBody?: boolean

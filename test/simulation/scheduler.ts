@@ -1,13 +1,13 @@
 /**
- * Time and order in a simulation. All that happens is a task here; of those due at the same instant chance
- * says which goes first. A task ends when everything it promised is done.
+ * Virtual time for a simulation. Everything runs as a task of this scheduler; tasks that are due at the same instant
+ * run in random order. A task includes the promise callbacks that it triggers.
  *
- * Invariant: nothing runs but by `step`, so the order of events is the seed's and not the machine's.
+ * Invariant: tasks run only through `step`, so the order of events depends on the seed and not on the machine.
  */
 import type { Clock } from '../../actors/clock.js'
 import type { Random } from './random.js'
 
-/** Whose task it is: one that is not alive has none. */
+/** The owner of a task. Tasks of a dead owner are dropped. */
 export interface Owner {
   readonly alive: boolean
 }
@@ -34,12 +34,12 @@ export class Scheduler {
     return this.#now
   }
 
-  /** Tasks run so far: a finer clock than time. */
+  /** The number of tasks run so far. It orders events that have the same time. */
   get steps(): number {
     return this.#steps
   }
 
-  /** The answer cancels it. */
+  /** Returns a function that cancels the task. */
   schedule(delayMs: number, run: () => void, owner?: Owner): () => void {
     const task = { at: this.#now + Math.ceil(Math.max(0, delayMs)), tie: this.#random.next(), run, owner }
     this.#tasks.add(task)
@@ -48,7 +48,7 @@ export class Scheduler {
     }
   }
 
-  /** Runs the next task and all that it promised; false when there is none. */
+  /** Runs the next task and the promise callbacks that it triggers. Returns false if there is no task. */
   async step(): Promise<boolean> {
     const next = this.#next()
     if (next === undefined) return false
@@ -56,7 +56,7 @@ export class Scheduler {
     this.#now = Math.max(this.#now, next.at)
     this.#steps++
     next.run()
-    // Every promise that can go on does so before this one: nothing else waits for the machine.
+    // Drains the microtask queue. Nothing else in a simulation waits for the real event loop.
     await new Promise<void>(resolve => setImmediate(resolve))
     return true
   }
@@ -72,7 +72,7 @@ export class Scheduler {
   }
 }
 
-/** The clock of one process: a little late at times, never early, and set wrong by `offsetMs`. */
+/** The clock of one process: its timers are sometimes late and never early, and its time is off by `offsetMs`. */
 export class ProcessClock implements Clock {
   readonly #scheduler: Scheduler
   readonly #random: Random

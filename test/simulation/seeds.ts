@@ -1,4 +1,4 @@
-/** Many runs, shared among a few processes of this program; what each found is added up. */
+/** Runs many seeds in a few child processes and sums up their results. */
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { Kind } from './kinds.js'
@@ -16,7 +16,7 @@ export interface Summary {
 
 const WORKER = new URL('./worker.js', import.meta.url)
 
-/** How to see a run again, step by step. */
+/** The shell command that replays a seed step by step. */
 export function replayCommand(seed: number, kind: Kind = 'embedded'): string {
   const form = kind === 'embedded' ? '' : ` --${kind}`
   return `node ${fileURLToPath(new URL('./run.js', import.meta.url))} --seed ${seed}${form}`

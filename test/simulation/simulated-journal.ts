@@ -1,8 +1,8 @@
 /**
- * The journal as one process has it: a real one, whose writes take time and at which the process may die:
- * before a commit is written, while it is, when it is and nobody knows yet, while it is settled.
+ * Wraps a real journal for one process. Writes take time, and the process may die before or during a write, before the
+ * write is acknowledged, or while commits are materialized.
  *
- * Invariant: what it resolves is on the disk, unless it was told to fail.
+ * Invariant: an append that resolves is on the disk, unless the disk is sabotaged.
  */
 import type { Commit } from '../../actors/commit.js'
 import { SetupError } from '../../actors/errors.js'
@@ -24,7 +24,7 @@ export interface JournalDeps {
   readonly truth: Pick<Truth, 'add' | 'perhaps'>
   writeFault(): WriteFault
   settleFault(): SettleFault
-  /** The process dies now; the disk has been left as it is found, when `isDone`. */
+  /** Kills the process. `isDone` means that the disk has already simulated the crash. */
   die(why: string, isDone?: boolean): void
   trace(what: string): void
 }
@@ -68,7 +68,7 @@ class SimulatedWrites {
     })
   }
 
-  /** Never ends when the process died of it. */
+  /** Never settles if the fault kills the process. */
   async #write(commit: Commit, fault: WriteFault): Promise<void> {
     const { disk, truth } = this.#deps
     if (fault === 'full') throw new SetupError('JournalFull', 'no room, says the simulation')

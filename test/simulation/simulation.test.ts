@@ -1,4 +1,4 @@
-/** The simulation itself: that it finds nothing, that it would, and that a seed is all it takes to see again. */
+/** Tests that the simulation finds no failure, that it detects injected bugs, and that a seed reproduces a run. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { suite, test } from 'node:test'
@@ -11,8 +11,8 @@ import { replayCommand, runSeeds, seedRange } from './seeds.js'
 import type { SimulationResult } from './simulation.js'
 
 /**
- * Seeds run in rounds until everything that can happen has happened. The first round has seeds that are known to reach
- * the rare events, so it is usually the last. `npm run soak` runs thousands.
+ * Seeds run in rounds until every expected event has occurred. The first round has seeds that are known to reach the
+ * rare events, so it is usually the last. `npm run soak` runs thousands.
  */
 const FIRST_ROUND = {
   embedded: [1, 2, 7, 9, 25, 49, 51, 70, 72],
@@ -22,17 +22,17 @@ const LATER_ROUNDS = seedRange(0, 12).map(round => seedRange(3 + 20 * round, 20)
 /** A run has stalled if it takes this many times the tasks that its seed takes without sabotage. */
 const STALLED_FACTOR = 2
 const KINDS = ['embedded', 'cluster'] as const
-/** Runs within which a broken promise must be noticed. */
+/** The number of seeds within which a sabotage must be detected. */
 const SEEDS_TO_NOTICE = 60
 
 suite('the simulation', () => {
-  // In a short run those that are seen twice stand for them.
+  // With short effort, the determinism test below stands in for these.
   for (const kind of isFull ? KINDS : [])
-    test(`random runs keep every promise: ${kind}`, async t => {
+    test(`random runs violate no guarantee: ${kind}`, async t => {
       let missing = [...EXPECTED[kind]]
       for (const seeds of [FIRST_ROUND[kind], ...LATER_ROUNDS]) {
         if (missing.length === 0) break
-        // One process: the other tests have the rest of the machine.
+        // One worker process, to leave CPU for the other tests.
         const summary = await runSeeds({ seeds, workers: 1, kind })
         const failures = summary.failures.map(
           ({ seed, failure }) => `${failure}\n  ${replayCommand(seed, kind)}`,
@@ -48,7 +48,7 @@ suite('the simulation', () => {
     })
 
   for (const kind of isFull ? KINDS : (['embedded'] as const))
-    test(`the same seed is the same run: ${kind}`, async () => {
+    test(`the same seed gives the same run: ${kind}`, async () => {
       const simulate = simulations[kind]
       const traces = new Set<string>()
       for (const seed of isFull ? [3, 4, 5] : [4]) {
@@ -73,7 +73,7 @@ suite('the simulation', () => {
       t.diagnostic(`seed ${found.seed}: ${found.failure?.split('\n')[0]}`)
     })
 
-  slowTest('one command shows a failing seed again', async () => {
+  slowTest('the command line reproduces a failing seed', async () => {
     const sabotage = sabotages[0]!
     const found = await firstFailure(seed => simulations.embedded({ seed, sabotage }))
     assert.ok(found?.failure !== undefined)

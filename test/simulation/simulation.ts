@@ -1,8 +1,8 @@
 /**
- * One run: a runtime on a disk, clients and a world around it, and deaths in between. When the clients are
- * done it is left to come to rest, and what is left is checked.
+ * One simulated run: an embedded runtime on a disk, with clients, an outside world and crashes. When the clients are
+ * done, the run continues until it is idle and is then checked.
  *
- * Invariant: the seed decides all of it; the trace of two runs of one seed is the same.
+ * Invariant: the seed determines everything; two runs of one seed have the same trace.
  */
 
 import { toErrorValue } from '../../actors/codec.js'
@@ -30,34 +30,34 @@ import { Watch } from './watch.js'
 import { World } from './world.js'
 
 const START_MS = Date.UTC(2026, 0, 1)
-/** Tasks after which a run that has not come to rest never will. */
+/** A run that is still not idle after this many tasks has stalled. */
 const STEPS_MAX = 60_000
 
-/** How late a timer may fire when nothing hinders it. */
+/** How late a timer may fire when no faults are injected. */
 const LATE_MS_MAX = 500
-/** How long it may take to make up for what was missed. */
+/** The time allowed for catching up on overdue timers, after a start or the end of faults. */
 const CATCH_UP_MS = 3_000
 
 export interface SimulationOptions {
   readonly seed: number
-  /** What is to be noticed. */
+  /** A deliberate bug that the run should detect. */
   readonly sabotage?: Sabotage
   /** A run that needs more tasks fails. */
   readonly stepsMax?: number
-  /** Told each step of the run. */
+  /** Called with each line of the trace. */
   readonly onTrace?: (line: string) => void
 }
 
 export interface SimulationResult {
   readonly seed: number
-  /** What was promised and not kept; undefined when all was. */
+  /** The first violated guarantee; undefined if there was none. */
   readonly failure: string | undefined
   readonly steps: number
   readonly entries: number
   readonly crashes: number
-  /** Hash of all that happened, in order. */
+  /** The hash of the trace. */
   readonly trace: string
-  /** What happened how often. */
+  /** How often each event occurred. */
   readonly counts: Readonly<Record<string, number>>
 }
 
@@ -86,12 +86,12 @@ class Simulation {
   readonly #watch: Watch
   readonly #record: RunRecord
   #process: Process | undefined
-  /** The process there is, starting and stopping ones too; `#process` only while it takes orders. */
+  /** The current process, also while it starts or stops. `#process` is set only while it accepts commands. */
   #living: { alive: boolean } | undefined
   #processes = 0
   #crashes = 0
   #isStormy = true
-  /** By the clock of the process: since when nothing has hindered it. */
+  /** The time, by the process's clock, from which timers must fire on time. */
   #calmSinceMs = Number.POSITIVE_INFINITY
   #noteCalm = () => {}
 
@@ -218,7 +218,7 @@ class Simulation {
     }
   }
 
-  /** No more faults: what was begun must end. */
+  /** Stops injecting faults, so that all work in progress must finish. */
   #calm(): void {
     this.#record.trace('calm')
     this.#isStormy = false
@@ -236,7 +236,7 @@ class Simulation {
     const { limits } = this.#plan
     const process = { alive: true, number: ++this.#processes }
     this.#living = process
-    // A clock set wrong does not make time run backwards for an actor.
+    // Clock skew must not make time run backwards for an actor.
     const offsetMs = this.#faults.chance(0.3) ? this.#faults.between(-3_000, 3_000) : 0
     const clock = new ProcessClock(this.#scheduler, this.#faults, process, offsetMs)
     this.#record.trace(`start ${process.number}${offsetMs === 0 ? '' : `, its clock ${offsetMs} ms wrong`}`)
@@ -316,7 +316,7 @@ class Simulation {
     this.#scheduler.schedule(downMs, () => this.#start())
   }
 
-  /** Stops in order, and starts again. */
+  /** Stops the runtime gracefully and restarts it. */
   #stop(): void {
     const process = this.#process!
     this.#process = undefined
@@ -368,7 +368,7 @@ class Simulation {
     checkMaintenance(evidence, acknowledged)
   }
 
-  /** What was found is there the next time too. */
+  /** Checks that the final state survives a crash. */
   #reopen(): void {
     if (this.#living !== undefined) this.#living.alive = false
     this.#disk.crash()

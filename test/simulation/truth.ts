@@ -1,7 +1,8 @@
 /**
- * What is durable, kept as plain maps beside the journal: what a recovery must find, what may have left.
+ * A model of the durable state, in plain maps beside the journal. It defines what a recovery must find and which
+ * effects may have left the process.
  *
- * Owns no opinion of what a commit should hold beyond its form; the checks of what it means are elsewhere.
+ * It checks only the structure of commits; checks/ examines their meaning.
  */
 import type { Address } from '../../actors/address.js'
 import { normalise } from '../../actors/codec.js'
@@ -21,16 +22,16 @@ export class Truth {
   readonly entries: JournalEntry[] = []
   readonly published: PublishedEvent[] = []
   readonly records = new Map<Address, ActorRecord>()
-  /** Attempts that were ever owed, by name; those whose beginning was recorded among them. */
+  /** By name, every attempt that a durable record ever called for, with the state of its task. */
   readonly owed = new Map<string, string>()
-  /** Not compared with the journal since they were committed. */
+  /** Actors whose records have not been compared with the journal since their last commit. */
   readonly #changed = new Set<Address>()
   readonly #last = new Map<Address, JournalEntry>()
   #pending: readonly Command[] = []
   #losses: readonly Loss[] = []
-  /** Letters that came, and letters that were settled. */
+  /** The number of dead letters that are not settled. */
   #letters = 0
-  /** All that ever came, by whom and what they are about. */
+  /** How often each command became a dead letter, by target and command id. */
   readonly buried = new Map<string, number>()
   #perhaps: Commit | undefined
   readonly #fail: (what: string) => void
@@ -38,7 +39,7 @@ export class Truth {
 
   constructor(deps: {
     fail(what: string): void
-    /** A timer fired, for good: when it was due, and when it did. */
+    /** Called when the firing of a timer is durable, with its due time and its actual time. */
     timerFired(dueAt: number, at: number, what: string): void
   }) {
     this.#fail = what => deps.fail(what)
@@ -53,7 +54,7 @@ export class Truth {
     return this.records.get(address)?.seq ?? 0
   }
 
-  /** A commit became durable. */
+  /** Records a commit that became durable. */
   add(given: Commit): void {
     const commit = normalise(given)
     if (commit.first !== this.position + 1)
@@ -78,7 +79,7 @@ export class Truth {
     this.#letters += commit.deadLetters.length - commit.settledLetters.length
   }
 
-  /** Of what a process that ended had begun, the attempt after is owed, and none else. */
+  /** Records the attempts that may start now. Each crash that lost a ready task raises its attempt number by one. */
   #owe({ address: actor, incarnation, invocations }: ActorRecord): void {
     for (const { id, epoch, position, tasks } of invocations) {
       const lost = this.#losses.filter(({ until, to }) => position <= until && actor <= to).length
@@ -105,14 +106,14 @@ export class Truth {
   }
 
   #fired({ address, at }: JournalEntry, number: number): void {
-    // One set in the same commit is in no record: it was due at once.
+    // A timer that was set in the same commit is in no record: it was due at once.
     const timer = this.records.get(address)?.timers.find(one => one.number === number)
     if (timer === undefined) return
     if (at < timer.dueAt) this.#fail(`${address}: timer ${number} fired ${timer.dueAt - at} ms early`)
     this.#onTimer(timer.dueAt, at, `timer ${number} of ${address}`)
   }
 
-  /** The process dies while this is written: a recovery finds it or not. */
+  /** Records a commit whose write a crash interrupts: a recovery may or may not find it. */
   perhaps(commit: Commit): void {
     this.#perhaps = normalise(commit)
   }
@@ -141,14 +142,14 @@ export class Truth {
       this.#fail(`a recovery found another ${address} than was committed`)
   }
 
-  /** The same over the whole journal. */
+  /** Like `recovered`, and also compares every commit and every record. */
   compare(journal: Journal): void {
     this.recovered(journal)
     this.#compareCommits(journal, 1)
     for (const address of this.records.keys()) this.#compareRecord(journal, address)
   }
 
-  /** A commit without entries shows by its pending commands, its losses, or its dead letters. */
+  /** Whether a commit was stored. If it has no entries, its pending commands, losses or dead letters show that. */
   #isThere(commit: Commit, journal: Journal): boolean {
     if (commit.entries.length > 0) return journal.position >= commit.first
     if (commit.deadLetters.length !== commit.settledLetters.length)
@@ -167,12 +168,12 @@ export class Truth {
   }
 }
 
-/** Without dead letters, which are taken out of their commit once one of them is settled. */
+/** Omits dead letters, which are removed from their commit once one of them is settled. */
 function commitDigest({ first, at, entries, published, settledLetters }: StoredCommit | Commit): string {
   return digest({ first, at, entries, published, settledLetters })
 }
 
-/** Whether bytes came back as a Buffer or an array is nothing to anybody. */
+/** Ignores whether the state's bytes are a Buffer or a Uint8Array. */
 function recordDigest(record: ActorRecord | undefined): string {
   return digest(record && { ...record, state: Buffer.from(record.state).toString('hex') })
 }

@@ -1,6 +1,6 @@
 /**
- * Watches the door while a simulation runs: nothing may leave that is not durable, and nothing twice that may
- * leave once.
+ * Checks the runtime's outputs while a simulation runs: nothing leaves the process before it is durable, and no
+ * at-most-once effect occurs twice.
  */
 import type { ActivityPolicy } from '../../actors/logic.js'
 import type { Runtime } from '../../runtime/client/types.js'
@@ -18,16 +18,16 @@ export interface WatchDeps {
 
 export class Watch {
   readonly #deps: WatchDeps
-  /** Attempts, each with the process that began it last. */
+  /** For each attempt, the process that last began it. */
   readonly #began = new Map<string, string>()
-  /** Processes that stopped in order: the next makes the same attempts again. */
+  /** Processes that stopped gracefully: the next process may repeat their attempts under the same numbers. */
   readonly #stopped = new Set<string>()
 
   constructor(deps: WatchDeps) {
     this.#deps = deps
   }
 
-  /** Listens to all that is published and to each step, for as long as the process lives. */
+  /** Subscribes to the counters' states and published events, for as long as the process is alive. */
   follow(process: Owner & { readonly runtime: Runtime }): void {
     const { truth, definitions, fail } = this.#deps
     for (const key of ['x', 'y', 'ends', 'poked-r', 'poked-s']) {
@@ -54,7 +54,7 @@ export class Watch {
     this.#stopped.add(process)
   }
 
-  /** An attempt of an activity begins. */
+  /** Checks an activity attempt as it begins. */
   began(process: string, name: string, attempt: number, { once, attempts }: ActivityPolicy): void {
     const { truth, trace, fail } = this.#deps
     trace(`begins ${name}`)

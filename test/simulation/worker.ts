@@ -1,4 +1,4 @@
-/** A process that runs its share of the seeds and sends each result to the one that began it. */
+/** A child process that runs its share of the seeds and sends each result to its parent. */
 import { once } from 'node:events'
 import { kindOf, simulations } from './kinds.js'
 

@@ -1,9 +1,9 @@
 /**
- * The outside world of a simulation: a payment gateway that honours idempotency keys, a printer that does
- * not, and whatever an actor did with a custom action. It goes on when the runtime dies: a request on its way
- * takes effect, and its answer finds nobody.
+ * The outside world of a simulation: a payment gateway that honours idempotency keys, a printer that does not, and a
+ * record of custom actions. It survives the runtime's crashes: a request in flight takes effect, and its answer is
+ * lost.
  *
- * Invariant: it knows nothing of the runtime but whether somebody is there to hear an answer.
+ * Invariant: it knows nothing of the runtime except whether the caller is alive to receive an answer.
  */
 import type { Address } from '../../actors/address.js'
 import { readAttemptToken } from '../../actors/attempt-token.js'
@@ -13,7 +13,7 @@ import type { ActorService } from '../../runtime/client/service.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
 
-/** What an activity was called with. */
+/** The arguments of an activity call. */
 export interface Request {
   readonly idempotencyKey: string
   readonly attempt: number
@@ -23,12 +23,12 @@ export interface Request {
   elsewhere(): Promise<never>
 }
 
-/** One effect on the world, for good. */
+/** A permanent effect on the world. */
 export interface Effect {
   readonly key: string
   readonly input: string
   readonly receipt: string
-  /** How often it was asked for. */
+  /** How often it was requested. */
   asked: number
 }
 
@@ -58,31 +58,31 @@ const MOODS: Readonly<Record<Behaviour, number>> = {
 export interface WorldDeps {
   readonly scheduler: Scheduler
   readonly random: Random
-  /** Ends the process that runs now. */
+  /** Kills the current process. */
   kill(): void
-  /** The process that runs now; undefined while there is none. */
+  /** The current process; undefined while there is none. */
   caller(): Owner | undefined
-  /** Who takes word of what is worked on elsewhere about an actor; undefined while nobody does. */
+  /** The service that takes heartbeats and results of external work for an actor; undefined while there is none. */
   door(actor: Address): ActorService | undefined
   count(what: string): void
   trace(what: string): void
   fail(what: string): void
 }
 
-/** What the world has done, whoever asked for it. */
+/** The record of all effects on the world, shared by all processes. */
 export class Books {
   /** By idempotency key. */
   readonly ledger = new Map<string, Effect>()
   readonly declined = new Set<string>()
   /** How often each page was printed, by idempotency key. */
   readonly printed = new Map<string, number>()
-  /** Custom actions run, by what they were about. */
+  /** How often each custom action ran, by counter key and event id. */
   readonly acted = new Map<string, number>()
-  /** From now on the world neither fails nor hangs. */
+  /** Once true, the world neither fails nor hangs. */
   kind = false
 }
 
-/** The world as one process meets it. */
+/** One process's view of the world. */
 export class World {
   readonly books: Books
   readonly #deps: WorldDeps
@@ -92,12 +92,12 @@ export class World {
     this.books = books
   }
 
-  /** Takes effect once a key, however often it is asked for. */
+  /** Takes effect once for each idempotency key, however often it is called. */
   charge(request: Request): Promise<{ key: string; receipt: string }> {
     return this.#answer(request, 'charge', () => this.#enter(request))
   }
 
-  /** Takes effect whenever it is asked for. */
+  /** Takes effect on every call. */
   print(request: Request): Promise<string> {
     return this.#answer(request, 'print', () => {
       const { idempotencyKey: key } = request
@@ -111,12 +111,12 @@ export class World {
     this.books.acted.set(about, (this.books.acted.get(about) ?? 0) + 1)
   }
 
-  /** What a step does that takes the whole process with it. */
+  /** Lets a step crash its process. */
   kill(): void {
     this.#deps.kill()
   }
 
-  /** Goes on whatever becomes of the process that handed it off, beats now and then, and says at last what came of it. */
+  /** Simulates external work, which survives the process that handed it off: sends a few heartbeats, then the result. */
   #workElsewhere(request: Request, effect: () => unknown): void {
     const { scheduler, random } = this.#deps
     const { token, idempotencyKey: details } = request
@@ -128,7 +128,7 @@ export class World {
         return
       }
       const output = effect()
-      // Word of it may never come.
+      // The result is sometimes lost.
       if (random.chance(0.8)) this.#say('done', token, service => completed(service, { token, output }), true)
     }
     scheduler.schedule(random.between(1, 120), goOn)
@@ -151,7 +151,7 @@ export class World {
       if (isToBeHeard) scheduler.schedule(random.between(50, 1_000), again)
       return
     }
-    // Who hears nothing for long says it again.
+    // Report the result again if no answer arrives.
     const stopWaiting = scheduler.schedule(4_000, again)
     trace(name)
     say(service).then(

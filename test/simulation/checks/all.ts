@@ -1,4 +1,4 @@
-/** Everything that must hold once a run has come to rest. */
+/** Runs all checks on a finished simulation. */
 import { verifyJournal } from '../../../runtime/engine/verify.js'
 import { pendingWorkAddresses } from '../../support/pending-work-pages.js'
 import { checkCounters } from './counters.js'
@@ -8,7 +8,7 @@ import { checkOrders } from './orders.js'
 import { checkFamilies, checkReminders } from './timers.js'
 import { checkResults, checkWork } from './work.js'
 
-/** What a command may become a dead letter for: nobody is there, or takes it, and no sender waits for that. */
+/** Error codes that a dead letter may have: the actor is missing or refuses the event, and no sender waits for the error. */
 const EXPECTED: ReadonlySet<string> = new Set(['NotFound', 'NotHandled', 'InvalidEvent'])
 
 export function checkAll(evidence: Evidence): void {
@@ -23,7 +23,7 @@ export function checkAll(evidence: Evidence): void {
   for (const shard of evidence.shards) checkFold(shard, evidence)
 }
 
-/** Nothing is owed any more, and nothing was given up that should not be. */
+/** No work, command or timer is pending, no dead letter is unexpected, and every listed actor was committed. */
 function checkRest({ journal, truth }: ShardEvidence, fail: Evidence['fail']): void {
   const all = Number.MAX_SAFE_INTEGER
   const pendingWork = pendingWorkAddresses(journal)
@@ -40,7 +40,7 @@ function checkRest({ journal, truth }: ShardEvidence, fail: Evidence['fail']): v
     if (!truth.records.has(address)) fail(`${address} is listed, and was never committed`)
 }
 
-/** The journal can be folded again and gives the same. */
+/** Replaying the journal gives the stored records. */
 function checkFold({ journal, bindings }: ShardEvidence, { limits, fail }: Evidence): void {
   const { differences } = verifyJournal(journal, bindings, limits)
   for (const { actor, seq, what } of differences)

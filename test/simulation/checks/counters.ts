@@ -1,4 +1,4 @@
-/** Counters against a list and a sum made from the history by hand; what they published, and did, with it. */
+/** Checks each counter's ids, total, published events and custom actions against its history. */
 import type { JournalEntry } from '../../../actors/commit.js'
 import type { CounterContext, CounterEvent } from '../machines/counter.js'
 import type { Truth } from '../truth.js'
@@ -28,7 +28,10 @@ export function checkCounters(evidence: Evidence): void {
 
 type Add = Extract<CounterEvent, { type: 'ADD' }>
 
-/** What was added, in order. A delayed one counts when its timer fires: their numbers are in order of their coming. */
+/**
+ * The ADD events in the order they counted. A delayed event counts when its timer fires; timers are numbered in order
+ * of arrival.
+ */
 function addedBy(address: string, entries: readonly JournalEntry[], fail: (what: string) => void): Add[] {
   const added: Add[] = []
   const delayed: ({ add: Add; dueAt: number } | undefined)[] = []

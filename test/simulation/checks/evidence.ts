@@ -1,4 +1,4 @@
-/** What is looked at when a run has come to rest. */
+/** The data that the checks examine when a run has finished. */
 import type { Address } from '../../../actors/address.js'
 import type { JournalEntry } from '../../../actors/commit.js'
 import type { Journal } from '../../../actors/journal.js'
@@ -9,7 +9,7 @@ import type { Given } from '../clients.js'
 import type { Truth } from '../truth.js'
 import type { Books } from '../world.js'
 
-/** One shard, with what is known of it to be durable. */
+/** A shard, with the model of its durable state. */
 export interface ShardEvidence {
   readonly journal: Journal
   readonly service: Pick<EmbeddedService, 'seeNow'>
@@ -19,7 +19,7 @@ export interface ShardEvidence {
 
 export interface Evidence {
   readonly shards: readonly ShardEvidence[]
-  /** The shard an actor lives in. */
+  /** The shard that holds an actor. */
   of(address: Address): ShardEvidence
   readonly limits: Limits
   readonly given: readonly Given[]
@@ -36,7 +36,7 @@ export interface SeenActor<Context> {
   readonly truth: Truth
 }
 
-/** Every root of a type, as it is now. */
+/** The current state of every root actor of a type. */
 export function* actorsOf<Context>({ shards }: Evidence, type: string): Generator<SeenActor<Context>> {
   for (const { journal, service, truth } of shards)
     for (const { address } of journal.list({ type, limit: Number.MAX_SAFE_INTEGER })) {

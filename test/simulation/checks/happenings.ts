@@ -1,10 +1,10 @@
-/** What happened in a run, by name: a simulation in which something never happens does not test it. */
+/** Names the events of a run, to measure coverage: a simulation does not test an event that never occurs in it. */
 
 import type { Kind } from '../kinds.js'
 import type { JobContext } from '../machines/job.js'
 import type { ShardEvidence } from './evidence.js'
 
-/** What must happen now and then, wherever it is simulated. */
+/** Events that both the embedded and the cluster simulation must reach with some seed. */
 const EVERYWHERE = [
   'death after an attempt began',
   'death between two tasks',

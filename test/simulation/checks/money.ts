@@ -1,4 +1,4 @@
-/** No money is made or lost, and each transfer did all or nothing. */
+/** The total of all accounts is preserved, and each transfer is applied completely or not at all. */
 import type { AccountContext } from '../machines/account.js'
 import type { CounterContext } from '../machines/counter.js'
 import type { TransferInput } from '../machines/transfer.js'

@@ -1,4 +1,4 @@
-/** What each client was told, against what is written. */
+/** Checks the answers that clients received against the journal. */
 import type { JournalEntry } from '../../../actors/commit.js'
 import { digest } from '../../../actors/digest.js'
 import type { Answer, Given } from '../clients.js'
@@ -18,7 +18,7 @@ export function checkOrders(evidence: Evidence): void {
   for (const { truth } of evidence.shards) checkRedriven(truth, evidence.fail)
 }
 
-/** A letter is stepped again once, however often that was asked for. */
+/** A dead letter is redriven at most once, however often that was requested. */
 function checkRedriven(truth: Truth, fail: Evidence['fail']): void {
   const letters = truth.entries.flatMap(entry => entry.command.redriven ?? [])
   for (const [at, letter] of letters.entries())
@@ -64,13 +64,13 @@ function checkRefusal(
   if (refused !== expected || (expected === 'NotFound' && !['account', 'job', 'tour'].includes(wish.to)))
     fail(`${id} (${event}) was refused with ${refused}`)
   if (expected === 'StepFailed') {
-    // An actor that was never born has no history: a command given up before its birth is a dead letter alone.
+    // An actor that was never created has no history: if its first command is given up, only a dead letter remains.
     const isKept = entries.length === 0 && of(address).truth.buried.has(`${address} ${id}`)
     if (!isKept && entries[0]?.outcome !== 'failed') fail(`${id} failed, and the history does not say so`)
   } else if (entries.length > 0) fail(`${id} was refused with ${refused}, and was applied`)
 }
 
-/** The states that were shown are the one that the history leads to. */
+/** Each snapshot that a client received equals the state folded from the history. */
 function checkSeen(
   { of, fail }: Evidence,
   name: string,
@@ -90,7 +90,7 @@ function checkSeen(
   }
 }
 
-/** What was answered first was applied first; what one process was given first, too. */
+/** An actor's commands were applied in the order of their answers and, within one process, in the order they were sent. */
 function checkSequence({ given, of, fail }: Evidence): void {
   const byActor = new Map<string, Answer[]>()
   for (const one of given)

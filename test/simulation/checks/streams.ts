@@ -1,11 +1,11 @@
-/** What came by streams: from shard to shard once and in order, and from outside though nobody waited for it. */
+/** Checks commands that arrived through streams: those between shards, those that want no reply, and invalid ones. */
 import type { Command } from '../../../actors/command.js'
 import type { JournalEntry } from '../../../actors/commit.js'
 import type { Sent } from '../cluster/shared-streams.js'
 import type { Broken } from '../cluster/stream-clients.js'
 import { type Evidence, entriesOf } from './evidence.js'
 
-/** What an actor sent to one of another shard is stepped there once, in the order in which it was sent. */
+/** Messages to an actor in another shard are stepped exactly once, in the order they were sent. */
 export function checkSends(evidence: Evidence, sent: readonly Sent[]): void {
   const { fail } = evidence
   const stepped = new Map<string, JournalEntry[]>()
@@ -22,7 +22,7 @@ export function checkSends(evidence: Evidence, sent: readonly Sent[]): void {
   for (const command of commands) {
     const name = nameOf(command)
     const entries = (stepped.get(name) ?? []).filter(one => one.command.redriven === undefined)
-    // What rides with no commit (word of attempts that are away) may be sent again, and is known by its token.
+    // A command sent outside a commit (a report on a detached attempt) may be sent again; its token identifies it.
     const most = times.get(name) ?? 0
     if (entries.length > most) fail(`${name} was sent ${most} times and stepped ${entries.length} times`)
     const [entry] = entries
@@ -35,7 +35,7 @@ export function checkSends(evidence: Evidence, sent: readonly Sent[]): void {
   }
 }
 
-/** A result that nobody waits for any more, and a question that is refused, leave no trace. */
+/** Only plain messages must leave a trace: a stale result and a refused ask leave none. */
 function isWord(command: Command): boolean {
   return command.kind === 'message' && command.ask === undefined
 }
@@ -44,7 +44,7 @@ function nameOf({ commandId, sender, target }: Command): string {
   return `${commandId} from ${sender} to ${target}`
 }
 
-/** What nobody waits for is stepped, or kept as a dead letter. */
+/** Every command that wants no reply is stepped or kept as a dead letter. */
 export function checkUnheard(evidence: Evidence): void {
   for (const { order, address, wantsNoReply } of evidence.given) {
     if (wantsNoReply !== true) continue
@@ -58,7 +58,7 @@ export function checkUnheard(evidence: Evidence): void {
   }
 }
 
-/** What the door refused nobody steps; it is kept where nobody was told. */
+/** A command that failed validation is never stepped. It becomes a dead letter only if its sender wants no reply. */
 export function checkBroken(evidence: Evidence, broken: readonly Broken[]): void {
   for (const { command, wantsNoReply, refused } of broken) {
     const { commandId, target } = command

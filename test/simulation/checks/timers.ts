@@ -1,4 +1,4 @@
-/** Timers fire once and never early; what was cancelled does not; children grow step by step. */
+/** Timers fire once and never early, cancelled timers do not fire, and child actors report each step in order. */
 import { type FamilyContext, GROWN } from '../machines/family.js'
 import { BLINK_MS, type ReminderContext } from '../machines/reminder.js'
 import { actorsOf, type Evidence, entriesOf } from './evidence.js'

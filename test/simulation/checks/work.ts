@@ -1,4 +1,4 @@
-/** Work in the outside world against the world's own books; results against the history. */
+/** Checks activities against the outside world's records of their effects, and results against the history. */
 
 import type { InvocationToken } from '../../../actors/command.js'
 import type { ExcursionContext } from '../machines/excursion.js'
@@ -8,7 +8,7 @@ import type { TourContext, TourEvent } from '../machines/tour.js'
 import { attemptName, type Truth } from '../truth.js'
 import { actorsOf, type Evidence, type SeenActor } from './evidence.js'
 
-/** One attempt, ask or child has one result, and one only counts. */
+/** An attempt, ask or child has at most one result, and no result is applied after a task has succeeded. */
 export function checkResults(truth: Truth, fail: Evidence['fail']): void {
   const seen = new Set<string>()
   const ended = new Set<string>()
@@ -71,7 +71,7 @@ function checkTour(
     fail(`${id} was given the greetings ${greetings}, and received ${context.heard}`)
 }
 
-/** Each is the world's own, and held by one actor. */
+/** Each receipt matches the world's ledger and is held by only one actor. */
 function checkReceipts(
   { books, fail }: Evidence,
   id: string,

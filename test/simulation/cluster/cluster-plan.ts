@@ -1,4 +1,4 @@
-/** What one seed decides of a cluster before anything runs: its bounds, how its members die, and who has what when. */
+/** The parameters that a seed fixes before a cluster run: limits, faults and shard moves. */
 import { limits as defaults, type Limits } from '../../../actors/limits.js'
 import type { Random } from '../random.js'
 import type { AppendFault } from './member-streams.js'
@@ -7,31 +7,31 @@ export interface ClusterPlan {
   readonly limits: Limits
   readonly shards: number
   readonly members: number
-  /** Whether there is a command whose step kills its process; nothing else does then. */
+  /** Whether one command kills the process that steps it. If so, no other crash is injected. */
   readonly poisonous: boolean
   readonly snapshotEvery: number
   readonly orders: number
-  /** When the last of them is first given, in milliseconds from the start. */
+  /** The period in which clients first send their orders, in milliseconds from the start. */
   readonly busyMs: number
   readonly deathsMax: number
   readonly appendFaults: Readonly<Partial<Record<AppendFault, number>>>
-  /** How likely a member dies with a commit in the log that leaves something to be stepped with care. */
+  /** The probability that a member dies after logging a commit with pending commands that are suspected to be poison. */
   readonly deathWithCare: number
   readonly deathAtTask: number
   readonly deathAtAttempt: number
-  /** Between a commit in the log and its copy here. */
+  /** The probability that a member dies after a commit is in the log and before its local journal has it. */
   readonly deathAtCopy: number
   readonly noRoomAtCopy: number
-  /** How often a shard is handed over, a member leaves, and a lease runs out while its member lives. */
+  /** The number of shard transfers, of members that leave, and of leases that expire while their member is alive. */
   readonly moves: number
   readonly leaves: number
   readonly lapses: number
-  /** How long a shard that moves may take to be left. */
+  /** The time that an owner may take to release a shard in a transfer. */
   readonly handOverMs: number
-  /** How long a member that says nothing is held for alive. */
+  /** How long a silent member is considered alive. */
   readonly leaseMs: number
   readonly readAhead: number
-  /** Shares of the commands: those nobody hears the answer of, and those the door refuses. */
+  /** Shares of the commands: those that want no reply, and those that fail validation. */
   readonly unheard: number
   readonly broken: number
 }
@@ -68,7 +68,7 @@ function limitsFor(random: Random, poisonous: boolean): Limits {
   return {
     ...defaults,
     batchCommandsMax: poisonous ? random.pick([16, 512]) : random.pick([1, 4, 16, 512]),
-    // A few that are taken in with care go one by one, many as one.
+    // After a crash, suspected commands are stepped one by one if they are few, otherwise as one batch.
     soloCommandsMax: random.pick([1, 2, 64]),
     activeActorsMax: random.pick([1, 3, 20_000]),
     dueActorsPageMax: random.pick([1, 2, 1_000]),

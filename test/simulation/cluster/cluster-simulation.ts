@@ -1,9 +1,9 @@
 /**
- * One run of a cluster: members on streams, each with copies of all shards, who take them over from one another in order
- * and without; clients and a world around them. When the clients are done it is left to come to rest, and what is left
- * is checked: actors of several shards send each other what is known by its place alone.
+ * One simulated run of a cluster: members that each keep copies of all shards and take them over by transfer or
+ * failover, with clients and an outside world. When the clients are done, the run continues until it is idle and is
+ * then checked. Actors in different shards exchange messages that are deduplicated only by their stream position.
  *
- * Invariant: the seed decides all of it; the trace of two runs of one seed is the same.
+ * Invariant: the seed determines everything; two runs of one seed have the same trace.
  */
 
 import { shardOf } from '../../../cluster/shard-of.js'
@@ -29,7 +29,7 @@ import { SharedStreams } from './shared-streams.js'
 import { StreamClients } from './stream-clients.js'
 
 const START_MS = Date.UTC(2026, 0, 1)
-/** Tasks after which a run that has not come to rest never will. */
+/** A run that is still not idle after this many tasks has stalled. */
 const STEPS_MAX = 100_000
 
 export function simulateCluster(options: SimulationOptions): Promise<SimulationResult> {
@@ -214,7 +214,7 @@ class ClusterSimulation {
     this.#checkCopies(shards)
   }
 
-  /** Whoever stands by has the same. */
+  /** Every standby's journal equals the owner's. */
   #checkCopies(shards: readonly ShardEvidence[]): void {
     for (const member of this.#members.all)
       for (const [number, { journal }] of member.shards) {

@@ -1,10 +1,10 @@
-/** A shard's copy on the disk of one member. It is written behind the log: what a crash leaves of it may lack the last commits. */
+/** A member's local journal of a shard. It is written after the log, so a crash may lose its last commits. */
 import type { Commit } from '../../../actors/commit.js'
 import type { LogPosition } from '../../../actors/journal.js'
 import { MemoryJournal } from '../../../journal/index.js'
 import type { Random } from '../random.js'
 
-/** Commits that may not be written yet. */
+/** The most commits that a crash can lose. */
 const BEHIND_MAX = 8
 
 export class Copy {
@@ -21,7 +21,7 @@ export class Copy {
     this.#commits.push({ commit, at })
   }
 
-  /** Its process died. */
+  /** Simulates a crash of the member's process. */
   crash(): void {
     const lost = this.#random.pick([0, 0, this.#random.between(0, BEHIND_MAX)])
     if (lost === 0) return

@@ -1,6 +1,6 @@
 /**
- * The streams of a cluster as one member uses them for one shard: what it writes takes time, and it may die at each of
- * its commits: before that is in the log, when it is and nobody here knows, and before the copy here has it.
+ * The cluster's streams as one member uses them for one shard. Writes take time, and the member may die at each commit:
+ * before it is in the log, before the append is acknowledged, or before the local journal has it.
  */
 import type { Commit } from '../../../actors/commit.js'
 import { FencedError, UnavailableError } from '../../../actors/errors.js'
@@ -25,7 +25,7 @@ export interface MemberStreamsDeps {
   readonly streams: SharedStreams
   readonly readAhead: number
   appendFault(commit: Commit): AppendFault
-  /** What becomes of a commit on its way. */
+  /** Lets a sabotage alter a commit before it is appended. */
   changed(commit: Commit, shard: number): Commit
   die(why: string): void
   trace(what: string): void
@@ -86,7 +86,7 @@ export function memberStreams(deps: MemberStreamsDeps): ShardStreams {
   }
 }
 
-/** A while; for ever, once the process is dead. */
+/** Resolves after a random delay, or never if the process dies first. */
 function later({ scheduler, random, process }: MemberStreamsDeps, mostMs: number): Promise<void> {
   const ms = random.chance(0.5) ? 0 : random.between(0, mostMs)
   return new Promise(resolve => scheduler.schedule(ms, resolve, process))
@@ -148,7 +148,7 @@ class OwnedLog {
     const { fail, process, shard } = this.#deps
     if (!process.alive) return NEVER
     if (this.#isBusy) fail(`shard ${shard}: a commit is on its way already`)
-    // Released, it hears no more of what is on its way, which may land or not.
+    // After a release the outcome of an append in flight is unknown: it may or may not reach the log.
     return Promise.race([this.#released, this.#append(commit, before)])
   }
 

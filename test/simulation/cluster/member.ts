@@ -1,6 +1,6 @@
 /**
- * One process of a simulated cluster: its copies of the shards, which outlive it, and what it makes of them. When it
- * dies nothing of it runs any more.
+ * One process of a simulated cluster. Its copies of the shards survive it. When it dies, none of its tasks run any
+ * more.
  */
 
 import type { Address } from '../../../actors/address.js'
@@ -36,28 +36,28 @@ export interface MemberDeps extends Omit<MemberStreamsDeps, 'process' | 'member'
   readonly plan: ClusterPlan
   readonly table: Table
   readonly books: Books
-  /** For what the world does. */
+  /** The random stream of the outside world. */
   readonly worldly: Random
   readonly offsetMs: number
   copyOf(shard: number): Copy
-  /** The commit as it was changed on its way to the log, if it was given to that here. */
+  /** The commit as a sabotage altered it, if this member appended it to the log; otherwise the commit itself. */
   asChanged(commit: Commit): Commit
   copyFault(): 'none' | 'full' | 'death'
   die(member: Member, why: string): void
   began(member: Member, order: AttemptOrder): void
   lost(member: Member, shard: number, error: unknown): void
-  /** Who takes word about an actor, whichever member has it. */
+  /** The service of the actor's current owner, which takes heartbeats and results of external work. */
   door(actor: Address): ActorService | undefined
-  /** At the shard's present owner. */
+  /** The queues at the shard's current owner. */
   queuesOf(shard: number): ShardQueues | undefined
   count(what: string): void
 }
 
 export class Member implements Owner {
   alive = true
-  /** Whether it takes shards. */
+  /** Whether it accepts shards: false once it is leaving. */
   isWilling = true
-  /** Whether its lease holds, as far as it knows. */
+  /** Whether it believes that its lease is valid. */
   isLeased = true
   life: string
   readonly name: string
@@ -104,7 +104,7 @@ export class Member implements Owner {
     return { warn: say('warning'), error: say('error') }
   }
 
-  /** The shard as it stands by for it, or owns it. */
+  /** Returns the member's instance of a shard, and creates it as a standby if there is none. */
   standing(number: number): MemberShard {
     const known = this.shards.get(number)
     if (known !== undefined) return known

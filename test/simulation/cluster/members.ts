@@ -1,6 +1,6 @@
 /**
- * The members of a simulated cluster, and what befalls them: they take shards over, hand them over, leave, die, and lose
- * their lease while they live. Who should have a shard is drawn; that somebody has it in the end is seen to.
+ * The members of a simulated cluster. They take over and transfer shards, leave, die, and lose their lease while alive.
+ * Owners are chosen at random, and every shard eventually gets one.
  */
 import type { Commit } from '../../../actors/commit.js'
 import { PerdureError } from '../../../actors/errors.js'
@@ -25,7 +25,7 @@ import { Table } from './table.js'
 export interface MembersDeps {
   readonly scheduler: Scheduler
   readonly random: Random
-  /** For what the world does. */
+  /** The random stream of the outside world. */
   readonly worldly: Random
   readonly plan: ClusterPlan
   readonly books: Books
@@ -33,9 +33,9 @@ export interface MembersDeps {
   readonly sabotage: Sabotage | undefined
   count(what: string): void
   began(life: string, shard: number, order: AttemptOrder): void
-  /** A member leaves in order. */
+  /** Called when a member begins a graceful shutdown. */
   stops(life: string): void
-  /** A shard has an owner, whose copy that is. */
+  /** Called when a shard has a new owner, with that owner's journal. */
   recovered(shard: number, journal: Journal): void
   trace(what: string): void
   fail(what: string): void
@@ -51,7 +51,7 @@ export class Members {
   readonly #table: Table
   readonly #bySlot = new Map<number, Member>()
   readonly #copies: Map<number, Copy>[] = []
-  /** Shards that are on their way from one to another. */
+  /** Shards with a takeover or transfer in progress. */
   readonly #busy = new Map<number, Busy>()
   #lives = 0
   deaths = 0
@@ -74,7 +74,7 @@ export class Members {
     return this.ownerOf(shard)?.shards.get(shard)?.service
   }
 
-  /** A shard as those who operate see it, with all its verbs; undefined while nobody owns it. */
+  /** A shard's API for operators; undefined while it has no owner. */
   operated(shard: number): (Owner & { readonly runtime: Operated }) | undefined {
     const owner = this.ownerOf(shard)
     const owned = owner?.shards.get(shard)
@@ -96,17 +96,17 @@ export class Members {
     now(plan.lapses, () => this.#lapse())
   }
 
-  /** No more faults, and nobody moves. */
+  /** Stops injecting faults and moving shards. */
   calm(): void {
     this.#isStormy = false
   }
 
-  /** Nothing runs any more. */
+  /** Stops all members. */
   end(): void {
     for (const member of this.all) member.alive = false
   }
 
-  /** Between two tasks anybody may die. */
+  /** Called between two tasks: may kill a random member. */
   tempt(): void {
     const { random, plan } = this.#deps
     if (!this.#mayDie || !random.chance(plan.deathAtTask)) return
@@ -201,7 +201,7 @@ export class Members {
     scheduler.schedule(random.pick([0, 50, 2_000, 20_000]), () => this.#start(member.slot))
   }
 
-  /** Its life is over for everybody: what it had is anybody's. */
+  /** Ends the member's session for the whole cluster, so that others can claim its shards. */
   #bury(member: Member): void {
     this.#deps.trace(`${member.life} is over`)
     this.#table.lives.delete(member.life)
@@ -212,7 +212,10 @@ export class Members {
     for (let shard = 0; shard < this.#deps.plan.shards; shard++) this.#tend(shard)
   }
 
-  /** Its lease ran out, and it lives: nothing of it may leave, and what it commits is refused once others have claimed. */
+  /**
+   * Expires the lease of a live member. It must then emit nothing, and its commits are refused once others have claimed
+   * its shards.
+   */
   #lapse(): void {
     const { scheduler, random, plan, count, trace } = this.#deps
     const leased = this.all.filter(one => one.isLeased && one.isWilling)
@@ -238,7 +241,7 @@ export class Members {
     const { random } = this.#deps
     if (this.#busy.has(shard) || this.#table.shards[shard]!.owner !== undefined) return
     const able = this.all.filter(one => one.isWilling && one.isLeased)
-    // Whoever comes next tends it.
+    // If no member is able, the next one to start or rejoin takes the shard.
     if (able.length > 0) void this.#do(shard, random.pick(able), member => this.#takeOver(member, shard))
   }
 
@@ -275,7 +278,7 @@ export class Members {
     return { ...positionOf(last), epoch: last.epoch, member: last.member, commitId: '', chunks: 1 }
   }
 
-  /** It could not be taken over or given away. */
+  /** Handles a failed takeover or transfer. */
   async #missed(member: Member, number: number, error: unknown): Promise<void> {
     this.#expected(error)
     this.#deps.trace(`${member.name}: shard ${number}: ${String(error)}`)
@@ -284,7 +287,7 @@ export class Members {
     member.standing(number)
   }
 
-  /** Another has it, or nothing more can be said of it here. */
+  /** Handles a lost shard: another member has claimed it, or its state here is unknown. */
   #lost(member: Member, number: number, error: unknown): void {
     const { scheduler, count, trace } = this.#deps
     this.#expected(error)
@@ -321,7 +324,7 @@ export class Members {
 
   #leave(): void {
     const willing = this.all.filter(one => one.isWilling && one.isLeased)
-    // Somebody stays.
+    // At least one member must stay.
     if (!this.#isStormy || willing.length < 2) return
     const member = this.#deps.random.pick(willing)
     member.isWilling = false

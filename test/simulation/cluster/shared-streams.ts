@@ -1,9 +1,9 @@
 /**
- * The streams of a simulated cluster, which outlive every member: the log of commits and claims, what rode in it from
- * shard to shard, and the commands from outside.
+ * The streams of a simulated cluster, which survive every member: the log of commits and claims, messages between
+ * shards, and commands from clients.
  *
- * Invariants: a commit is in the log whole, with all that it sends, or not at all; it follows the message its shard's
- * owner wrote last, or is refused; what is published a second time under one message id is not stored again.
+ * Invariants: a commit is appended atomically with all that it sends; it must follow the last log message of its shard,
+ * or is refused; a second publish under the same message id is not stored.
  */
 import { normalise } from '../../../actors/codec.js'
 import type { Command } from '../../../actors/command.js'
@@ -22,11 +22,11 @@ export interface Stored {
 export interface Logged extends Stored {
   readonly epoch: number
   readonly member: string
-  /** Absent: a claim. */
+  /** Absent for a claim. */
   readonly bytes?: Buffer
 }
 
-/** All that one commit sends to one shard, which is the one it is stored for. */
+/** All commands that one commit sends to one shard. `shard` is the recipient. */
 export interface Sent extends Stored {
   readonly commands: readonly Command[]
 }
@@ -34,9 +34,9 @@ export interface Sent extends Stored {
 /** A command from outside. */
 export interface ClientMessage extends Stored {
   readonly command: Command
-  /** What the door finds wrong with it. */
+  /** The validation error, if the command is invalid. */
   readonly refusal?: PerdureError
-  /** Absent: nobody hears the answer. */
+  /** Absent if the sender wants no reply. */
   readonly reply?: (answer: Answer) => void
 }
 
@@ -46,13 +46,13 @@ export interface Writing {
   readonly member: string
   /** The message it must follow on its shard's subject. */
   readonly follows: number | undefined
-  /** Absent: a claim. */
+  /** Absent for a claim. */
   readonly commit?: { readonly made: Commit; readonly bytes: Buffer }
 }
 
 export const LOG = 'SIMULATED_JOURNAL'
 
-/** What a message is known by. */
+/** A stand-in for the hash that identifies a message. */
 export function hashOf({ sequence, shard }: Stored): string {
   return `hash ${shard}.${sequence}`
 }
@@ -71,13 +71,13 @@ export class SharedStreams {
   readonly #onCommit: (shard: number, commit: Commit) => void
   #sequence = 0
 
-  /** @param onCommit told of each commit that is in the log from now on. */
+  /** @param onCommit called for each commit when it is appended to the log. */
   constructor(shards: number, onCommit: (shard: number, commit: Commit) => void) {
     this.#shards = shards
     this.#onCommit = onCommit
   }
 
-  /** Answers what stands where it would have, when that is another's. */
+  /** A conditional append. If `follows` is not the shard's last message, returns that message as `lostTo`. */
   append({ shard, epoch, member, follows, commit }: Writing): LogPosition | { readonly lostTo: Logged } {
     const last = this.last(shard)
     if (last !== undefined && last.sequence !== follows) return { lostTo: last }
@@ -97,7 +97,7 @@ export class SharedStreams {
       this.sent.push({ sequence: ++this.#sequence, shard, commands: normalise(together) })
   }
 
-  /** A command that rides with no commit. */
+  /** Sends a command outside any commit. */
   send(command: Command): void {
     this.#sendAll([command])
     this.#tell()
@@ -111,7 +111,7 @@ export class SharedStreams {
     this.#tell()
   }
 
-  /** Called whenever there is more to be read. The answer ends it. */
+  /** Calls the listener whenever a stream grows. Returns a function that unsubscribes. */
   onGrowth(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)

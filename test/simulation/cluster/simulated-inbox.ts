@@ -1,6 +1,6 @@
 /**
- * A shard's inbox that is a stream: reads ahead, delivers each message once, and says of each how far the stream is read
- * with it. Senders of what it brings from other shards are known to nobody: a place read twice is a command stepped twice.
+ * A shard's inbox on a stream: reads ahead and delivers each command once, with its stream position. Commands from
+ * other shards are not deduplicated by id, so a position that is read twice means a command that is stepped twice.
  */
 import type { InboxPosition } from '../../../actors/commit.js'
 import type { Delivery, Inbox } from '../../../actors/inbox.js'
@@ -16,7 +16,7 @@ export interface InboxDeps {
   readonly random: Random
   readonly process: Owner
   readonly streams: SharedStreams
-  /** How many deliveries it holds at least before it reads no further. */
+  /** Reading pauses while at least this many deliveries are buffered. */
   readonly readAhead: number
   fail(what: string): void
 }
@@ -86,7 +86,7 @@ export class SimulatedInbox implements Inbox {
     if ('command' in message) {
       const { command, refusal, reply } = message
       const settle: Delivery['settle'] = answer => {
-        // An answer may be lost on its way.
+        // A reply may be lost.
         if (process.alive && random.chance(0.95)) reply?.(answer)
       }
       const heard = reply === undefined ? { wantsNoReply: true } : {}

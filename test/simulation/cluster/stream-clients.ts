@@ -1,6 +1,6 @@
 /**
- * Clients who publish their commands: each is stored once for every message id, and answered if somebody waits. Who
- * waits and hears nothing publishes again under another; who does not wait need not: it is stored.
+ * Clients that publish their commands to a stream, which stores each message id once. A client that waits for a reply
+ * and gets none publishes again under a new message id. A client that wants no reply need not retry.
  */
 import type { Command } from '../../../actors/command.js'
 import { InvalidEventError } from '../../../actors/errors.js'
@@ -21,7 +21,7 @@ export interface StreamClientsDeps {
   fail(what: string): void
 }
 
-/** What the door refuses: nothing of it is ever stepped. */
+/** A command that fails validation and must never be stepped. */
 export interface Broken {
   readonly command: Command
   readonly wantsNoReply: boolean
@@ -33,7 +33,7 @@ export class StreamClients {
   readonly broken: Broken[]
   readonly #deps: StreamClientsDeps
   #tries = 0
-  /** Of each order, published and not answered yet. */
+  /** For each order, the number of published copies that are not yet answered. */
   readonly #copies = new Map<Given, number>()
 
   constructor(deps: StreamClientsDeps, plan: ClusterPlan) {
@@ -65,7 +65,7 @@ export class StreamClients {
       scheduler.schedule(random.between(0, plan.busyMs), () => this.#giveBroken(one))
   }
 
-  /** Orders nobody has an end of yet; whoever does not wait has one once it is stored. */
+  /** Orders that want a reply and are not yet answered, refused or abandoned. */
   get open(): readonly Given[] {
     return this.given.filter(
       ({ wantsNoReply, answers, refused, abandoned }) =>
@@ -82,7 +82,7 @@ export class StreamClients {
     const command = commandOf(one.order, one.address)
     if (one.wantsNoReply) {
       streams.publish(id, { command })
-      // Whoever lost the word that it is stored says it again.
+      // A client that lost the stream's acknowledgement publishes again.
       if (random.chance(0.1))
         scheduler.schedule(random.between(0, 2_000), () => streams.publish(id, { command }))
       return
@@ -91,7 +91,7 @@ export class StreamClients {
     if (one.refused === 'NotFound') delete one.refused
     const [sentStep, asked] = [scheduler.steps, {}]
     const stopWaiting = scheduler.schedule(random.between(500, 8_000), () => {
-      // Nobody remembers what killed before its actor was born: it would kill for ever.
+      // A poison command to an actor that does not exist yet is not remembered, so each retry would crash again.
       one.abandoned = random.chance(id === 'poison' ? 0.5 : 0.05)
       if (!one.abandoned) this.#give(one)
     })
@@ -140,7 +140,7 @@ export class StreamClients {
         ...('start' in one.order.wish ? { created } : {}),
         seen: { seq, value, context, status },
       }
-      // Refused before its actor was there, it was asked again.
+      // An earlier copy was refused before the actor existed; this one succeeded.
       if (one.refused === 'NotFound') delete one.refused
       one.answers.push(answer)
       return this.#deps.answered(one, answer)
@@ -151,7 +151,7 @@ export class StreamClients {
       if (one.answers.length === 0) scheduler.schedule(random.between(1, 400), () => this.#give(one))
     } else if (one.answers.length > 0 || !REFUSALS.has(code))
       fail(`${id} to ${one.address} was answered before and is now refused: ${reply.error.message}`)
-    // Another copy of it may be stepped still, or was, and nobody heard: then there is no saying.
+    // Another copy may still be stepped, or its reply was lost: the outcome is unknown.
     else if (this.#unheard(one) > 0) one.abandoned = true
     else one.refused = code
   }

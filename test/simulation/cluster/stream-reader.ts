@@ -1,4 +1,4 @@
-/** Reads on in a stream, message after message, each a while after the one before, for as long as its process lives. */
+/** Reads a stream message by message, with random delays, while its process is alive. */
 import type { Random } from '../random.js'
 import type { Owner, Scheduler } from '../scheduler.js'
 import type { SharedStreams, Stored } from './shared-streams.js'
@@ -12,7 +12,7 @@ export interface ReaderDeps<Message> {
   take(message: Message): Promise<void> | void
   /** Whether there is room for more. Absent: always. */
   mayRead?(): boolean
-  /** Told once, when `take` threw. */
+  /** Called once if `take` throws. */
   failed?(error: unknown): void
 }
 
@@ -32,7 +32,7 @@ export class StreamReader<Message extends Stored> {
     this.goOn()
   }
 
-  /** There may be more to read, or room for it. */
+  /** Schedules the next read, if there is a message and room for it. */
   goOn(): void {
     const { scheduler, random, process, mayRead, next } = this.#deps
     if (this.#state !== 'reading' || this.#isDue || !process.alive || mayRead?.() === false) return
@@ -63,7 +63,7 @@ export class StreamReader<Message extends Stored> {
     this.goOn()
   }
 
-  /** Resolves when it has read as far as that. */
+  /** Resolves when it has read up to sequence `to`. */
   reached(to: number): Promise<void> {
     if (this.#after >= to) return Promise.resolve()
     return new Promise(resolve => {
@@ -71,7 +71,7 @@ export class StreamReader<Message extends Stored> {
     })
   }
 
-  /** Nothing is taken any more when it resolves. */
+  /** Once this resolves, no call of `take` is running or will follow. */
   async stop(): Promise<void> {
     this.#end()
     await this.#taking?.catch(() => {})

@@ -1,10 +1,10 @@
-/** Who owns which shard, and which lives of members are not over: what a cluster keeps in its table of shards. */
+/** The simulated shard table: the owner of each shard, and the member sessions that are alive. */
 import type { Owner } from '../scheduler.js'
 
 export interface Holding {
   owner: Owner | undefined
   epoch: number
-  /** Whether whoever stepped it last released it, and whether all that was begun is away or ended then. */
+  /** Whether the last owner released the shard, and whether all its attempts were detached or had ended by then. */
   isLeft: boolean
   isLeftInOrder: boolean
 }

@@ -1,18 +1,18 @@
 /**
- * Money. It does what it is told each time it is told: that nothing is told twice is what is tested. Must be
- * started; refuses what it does not understand.
+ * A bank account. Deposits, debits and credits are not idempotent, so a duplicate delivery shows in the balance. It
+ * must be started explicitly, and refuses unhandled events.
  */
 import { assign, setup } from 'xstate'
 import { defineActor } from '../../../runtime/index.js'
 
 export interface AccountContext {
   balance: number
-  /** Names of transfers, in order, each as often as it was done. */
+  /** Transfer ids in order, once for each time the operation was applied. */
   debits: string[]
   credits: string[]
   undone: string[]
   deposits: string[]
-  /** About the last order: what the one who asked wants to know. */
+  /** The result of the last operation, which an ask selects. */
   last: boolean
 }
 
@@ -67,7 +67,7 @@ export function accountDefinition(snapshotEvery: number) {
       },
       UNDO: [
         {
-          // Asked again when the answer was late, which is the asker's doing.
+          // Idempotent, because a transfer repeats UNDO when its ask times out.
           guard: ({ context: { debits, undone }, event: { transfer } }) =>
             debits.includes(transfer) && !undone.includes(transfer),
           actions: assign(({ context, event }) => ({

@@ -1,4 +1,4 @@
-/** Counts, remembers what it was given in which order, and publishes it. Born by the first message. */
+/** A counter that records and publishes each addition in order. Its first message creates it. */
 import { assign, emit, setup } from 'xstate'
 import { defineActor } from '../../../runtime/index.js'
 import type { World } from '../world.js'
@@ -6,9 +6,9 @@ import type { World } from '../world.js'
 export interface CounterContext {
   key: string
   total: number
-  /** What was added, in order. */
+  /** The ids of the ADD events, in order. */
   ids: string[]
-  /** The time as the step saw it: a fold must see the same. */
+  /** The time that the step saw. A replay must see the same time. */
   seen: string
 }
 

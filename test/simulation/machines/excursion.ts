@@ -1,4 +1,4 @@
-/** A part of a tour that is an actor of its own: it charges, takes its time, and says when it is over. */
+/** A workflow that a tour starts as a linked actor: it charges, sleeps, and records that it is over. */
 import { activity, workflow } from '../../../runtime/index.js'
 import type { World } from '../world.js'
 import type { ChargeInput, Receipt } from './job.js'
@@ -33,7 +33,7 @@ export function excursionDefinition(world: World, snapshotEvery: number) {
         yield* sleep(ms)
         return receipt.key
       } finally {
-        // First: whoever is asked to end in here goes no further.
+        // Set before the sleep: a cancellation during the sleep would skip the rest of this block.
         context.isOver = true
         yield* sleep(ms)
       }

@@ -1,11 +1,11 @@
-/** A parent that has children on demand; each child grows by timers, says so, and ends. */
+/** A parent that spawns children on demand. Each child counts up on a timer, reports each step to the parent, and ends. */
 import { assign, enqueueActions, sendParent, setup, stopChild } from 'xstate'
 import { defineActor } from '../../../runtime/index.js'
 
 export const GROWN = 3
 
 export interface FamilyContext {
-  /** What happened to which child, in order; `n` is how far it says it has grown. */
+  /** The events of all children, in order; `n` is the count that a child reported. */
   log: { what: 'adopt' | 'dismiss' | 'grew'; id: string; n: number }[]
 }
 

@@ -1,6 +1,6 @@
 /**
- * Work in the outside world of every kind: for each item of a list, once and never twice, with few attempts,
- * in a child, begun again under the same name, and given up half way.
+ * A machine that uses activities in every way: for each item of a list, with `once`, with few attempts, in a child,
+ * restarted under the same invocation id, and cancelled midway.
  */
 import { assign, setup } from 'xstate'
 import { activity, defineActor, each } from '../../../runtime/index.js'
@@ -17,7 +17,7 @@ export interface Receipt {
 }
 
 export interface JobContext extends JobInput {
-  /** What came of the items, for each time they were begun. */
+  /** The receipts of all successful charges, including those after a REDO. */
   receipts: Receipt[]
   failures: number
   page: string

@@ -1,4 +1,4 @@
-/** A workflow whose activities wait: for workers only, for workers or the runtime, and for a limit without a queue. */
+/** A workflow with queued activities: for workers only, for workers or the runtime, and under a limit without a queue. */
 import type { QueueSettings } from '../../../actors/queues.js'
 import { activity, each, workflow } from '../../../runtime/index.js'
 import type { World } from '../world.js'
@@ -8,7 +8,7 @@ export interface MailingContext {
   receipts: Receipt[]
 }
 
-/** The most attempts at a time, of the activities that share a limit. */
+/** The most concurrent attempts for each group of activities that share a limit. */
 export const MAILING_LIMITS = [
   { srcs: ['post', 'stamp'], concurrency: 3 },
   { srcs: ['sort', 'weigh'], concurrency: 2 },

@@ -1,4 +1,4 @@
-/** Timers of every kind: delayed events of its own, cancelled ones, `after`, and delayed words to another. */
+/** A machine with every kind of timer: delayed events to itself, cancelled ones, `after`, and delayed messages to another actor. */
 import { assign, enqueueActions, sendTo, setup } from 'xstate'
 import { defineActor, ref } from '../../../runtime/index.js'
 import type { CounterEvent } from './counter.js'
@@ -7,7 +7,7 @@ export const BLINK_MS = 700
 
 export interface ReminderContext {
   key: string
-  /** What happened to it, in order, with the time the step saw. */
+  /** Its events in order, each with the time that the step saw. */
   log: Happening[]
 }
 
@@ -15,7 +15,7 @@ export interface Happening {
   what: 'set' | 'stop' | 'ring' | 'arm' | 'blink'
   n: number
   at: number
-  /** How long it was set to. */
+  /** The timer's delay. */
   ms: number
 }
 

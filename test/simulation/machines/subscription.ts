@@ -1,4 +1,4 @@
-/** What maintenance works on: a subscription in two versions, and the actor that a schedule starts. */
+/** The actors for maintenance operations: a subscription in two versions, and the actor that a schedule starts. */
 import { assign, createMachine, setup } from 'xstate'
 import { activity, defineActor } from '../../../runtime/index.js'
 

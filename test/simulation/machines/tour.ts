@@ -1,6 +1,6 @@
 /**
- * A workflow that goes from stop to stop: charges beside each other, a race that cuts one off, events that come early, and
- * actors that it starts, waits for and leaves.
+ * A workflow that loops over stops. It has parallel charges, a race that cancels a charge, events that arrive early,
+ * and linked actors that it waits for or cancels.
  */
 import { activity, starts, workflow } from '../../../runtime/index.js'
 import type { World } from '../world.js'
@@ -15,9 +15,9 @@ export interface TourInput {
 export interface TourContext {
   receipts: Receipt[]
   failures: number
-  /** Ids of the greetings it was given, in order. */
+  /** Ids of the HELLO events that it received, in order. */
   heard: string[]
-  /** Of the excursions that it waited for to their end: key, and what they gave. */
+  /** The key and output of each excursion that it awaited to the end. */
   excursions: { key: string; receipt: string }[]
 }
 
@@ -57,7 +57,7 @@ export function tourDefinition(
         for (const one of [dinner, bed])
           if (one.status === 'fulfilled') context.receipts.push(one.value)
           else context.failures++
-        // Given up half-way now and then: what it did outside counts, its result does not.
+        // The charge sometimes loses the race: its external effect stays, but its result is dropped.
         try {
           yield* race({ souvenir: pay('souvenir'), late: sleep(Math.floor(Math.random() * 300)) })
         } catch {

@@ -1,6 +1,6 @@
 /**
- * A saga: takes money from one account, pays a fee outside, gives the money to another account, and takes
- * back what it did when it cannot go on. Whatever happens it ends, says so, and no money is made or lost.
+ * A saga: debits one account, pays an external fee, credits another account, and undoes the debit if a later step
+ * fails. It always ends, reports its end to a counter, and preserves the total of all accounts.
  */
 import { sendTo, setup } from 'xstate'
 import { activity, asks, defineActor, ref } from '../../../runtime/index.js'
@@ -39,7 +39,7 @@ function parts(world: World, account: ReturnType<typeof accountDefinition>) {
     },
     guards: {
       tooLate: ({ event }) => (event as { error?: { code?: string } }).error?.code === 'Timeout',
-      // Quarantined: what was asked is not done, and has to be.
+      // The account is quarantined: the ask was not applied and must be repeated.
       resting: ({ event }) => (event as { error?: { code?: string } }).error?.code === 'Unavailable',
     },
     delays: { again: 100 },
