@@ -23,7 +23,7 @@ const left = []
 for (let file = await next(); file !== undefined; file = await next()) {
   const env = { ...process.env }
   await run(file)
-  // What a file has set must not reach the next one.
+  // Restore the environment, so that one file's changes do not affect the next.
   for (const name of Object.keys(process.env)) if (!(name in env)) delete process.env[name]
   Object.assign(process.env, env)
   left.push({ source: file.source, open: process.getActiveResourcesInfo().length })

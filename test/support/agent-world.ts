@@ -14,7 +14,7 @@ import { until } from './until.js'
 
 export type TestSettings = Omit<Parameters<typeof agent>[0], 'type' | 'model'>
 
-/** At its end it checks that a replay of every actor gives what is stored. */
+/** On disposal, checks that a replay of every actor gives the stored state. */
 export async function agentWorld(
   script: Script,
   settings: (model: LanguageModel) => TestSettings = () => ({}),

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { Reference } from '../../actors/reference.js'
 
-/** Any character but lone surrogates. The library's own, 'binary', takes a second to list them all first. */
+/** Any character but lone surrogates. fast-check's own unit, 'binary', takes a second to list them all first. */
 export const anyCharacter: fc.Arbitrary<string> = fc
   .integer({ min: 0, max: 0x10_ffff })
   .filter(code => code < 0xd800 || code > 0xdfff)
@@ -14,7 +14,7 @@ export const anyCharacter: fc.Arbitrary<string> = fc
 const leaf = fc.oneof(
   fc.string({ unit: 'grapheme' }),
   fc.string({ unit: anyCharacter }),
-  // Lone surrogates: what a text cut in the middle of a character is left with.
+  // Lone surrogates, as left when a string is cut in the middle of a character.
   fc
     .array(fc.integer({ min: 0xd7f0, max: 0xe010 }), { maxLength: 4 })
     .map(units => String.fromCharCode(...units)),

@@ -1,4 +1,4 @@
-/** Members of one cluster in processes of their own, gone with the test. */
+/** Members of one cluster, each in a child process that is killed when the test ends. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -6,12 +6,12 @@ import type { TestContext } from 'node:test'
 import { ChildProgram } from './child-program.js'
 
 export class ChildMembers {
-  /** Of all of them: for what they do outside, and by default for their journals. */
+  /** A directory that all members share, for their side effects and by default for their journals. */
   readonly directory: string
   readonly #program: URL
   readonly #children = new Map<string, ChildProgram>()
 
-  /** @param program takes its setting as JSON, says a line once it is a member, and leaves when it is told to end */
+  /** @param program takes its settings as JSON, prints a line once it has joined, and leaves the cluster on SIGTERM */
   constructor(t: Pick<TestContext, 'after'>, program: URL) {
     this.#program = program
     this.directory = mkdtempSync(join(tmpdir(), 'perdure-members-'))
@@ -21,7 +21,7 @@ export class ChildMembers {
     })
   }
 
-  /** Resolves once it is a member. */
+  /** Resolves once the member has joined. */
   async start(member: string, setting: object): Promise<void> {
     const child = new ChildProgram(this.#program, [JSON.stringify(setting)])
     this.#children.set(member, child)

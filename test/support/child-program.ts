@@ -1,4 +1,4 @@
-/** A program of the tests in a process of its own, which says a line when it is ready, and more as it likes. */
+/** Runs a test program in a child process. The program's first line of output means that it is ready. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface, type Interface } from 'node:readline'
@@ -10,26 +10,26 @@ const OFTEN_STARTED =
   /((troubled|counter|press|strict|hanging)-member|(till|order|erasing|consumer)-program|-child)\.js$/
 
 export interface ChildSetting {
-  /** Besides the environment here. */
+  /** Added to this process's environment. */
   readonly env?: Readonly<Record<string, string>>
-  /** Of node. */
+  /** Options for the node executable. */
   readonly execArgv?: readonly string[]
 }
 
 export class ChildProgram {
   readonly process: ChildProcess
-  /** What it says, line by line, from the first on. */
+  /** Its standard output, line by line. */
   readonly output: Interface
   readonly #name: string
   readonly #exit: Promise<unknown>
   readonly #firstLine: Promise<string | undefined>
 
-  /** @param program beside the module that asks: `new URL('./program.js', import.meta.url)` */
+  /** @param program usually relative to the calling module: `new URL('./program.js', import.meta.url)` */
   constructor(program: URL, args: readonly string[], { env = {}, execArgv = [] }: ChildSetting = {}) {
     const path = OFTEN_STARTED.test(program.pathname) ? bundled(program) : fileURLToPath(program)
     this.#name = [path, ...args].join(' ')
     this.process = spawn(process.execPath, ['--import', LEAVE_WITH_PARENT, ...execArgv, path, ...args], {
-      // The end of its input is the end of the test, however that came.
+      // The child exits when its stdin closes, so it ends with the test process even if that is killed.
       stdio: ['pipe', 'pipe', 'inherit'],
       env: { ...process.env, ...env },
     })
@@ -48,8 +48,8 @@ export class ChildProgram {
   }
 
   /**
-   * Resolves with its first line.
-   * @throws Error when it ends before.
+   * Resolves with its first line of output.
+   * @throws Error if it exits without printing a line.
    */
   async ready(): Promise<string> {
     const line = await this.#firstLine
@@ -61,13 +61,13 @@ export class ChildProgram {
     return this.process.exitCode === null && this.process.signalCode === null
   }
 
-  /** Resolves when it is gone: with its code, or the signal that ended it. */
+  /** Resolves when it has exited, with its exit code or the signal that ended it. */
   async ended(): Promise<number | NodeJS.Signals | null> {
     if (this.isRunning) await this.#exit
     return this.process.exitCode ?? this.process.signalCode
   }
 
-  /** Resolves when it is gone. One that is frozen is thawed for it. */
+  /** Sends the signal and resolves when it has exited. A process paused by SIGSTOP is resumed first. */
   async end(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     if (!this.isRunning) return
     this.process.kill(signal)

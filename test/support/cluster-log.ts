@@ -1,4 +1,4 @@
-/** A cluster's log for tests: a server, its layout, and members that write and read it. */
+/** Helpers for tests of the commit log: connections, the stream layout, and members that write and read the log. */
 import type { TestContext } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import type { Commit } from '../../actors/commit.js'
@@ -27,11 +27,11 @@ export interface LogMember {
   readonly limits: Limits
   readonly member: string
   readonly log: ClusterCommitLog
-  /** By which the test looks. */
+  /** For the test to inspect the streams. */
   readonly jsm: JetStreamManager
 }
 
-/** By which a test looks: it waits for every answer. */
+/** A connection for the test to inspect the server. By default its timeouts are long enough for every answer. */
 export async function connectionFor(
   t: Ends,
   servers: string | string[],
@@ -57,7 +57,7 @@ export async function memberFor(
   return { ...deps, log: new ClusterCommitLog(deps), jsm: await managerOf(connection.nc) }
 }
 
-/** Commits of one actor, one after the other; each bears a note of that many characters. */
+/** Returns a function that makes consecutive commits of one actor, each with a note of the given length. */
 export function commitsOf(address: string, characters = 10): () => Commit {
   const maker = new CommitMaker()
   return () => maker.make([{ address, event: { type: 'NOTE', text: 'x'.repeat(characters) } }])

@@ -1,6 +1,6 @@
 /**
- * A member that does nothing but own shards: it does with its membership what a runtime does, and samples what it
- * finds it owns, so that several can be held against each other afterwards.
+ * A minimal member that only owns shards. It drives its membership as a runtime does, and samples the shards it owns,
+ * so that the samples of several members can be compared afterwards.
  */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
@@ -18,7 +18,7 @@ import { PATIENCE_MS, patient } from './patience.js'
 export interface OwnerSetting {
   readonly id: string
   readonly cluster: ClusterOptions
-  /** For the heartbeats, when they go another way. */
+  /** Connection options for the heartbeats, if they take a different route. */
   readonly heartbeats?: ClusterOptions
   readonly shards: number
   readonly replicas?: number
@@ -31,7 +31,7 @@ export interface OwnerSetting {
   readonly format?: number
 }
 
-/** Which shards a member found it owned, with their epochs, at a moment of the machine's steady clock. */
+/** The shards and epochs that a member believed it owned at one instant of the machine's monotonic clock. */
 export interface OwnSample {
   readonly member: string
   readonly atNs: bigint
@@ -42,7 +42,7 @@ export class ShardOwner {
   readonly membership: Membership
   readonly samples: OwnSample[] = []
   readonly troubles: string[] = []
-  /** Hand-overs to others. */
+  /** The number of shards handed over to other members. */
   released = 0
   readonly #setting: OwnerSetting
   readonly #connection: ClusterConnection
@@ -132,7 +132,7 @@ export class ShardOwner {
   }
 }
 
-/** A server of its own, and members of one new cluster on it, gone with the test. */
+/** A NATS server and the members of one new cluster on it. All are stopped when the test ends. */
 export class OwnersWorld {
   readonly server: NatsServer
   readonly owners: ShardOwner[] = []
@@ -163,7 +163,7 @@ export class OwnersWorld {
     return owner
   }
 
-  /** Includes the present moment. */
+  /** The samples of all members, including a new one from each. */
   get samples(): OwnSample[] {
     for (const owner of this.owners) owner.sample()
     return this.owners.flatMap(owner => owner.samples)
@@ -174,7 +174,7 @@ export class OwnersWorld {
   }
 }
 
-/** When an epoch of a shard was owned, as far as it was sampled. */
+/** The period in which a member owned one epoch of a shard, according to the samples. */
 export interface Reign {
   readonly shard: number
   readonly epoch: number
@@ -183,7 +183,7 @@ export interface Reign {
   toNs: bigint
 }
 
-/** @throws AssertionError where two owned a shard at one time, or an epoch came twice or out of order. */
+/** @throws AssertionError if two members owned a shard at once, or an epoch had two owners or came out of order. */
 export function reignsOf(samples: readonly OwnSample[]): Reign[] {
   const reigns = new Map<string, Reign>()
   for (const { member, atNs, owned } of samples)
@@ -209,7 +209,7 @@ export function reignsOf(samples: readonly OwnSample[]): Reign[] {
   return ordered
 }
 
-/** Between the reigns of each shard: for how long nobody owned it, in ms. */
+/** The gaps in which a shard had no owner, in ms. */
 export function gapsMs(reigns: readonly Reign[]): number[] {
   return reigns.flatMap((reign, index) => {
     const before = reigns[index - 1]
@@ -217,7 +217,7 @@ export function gapsMs(reigns: readonly Reign[]): number[] {
   })
 }
 
-/** Waits until it holds. */
+/** Polls until the condition holds. */
 export async function until(what: string, holds: () => boolean): Promise<void> {
   for (const end = performance.now() + PATIENCE_MS; !holds(); await delay(2))
     if (performance.now() > end) assert.fail(`${what}: not within ${PATIENCE_MS} ms`)

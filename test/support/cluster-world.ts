@@ -1,4 +1,4 @@
-/** A cluster of one member in this process on a real server, as a client's contract wants its world. */
+/** The setup for the client contract tests: a cluster of one member in this process, on a real NATS server. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,13 +9,13 @@ import type { WorldMaker } from '../contracts/client-worlds.js'
 import { managerOf } from './nats/nats-world.js'
 import { patient } from './patience.js'
 
-/** Few, so that their journals are soon open, and more than one, so that something goes between them. */
+/** Few, so that the journals open quickly; more than one, so that messages cross shards. */
 const SHARDS = 3
 const LEAVING = { leaveMsMax: 100 }
 
 let clusters = 0
 
-/** A server has room for so many streams. */
+/** Deletes a cluster's streams, because a server has room for only a limited number. */
 async function remove({ servers, name }: { servers: string; name: string }): Promise<void> {
   const connection = await natsConnect({ servers })
   const manager = await managerOf(connection)

@@ -21,7 +21,7 @@ const plainText = fc.constantFrom(
 )
 const token = fc.oneof(text, plainText)
 
-/** Of a root, or of a child of it. */
+/** The address of a root actor or of a descendant. */
 export const anyAddress = fc
   .tuple(token, token, fc.array(token, { maxLength: 2 }))
   .map(([type, key, children]) => children.reduce(childAddress, addressOf(type, key)))

@@ -1,6 +1,4 @@
-/**
- * Counts what a journal is given to write.
- */
+/** Counts the commits, records and bytes that are appended to a journal. */
 import { encodedLength } from '../../actors/codec.js'
 import type { Journal } from '../../actors/journal.js'
 

@@ -1,4 +1,4 @@
-/** Counters on members in processes of their own, asked evenly whatever becomes of those who answer. */
+/** A steady load of asks on counters whose members run in child processes. It continues when members fail. */
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -7,10 +7,10 @@ import { patient } from './patience.js'
 
 const PROGRAM = new URL('./counter-member.js', import.meta.url)
 
-/** Of one load: on a machine that cannot keep up they would only grow. */
+/** The most unanswered asks of one load. Without a bound they would pile up on a slow machine. */
 const UNANSWERED_MAX = 256
 
-/** Asks evenly, and notes how long each took, by what went on when it was begun. It ends with the test. */
+/** Asks at a constant rate and records each latency under the phase in which the ask began. Ends with the test. */
 export class CounterLoad {
   readonly took = new Map<string, number[]>()
   readonly failures: unknown[] = []
@@ -20,7 +20,7 @@ export class CounterLoad {
   readonly #everyMs: number
   #isOver = false
 
-  /** @param setting `everyMs`: an ask is begun every so often, whatever becomes of those before; but 256 at the most are under way. */
+  /** @param setting `everyMs`: the interval between asks, whether or not earlier ones were answered, up to 256 in flight. */
   constructor(
     t: Pick<TestContext, 'after'>,
     setting: { readonly counters: number; readonly everyMs: number; readonly phase: string },
@@ -62,7 +62,7 @@ export class CounterLoad {
     this.#isOver = true
   }
 
-  /** The share of asks, 0 to 1, that took no longer than what is answered, in ms. */
+  /** A latency quantile of a phase, in ms. `share` is from 0 to 1. */
   at(phase: string, share: number): number {
     const sorted = [...(this.took.get(phase) ?? [])].sort((a, b) => a - b)
     return Math.round(sorted[Math.floor((sorted.length - 1) * share)] ?? 0)
@@ -75,7 +75,7 @@ export class CounterLoad {
   }
 }
 
-/** Members that count, gone with the test. */
+/** Members that host counters, killed when the test ends. */
 export function counterMembers(
   t: Pick<TestContext, 'after'>,
   cluster: { readonly name: string; readonly shards: number; readonly replicas?: number },
@@ -83,7 +83,7 @@ export function counterMembers(
   const members = new ChildMembers(t, PROGRAM)
   return {
     end: (member: string, signal: NodeJS.Signals) => members.end(member, signal),
-    /** Resolves once it is a member. */
+    /** Resolves once the member has joined. */
     start: (member: string, servers: string | readonly string[]) =>
       members.start(member, {
         path: join(members.directory, member),

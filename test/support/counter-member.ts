@@ -1,4 +1,4 @@
-/** A member that counts, until it is told to stop. Argument: its runtime's options as JSON. */
+/** A member that hosts counters until SIGTERM. Argument: the runtime's options as JSON. */
 import { createRuntime, defineActor } from '../../runtime/index.js'
 import { counterMachine } from './engine-counter.js'
 

@@ -1,6 +1,6 @@
 /**
- * A program with activities, one of which ends its process each time; the others take a while. Says as a JSON line what
- * became of each actor, once all have ended, and what was logged of suspects on the way.
+ * A program with five activities: one kills the process on every attempt, the others are slow. It logs warnings about
+ * suspects to stderr and, once all actors have ended, prints their outcomes as a line of JSON.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createRuntime } from '../../runtime/index.js'

@@ -1,6 +1,4 @@
-/**
- * The order actors with one guard changed, under the same version: what `verify --actors` must find out.
- */
+/** The order actors with one guard changed under the same version, which `verify --actors` must detect. */
 
 import { orderMachine } from '../../examples/orders/machines/order.js'
 import { noServices, orderActivities } from '../../examples/orders/machines/order-activities.js'

@@ -1,4 +1,4 @@
-/** An alarm whose bell is broken: the step of its timer throws, that of an `after` and that of a delayed event alike. */
+/** An alarm whose timer steps throw, both for an `after` and for a delayed event. */
 import { raise, setup } from 'xstate'
 
 export const alarmMachine = setup({

@@ -1,6 +1,4 @@
-/**
- * The plainest actor there is: it counts what it is sent. For tests in which the actor does not matter.
- */
+/** A minimal counter, for tests in which the actor does not matter. */
 import { assign, emit, setup } from 'xstate'
 
 export type CounterEvent =

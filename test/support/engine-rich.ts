@@ -1,14 +1,11 @@
-/**
- * A machine with something of everything a machine can do, and what can be done to it at random. For tests
- * that hold whatever happens.
- */
+/** A machine that uses most machine features, for property tests that send it random events. */
 import { assign, emit, enqueueActions, raise, sendParent, setup } from 'xstate'
 import { activity, asks, each } from '../../machines/index.js'
 import { defineActor, ref } from '../../runtime/index.js'
 
 type PalEvent = { type: 'HELLO'; from: string } | { type: 'COUNT' }
 
-/** Whom the rich ones ask and tell. Breaks on every fifth. */
+/** The actor that `rich` asks and sends to. When it is due to count a fifth message, it throws half the time. */
 export const pal = defineActor({
   machine: setup({
     types: { context: {} as { heard: number; at?: Date }, events: {} as PalEvent },

@@ -1,6 +1,6 @@
 /**
- * An actor in which a little of everything happens, for tests of what looks on: an activity, a message to an
- * actor of another type, a timer, a child; and on demand a step that throws and a message to nobody.
+ * An actor for tests of observability, with an activity, a message to an actor of another type, a timer and a child. On
+ * demand it throws in a step or sends to an unknown actor type.
  */
 import { assign, sendTo, setup } from 'xstate'
 import { activity, defineActor, ref } from '../../runtime/index.js'
@@ -21,8 +21,8 @@ const ledgerMachine = setup({
 export const ledger = defineActor({ machine: ledgerMachine, version: '1', create: () => undefined })
 
 /**
- * `charging`, `booked` (tells the ledger), 10 ms later `packed` until SHIP, `delivered`. BOOM throws; GHOST
- * sends to a type that no definition has.
+ * Goes through `charging`, `booked` (sends to the ledger), 10 ms later `packed` until SHIP, and `delivered`. BOOM
+ * throws; GHOST sends to a type that has no definition.
  */
 export function watchedOrder(charge: (attempt: number) => Promise<unknown>) {
   const machine = setup({

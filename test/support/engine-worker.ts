@@ -1,6 +1,4 @@
-/**
- * An actor that does one thing: it runs an activity, and says how that went. For tests of activities.
- */
+/** An actor that runs one activity and stores its result or error. For tests of activities. */
 import { assign, setup } from 'xstate'
 import { type ActivityArguments, type ActivityOptions, activity } from '../../machines/index.js'
 import { defineActor } from '../../runtime/index.js'
@@ -15,7 +13,7 @@ export interface SeenError {
   readonly details?: unknown
 }
 
-/** `working` until the activity has answered, then `done` or `failed`; LEAVE and AGAIN end the invocation. */
+/** `working` until the activity has ended, then `done` or `failed`. LEAVE cancels the invocation; AGAIN restarts it. */
 export function workerOf(run: Run, options?: ActivityOptions) {
   const machine = setup({
     types: {

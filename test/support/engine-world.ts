@@ -1,6 +1,6 @@
 /**
- * The engine as its tests meet it: a test runtime, and what no client can see of it: dead letters, the
- * journal, the proof that it can be folded again.
+ * Helpers for engine tests: a virtual-time runtime, and access to internals that clients cannot see (dead letters, the
+ * journal, verification by replay).
  */
 import assert from 'node:assert/strict'
 import type { KeptLetter } from '../../actors/journal.js'
@@ -13,7 +13,7 @@ import { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
 /** Activities of these tests answer at once or hang. */
 const patienceMs = 100
 
-/** A test runtime with its engine open. */
+/** A virtual-time runtime that exposes its engine. */
 export async function engineWorld(
   actors: readonly AnyDefinition[],
   limits: Partial<Limits> = {},
@@ -22,10 +22,10 @@ export async function engineWorld(
   return new VirtualTimeRuntime({ actors, limits, patienceMs, logger })
 }
 
-/** Most of what fails here fails on purpose. */
+/** Most failures in these tests are intended, so nothing is logged. */
 const silent: HostLogger = { warn() {}, error() {} }
 
-/** A logger that keeps what a test provokes to be said, for the test to look at. */
+/** A logger that collects the messages of warnings and errors for the test to inspect. */
 export function listeningLogger(): HostLogger & { readonly said: string[] } {
   const said: string[] = []
   const hear = (_: object, message: string) => void said.push(message)
@@ -36,7 +36,7 @@ export function deadLetters(rt: VirtualTimeRuntime): readonly KeptLetter[] {
   return rt.engine.shard.journal.deadLetters(undefined, 1_000)
 }
 
-/** Every actor, made again from its entries, is what was committed. Answers how many entries that took. */
+/** Asserts that replaying each actor's entries gives its committed record. Returns the number of entries replayed. */
 export function assertRefolds(rt: VirtualTimeRuntime): number {
   const { bindings, service, shard } = rt.engine
   const { differences, entries } = verifyJournal(shard.journal, bindings, service.limits)
@@ -44,7 +44,7 @@ export function assertRefolds(rt: VirtualTimeRuntime): number {
   return entries
 }
 
-/** The process dies, time passes, and it is started again. */
+/** Crashes the runtime, advances the clock by `downMs`, and restarts it. */
 export async function crashFor(rt: VirtualTimeRuntime, downMs: number): Promise<void> {
   rt.engine.shard.host.kill()
   rt.clock.moveTo(rt.clock.now() + downMs)
@@ -58,12 +58,12 @@ export async function historyOf(handle: { history(): AsyncIterable<HistoryEntry>
   return entries
 }
 
-/** An actor's journal entries, whoever it is: a child has no handle. */
+/** An actor's journal entries by address. Also works for children, which have no handle. */
 export function entriesAt(rt: VirtualTimeRuntime, address: string) {
   return rt.engine.shard.journal.entries(address, 0, 1_000)
 }
 
-/** A promise and what resolves it. */
+/** A promise and the function that resolves it. */
 export function gate<Value = void>() {
   let open = (_: Value) => {}
   const opened = new Promise<Value>(resolve => {

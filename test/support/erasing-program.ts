@@ -1,6 +1,7 @@
 /**
- * Erases a person while another takes notes, and kills itself at a step of the compaction. Prints the number of each acknowledged note.
- * Arguments: the data directory, a function of node:fs, and `before` or `after` its first call.
+ * Erases one `person` actor while sending notes to another, and kills itself at a step of the compaction. Prints the
+ * number of each acknowledged note. Arguments: the data directory, a function of node:fs, and `before` or `after` its
+ * first call.
  */
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'

@@ -1,6 +1,6 @@
 /**
- * A program whose disk fails: `node failing-sync-program.js DIR FLAG`. Its second command is sent once the file FLAG is
- * there, which has the library it was started with refuse to sync. It says what it was told, and is killed.
+ * A program whose fsync fails: `node failing-sync-program.js DIR FLAG`. Before its second command it creates the file
+ * FLAG, which makes the preloaded library fail every sync. It prints that command's outcome and kills itself.
  */
 import { writeFileSync, writeSync } from 'node:fs'
 import { createRuntime, PerdureError } from '../../runtime/index.js'

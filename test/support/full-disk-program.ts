@@ -1,6 +1,7 @@
 /**
- * A program whose disk is full for a while: `node full-disk-program.js DIR FLAG?`. With a FLAG the library it was started
- * with refuses to write while that file is there; without one no file may grow. It writes what it saw, as JSON.
+ * A program whose disk is full for a while: `node full-disk-program.js DIR FLAG?`. With FLAG, the preloaded library
+ * fails writes while that file exists; without it, a resource limit keeps files from growing. Prints its observations
+ * as JSON.
  */
 import { execFileSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
@@ -55,7 +56,7 @@ const overHttp = await fetch(`${url}/actors/counter/a/tell`, {
   body: '{"type":"ADD","n":1}',
 })
 allowGrowth(true)
-// Nobody sends anything meanwhile: whoever watches over it sends no work to one that is not ready.
+// It must become ready without any command: a load balancer sends no work to a runtime that is not ready.
 await until(async () => (await health()).status === 200 || undefined)
 const after = [await health(), await add('second')]
 await runtime.stop()

@@ -1,6 +1,6 @@
 /**
- * A member whose orders' charges never end: it says which it has begun, and runs until it is killed. Argument: its
- * runtime's options as JSON.
+ * A member whose `charge` activities hang. It prints each attempt that begins, and runs until it is killed. Argument:
+ * the runtime's options as JSON.
  */
 import { createRuntime } from '../../runtime/index.js'
 import { ledger, watchedOrder } from './engine-watched.js'

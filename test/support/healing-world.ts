@@ -1,6 +1,6 @@
 /**
- * A server of one test, and members on it that are stopped and started again on the directories they left, which the
- * test may change meanwhile.
+ * A NATS server for one test, with members that can be stopped and restarted on their old directories. The test may
+ * alter those directories in between.
  */
 import { cp, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -18,7 +18,7 @@ import { parcel, strict } from './http-world.js'
 import { serverFor } from './nats/nats-world.js'
 import { patient } from './patience.js'
 
-/** One, so that what happens to it happens to all. */
+/** A single shard, so that a fault in it affects every actor. */
 const SHARDS = 1
 const LIMITS = { ...patient, leaseMs: 1_500, leaveMsMax: 500, shardRetryMs: 100, logRemadeWaitMs: 6_000 }
 
@@ -78,7 +78,7 @@ export class HealingWorld {
     return member
   }
 
-  /** A whole life of a member: it adds five, and stops. */
+  /** Starts a member, adds five to the actor `s-1`, and stops the member. */
   async live(id: string): Promise<void> {
     await add(await this.start(id), 's-1', 5)
     await this.stop(id)
@@ -103,7 +103,7 @@ export class HealingWorld {
     return join(this.path(id), 'shard-0')
   }
 
-  /** What was set aside there. */
+  /** The names of the directories that the member has set aside. */
   async aside(id: string): Promise<readonly string[]> {
     return (await readdir(this.path(id))).filter(name => name.includes('set-aside')).sort()
   }
@@ -113,7 +113,7 @@ export class HealingWorld {
     await cp(path, `${path}-${as}`, { recursive: true })
   }
 
-  /** Puts back what was kept. */
+  /** Restores a copy made by `keep`. */
   async bringBack(path: string, as = 'kept'): Promise<void> {
     await rm(path, { recursive: true, force: true, maxRetries: 20 })
     await rename(`${path}-${as}`, path)
@@ -125,7 +125,7 @@ export class HealingWorld {
     await this.server.restart()
   }
 
-  /** The whole server as it was when its store was kept. */
+  /** Restarts the server from the store that `keepServer` copied. */
   async restoreServer(as = 'kept'): Promise<void> {
     await this.server.kill()
     await this.bringBack(this.server.storeDir, as)
@@ -133,7 +133,7 @@ export class HealingWorld {
   }
 }
 
-/** Adds to a number, by one ask for each. Answers the number then. */
+/** Sends `times` asks that each add 1. Returns the new total. */
 export async function add(member: ClusterMember, key: string, times: number): Promise<number> {
   const handle = member.actor(strict, key)
   for (let count = 0; count < times; count++) await handle.ask({ type: 'ADD', n: 1 })

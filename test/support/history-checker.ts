@@ -1,6 +1,6 @@
 /**
- * Holds what clients were told and what happened outside against what the log of a cluster says. The log is read as
- * it stands in the stream, by nobody's leave: neither a member nor a journal is asked.
+ * Checks the clients' answers and the recorded side effects against a cluster's log. The log is read directly from the
+ * stream, without any member or journal.
  */
 import assert from 'node:assert/strict'
 import type { JournalEntry } from '../../actors/commit.js'
@@ -11,7 +11,7 @@ import type { Run } from './faults/till.js'
 import type { Acknowledged, Shown } from './faults/till-load.js'
 import { until } from './until.js'
 
-/** An entry, and under whose hand it became durable. */
+/** An entry, with the shard, member and epoch that committed it. */
 interface Placed {
   readonly entry: JournalEntry
   readonly shard: number
@@ -19,7 +19,7 @@ interface Placed {
   readonly epoch: number
 }
 
-/** An event as the world hears it. */
+/** A published event, as read from the events stream. */
 interface Heard {
   readonly address: string
   readonly seq: number
@@ -36,8 +36,8 @@ export interface History {
 const READS_MAX = 20
 
 /**
- * The whole log. What makes it one log is checked on the way: positions follow one another in each shard, epochs
- * never fall, and in each epoch one member commits, the one whose claim began it.
+ * Reads the whole log and checks its consistency: positions are consecutive in each shard, epochs only grow, and in
+ * each epoch only the member that claimed it commits.
  */
 export async function readHistory(deps: ReaderDeps): Promise<History> {
   const { connection, layout } = deps
@@ -45,7 +45,7 @@ export async function readHistory(deps: ReaderDeps): Promise<History> {
   for (let reads = 0; reads < READS_MAX; reads++) {
     const before = await end()
     const history = await readOnce(deps)
-    // Shards are read one after the other: what one sent meanwhile would be heard in the next.
+    // Shards are read one by one. If the log grew meanwhile, a message could appear without the step that sent it.
     if ((await end()) === before) return history
   }
   throw new Error(`the log did not come to rest while it was read ${READS_MAX} times`)
@@ -85,7 +85,7 @@ async function readOnce(deps: ReaderDeps): Promise<History> {
   return { entries, byActor, heard: await heardOf(deps, addedOf(entries).size), reigns }
 }
 
-/** Everything in the stream of events, once there are so many: it copies from the log. */
+/** Reads all of the events stream. It is copied from the log with a delay, so this first waits for `countMin` events. */
 async function heardOf({ connection, layout }: ReaderDeps, countMin: number): Promise<Heard[]> {
   const stream = layout.names.eventsStream
   const count = await until(async () => {
@@ -102,7 +102,7 @@ async function heardOf({ connection, layout }: ReaderDeps, countMin: number): Pr
         seq: Number(message.headers?.get(HEADER.seq)),
         added: message.json<{ added: number }>().added,
       }
-      // A server that becomes the leader of the stream may copy again what the one before had copied.
+      // A new stream leader may copy events again that the previous leader had copied.
       const place = Number(message.headers?.get('Nats-Stream-Source').split(' ')[1])
       assert.deepEqual(places.get(place) ?? event, event, `two events at ${place} of the log`)
       places.set(place, event)
@@ -110,7 +110,7 @@ async function heardOf({ connection, layout }: ReaderDeps, countMin: number): Pr
   return [...places.values()]
 }
 
-/** What a till had counted after each entry, by address and seq. */
+/** A till's count after each ADD entry, by address and seq. */
 function addedOf(entries: readonly Placed[]): Map<string, number> {
   const counts = new Map<string, number>()
   const added = new Map<string, number>()
@@ -124,7 +124,7 @@ function addedOf(entries: readonly Placed[]): Map<string, number> {
   return added
 }
 
-/** Each command that was acknowledged is there, once, where it was said to be, and in the order of its sender. */
+/** Each acknowledged command is in the log once, at the acknowledged position, and in the order it was sent. */
 export function checkAcknowledged({ byActor }: History, acknowledged: readonly Acknowledged[]): void {
   const last = new Map<string, number>()
   for (const { address, id, position } of acknowledged) {
@@ -146,7 +146,7 @@ export function checkAcknowledged({ byActor }: History, acknowledged: readonly A
     )
 }
 
-/** Each state that anybody was shown is one that the entries before it make. */
+/** Each state that a client received equals the fold of the entries up to it. */
 export function checkShown({ byActor }: History, shown: readonly Shown[]): void {
   const states = new Map<string, number>()
   for (const [address, placed] of byActor) {
@@ -160,7 +160,7 @@ export function checkShown({ byActor }: History, shown: readonly Shown[]): void 
     assert.equal(added, states.get(`${address}@${seq}`), `${address}: a state after entry ${seq}`)
 }
 
-/** Each count is heard of once, as it was. */
+/** Each ADD published exactly one event, with the right count. */
 export function checkHeard({ entries, heard }: History): void {
   const said = new Map(heard.map(({ address, seq, added }) => [`${address}@${seq}`, added]))
   assert.equal(heard.length, said.size, 'an event was heard twice')
@@ -168,8 +168,8 @@ export function checkHeard({ entries, heard }: History): void {
 }
 
 /**
- * Nothing ran that the log does not know: a print only once its beginning was committed, by the member that ran it,
- * and never twice; a payment only of a till that was told to pay. What came of each is taken once.
+ * Every side effect is backed by the log. A print runs at most once, and only on the member that committed its start. A
+ * payment is made once, and only for a till that received PAY. Each result is applied once.
  */
 export function checkRuns({ entries, byActor }: History, runs: readonly Run[]): void {
   const begun = new Map<string, string>()
@@ -205,7 +205,7 @@ interface Token {
   readonly task: number
 }
 
-/** As `idempotencyKeyOf` makes it; the address part holds no colon that is the last. */
+/** The same format as `idempotencyKeyOf`. The address ends at the last colon. */
 function keyOf({ actor, incarnation, epoch, task }: Token): string {
   return `${actor}:${incarnation}.${epoch}.${task}`
 }
@@ -214,7 +214,7 @@ function twice(keys: readonly string[]): string[] {
   return keys.filter((key, index) => keys.indexOf(key) !== index)
 }
 
-/** What tills sent to tallies of other shards, and of their own, came once. */
+/** Each message from a till to a tally arrived exactly once, within a shard or across shards. */
 export function checkSent({ entries, byActor }: History, shards: number): void {
   const sent = new Map<string, number>()
   let across = 0

@@ -1,5 +1,5 @@
 /**
- * The HTTP door as its callers meet it: a real server on a free port, actors with something of everything, and
+ * Helpers for tests of the HTTP API: a real server on a free port, actors that use many features, and requests with
  * fetch.
  */
 import { createServer, type RequestListener, type Server } from 'node:http'
@@ -27,7 +27,7 @@ export type ParcelEvent =
   | { type: 'BREAK' }
   | { type: 'PICK' }
 
-/** Waits to be approved, charges, and is done a second later. Its context holds what JSON has no form for. */
+/** Waits for approval, charges, and is done a second later. Its context holds values that JSON cannot represent. */
 export const parcel = defineActor({
   machine: setup({
     types: {
@@ -87,7 +87,7 @@ export const parcel = defineActor({
   },
 })
 
-/** Refuses what it has no transition for, and is born by what it is sent. */
+/** Refuses unhandled events, and is created by its first message. */
 export const strict = defineActor({
   machine: setup({
     types: { context: {} as { n: number }, events: {} as { type: 'ADD'; n: number } },
@@ -126,7 +126,7 @@ export interface Asking {
   readonly packed?: boolean
 }
 
-/** One request, its answer read as what it says it is. */
+/** Sends one request and decodes the response by its content type. */
 export async function ask(
   url: string,
   { method, body, headers, packed = false }: Asking = {},
@@ -190,7 +190,7 @@ export class HttpWorld implements AsyncDisposable {
   }
 }
 
-/** A stream of server-sent events, read with a parser that is not ours. */
+/** A stream of server-sent events, read with a third-party parser. */
 class EventReader {
   readonly response: Response
   readonly comments: string[] = []
@@ -215,7 +215,7 @@ class EventReader {
     return this.#waiting.shift()
   }
 
-  /** The next so many, their data parsed. */
+  /** The parsed data of the next `count` events. */
   async take<Data = Record<string, unknown>>(count: number): Promise<Data[]> {
     const taken: Data[] = []
     while (taken.length < count) {

@@ -1,11 +1,11 @@
-/** Two journals that hold the same must answer alike. */
+/** Compares a journal with a model: the same contents must give the same answers. */
 import assert from 'node:assert/strict'
 import type { Address } from '../../actors/address.js'
 import type { Journal, ListFilter } from '../../actors/journal.js'
 import { T0 } from './journal-commits.js'
 import { pendingWorkPages } from './pending-work-pages.js'
 
-/** Asks both what a journal can be asked. */
+/** Runs each kind of query on both and compares the results. */
 export function assertAlike(journal: Journal, model: Journal, addresses: readonly Address[]): void {
   const same = (ask: (journal: Journal) => unknown) => assert.deepStrictEqual(ask(journal), ask(model))
   same(one => one.position)

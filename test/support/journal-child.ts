@@ -1,6 +1,7 @@
 /**
- * A process of its own on a journal, for tests that kill it: `node journal-child.js <path> hold|append [thread]`.
- * `hold` says `held` and stays; `append` appends commits without end and says each position once it is acknowledged.
+ * A child process on a journal, for tests that kill it: `node journal-child.js <path> hold|append [thread]`. `hold`
+ * prints `held` and keeps the journal open; `append` appends commits forever and prints each position once it is
+ * acknowledged.
  */
 import { writeSync } from 'node:fs'
 import { openJournal } from '../../journal/index.js'
@@ -11,7 +12,7 @@ const journal = openJournal({
   path,
   holder: { pid: process.pid, host: 'here', since: 0, program: 'journal-child' },
   ownThread: writer === 'thread',
-  // Small bounds, so that a kill meets settling and checkpoints as well.
+  // Small limits, so that a kill also hits materialization and checkpoints.
   limits: { unsettledSegmentsMax: 8, walBytesMax: 256 * 1024 },
 })
 const say = (line: string) => writeSync(1, `${line}\n`)

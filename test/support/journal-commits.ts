@@ -1,4 +1,4 @@
-/** Commits for tests: small lives of actors, with the numbers a journal expects worked out. */
+/** Builds commits for journal tests, with consistent seqs and positions. */
 
 import type { Address } from '../../actors/address.js'
 import type { Command } from '../../actors/command.js'
@@ -17,7 +17,7 @@ import type { ActorRecord } from '../../actors/record.js'
 
 export const T0 = Date.UTC(2026, 0, 1)
 
-/** One command applied to one actor, and what the actor is like after it. */
+/** One command applied to one actor, and the actor's record after it. */
 export interface Applied {
   readonly address: Address
   readonly event?: { readonly type: string; readonly [field: string]: unknown }

@@ -1,4 +1,4 @@
-/** Journals on disk for tests: where they are made, and what a crash or a bad disk does to them. */
+/** Helpers for journals on disk: temporary directories, and simulated crashes and corruption. */
 import {
   copyFileSync,
   mkdirSync,
@@ -18,7 +18,7 @@ import { isFull } from './effort.js'
 
 export const testHolder: Holder = { pid: process.pid, host: 'here', since: 0, program: 'a test' }
 
-/** The two ways in which a journal is written: each test of what the disk does to one is run with both. */
+/** The journal's two write modes. Each test of disk faults runs with both. */
 export const writers = [
   { name: 'written by the thread that appends', ownThread: false },
   { name: 'written by a thread of its own', ownThread: true },
@@ -27,8 +27,8 @@ export const writers = [
 let lasting: JournalThread | undefined
 
 /**
- * One thread for the journals of all tests in this process, which take less time than a thread does to start: a journal
- * that stays open keeps it there.
+ * A writer thread shared by all tests in this process, because starting a thread takes longer than a test. A journal
+ * that is never closed keeps it alive.
  */
 export function lastingThread(): JournalThread {
   if (lasting === undefined) {
@@ -40,13 +40,13 @@ export function lastingThread(): JournalThread {
   return lasting
 }
 
-/** A directory of its own, and how to remove it. */
+/** A new temporary directory, and a function that removes it. */
 export function temporaryDirectory(): { path: string; remove: () => void } {
   const path = mkdtempSync(join(tmpdir(), 'perdure-journal-'))
   return { path, remove: () => rmSync(path, { recursive: true, force: true, maxRetries: 20 }) }
 }
 
-/** In a short run those that want a thread of their own share the lasting one. */
+/** With short effort, journals that ask for their own thread use the shared `lastingThread` instead. */
 export function openForTest(path: string, options: Partial<WriterOptions> = {}): SqliteJournal {
   const { ownThread, ...others } = options
   const isSharing = ownThread === true && !isFull
@@ -55,8 +55,8 @@ export function openForTest(path: string, options: Partial<WriterOptions> = {}):
 }
 
 /**
- * Copies a journal as a crash at this instant would leave it. Neither the hold nor SQLite's shared memory is
- * touched: opening and closing a file that this process has locked would drop the lock.
+ * Copies a journal as a crash at this instant would leave it. Skips the lock file and SQLite's shared memory: opening
+ * and closing a file that this process has locked would drop the lock.
  */
 export function copyJournal(from: string, to: string): void {
   mkdirSync(to, { recursive: true })
@@ -74,14 +74,14 @@ export function tearWal(directory: string, bytes: number): void {
   truncateSync(walOf(directory), bytes)
 }
 
-/** Turns over one bit of the byte at `offset`. */
+/** Flips one bit of the byte at `offset`. */
 export function flipByte(file: string, offset: number): void {
   const bytes = readFileSync(file)
   bytes.writeUInt8(bytes.readUInt8(offset) ^ 0x10, offset)
   writeFileSync(file, bytes)
 }
 
-/** Damages every place in a file where `bytes` stand: the live one, and copies in pages no longer used. */
+/** Corrupts every occurrence of `bytes` in a file: the live one, and copies in free pages. */
 export function flipEvery(file: string, bytes: Uint8Array): void {
   const content = readFileSync(file)
   let at = content.indexOf(bytes)

@@ -1,4 +1,4 @@
-/** What a test of a journal on disk begins with: a directory, the dumb journal that is given the same, and who makes commits for both. */
+/** The fixture of a test of a journal on disk: a directory, an in-memory model journal, and a maker of commits for both. */
 import { MemoryJournal } from '../../journal/index.js'
 import { CommitMaker } from './journal-commits.js'
 import { temporaryDirectory } from './journal-files.js'

@@ -1,4 +1,4 @@
-/** How a test says which refusal of a journal it expects. */
+/** Matches the `SetupError` with which a journal is expected to refuse an operation. */
 import assert from 'node:assert/strict'
 import { SetupError, type SetupErrorCode } from '../../actors/errors.js'
 

@@ -1,4 +1,4 @@
-/** Actors with something of every kind between them, made with the version of Perdure that is given. */
+/** Actors with a child, delayed events, asks and activities, defined with a given version of Perdure. */
 import { assign, sendParent, sendTo, setup } from 'xstate'
 import type * as Perdure from '../../runtime/index.js'
 
@@ -27,7 +27,7 @@ const innMachine = setup({
   on: { STAY: { actions: assign({ guests: ({ context, event }) => [...context.guests, event.guest] }) } },
 })
 
-/** A step: the guide goes ahead a moment later, the inn of the step writes the guest down, an activity stamps. */
+/** On each GO, a journey sends a delayed event to its child `guide`, asks that step's `inn` to record it, and runs an activity. */
 export function travelWith({ activity, asks, defineActor }: typeof Perdure) {
   const stamp = activity(async ({ input }: { input: number }) => `stamp ${input}`)
   const machine = setup({

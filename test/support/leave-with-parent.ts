@@ -1,4 +1,7 @@
-/** Preloaded by programs of the tests: they end when their test is gone, however that came. Keeps nobody running. */
+/**
+ * Preloaded into test programs: exits when stdin closes, which happens however the test process ends. It does not keep
+ * the process alive.
+ */
 import { isMainThread } from 'node:worker_threads'
 
 if (isMainThread) {

@@ -1,6 +1,6 @@
 /**
- * A program: runs an actor embedded, then tries to reach a cluster where none is, and writes after each, as a line of
- * JSON, which scripts this process has loaded of NATS or of our room for it. The engine itself says which those are.
+ * A program that runs an actor embedded, then tries to connect to a cluster that does not exist. After each it prints,
+ * as a line of JSON, which scripts of NATS and of Perdure's cluster code are loaded, according to V8's inspector.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { type Debugger, type InspectorNotification, Session } from 'node:inspector'

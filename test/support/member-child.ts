@@ -1,6 +1,6 @@
 /**
- * A member in a process of its own (cluster-member.ts), told by its arguments: the setting as JSON. It prints what
- * it owns every few milliseconds, and after a freeze whether its lease holds, before anything else ran.
+ * Runs a member of cluster-member.ts in a child process. Argument: the setting as JSON. It prints its shards every few
+ * milliseconds and, first thing after a freeze, whether its lease is valid.
  */
 import { writeSync } from 'node:fs'
 import { type OwnerSetting, ShardOwner } from './cluster-member.js'
@@ -13,7 +13,7 @@ const print = (line: object): void => {
 const { membership } = owner
 print({ joined: true })
 
-// Spins rather than waits: what is found right after a freeze is found before any timer or message of the thaw.
+// A busy loop, so that the check after a freeze runs before any timer or message is handled.
 let last = performance.now()
 const spin = (): void => {
   for (const end = performance.now() + 15; performance.now() < end; ) {

@@ -1,4 +1,4 @@
-/** An actor that publishes what it is told to. */
+/** An actor that emits the events listed in each PUBLISH. */
 import { enqueueActions, setup } from 'xstate'
 import { type Client, defineActor } from '../../runtime/index.js'
 

@@ -1,6 +1,6 @@
 /**
- * A program that runs the order pipeline in real time, until it is killed. Arguments: a directory; the port
- * of its payment gateway, and how long that is given to answer, in milliseconds.
+ * A program that runs the order pipeline in real time, until it is killed. Arguments: a directory, the port of the
+ * payment gateway, and the gateway's timeout in milliseconds.
  */
 import { join } from 'node:path'
 import { orderV1, riskProfileActor } from '../../examples/orders/machines/order-actors.js'

@@ -1,6 +1,4 @@
-/**
- * A parent of as many children as it is told to start.
- */
+/** A parent that spawns and stops children on command. */
 import { assign, enqueueActions, setup, spawnChild, stopChild } from 'xstate'
 import { defineActor } from '../../runtime/index.js'
 
@@ -51,7 +49,7 @@ const machine = setup({
 
 export const parent = defineActor({ machine, version: '1', create: () => undefined })
 
-/** Limits that let it have so many. */
+/** Limits that allow the given number of children. */
 export function limitsFor(children: number) {
   const bytes = 64 * 1024 * 1024 + children * 1024
   return {

@@ -1,33 +1,33 @@
 /**
- * How long tests wait, and how they judge what took how long. A test waits for its condition, however busy the machine is:
- * only what never comes takes longer than the patience here.
+ * Timeouts for tests, and assertions on durations. Tests wait for conditions, however busy the machine is: only a
+ * condition that never becomes true should exceed `PATIENCE_MS`.
  */
 import assert from 'node:assert/strict'
 import { cpus } from 'node:os'
 
 export const PATIENCE_MS = 240_000
 
-/** For one request to a server: whoever asked one that was killed is never answered, and has to ask again. */
+/** The timeout of one request to a server. A killed server never answers, so the request must be retried. */
 export const ANSWER_MS = 20_000
 
-/** For runtimes, members and clients under test: nobody is given up because the machine is busy. */
+/** Limits for runtimes, members and clients under test, so that nothing times out because the machine is busy. */
 export const patient = {
   askTimeoutMs: PATIENCE_MS,
   remoteAwayMsMax: PATIENCE_MS,
   clusterConnectMs: ANSWER_MS,
 }
 
-/** The same where servers are cut off: whoever cannot connect to one has to try the next soon. */
+/** Like `patient`, for tests that cut servers off. It keeps the default connect timeout, so that the next server is tried soon. */
 export const patientOfFaults = { askTimeoutMs: PATIENCE_MS, remoteAwayMsMax: PATIENCE_MS }
 
-/** For a connection by which a test looks: an answer that is late is no failure there. */
+/** Limits for a connection with which a test inspects the server, where a late answer is not a failure. */
 export const looking = { ...patient, clusterAckMs: ANSWER_MS }
 
-/** Of the processors' time, over all of them: with less than that at rest, others were in the way. */
+/** If the idle share of all CPUs was lower than this, the machine counts as busy. */
 const REST_MIN = 0.4
 const CROWDED_FACTOR = 20
 
-/** A span of time, which is judged by how busy the machine was meanwhile. */
+/** A stopwatch whose assertions allow for the load on the machine. */
 export class Span {
   readonly #began = performance.now()
   readonly #before = restOf()
@@ -36,7 +36,7 @@ export class Span {
     return Math.round(performance.now() - this.#began)
   }
 
-  /** Strict where the machine had time to spare; else it tells only what waits for something else from what is slow. */
+  /** Strict if the machine had idle CPU. Otherwise the bound is relaxed, and only distinguishes blocked from slow. */
   assertWithin(msMax: number, what: string, ms: number = this.ms): void {
     const now = restOf()
     const rest = (now.idle - this.#before.idle) / (now.all - this.#before.all || 1)

@@ -1,4 +1,4 @@
-/** All that a journal says of who owes work, read in pages of a size. */
+/** Reads all records with pending work from a journal, in pages of the given size. */
 import type { Journal, StoredRecord } from '../../actors/journal.js'
 
 export function pendingWorkPages(journal: Pick<Journal, 'pendingWork'>, size = 100): StoredRecord[][] {

@@ -1,4 +1,4 @@
-/** An actor that leaves what it is told in every place that a journal has, and a search for those bytes. */
+/** An actor that stores the text it receives in every part of a journal, and a search for those bytes in files. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assign, emit, forwardTo, setup } from 'xstate'

@@ -1,7 +1,7 @@
 /**
- * A program whose machine kills its process on one event. It sends that event between two innocent ones, and
- * says as a JSON line what came of each. Told `redrive` it redrives the first dead letter instead, `mended` the
- * same with a machine that kills no more, `look` nothing at all; then it says which letters there are.
+ * A program whose machine kills the process on one event. It sends that event between two harmless ones and prints the
+ * outcome of each as a line of JSON. With the task `redrive` it redrives the first dead letter instead, with `mended`
+ * it does so with a fixed machine, and with `look` it does nothing; each then prints the remaining dead letters.
  */
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { createRuntime, defineActor, PerdureError } from '../../runtime/index.js'

@@ -1,4 +1,4 @@
-/** A member whose actors work as long as a test wants. Argument: a `PressProgram` as JSON. */
+/** A member whose activities run until the test ends them (press.ts). Argument: a `PressProgram` as JSON. */
 import { join } from 'node:path'
 import type { Limits } from '../../actors/limits.js'
 import { createRuntime } from '../../runtime/index.js'
@@ -6,7 +6,7 @@ import { patient } from './patience.js'
 import { pressOf } from './press.js'
 
 export interface PressProgram {
-  /** Of all members: where what they do outside is noted. */
+  /** A directory that all members share, where their side effects are recorded. */
   readonly directory: string
   readonly limits?: Partial<Limits>
   readonly cluster: {

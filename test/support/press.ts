@@ -1,11 +1,14 @@
-/** An actor that does two works at a time, each until a test says that it is done, whoever stops meanwhile. */
+/**
+ * An actor that runs two activities in parallel, one with `once`. Both run until the test ends them, even if their
+ * member is stopping.
+ */
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
 import { activity, defineActor } from '../../runtime/index.js'
 
-/** A work begun. */
+/** An attempt that has begun. */
 export interface PressRun {
   readonly member: string
   readonly key: string
@@ -27,7 +30,7 @@ function workOf(work: PressRun['work'], directory: string, member: string) {
   )
 }
 
-/** @param directory where runs are noted, and a file `done` says that works end. */
+/** @param directory where attempts are recorded; creating the file `done` there ends the activities. */
 export function pressOf(directory: string, member: string) {
   const machine = setup({
     types: {

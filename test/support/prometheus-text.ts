@@ -1,6 +1,4 @@
-/**
- * A scrape, read by a parser of Prometheus' text format that knows nothing of us.
- */
+/** A metrics scrape, read with a third-party parser of the Prometheus text format. */
 import { createRequire } from 'node:module'
 
 interface Family {
@@ -35,7 +33,7 @@ export class Scrape {
     return found
   }
 
-  /** A counter's or gauge's samples: their labels' values in the order asked for, and the number. */
+  /** A counter's or gauge's values, keyed by the values of the given labels, joined with spaces. */
   byLabels(name: string, ...labels: readonly string[]): Record<string, number> {
     return Object.fromEntries(
       this.family(name).metrics.map(sample => [
@@ -50,7 +48,7 @@ export class Scrape {
     return Number(this.family(name).metrics[0]?.value)
   }
 
-  /** Of a histogram without labels. */
+  /** The count and sum of a histogram without labels. */
   histogram(name: string): { readonly count: number; readonly sum: number } {
     const [sample] = this.family(name).metrics
     return { count: Number(sample?.count), sum: Number(sample?.sum) }

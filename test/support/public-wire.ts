@@ -1,4 +1,4 @@
-/** A runtime behind the public wire of a real server, without a cluster: what the wire says is the same. */
+/** Serves a runtime's API over the public NATS protocol on a real server. No cluster is needed: the protocol is the same. */
 import type { TestContext } from 'node:test'
 import { headers, type MsgHdrs, type NatsConnection } from '@nats-io/transport-node'
 import { type Limits, limitsWith } from '../../actors/limits.js'
@@ -55,7 +55,7 @@ export async function publicWire(
 export interface Heard {
   readonly head: MsgHdrs | undefined
   readonly bytes: Uint8Array
-  /** Of a JSON answer. */
+  /** The parsed body of a JSON answer; otherwise empty. */
   readonly body: Record<string, unknown>
 }
 

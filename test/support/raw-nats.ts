@@ -1,6 +1,6 @@
 /**
- * NATS as its protocol page describes it: lines of text over a TCP socket. No client library, and nothing of ours: what
- * a program in any language could do.
+ * A minimal NATS client written from the protocol documentation: lines of text over TCP. It uses no client library and
+ * no Perdure code, to show what a program in any language can do.
  */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -9,7 +9,7 @@ import { PATIENCE_MS } from './patience.js'
 export interface RawMessage {
   readonly subject: string
   readonly reply: string
-  /** By their names as they were written; `status` of a message that is only a status. */
+  /** By name, with the case preserved. A status code is under `status`. */
   readonly headers: Readonly<Record<string, string>>
   readonly body: string
 }
@@ -46,7 +46,7 @@ export class RawNats {
     return client
   }
 
-  /** Resolves once the server has taken all that was written. */
+  /** Resolves once the server has processed everything written so far. */
   flush(): Promise<void> {
     return new Promise(resolve => {
       this.#onPong = resolve
@@ -73,12 +73,12 @@ export class RawNats {
     return sid
   }
 
-  /** A subject that nobody else has. */
+  /** A unique reply subject. */
   inbox(): string {
     return `_INBOX.raw${process.pid}.${++this.#inboxes}`
   }
 
-  /** @throws Error when nobody serves the subject, or no answer comes. */
+  /** @throws Error if the subject has no responder, or the request times out. */
   request(subject: string, body = '', fields: Fields = {}): Promise<RawMessage> {
     const reply = this.inbox()
     return new Promise((resolve, reject) => {
@@ -103,7 +103,7 @@ export class RawNats {
     this.#socket.write(text)
   }
 
-  /** Whether a whole message stood there. */
+  /** Consumes one protocol message from the buffer. Returns false if none is complete. */
   #takeOne(): boolean {
     const end = this.#bytes.indexOf(CRLF)
     if (end === -1) return false

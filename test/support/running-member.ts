@@ -1,4 +1,4 @@
-/** A whole member of a cluster in this process, on a directory of its own, gone with the test. */
+/** A complete cluster member in this process, on a temporary directory. Both are cleaned up when the test ends. */
 
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,6 +1,6 @@
 /**
- * A runtime with a real journal, for tests whose subject is not how that is written. In a whole run one in a few leaves
- * the disk to a thread of its own, as programs do; starting one takes longer than most of these tests.
+ * A runtime with a real journal, for tests that are not about how the journal is written. With full effort every fourth
+ * runtime uses a writer thread, as in production; starting a thread takes longer than most of these tests.
  */
 import * as compose from '../../runtime/compose.js'
 import type { EventTimeEmbedded } from '../../runtime/embedded/event-time.js'
@@ -14,7 +14,7 @@ export function createRuntime(options: compose.RuntimeOptions): Promise<Runtime>
   return compose.createEmbeddedRuntime(options, disk())
 }
 
-/** The same, in event time. */
+/** Like `createRuntime`, in event time. */
 export async function createEventTimeRuntime(options: compose.RuntimeOptions): Promise<EventTimeEmbedded> {
   return (await compose.createEmbeddedRuntime({ ...options, time: 'event' }, disk())) as EventTimeEmbedded
 }

@@ -1,4 +1,4 @@
-/** Where the sources are: tests run compiled, and some of them read what stands beside their sources. */
+/** Finds the repository root. Tests run from compiled files, and some read files from the source tree. */
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 

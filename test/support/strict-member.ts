@@ -1,4 +1,4 @@
-/** A member that adds, until it is told to stop or killed. Argument: its runtime's options as JSON. */
+/** A member that hosts the actors of http-world.ts, until SIGTERM or a kill. Argument: the runtime's options as JSON. */
 import { createRuntime } from '../../runtime/index.js'
 import { parcel, strict } from './http-world.js'
 

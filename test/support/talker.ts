@@ -1,4 +1,4 @@
-/** An actor that sends or emits as many texts of as many bytes as it is told to, to `talker/t-0`, `t-1`, … */
+/** An actor that emits a given number of texts of a given size, or sends them to `talker/t-0`, `t-1`, … */
 import { assign, emit, enqueueActions, setup } from 'xstate'
 import { defineActor, ref } from '../../runtime/index.js'
 

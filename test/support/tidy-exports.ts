@@ -5,9 +5,9 @@
  */
 import { child, children, type Finding, nameOf, type Source, type SyntaxNode, walk } from './tidy-source.js'
 
-/** The package's `exports`: what users import. */
+/** The entry points in the package's `exports`. */
 const PUBLIC = ['runtime/index.ts', 'runtime/testing/index.ts', 'machines/agent/index.ts']
-/** What a folder offers the others. */
+/** A folder's index, which other folders import. */
 const FOLDER_INDEX = /^\w+\/index\.ts$/
 /** Example programs, written as a user would write them. */
 const USERS = /^test\/examples\//
@@ -38,7 +38,7 @@ function isUsed(used: ReadonlyMap<string, ReadonlySet<string>>, file: string, na
   return names !== undefined && (names.has(name) || names.has('*'))
 }
 
-/** Names imported from each file. A re-export counts once somebody imports it from there. */
+/** Names imported from each file. A re-export counts only if it is imported in turn. */
 function usedNames(sources: readonly Source[]): Map<string, Set<string>> {
   const used = new Map<string, Set<string>>()
   const take = (file: string, name: string): boolean => {

@@ -26,7 +26,7 @@ const OWNED: readonly { package: RegExp; owner: string; typesAlsoIn: readonly st
   { package: /^@nats-io\//, owner: 'cluster', typesAlsoIn: [] },
 ]
 
-/** Examples that are not in the package: their packages are a reader's own. */
+/** Examples that are not shipped in the package, and so may use dev dependencies. */
 const UNSHIPPED = /^examples\/(?!orders\/)/
 
 /** Node's modules that reach outside the process. `actors/` and `machines/` may not use them. */
@@ -71,7 +71,7 @@ function own(source: Source, fact: ImportFact, file: string): Wrong {
   return undefined
 }
 
-/** The parts that only those load who ask for them: each is built on the rest of its folder. */
+/** The optional part that a file belongs to, if any. These parts are loaded on demand and depend on the rest of their folder. */
 function outerPart(file: string): string | undefined {
   return /^(runtime\/(testing|cli)|machines\/agent)\//.exec(file)?.[0]
 }

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { type Comment, parseSync, visitorKeys } from 'oxc-parser'
 
-/** What a rule has found: where, what, and what to do instead. Lines count from 1. */
+/** A violation of a rule: its location, its description, and how to fix it. Lines count from 1. */
 export interface Finding {
   readonly file: string
   readonly line: number
@@ -28,7 +28,7 @@ export interface ImportFact {
   readonly typeOnly: boolean
   /** Imported names; '*' for all of them. */
   readonly names: readonly string[]
-  /** What `export … from` exports again. */
+  /** The names re-exported by `export … from`. */
   readonly reExports: readonly ReExport[]
   readonly line: number
 }
@@ -82,8 +82,8 @@ export function readSources(root: string, folders: readonly string[]): Source[] 
 }
 
 /**
- * Calls `visit` for each node, parents first, with the nodes around it, the nearest last: a list that changes as soon as
- * `visit` has returned.
+ * Calls `visit` for each node, parents first, with its ancestors (the nearest last). That array is modified after
+ * `visit` returns.
  */
 export function walk(
   node: SyntaxNode,
@@ -105,7 +105,7 @@ export function isNode(value: unknown): value is SyntaxNode {
   return typeof value === 'object' && value !== null && typeof (value as SyntaxNode).type === 'string'
 }
 
-/** A child node that is there. */
+/** The child node in a field, if there is one. */
 export function child(node: SyntaxNode, field: string): SyntaxNode | undefined {
   const value = node[field]
   return isNode(value) ? value : undefined
@@ -179,7 +179,7 @@ function whole(specifier: SyntaxNode): string {
   return specifier.type === 'ImportDefaultSpecifier' ? 'default' : '*'
 }
 
-/** Node's rule for a relative import, back from the compiled name to the source's. */
+/** Resolves a relative import as Node does, and maps the compiled file name back to the source file. */
 function resolve(from: string, specifier: string): string | undefined {
   if (!specifier.startsWith('.')) return undefined
   return posix.join(posix.dirname(from), specifier).replace(/\.js$/, '.ts')

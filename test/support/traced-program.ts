@@ -1,6 +1,6 @@
 /**
- * One life of a process that exports its traces: it takes up an order where the one before was killed. Its
- * charge fails at every odd attempt and hangs at every even one, which it says; the fifth succeeds.
+ * One run of a process that exports traces. It continues the order of a previous run that was killed. The charge fails
+ * on odd attempts, and prints `hanging` and hangs on even ones; the fifth succeeds.
  */
 import { context, type Span, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'

@@ -1,8 +1,7 @@
 /**
- * Actors that give trouble on purpose, for members in processes of their own. The counter has a command that kills its
- * process, unless `TROUBLE_MENDED` is set; the dice reads what differs from process to process, `TROUBLE_SALT`. The
- * ticker is busy with activities until it is told to stop. The archive is large. The worker's activity ends its process
- * when it is given `deadly`.
+ * Deliberately faulty actors, for members in child processes. `counter` has a command that kills the process, unless
+ * `TROUBLE_MENDED` is set. `dice` reads `TROUBLE_SALT`, which differs between processes. `ticker` runs activities until
+ * STOP. `archive` has a large state. The activity of `worker` kills the process on the input `deadly`.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
@@ -16,7 +15,7 @@ export const counter = defineActor({
   create: () => undefined,
 })
 
-/** Whose birth kills. */
+/** Creating this actor kills the process. */
 export const unborn = defineActor({
   machine: doomed(() => process.env.TROUBLE_MENDED === 'yes'),
   version: '1',
@@ -62,7 +61,7 @@ export const ticker = defineActor({
   create: () => undefined,
 })
 
-/** Texts of a kilobyte each, none like another. */
+/** Distinct texts of about a kilobyte each. */
 const PAGES: readonly string[] = Array.from({ length: 100 }, (_, page) =>
   Array.from({ length: 210 }, (_, word) => ((page * 1_009 + word * 7_919) % 1_000_003).toString(36)).join(
     ' ',

@@ -1,7 +1,7 @@
-/** Machines that give trouble on purpose. */
+/** Deliberately faulty machines. */
 import { assign, setup } from 'xstate'
 
-/** Counts; BOOM kills its process, unless it is mended. */
+/** A counter whose BOOM kills the process, unless `isMended` returns true. */
 export function mortalCounter(isMended: () => boolean) {
   return setup({
     types: {
@@ -22,7 +22,7 @@ export function mortalCounter(isMended: () => boolean) {
   })
 }
 
-/** Its birth kills its process, unless that is mended. */
+/** Creating this machine's context kills the process, unless `isMended` returns true. */
 export function doomed(isMended: () => boolean) {
   return setup({ types: { context: {} as { n: number }, events: {} as { type: 'ADD' } } }).createMachine({
     id: 'doomed',
@@ -33,11 +33,11 @@ export function doomed(isMended: () => boolean) {
 
 function die(): never {
   process.kill(process.pid, 'SIGKILL')
-  // The signal is on its way; the step must not end before it comes.
+  // The signal may not have arrived yet; the step must not finish before it does.
   for (;;);
 }
 
-/** ROLL reads what a replay will not find again. */
+/** ROLL is nondeterministic: it reads an outside value that differs in a replay. */
 export function fickleDice(outside: () => number) {
   return setup({
     types: { context: {} as { sum: number }, events: {} as { type: 'ROLL' } | { type: 'PASS' } },

@@ -1,4 +1,4 @@
-/** A member with actors that give trouble (troubled-actors.ts), until it is told to stop. Argument: its options as JSON. */
+/** A member that hosts the actors of troubled-actors.ts until SIGTERM. Argument: the runtime's options as JSON. */
 import { createRuntime } from '../../runtime/index.js'
 import { archive, counter, dice, ticker, unborn, worker } from './troubled-actors.js'
 

@@ -1,4 +1,4 @@
-/** Members in processes of their own (troubled-member.ts), each started again when it dies, as a supervisor does. */
+/** Members in child processes (troubled-member.ts), each restarted when it is killed, as by a supervisor. */
 import type { ChildProcess } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -19,7 +19,7 @@ import { archive, counter, dice, ticker, unborn, worker } from './troubled-actor
 
 const PROGRAM = new URL('./troubled-member.js', import.meta.url)
 
-/** A term in which a test does not fall asleep. */
+/** A short lease, so that tests do not wait long for a failover. */
 const SHORT = { ...patient, leaseMs: 1_200, leaseMarginMs: 150 }
 
 export interface Fleet {
@@ -32,7 +32,7 @@ type Env = Readonly<Record<string, string>>
 
 export class TroubledMembers {
   readonly directory = mkdtempSync(join(tmpdir(), 'perdure-trouble-'))
-  /** Who died of a signal, in order. */
+  /** The members that died unexpectedly, in order. */
   readonly deaths: string[] = []
   readonly server: NatsServer
   readonly #fleet: Fleet
@@ -45,7 +45,7 @@ export class TroubledMembers {
     this.#fleet = fleet
   }
 
-  /** On a server of their own, gone with the test. */
+  /** Starts a server for the members. Everything is stopped when the test ends. */
   static async on(
     t: Pick<TestContext, 'after'>,
     fleet: Fleet,
@@ -61,7 +61,7 @@ export class TroubledMembers {
     return members
   }
 
-  /** Resolves once it is a member, or died before it was one. */
+  /** Resolves once the member has joined, or has died before joining. */
   async start(member: string, env: Env = {}): Promise<ChildProcess> {
     const { limits = {}, name, shards } = this.#fleet
     const options = {
@@ -84,14 +84,14 @@ export class TroubledMembers {
     return this.#children.get(member)!.process
   }
 
-  /** Ends one for good. */
+  /** Ends a member without restarting it. */
   async end(member: string, signal: NodeJS.Signals): Promise<void> {
     const child = this.#children.get(member)!
     this.#children.delete(member)
     await child.end(signal)
   }
 
-  /** Ends all, and starts none again until told. */
+  /** Ends all members without restarting them. */
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     this.#isStopping = true
     await Promise.all([...this.#children.keys()].map(member => this.end(member, signal)))

@@ -1,15 +1,15 @@
-/** Waits for what comes in its own time. */
+/** Polls for an asynchronous condition. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { PATIENCE_MS } from './patience.js'
 
-/** Looks often at first, and then no more than it takes: others need the machine for what is waited for. */
+/** The polling interval backs off, to leave CPU for the work that is awaited. */
 const LOOK_MS = { first: 2, last: 40, factor: 1.2 }
 
 /**
- * What `look` answers as soon as that is something; what it throws counts as nothing: a server is away, a leader is not
- * elected.
+ * Calls `look` until it returns something other than undefined, and resolves with that. An error counts as undefined,
+ * since a server may be down or a leader not yet elected.
  *
- * @param seen what there was instead, for who reads the failure.
+ * @param seen returns context for the failure message.
  */
 export async function until<T extends object | string | number | bigint | true | null>(
   look: () => Promise<T | undefined> | T | undefined,

@@ -1,7 +1,7 @@
 /**
- * A member of a cluster on the version of Perdure that it is told, whose actors have children, delayed events, activities
- * and questions. Each line it is sent is a number: it takes that step with all journeys through its own handles, and says
- * how often each was stamped.
+ * A cluster member that runs a given version of Perdure, with actors that have children, delayed events, activities and
+ * asks. Each line on stdin is a step number: it takes that step with all journeys through its own handles, and prints
+ * the number of stamps of each.
  *
  * Argument: `VersionedMember` as JSON.
  */
@@ -11,7 +11,7 @@ import { KEYS, travelWith } from './journey.js'
 import { PATIENCE_MS } from './patience.js'
 
 export interface VersionedMember {
-  /** Where its `index.js` is. */
+  /** The URL of that version's `index.js`. */
   readonly version: string
   readonly options: Omit<RuntimeOptions, 'actors'>
 }
@@ -32,7 +32,7 @@ process.on('SIGTERM', () => {
   void runtime.stop().then(() => process.exit())
 })
 
-/** Asked again under its id where a busy machine was too slow to answer. */
+/** Takes one step, and retries under the same id if a busy machine answers too slowly. */
 async function walked(key: string, step: number): Promise<number> {
   const how = { id: `${key}-${step}`, start: { key }, until: 'resting', timeoutMs: PATIENCE_MS } as const
   for (;;)

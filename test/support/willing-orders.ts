@@ -1,4 +1,4 @@
-/** Orders in a world that answers everything well: for a runtime in a process of its own. */
+/** The order actor with services that always succeed, as a module for a runtime in a child process. */
 import { PipelineWorld } from '../examples/orders/machines/pipeline-world.js'
 
 const world = new PipelineWorld()

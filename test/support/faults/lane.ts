@@ -1,6 +1,7 @@
 /**
- * One direction of one connection through a link: what comes in at one end goes out at the other, now, later, or
- * not while it is stopped; so with its end. It holds a bounded number of bytes; then it stops reading, and TCP makes the sender wait.
+ * One direction of one connection through a link. It forwards bytes and the end of the stream at once, after a delay,
+ * or not at all while it is paused. Its buffer is bounded: when that is full it stops reading, and TCP backpressure
+ * blocks the sender.
  */
 import type { Socket } from 'node:net'
 

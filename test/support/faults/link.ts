@@ -1,9 +1,9 @@
 /**
- * A link between two processes that can fail: a TCP proxy in this process. Whoever should suffer connects to its
- * address instead of the server's. Each verb resolves when a probe through the link has met its effect.
+ * A TCP proxy in this process that injects network faults. The process under test connects to the proxy instead of the
+ * server. Partitions, delays and healing resolve after a probe through the link has observed their effect.
  *
- * A partition loses nothing and refuses nothing: bytes stay where they are until it heals, as TCP would send them
- * again. `cut` is what a middle box does that forgets its connections.
+ * A partition drops and refuses nothing: bytes are held until it heals, as TCP would retransmit them. `cut` acts like a
+ * middlebox that loses its connection state.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { freePort } from '../../../runtime/testing/nats-server/free-port.js'
@@ -13,7 +13,7 @@ import { Lane } from './lane.js'
 const silenceMs = 50
 
 export class Link {
-  /** Bytes that went through. */
+  /** Bytes forwarded so far. */
   readonly bytes = { toServer: 0, toClient: 0 }
   readonly #server: Server
   readonly #port: number
@@ -60,7 +60,7 @@ export class Link {
     return this.#clients.size
   }
 
-  /** Nothing comes through from now on, in either direction. */
+  /** Blocks all traffic in both directions. */
   async partition(): Promise<void> {
     this.#parted = true
     this.#flow()
@@ -68,7 +68,7 @@ export class Link {
       throw new Error(`bytes came through the partitioned link ${this.#port}`)
   }
 
-  /** Ends all open connections, and every new one at once, as where nobody listens. */
+  /** Resets all open connections and every new one, as if no server were listening. */
   async refuse(): Promise<void> {
     this.#refuses = true
     await this.cut()
@@ -83,7 +83,7 @@ export class Link {
     await this.#answers(PATIENCE_MS)
   }
 
-  /** From now on every byte takes so much longer, each way. */
+  /** Delays all further traffic by `delayMs` in each direction. */
   async slow(delayMs: number): Promise<void> {
     this.#delayMs = delayMs
     this.#flow()
@@ -94,7 +94,7 @@ export class Link {
       throw new Error(`the link ${this.#port} took ${tookMs} ms, expected at least ${delayMs}`)
   }
 
-  /** Ends all open connections, on both sides at once. New ones come through. */
+  /** Resets all open connections on both sides. New connections still work. */
   async cut(): Promise<void> {
     const sockets = [...this.#sockets]
     const closed = sockets.map(socket => new Promise(resolve => socket.once('close', resolve)))
@@ -108,7 +108,7 @@ export class Link {
     await closed
   }
 
-  /** The server hears of a new connection only where there is no partition between. */
+  /** During a partition a new connection waits, and the server does not see it. */
   #arrive(client: Socket): void {
     if (this.#refuses) return void client.on('error', () => {}).resetAndDestroy()
     this.#clients.add(client)
@@ -153,7 +153,7 @@ export class Link {
     for (const lane of this.#lanes) lane.flow(!this.#parted, this.#delayMs)
   }
 
-  /** Whether the far side says anything to one who connects: a nats-server greets at once. A refusal is no answer. */
+  /** Whether a new connection receives any data in time; a nats-server sends its INFO at once. False if it is refused. */
   #answers(withinMs: number): Promise<boolean> {
     return new Promise(resolve => {
       const probe = connect({ port: this.#port, host: '127.0.0.1' })

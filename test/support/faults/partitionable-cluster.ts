@@ -1,6 +1,6 @@
 /**
- * Three nats-servers whose routes go through links: any two can be parted from each other, and one from all. What
- * clients have to do with a server is another link's affair (`between`).
+ * Three nats-servers whose routes go through links, so that a server can be partitioned from the others. Client
+ * connections need a separate link (`between`).
  */
 import {
   type NatsCluster,
@@ -18,7 +18,7 @@ class PartitionableCluster {
     this.#links = links
   }
 
-  /** Parts one server from all others; servers are numbered from 0. */
+  /** Partitions one server from all others; servers are numbered from 0. */
   async isolate(server: number): Promise<void> {
     await Promise.all(this.#of(server).map(link => link.partition()))
   }

@@ -1,6 +1,6 @@
 /**
- * Faults of processes: each verb resolves when its effect is there. They take whatever has a pid: a member, a
- * nats-server.
+ * Injects process faults into anything with a pid, such as a member or a nats-server. Each function resolves once its
+ * effect is visible.
  */
 import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
@@ -18,7 +18,7 @@ export async function kill(process: Running): Promise<void> {
   await until(async () => isGone(await stateOf(pid)) || undefined)
 }
 
-/** Stops it where it stands: its sockets stay open, its timers run out unseen. */
+/** Pauses it with SIGSTOP: its sockets stay open, and its timers expire without firing. */
 export async function freeze(process: Running): Promise<void> {
   const pid = pidOf(process)
   signal(pid, 'SIGSTOP')
@@ -40,7 +40,7 @@ function signal(pid: number, name: NodeJS.Signals): void {
   process.kill(pid, name)
 }
 
-/** As `ps` says it: T is stopped, Z is dead and not yet waited for; `gone` when there is none. */
+/** The process state as in `ps`: T is stopped, Z is a zombie; `gone` if there is no such process. */
 async function stateOf(pid: number): Promise<string> {
   if (process.platform === 'linux') {
     const text = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '')

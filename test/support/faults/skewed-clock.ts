@@ -1,11 +1,11 @@
 /**
- * A process whose wall clock is wrong. The process itself calls `honourSkew` before anything else reads the time;
- * whoever forked it says by how much with `skewClock`, as often as it likes. Only `Date` is wrong: durations go on
- * as they are, as on a machine whose clock was set.
+ * Skews the wall clock of a child process. The child calls `honourSkew` before anything else reads the time; the parent
+ * sets the skew with `skewClock`, any number of times. Only `Date.now` is affected, not the monotonic clock, as when a
+ * machine's clock is set.
  */
 import type { ChildProcess } from 'node:child_process'
 
-/** By how much the clock is wrong from the first, milliseconds. */
+/** The environment variable with the initial skew, in milliseconds. */
 const VARIABLE = 'PERDURE_TEST_CLOCK_SKEW_MS'
 
 interface Skew {
@@ -28,12 +28,12 @@ export function honourSkew(): void {
   })
 }
 
-/** What to start a process with whose clock is wrong from the first. */
+/** The environment for a process whose clock is skewed from the start. */
 export function skewedFromStart(skewMs: number): Readonly<Record<string, string>> {
   return { [VARIABLE]: String(skewMs) }
 }
 
-/** Resolves when the process, forked with a channel, reads the time so. */
+/** Sets the skew of a child that has an IPC channel. Resolves once the child has applied it. */
 export async function skewClock(child: ChildProcess, skewMs: number): Promise<void> {
   await new Promise<void>((resolve, reject) => {
     const heard = (message: Partial<Skewed>) => {

@@ -1,4 +1,4 @@
-/** A program that tells its time when asked, by a clock that may be skewed. */
+/** A program that reports its time on request, from a clock that may be skewed. */
 import { SystemClock } from '../../../runtime/system-clock.js'
 import { honourSkew } from './skewed-clock.js'
 

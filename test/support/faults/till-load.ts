@@ -1,6 +1,6 @@
 /**
- * Clients of tills that never stop: each sends its till one command after the other, the next soon after the last was
- * answered, reads it in between, and notes all it was told.
+ * A continuous load on the `till` actors. Each client sends one command at a time to its till, reads the state in
+ * between, and records every answer.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../../../runtime/index.js'
@@ -11,12 +11,12 @@ import { tillOf } from './till.js'
 
 const till = tillOf()
 const PAY_EVERY = 3
-/** Between a command that was answered and the next: enough goes on at every moment, and the machine is not full of it. */
+/** The pause between an answer and the next command: keeps commands in flight without saturating the machine. */
 const PAUSE_MS = isSoak ? 10 : 150
-/** How long one who was refused waits. */
+/** The wait before a retry after an error. */
 const AGAIN_MS = 25
 
-/** A command whose sender was told that it is applied, and what the state was then. */
+/** A command that was acknowledged as applied, with the state in its answer. */
 export interface Acknowledged {
   readonly address: string
   readonly id: string
@@ -25,7 +25,7 @@ export interface Acknowledged {
   readonly added: number
 }
 
-/** A state that somebody was shown. */
+/** A state that a client read. */
 export interface Shown {
   readonly address: string
   readonly seq: number
@@ -35,11 +35,11 @@ export interface Shown {
 export class TillLoad {
   readonly acknowledged: Acknowledged[] = []
   readonly shown: Shown[] = []
-  /** Codes of what the clients were told instead of an answer; they sent the same again. */
+  /** The error codes that clients received. A failed command is retried under the same id. */
   readonly troubles: string[] = []
   readonly #client: Client
   readonly #tallies: number
-  /** When the last command that was answered had been sent, of each till. */
+  /** For each till, when its last acknowledged command was sent. */
   readonly #served = new Map<string, number>()
   readonly #clients: Promise<void>[]
   #isOver = false
@@ -62,7 +62,7 @@ export class TillLoad {
   /**
    * Milliseconds until every till has answered a command sent from now on.
    *
-   * @param seen what went on meanwhile, for who reads the failure.
+   * @param seen returns context for the failure message.
    */
   async served(seen: () => string = () => ''): Promise<number> {
     const since = performance.now()
@@ -77,7 +77,7 @@ export class TillLoad {
     return Math.round(performance.now() - since)
   }
 
-  /** No more is sent; resolves once all is answered and no till works any more. */
+  /** Stops sending. Resolves once every command is answered and every till is idle. */
   async end(): Promise<void> {
     this.#isOver = true
     await Promise.all(this.#clients)
@@ -87,7 +87,7 @@ export class TillLoad {
     }
   }
 
-  /** Nobody is served any more: what is not answered is left. */
+  /** Stops sending and retrying, without waiting for answers. */
   abandon(): void {
     this.#isOver = true
     this.#isAbandoned = true
@@ -108,7 +108,7 @@ export class TillLoad {
     }
   }
 
-  /** The same command until it is answered. */
+  /** Retries a command until it is acknowledged. */
   async #told(
     key: string,
     send: () => ReturnType<ReturnType<Client['actor']>['ask']>,

@@ -1,4 +1,4 @@
-/** A member of tills in a process of its own, seen from outside; gone with the test. */
+/** A handle on a child process that runs till-program.ts. The process is killed when the test ends. */
 import type { ChildProcess } from 'node:child_process'
 import type { TestContext } from 'node:test'
 import { ChildProgram } from '../child-program.js'
@@ -8,7 +8,7 @@ const PROGRAM = new URL('./till-program.js', import.meta.url)
 
 export class TillMember {
   readonly id: string
-  /** Everything it said so far. */
+  /** All lines it has printed so far. */
   readonly said: TillSaid[] = []
   readonly #child: ChildProgram
 
@@ -18,7 +18,7 @@ export class TillMember {
     this.#child.output.on('line', line => this.said.push(JSON.parse(line) as TillSaid))
   }
 
-  /** Resolves once it is a member. */
+  /** Resolves once the member has joined. */
   static async start(t: Pick<TestContext, 'after'>, program: TillProgram): Promise<TillMember> {
     const member = new TillMember(program)
     t.after(() => member.#child.end())
@@ -30,12 +30,12 @@ export class TillMember {
     return this.#child.process
   }
 
-  /** Shards that it last said it owns. */
+  /** The shards that it last reported as owned. */
   get owned(): readonly number[] {
     return this.said.findLast(one => one.owned !== undefined)?.owned ?? []
   }
 
-  /** Why it gave up shards that it did not hand over. */
+  /** The shards that failed on this member, with their errors. */
   get losses(): { readonly shard: number; readonly name: string; readonly message: string }[] {
     return this.said.flatMap(({ message, facts }) =>
       message === 'a shard failed on this member and will be tried again' && facts?.error !== undefined

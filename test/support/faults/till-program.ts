@@ -1,6 +1,6 @@
 /**
- * A member whose actors are tills. It prints which shards it owns, whenever that changes, and what its runtime logs,
- * as JSON lines. SIGUSR2 makes it trust its leases wrongly. Argument: a `TillProgram` as JSON.
+ * A member that hosts `till` actors. It prints its logs, and its shards whenever they change, as JSON lines. SIGUSR2
+ * makes it ignore the expiry of its lease. Argument: a `TillProgram` as JSON.
  */
 import { writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ import { patientOfFaults } from '../patience.js'
 import { tally, tillOf } from './till.js'
 
 export interface TillProgram {
-  /** Of all members: where what they do outside is noted. */
+  /** A directory that all members share, where their side effects are recorded. */
   readonly directory: string
   readonly cluster: {
     readonly servers: readonly string[]
@@ -36,7 +36,7 @@ export interface TillSaid {
 const { directory, cluster } = JSON.parse(process.argv[2] ?? '{}') as TillProgram
 const say = (said: TillSaid) => writeSync(1, `${JSON.stringify(said)}\n`)
 
-/** From SIGUSR2 on it takes itself for the owner of what it owns, and hears nothing else, until the log has refused it. */
+/** After SIGUSR2 it assumes that it still owns its shards and defers membership changes, until the log fences it. */
 const trust = { isBlind: false, unheard: [] as (() => void)[] }
 process.on('SIGUSR2', () => {
   trust.isBlind = true

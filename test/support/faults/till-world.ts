@@ -1,6 +1,6 @@
 /**
- * Three members of tills, clients that never stop, and at the end the whole history held against what clients were
- * told and what was done outside.
+ * A fault test's setup: three members that host `till` actors, under continuous load. At the end the whole history is
+ * checked against the clients' answers and the recorded side effects.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -30,13 +30,13 @@ import { TillMember } from './till-member.js'
 
 const NAME = 'tills'
 const SHARDS = 12
-/** Of each member, when something did not come. */
+/** Lines of each member's output to show when a wait times out. */
 const LINES_SEEN = 20
 
 export interface TillWorldOptions {
-  /** Of each member. */
+  /** The server URLs for each member. */
   readonly servers: readonly (readonly string[])[]
-  /** Of the clients. */
+  /** The server URLs for the clients. */
   readonly clientServers: readonly string[]
   readonly replicas?: number
 }
@@ -59,7 +59,7 @@ export class TillWorld {
     this.#servers = parts.servers
   }
 
-  /** Resolves once every member owns its share and every till is served. */
+  /** Resolves once every member owns shards and every till has answered. */
   static async open(t: TestContext, options: TillWorldOptions): Promise<TillWorld> {
     const { servers, clientServers, replicas = 1 } = options
     const directory = mkdtempSync(join(tmpdir(), 'perdure-tills-'))
@@ -100,7 +100,7 @@ export class TillWorld {
     return Math.round(performance.now() - since)
   }
 
-  /** Milliseconds until every shard is owned by one of these. */
+  /** Milliseconds until the given members own all shards. */
   async takenOver(by: readonly TillMember[]): Promise<number> {
     const since = performance.now()
     await until(
@@ -115,19 +115,19 @@ export class TillWorld {
     return this.load.served(() => this.#seen)
   }
 
-  /** What the members said last. */
+  /** The last lines of each member's output. */
   get #seen(): string {
     return this.members
       .flatMap(({ id, said }) => said.slice(-LINES_SEEN).map(line => `${id}: ${JSON.stringify(line)}`))
       .join('\n')
   }
 
-  /** What was done outside so far. */
+  /** The side effects recorded so far. */
   get runs(): Run[] {
     return runsIn(this.#directory)
   }
 
-  /** The clients end, and everything is looked at. */
+  /** Ends the load and runs all checks on the history. */
   async checked(): Promise<History> {
     const { load, runs } = this
     await load.end()
@@ -138,7 +138,7 @@ export class TillWorld {
     )
     try {
       const own = { clock: new SystemClock(), limits: limitsWith(patientOfFaults) }
-      // Servers that were cut off may be without a leader for a moment still.
+      // After a partition the servers may briefly have no leader.
       const history = await until(async () => {
         const layout = await waitForStreams(connection, NAME, { mustExist: true }, own)
         return readHistory({ connection, layout, form: commitForm, ...own })

@@ -1,7 +1,7 @@
 /**
- * Actors whose every step can be found again: a till counts, tells a tally elsewhere of it, emits it, and pays. A
- * payment is made at a gateway that makes it once per idempotency key; a receipt is printed `once`, on a printer that
- * prints whatever it is told. Both are files, so that the members of a cluster share them.
+ * Actors whose every step can be traced. A `till` counts, sends each addition to a `tally`, emits it, and pays. The
+ * payment gateway deduplicates by idempotency key; the receipt printer does not, so that activity has `once`. Both are
+ * files, so that the members of a cluster share them.
  */
 import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,20 +9,20 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { assign, emit, sendTo, setup } from 'xstate'
 import { activity, defineActor, ref } from '../../../runtime/index.js'
 
-/** How long either work takes. */
+/** The duration of each activity. */
 const WORK_MS = 250
 
-/** One run of work, as its outside saw it. */
+/** One event of an activity attempt, as recorded outside the runtime. */
 export interface Run {
   readonly work: 'pay' | 'print'
   readonly key: string
   readonly attempt: number
   readonly member: string
-  /** `again`: the gateway had made that payment before. */
+  /** `again`: the gateway had already made this payment. */
   readonly what: 'begun' | 'again' | 'ended'
 }
 
-/** @param member who works; both are missing where only the types matter. */
+/** @param member the member that runs the activities. Clients need only the types and omit both arguments. */
 function works(directory = '', member = '') {
   const note = (run: Omit<Run, 'member'>) =>
     appendFileSync(join(directory, 'runs.ndjson'), `${JSON.stringify({ ...run, member })}\n`)
@@ -47,7 +47,7 @@ function works(directory = '', member = '') {
   return { pay, print }
 }
 
-/** Nobody else makes the file. */
+/** Creates the key's file exclusively, so only one caller in all processes gets true. */
 function isNew(directory: string, key: string): boolean {
   try {
     mkdirSync(join(directory, 'payments'), { recursive: true })

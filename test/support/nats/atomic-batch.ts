@@ -1,6 +1,6 @@
 /**
- * JetStream's atomic batch as it is on the wire: messages under one `Nats-Batch-Id`, the last of which asks for the
- * commit. All are written before any answer is awaited; one answer settles the batch.
+ * JetStream's atomic batch on the wire: messages with one `Nats-Batch-Id`, the last of which requests the commit. All
+ * are sent without waiting; one answer accepts or refuses the whole batch.
  */
 import { headers, type NatsConnection, nuid } from '@nats-io/transport-node'
 import { ANSWER_MS } from '../patience.js'
@@ -8,13 +8,13 @@ import { ANSWER_MS } from '../patience.js'
 export interface BatchMessage {
   readonly subject: string
   readonly data?: string | Uint8Array
-  /** The subject's last sequence, as the publisher has it. */
+  /** The last sequence that the publisher expects on the subject. */
   readonly expected?: number
   readonly headers?: Readonly<Record<string, string>>
 }
 
 export interface BatchAnswer {
-  /** The stream sequence of the last message: those before it have the ones before. */
+  /** The stream sequence of the batch's last message; the others directly precede it. */
   readonly seq: number
   readonly count?: number
   readonly error?: { readonly code: number; readonly err_code: number; readonly description: string }
@@ -47,7 +47,7 @@ export async function commitBatch(
   throw new Error('a batch has at least one message')
 }
 
-/** Opens a batch with its first message, and leaves it open. The error, where the server refuses it. */
+/** Opens a batch with its first message, and leaves it open. Returns the error if the server refuses it. */
 export async function openBatch(
   nc: NatsConnection,
   id: string,

@@ -1,6 +1,4 @@
-/**
- * Certificates for one test, made by openssl: an authority of its own, a server's for 127.0.0.1, a client's.
- */
+/** Certificates for one test, made by openssl: a CA, a server certificate for 127.0.0.1, and a client certificate. */
 import { execFile } from 'node:child_process'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -17,7 +15,7 @@ export interface Certificates {
   readonly client: Certificate
 }
 
-/** Paths of files in `directory`. */
+/** Creates the files in `directory` and returns their paths. */
 export async function certificatesIn(directory: string): Promise<Certificates> {
   const file = (name: string) => join(directory, name)
   const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']

@@ -1,6 +1,6 @@
 /**
- * Who may enter a nats-server, as lines of its configuration, with what a client shows to be let in: a user and a
- * password, a token, an nkey, users of an account, or a credentials file (an operator's JWTs).
+ * Authentication for a nats-server: configuration lines and the matching client credentials, for user and password,
+ * token, nkey, account users, and a credentials file (operator JWTs).
  */
 import { createHash } from 'node:crypto'
 import { nkeys } from '@nats-io/transport-node'
@@ -34,7 +34,7 @@ export function accounts(users: Readonly<Record<string, readonly string[]>>): st
 
 export interface OperatorUser {
   readonly config: string
-  /** What a `.creds` file holds. */
+  /** The contents of a `.creds` file. */
   readonly creds: string
 }
 

@@ -1,4 +1,4 @@
-/** A program: finds a nats-server, or fetches one, and writes its path. */
+/** A program that finds or downloads a nats-server and prints its path. */
 import { findNatsServer } from '../../../runtime/testing/nats-server/find-server.js'
 
 try {

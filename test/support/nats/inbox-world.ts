@@ -1,6 +1,6 @@
 /**
- * A cluster's streams on a server of one test, and inboxes that read them. What an inbox delivers is taken as it comes
- * and kept, unless the test takes it itself.
+ * A cluster's streams on a server for one test, and inboxes that read them. Deliveries are collected as they arrive,
+ * unless the test takes them itself.
  */
 import type { TestContext } from 'node:test'
 import type { JetStreamClient, JetStreamManager } from '@nats-io/jetstream'
@@ -29,17 +29,17 @@ export interface InboxWorld {
   readonly server: NatsServer
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
-  /** By which the test looks. */
+  /** For the test to inspect the streams. */
   readonly jsm: JetStreamManager
   readonly js: JetStreamClient
-  /** Resolves with the message's number in the stream. */
+  /** Resolves with the message's sequence in the stream. */
   publish(message: WireMessage): Promise<number>
-  /** The same of a command. */
+  /** Publishes a command, and resolves with its sequence in the stream. */
   send(command: Command, sending?: Sending): Promise<number>
   read(options?: Partial<StreamInboxDeps>): ReadInbox
 }
 
-/** @param cluster whose first server it is on; absent: one of its own. */
+/** @param cluster its first server is used; without it, a new server is started. */
 export async function inboxWorld(
   t: TestContext,
   limits: Partial<Limits> = {},
@@ -60,7 +60,7 @@ export async function inboxWorld(
     const marked = headers()
     for (const [name, value] of given) marked.set(name, value)
     if (!marked.has('Nats-Msg-Id')) return (await js.publish(subject, body, { headers: marked })).seq
-    // Again, where its server is gone: it is stored once.
+    // Retries if the server is down; the message id prevents duplicates.
     return (await until(() => js.publish(subject, body, { headers: marked, timeout: AGAIN_MS }))).seq
   }
   return {
@@ -94,7 +94,7 @@ type ReadDeps = Omit<StreamInboxDeps, 'failed'>
 class ReadInbox {
   readonly inbox: StreamInbox
   readonly deliveries: Delivery[] = []
-  /** What it said when it could not go on. */
+  /** Resolves with the error if the inbox fails. */
   readonly failure: Promise<unknown>
   #isTaking = true
   #waiting: (() => void)[] = []
@@ -118,7 +118,7 @@ class ReadInbox {
     return this.inbox.stop()
   }
 
-  /** What comes stays in the inbox from here on, or is taken again. */
+  /** Whether arriving deliveries are collected. If false, they stay in the inbox. */
   set isTaking(isTaking: boolean) {
     this.#isTaking = isTaking
   }
@@ -129,7 +129,7 @@ class ReadInbox {
     for (const wake of this.#waiting.splice(0)) wake()
   }
 
-  /** Resolves when so many have been taken in all. */
+  /** Resolves when `count` deliveries have been collected in total. */
   async until(count: number): Promise<readonly Delivery[]> {
     while (this.deliveries.length < count) await new Promise<void>(resolve => this.#waiting.push(resolve))
     return this.deliveries
@@ -140,12 +140,12 @@ class ReadInbox {
   }
 }
 
-/** Keys of orders that live in a shard, in order, without end. */
+/** Yields the keys of the orders in a shard, in ascending order and without end. */
 export function* keysIn(shard: number): Generator<string> {
   for (let number = 0; ; number++) if (shardOf(`order/o-${number}`, SHARDS) === shard) yield `o-${number}`
 }
 
-/** So many events for actors of a shard, each with its number for an id. */
+/** `count` events for actors of a shard, each with its number as command id. */
 export function eventsFor(shard: number, count: number, from = 0): Command[] {
   const keys = keysIn(shard)
   return Array.from({ length: count }, (_, index) => ({

@@ -34,22 +34,22 @@ export async function connectionTo(
   return connection
 }
 
-/** Once a connection that was lost, or will be in a moment, is there again. */
+/** Resolves at the connection's next reconnect. */
 export async function reconnected(connection: NatsConnection): Promise<void> {
   for await (const { type } of connection.status()) if (type === 'reconnect') return
 }
 
-/** Asks JetStream, and waits for its answer however busy the machine is: not where it is to miss one. */
+/** A JetStream client with a timeout long enough for a busy machine. Not for tests that expect a timeout. */
 export function jetstreamOf(nc: NatsConnection): JetStreamClient {
   return jetstream(nc, { timeout: ANSWER_MS })
 }
 
-/** The same for its streams and consumers, once JetStream is there. */
+/** A JetStream manager with the same timeout. Waits until JetStream is available. */
 export function managerOf(nc: NatsConnection): Promise<JetStreamManager> {
   return until(() => jetstreamManager(nc, { timeout: ANSWER_MS }))
 }
 
-/** A stream that takes messages: of several servers one is its leader some time after it was made. */
+/** Creates a stream and waits until it has a leader and current replicas, which takes a while with several servers. */
 export async function streamFor(
   nc: NatsConnection,
   config: Partial<StreamConfig> & { name: string },

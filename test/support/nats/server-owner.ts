@@ -1,4 +1,4 @@
-/** A program that starts a server, tells of it, and stays until it is killed. */
+/** A program that starts a server, prints its pid and store directory, and runs until it is killed. */
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 
 const { pid, storeDir } = await startNatsServer()

@@ -1,5 +1,6 @@
 /**
- * SCXML documents as XState machines. What has no counterpart in XState is refused, never approximated.
+ * Converts SCXML documents to XState machines. A construct without a counterpart in XState is refused, never
+ * approximated.
  */
 import { type AnyStateMachine, and, createMachine, not, or, stateIn } from 'xstate'
 import { childrenNamed, type Element, parseXml, within } from './element.js'
@@ -36,7 +37,7 @@ class Conversion {
         ({ attributes, text }) =>
           [attributes.id!, new Function(`return (${attributes.expr ?? text})`)()] as const,
       )
-    // What is assigned without being declared is data too.
+    // A variable that is assigned without a declaration is also part of the data model.
     const assigned = all.flatMap(({ name, attributes: { location, item, index } }) =>
       name === 'assign'
         ? [location!.split(/[.[]/)[0]!]
@@ -128,7 +129,7 @@ class Conversion {
       ),
     )
     const byDescriptor: Record<string, object[]> = {}
-    // XState asks the most specific descriptor first, SCXML the first in the document.
+    // XState tries the most specific descriptor first, SCXML the first in document order.
     const inOrder = named.every(([descriptor], at) =>
       named.slice(at + 1).every(([later]) => later === descriptor || !covers(descriptor, later)),
     )
@@ -164,7 +165,7 @@ class Conversion {
     }
   }
 
-  /** A condition; for every `In('id')` in it XState is asked, and the rest evaluated for either answer. */
+  /** Converts a condition. Each `In('id')` becomes a `stateIn` guard, and the rest is converted for both of its outcomes. */
   #condition(cond: string): unknown {
     const asked = /\bIn\(\s*['"]([^'"]+)['"]\s*\)/.exec(cond)
     if (asked === null) return this.#data.expression(cond)

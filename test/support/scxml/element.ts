@@ -1,6 +1,4 @@
-/**
- * An SCXML document as a tree of elements, of which only what the converter reads is kept.
- */
+/** An SCXML document as a tree of elements, with only the fields that the converter reads. */
 import { DOMParser, type Element as DomElement, type Node } from '@xmldom/xmldom'
 
 export interface Element {
@@ -35,7 +33,7 @@ export function childrenNamed(element: Element, ...names: readonly string[]): re
   return element.children.filter(({ name }) => names.includes(name))
 }
 
-/** The element and all below it, but for documents within it: those are machines of their own. */
+/** The element and its descendants, except nested documents, which are separate machines. */
 export function within(element: Element): readonly Element[] {
   const inside = element.children.filter(({ name }) => name !== 'scxml')
   return [element, ...inside.flatMap(within)]

@@ -96,7 +96,7 @@ function sentEvent(element: Element, data: DataModel): (given: Given) => object 
   }
 }
 
-/** What `param`, `namelist` and `content` come to; undefined when there are none. */
+/** Evaluates `param`, `namelist` and `content` to a payload; undefined if there are none. */
 export function payloadOf(element: Element, data: DataModel): Evaluate {
   const names = (element.attributes.namelist ?? '').split(/\s+/).filter(Boolean)
   const fields = [
@@ -115,7 +115,7 @@ export function payloadOf(element: Element, data: DataModel): Evaluate {
   return given => Object.fromEntries(fields.map(([name, evaluate]) => [name, evaluate(given)]))
 }
 
-/** Text is what it says, unless it is JSON. */
+/** Parses text as JSON if possible; otherwise returns it with normalized whitespace. */
 function literal(text: string): unknown {
   try {
     return JSON.parse(text)
@@ -136,7 +136,7 @@ interface Enqueuing extends Given {
   readonly enqueue: (action: unknown) => void
 }
 
-/** `if`: its children up to the first `elseif` or `else`, then theirs. */
+/** Converts `if`. Each `elseif` or `else` among its children begins a new branch. */
 function branches(element: Element, data: DataModel): Action {
   const parts: { when: Condition; inside: Element[] }[] = [
     { when: data.expression(element.attributes.cond!), inside: [] },
@@ -158,7 +158,7 @@ function loop(element: Element, data: DataModel): Action {
   const items = data.expression(array!)
   const body = actionsOf(element.children, data)
   return enqueueActions((({ context, event, enqueue }: Enqueuing) => {
-    // A copy: what the body does to the array does not change the round.
+    // A copy, so that changes to the array in the body do not affect the iteration.
     const all = [...(items({ context, event }) as readonly unknown[])]
     all.forEach((value, at) => {
       enqueue(assign({ [item!]: value, ...(index !== undefined && { [index]: at }) } as never))

@@ -1,6 +1,6 @@
 /**
- * Expressions of SCXML's ECMAScript data model over a machine's context. The names of the data are the
- * parameters; data that are functions are code, not state, and stand beside the context.
+ * Evaluates expressions of SCXML's ECMAScript data model over a machine's context. Data variables become function
+ * parameters. Variables that hold functions are code, not state, and are kept outside the context.
  */
 
 export interface Given {
@@ -21,7 +21,7 @@ export class DataModel {
     this.#system = {
       _sessionid: 'session',
       _name: machineName,
-      // Its own HTTP address is this session as well.
+      // The HTTP processor's location also refers to this session.
       _ioprocessors: {
         scxml: { location: '#_scxml_session' },
         basichttp: { location: '#_scxml_session' },
@@ -29,7 +29,7 @@ export class DataModel {
     }
   }
 
-  /** A function that evaluates `source`. `known` are names with a value of their own. */
+  /** A function that evaluates `source`. `known` adds variables with fixed values. */
   expression(
     source: string,
     known: Readonly<Record<string, unknown>> = {},
@@ -40,7 +40,7 @@ export class DataModel {
     }
   }
 
-  /** What the data are after `source` has run. */
+  /** A function that runs `source` and returns the resulting data. */
   script(
     source: string,
   ): (given: Given, extra?: Readonly<Record<string, unknown>>) => Record<string, unknown> {
@@ -54,7 +54,7 @@ export class DataModel {
     }
   }
 
-  /** What to do to the context for `location` to have a value. */
+  /** A function that returns the context update for assigning a value to `location`. */
   assignment(location: string, value: (given: Given, extra?: Record<string, unknown>) => unknown) {
     if (PLAIN.test(location))
       return (given: Given, extra?: Record<string, unknown>) => ({ [location]: value(given, extra) })
@@ -69,7 +69,7 @@ export class DataModel {
   }
 }
 
-/** SCXML's idea of an event. */
+/** Converts an XState event to SCXML's `_event`. */
 function eventOf(event: Given['event']): unknown {
   if (event.type === 'xstate.init') return undefined
   const name = event.type.replace(/^xstate\.done\.actor/, 'done.invoke').replace(/^xstate\./, '')

@@ -1,6 +1,4 @@
-/**
- * The SCXML fixtures of `@scion-scxml/test-framework`: documents, each with the states it is to be in.
- */
+/** The SCXML fixtures of `@scion-scxml/test-framework`: documents with their expected states. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
@@ -27,7 +25,7 @@ const folder = join(
   'test',
 )
 
-/** All that say what they expect. */
+/** All fixtures that have an expectation file. */
 export function fixtures(): Fixture[] {
   return readdirSync(folder, { recursive: true })
     .map(String)

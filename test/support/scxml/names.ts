@@ -1,8 +1,6 @@
-/**
- * SCXML's names in XState's: ids that may stand in a path, and event descriptors.
- */
+/** Converts SCXML state ids and event descriptors to XState's. */
 
-/** An id without what means something in XState's paths. */
+/** Replaces dots, which are separators in XState's paths. */
 export function stateId(id: string): string {
   return id.replaceAll('.', '$')
 }
@@ -15,7 +13,7 @@ export function eventType(name: string): string {
     .replace(/^done\.state$/, 'xstate.done.state')
 }
 
-/** XState's descriptors for SCXML's: `a` matches `a` and everything below it, `a.*` and `a.` say the same. */
+/** Converts SCXML descriptors to XState's. `a`, `a.*` and `a.` all match `a` and every event below it. */
 export function descriptors(event: string): readonly string[] {
   return event
     .trim()
@@ -23,7 +21,7 @@ export function descriptors(event: string): readonly string[] {
     .map(each => (each === '*' ? each : eventType(each.replace(/\.\*?$/, ''))))
 }
 
-/** Whether one SCXML descriptor, in XState's form, covers what another names. */
+/** Whether an SCXML descriptor, in XState's form, matches an event type or another descriptor. */
 export function covers(descriptor: string, type: string): boolean {
   return descriptor === '*' || type === descriptor || type.startsWith(`${descriptor}.`)
 }

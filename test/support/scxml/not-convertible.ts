@@ -1,6 +1,4 @@
-/**
- * A fixture uses what XState has no construct for.
- */
+/** Thrown when a fixture uses a construct that XState lacks. */
 export class NotConvertible extends Error {
   constructor(construct: string) {
     super(construct)
