@@ -1,8 +1,8 @@
-/** Which orders' charges have begun in this process, each counted once. */
+/** Tracks the distinct orders whose charge has begun in this process. */
 export class Begun {
   readonly #orders = new Set<string>()
   readonly #expected: number
-  /** Resolves when all that are expected have begun. */
+  /** Resolves when the expected number have begun. */
   readonly all: Promise<void>
   #resolve = () => {}
 

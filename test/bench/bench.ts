@@ -1,26 +1,25 @@
-/**
- * What a benchmark is: a name, what it answers, and a run that gives lines of figures.
- */
+/** The interface of a benchmark: a name, the question it answers, and a run that yields lines of figures. */
 
-/** One measurement: what was run and the figures, units last in each name. Numbers as they came out. */
+/** One measurement: its parameters and figures. Each name ends with its unit. Numbers are reported as measured. */
 export type Line = Readonly<Record<string, Figure>>
 export type Figure = string | number | boolean | null | readonly number[]
 
 export interface BenchOptions {
   /** Length of a steady run, seconds. */
   readonly seconds: number
-  /** Orders in flight at once, in the recovery bench those a kill meets; each bench has its own when absent. */
+  /** Orders in flight at once; in the recovery bench, at the kill. The default depends on the bench. */
   readonly orders?: number
-  /** Actors that are there: idle ones, or orders of which a tenth is live; each bench has its own when absent. */
+  /** The number of existing actors: idle ones, or orders of which a tenth is active. The default depends on the bench. */
   readonly actors?: number
   /** Entries of the one actor of the history bench. */
   readonly entries: number
-  /** The dimension to grow in in the growth bench, all when absent; and the largest size in it. */
+  /** For the growth bench: the dimension to vary (all if absent), and the largest size to measure. */
   readonly dimension?: string
   readonly most: number
   /**
-   * Of the cluster bench: whether its server syncs each append, whether nothing but the messages is run, its shards,
-   * where profiles of member and client are left.
+   * For the cluster bench: whether the server syncs each append, whether to measure only the messaging baseline, the
+   * number of shards, and the directory for CPU profiles of member and client. `scattered` gives the maintenance bench
+   * random keys.
    */
   readonly syncAlways?: boolean
   readonly floor?: boolean
@@ -29,13 +28,13 @@ export interface BenchOptions {
   readonly profiles?: string
   /** Where data directories are made; removed afterwards. */
   readonly directory: string
-  /** Told what goes on, for whoever waits. */
+  /** Reports progress to the user. */
   progress(what: string): void
 }
 
 export interface Bench {
   readonly name: string
-  /** What it answers, in a line. */
+  /** The question it answers, in one line. */
   readonly question: string
   run(options: BenchOptions): AsyncIterable<Line>
 }

@@ -1,6 +1,6 @@
 /**
- * The children bench: one parent with many children, started by one event, stopped by one event, and ended one after the other while
- * the parent waits for all; then started and stopped by one event each.
+ * The children bench: one parent with many children. It starts all with one event and stops all with one event; then it
+ * starts, ends and stops them with one event each.
  */
 import { join } from 'node:path'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
@@ -11,7 +11,7 @@ import { inFlight } from './in-flight.js'
 import { round } from './statistics.js'
 
 const SIZES = [1_000, 10_000, 50_000]
-/** Steps one by one take longer the more children there are. */
+/** Steps for single children slow down as the children grow in number, so larger sizes skip them. */
 const SINGLE_STEPS_MAX = 10_000
 const AT_ONCE = 256
 

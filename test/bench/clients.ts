@@ -1,16 +1,16 @@
 /**
- * Clients of the order bench: each takes orders through their life by the public API and notes how long its
- * commands took. Either as many at once as there is room for (closed), or one every
- * so often, whatever becomes of the ones before (open): then a latency counts from when it was to begin.
+ * Clients of the order bench: they run orders from start to end through the public API and record the latencies. A
+ * closed load keeps a fixed number of orders in flight. An open load starts orders at a fixed rate, whether or not
+ * earlier ones have ended, and measures latency from the scheduled start.
  */
 import type { Runtime } from '../../runtime/index.js'
 import { type BenchOrder, order, orderOf } from './order-machine.js'
 import type { Latencies } from './statistics.js'
 
-/** Orders in flight at which an open load waits too: past it, it would measure its own memory. */
+/** The most orders in flight in an open load. Beyond it the bench would measure its own memory use. */
 const IN_FLIGHT_MAX = 5_000
 
-/** Where its actors are found. */
+/** The source of actor handles. */
 export type Actors = Pick<Runtime, 'actor'>
 
 export class Clients {
@@ -20,16 +20,16 @@ export class Clients {
   readonly #underway: Latencies | undefined
   #last = 0
   #isEnding = false
-  /** Orders that came to their end. */
+  /** Orders that have ended. */
   finished = 0
-  /** Orders begun and not at their end. */
+  /** Orders that have begun and not ended. */
   inFlight = 0
 
   /**
-   * @param latencies of start and of DELIVERED, each from the call until it is applied and durable
-   * @param input what the order of a number is born with, from 1 on
-   * @param underway when given, start is told to answer once the order is underway: how long that took is noted here,
-   * and `latencies` are of DELIVERED alone. Otherwise being underway is waited for by a call of its own
+   * @param latencies records start and DELIVERED, each from the call until it is applied and durable
+   * @param input gives the input of order number `n`, from 1
+   * @param underway if given, start waits until the order is `underway` and its latency is recorded here, so that
+   *   `latencies` has only DELIVERED. Otherwise a separate call waits for `underway`
    */
   constructor(runtime: Actors, latencies: Latencies, input = orderOf, underway?: Latencies) {
     this.#runtime = runtime
@@ -47,8 +47,8 @@ export class Clients {
   }
 
   /**
-   * Begins that many orders a second, evenly, until `end`; answers when all have ended.
-   * @throws what the first order that failed failed with.
+   * Starts orders at a constant rate until `end`, and resolves when all have ended.
+   * @throws the error of the first order that failed.
    */
   async open(perSecond: number): Promise<void> {
     const began = performance.now()

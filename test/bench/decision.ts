@@ -1,11 +1,11 @@
 /**
- * The decision bench: how long a purchase waits for its fraud verdict while a thousand orders a second come in, and what
- * that time is made of. The orders are those of `examples/orders`; they go on to their doorstep, with services that answer
- * at once.
+ * The decision bench: how long a purchase waits for its fraud verdict at a thousand orders a second, and how that time
+ * divides into stages. The orders are those of `examples/orders`; they run until delivery, with services that answer at
+ * once.
  *
- * Purchases come at their own pace, whatever becomes of those before, and a latency counts from the moment at which one was
- * due. The stages are timed by what the order publishes, which it does once it is durable: RAW for the purchase, ENRICHED for the
- * customer's features, DECIDED for the verdict, or REVIEW_ASKED where that is for a person to look.
+ * The load is open: purchases arrive at a fixed rate, and latency counts from the scheduled arrival. The stages are
+ * timed by the order's events, which are published once they are durable: RAW for the purchase, ENRICHED for the
+ * customer's features, and DECIDED for the verdict, or REVIEW_ASKED if a person must decide.
  */
 import { join } from 'node:path'
 import type { OrderServices } from '../../examples/orders/machines/order-activities.js'
@@ -16,7 +16,7 @@ import { createRuntime, type Runtime } from '../../runtime/index.js'
 import type { Bench, Line } from './bench.js'
 import { Latencies, round } from './statistics.js'
 
-/** Orders a second, unless told otherwise. */
+/** The default number of orders a second. */
 const PER_SECOND = 1_000
 const WARM_UP_SECONDS = 5
 const SEED = 1
@@ -122,7 +122,7 @@ class Seen {
       await actor.send({ type, at: Date.now() })
   }
 
-  /** When each was durable. */
+  /** Sends a purchase, and resolves with the time at which each stage was durable. */
   #timed(actor: ReturnType<typeof orderOf>, event: Purchase['event']): Promise<Times> {
     return new Promise((resolve, reject) => {
       const times = { purchase: 0, features: 0 }
@@ -138,7 +138,7 @@ class Seen {
           times.features = performance.now()
         }),
         actor.on('DECIDED', decided),
-        // Doubtful: a person decides.
+        // A doubtful purchase goes to a human reviewer.
         actor.on('REVIEW_ASKED', decided),
       ]
       actor.send(event).catch(reject)

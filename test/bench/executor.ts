@@ -1,7 +1,7 @@
 /**
- * The executor bench: steps a second of the compiled executor against the reference executor, in one run and
- * turn by turn, no engine and no journal; and what an actor costs in memory beyond its context. For the order
- * of the bench, the order of the lifecycles, and a machine with parallel regions and history. A line a machine.
+ * The executor bench: steps a second of the compiled executor and of the reference executor, alternating in one run,
+ * without engine or journal; and an actor's memory beyond its context. One line each for the bench's order, the
+ * example's order, and a machine with parallel regions and history.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -17,9 +17,9 @@ import { median, ratePerSecond, round } from './statistics.js'
 
 const TURNS = 7
 const TURN_MS = 250
-/** Enough that a byte an actor shows. */
+/** Enough to resolve one byte for each actor. */
 const ACTORS = 20_000
-/** Longest life that is recorded. */
+/** The most stimuli recorded for one actor. */
 const STIMULI_MAX = 50
 
 const regionsMachine = setup({
@@ -60,7 +60,7 @@ const regionsMachine = setup({
 const done = (id: string, output: unknown): Stimulus => ({ type: 'done', id: `0.order.${id}`, output })
 const event = (type: string): Stimulus => ({ type: 'event', event: { type } })
 
-/** A machine, what it is born with, and what then happens to it. */
+/** A machine, its input, and the stimuli to apply. */
 interface ActorInstance {
   readonly name: string
   readonly machine: unknown
@@ -99,7 +99,7 @@ const lives: readonly ActorInstance[] = [
   },
 ]
 
-/** What happens to an order with which all goes well. */
+/** The stimuli of an order's happy path. */
 function courseOf(logic: ActorLogic, input: unknown): Stimulus[] {
   const stimuli: Stimulus[] = []
   let { state } = logic.initial(input, contextOf(1))
@@ -148,14 +148,14 @@ function stepsPerSecond(logic: ActorLogic, { name, input, stimuli, endsIn }: Act
   })
 }
 
-/** A life from birth to its last stimulus. */
+/** Creates an actor and applies all stimuli. Returns its last state. */
 function live(logic: ActorLogic, input: unknown, stimuli: readonly Stimulus[]): unknown {
   let { state } = logic.initial(input, contextOf(1))
   for (let at = 0; at < stimuli.length; at++) state = logic.step(state, stimuli[at]!, contextOf(at + 2)).state
   return state
 }
 
-/** Bytes a state in the middle of its life takes, its context apart. */
+/** The heap bytes of a state after half of its stimuli, excluding its context. */
 function bytesPerActor(logic: ActorLogic, { input, stimuli }: ActorInstance): number {
   const half = stimuli.slice(0, Math.ceil(stimuli.length / 2))
   const middle = live(logic, input, half)
@@ -165,7 +165,7 @@ function bytesPerActor(logic: ActorLogic, { input, stimuli }: ActorInstance): nu
   return Math.max(0, Math.round(whole - bytesOf(() => decode(context))))
 }
 
-/** Bytes of heap that one of many values takes. */
+/** The average heap bytes of a value, measured over many. */
 function bytesOf(make: () => unknown): number {
   const collect = garbageCollector()
   collect()

@@ -1,9 +1,9 @@
 /**
- * Fills a journal with orders without living their lives: one is lived and recorded, the rest are written as the
- * same entries and the same record under other ids, straight into the journal and not synced. Nine of ten
- * have ended; one waits for its customer, with a timer far away.
+ * Fills a journal with orders without running them. One order is run and recorded; the rest are copies of its entries
+ * and record under other ids, written directly to the journal without syncs. Nine in ten have ended; the tenth waits
+ * for its customer, with a distant timer.
  *
- * Ids are scattered, as minted ids are: each order comes between others in every index.
+ * Ids are scattered like generated ids, so each insert lands in the middle of every index.
  */
 import { rmSync } from 'node:fs'
 import type { Commit, JournalEntry, RecordChange } from '../../actors/commit.js'
@@ -16,9 +16,9 @@ import { type BenchOrder, order, orderOf } from './order-machine.js'
 
 export const ORDERS_A_COMMIT = 128
 const STEPS_TOLD = 10
-/** One order in so many has not ended. */
+/** One in this many orders is still active. */
 export const WAITING_EVERY = 10
-/** An odd number: the multiples of it are all numbers of 32 bits, in an order without a pattern. */
+/** Odd, so its multiples modulo 2^32 are a permutation of all 32-bit numbers, in a scattered order. */
 const STRIDE = 0x9e3779b1
 
 /** The order of number `n` under a scattered id; ids are all of one length. */
@@ -27,7 +27,7 @@ export function scatteredOrder(n: number): BenchOrder {
   return { ...orderOf(n), orderId: `o-${id}` }
 }
 
-/** The number of the latest order before `n` that was left waiting. */
+/** The number of the last waiting order at or before `n`. */
 export function waitingBefore(n: number): number {
   return n - (n % WAITING_EVERY)
 }
@@ -64,7 +64,7 @@ export async function fill(path: string, from: number, to: number, told: (share:
   }
 }
 
-/** A life, up to where it waits and up to its end. */
+/** The recording of one order: up to its wait, and up to its end. */
 export interface Recorded {
   readonly orderId: string
   readonly waiting: ActorInstance
@@ -76,7 +76,7 @@ interface ActorInstance {
   readonly last: RecordChange
 }
 
-/** Lives one in a directory, which is removed. */
+/** Runs and records one order in a directory, which is removed afterwards. */
 export async function recordOrder(path: string): Promise<Recorded> {
   const runtime = await createRuntime({ actors: [order], path, control: false })
   const seen = tap((runtime as EmbeddedRuntime).shard.journal)
@@ -101,7 +101,7 @@ function lifeIn(commits: readonly Commit[]): ActorInstance {
   return { entries: commits.flatMap(commit => commit.entries), last }
 }
 
-/** The orders of those numbers as one commit after a position. */
+/** One commit with the orders of the given numbers, starting after `position`. */
 export function commitOf(recorded: Recorded, position: number, numbers: readonly number[]): Commit {
   const entries: JournalEntry[] = []
   const records: RecordChange[] = []

@@ -1,7 +1,7 @@
 /**
- * The floor under the order bench: what the journal alone would allow. A tap keeps the commits the engine made
- * at the end of the run, under the same load; afterwards they are appended to a fresh journal back to back,
- * with nothing else, settling included; and then their bytes alone to a plain file, synced commit by commit.
+ * The order bench's baseline ("floor"): the rate that the journal alone would allow. A tap keeps the engine's commits
+ * from the end of the run, under the same load. They are then appended back to back to a new journal, including
+ * materialization, and finally their bytes are written to a plain file with one sync for each commit.
  */
 import { closeSync, fdatasyncSync, mkdirSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,18 +11,18 @@ import { openJournal } from '../../journal/index.js'
 import { packSegment } from '../../journal/segment/segment.js'
 import { thisProcess } from '../../runtime/compose.js'
 
-/** Entries that are kept at the most: their commits are held in memory. */
+/** The most entries to keep, since their commits are held in memory. */
 const ENTRIES_KEPT_MAX = 60_000
 
 export interface Tap {
   readonly commits: readonly Commit[]
-  /** How many were durable, kept or not. */
+  /** The number of durable commits, whether kept or not. */
   readonly count: number
-  /** Keeps commits from now on, as many as may be. */
+  /** Starts keeping commits, up to `ENTRIES_KEPT_MAX` entries. */
   open(): void
 }
 
-/** Looks at what is appended to a journal. */
+/** Intercepts a journal's appends. */
 export function tap(journal: Journal): Tap {
   const append = journal.append.bind(journal)
   const commits: Commit[] = []
@@ -48,9 +48,9 @@ export function tap(journal: Journal): Tap {
 }
 
 export interface Floor {
-  /** Entries a second that a journal takes when nothing else is done. */
+  /** Entries a second that a journal accepts with no other work. */
   readonly journalEntriesPerSecond: number
-  /** The same for their bytes in a plain file, one write and one sync a commit. */
+  /** Entries a second when their bytes go to a plain file, with one write and one sync for each commit. */
   readonly fileEntriesPerSecond: number
 }
 

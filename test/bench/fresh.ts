@@ -1,7 +1,6 @@
 /**
- * What is measured in a process of its own that opens a journal somebody else wrote: `node fresh.js idle DIR
- * ACTORS` or `history DIR ENTRIES`. One line of JSON on stdout. Times begin before the runtime is made and do
- * not hold the loading of the program.
+ * Measures a new process that opens an existing journal: `node fresh.js idle DIR ACTORS` or `history DIR ENTRIES`.
+ * Prints one line of JSON. Times start before the runtime is created and exclude module loading.
  */
 import { randomBits } from '../../machines/random.js'
 import { createRuntime } from '../../runtime/index.js'
@@ -14,7 +13,7 @@ import { Latencies, round } from './statistics.js'
 const ASKS = 1_000
 const PAGE_READS = 100
 const PAGE_ENTRIES = 1_000
-/** Which actors and places are asked for: the same in every run. */
+/** Selects the actors and history offsets, the same in every run. */
 const SEED = 1
 
 const [what, path = '', size = ''] = process.argv.slice(2)

@@ -24,7 +24,7 @@ const PARAMETERS = { code: 'let tea = 1', values: [1, 2, 6], markdown: '# Tea' }
 interface Run {
   readonly goals: number
   readonly kills: number
-  /** Between two requests; 0: all at once. */
+  /** The interval between two requests; 0 sends all at once. */
   readonly spacingMs: number
 }
 
@@ -48,9 +48,9 @@ export const goalsBench: Bench = {
 class UnreliableModel {
   readonly #random = new Random(SEED)
   readonly counts = { modelCalls: 0, errors: 0, rateLimits: 0, recordedCallsRepeated: 0 }
-  /** By goal: the time of all its calls, and the waits that were asked for. */
+  /** By goal: the duration of all its model calls, plus the Retry-After waits. */
   readonly ownMs = new Map<string, number>()
-  /** The steps that were asked for; a goal has two. */
+  /** The steps that have been requested; a goal has two. */
   readonly steps = new Set<string>()
 
   answer(request: ChatRequest): Answer {
@@ -112,7 +112,7 @@ async function measure(run: Run, path: string): Promise<Line> {
   }
 }
 
-/** Repeats the request until it is accepted, as a client does whose connection breaks. */
+/** Repeats the request until it is accepted, as a client would after a broken connection. */
 async function submit(
   service: GoalService,
   index: number,

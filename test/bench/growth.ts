@@ -1,17 +1,16 @@
 /**
- * The growth bench: what becomes of orders a second, at full load, as what is kept, what an order holds, or the
- * number of shards grows.
+ * The growth bench: how orders a second at full load change with the number of stored orders, the size of their
+ * contexts, and the number of shards.
  *
- * - `orders`: that many orders in the journal already (fill.ts), one in ten of them waiting. `oldP99Ms` is of
- *   a word to waiting ones picked at random among all, asleep since they were written.
- * - `contextKb`: each order's context that large. A record is committed whole, so bytes grow with it: `ofFloor`
- *   says how much of what the journal alone can do with the same commits is left.
- * - `shards`: the same load on that many shards of one process, each with its own journal. `full`: each commit is
- *   synced, a sync a shard; `normal`: it is not, as where a stream makes commits durable and one batch
- *   of it holds those of all the shards.
+ * - `orders`: the journal already has that many orders (fill.ts), one in ten of them waiting. `oldP99Ms` is the latency
+ *   of an event to a random waiting order that has not been loaded since it was written.
+ * - `contextKb`: the size of each order's context. A record is committed whole, so commits grow with it. `ofFloor` is
+ *   the rate as a share of what the journal alone achieves with the same commits.
+ * - `shards`: the same load on that many shards in one process, each with its own journal. With `full` each shard syncs
+ *   each commit. With `normal` none does, as when a stream makes the commits of all shards durable in one batch.
  *
- * `relative` is against a fresh journal of one shard with a thousand orders, measured right before and right after;
- * `relativeCpu` is that of the processor time of a command, which neighbours on the machine disturb less.
+ * `relative` compares the rate with a new one-shard journal of a thousand orders, measured right before and right
+ * after. `relativeCpu` compares the CPU time of a command, which other load on the machine disturbs less.
  */
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -31,17 +30,17 @@ const REFERENCE_ORDERS = 1_000
 const ORDERS = [1_000, 100_000, 1_000_000, 5_000_000]
 const CONTEXT_KB = [1, 10, 100]
 const SHARDS = [1, 64, 1_024]
-/** A point's share of `--seconds`, which is a minute. */
+/** Each point runs for this share of `--seconds`, which is 60 by default. */
 const OF_SECONDS = 1 / 3
 const OLD_ASKS = 500
 /** Which waiting orders are asked: the same in every run. */
 const SEED = 1
 
-/** What is measured, and where. */
+/** The parameters of one measurement. */
 interface Point {
   readonly dimension: string
   readonly size: number
-  /** Orders in the journal already. */
+  /** Orders already in the journal at the start. */
   readonly filled: number
   readonly shards?: number
   readonly durability?: Durability
@@ -51,7 +50,7 @@ interface Point {
 
 interface Measured {
   readonly steady: Steady
-  /** Orders in the journal by now. */
+  /** Orders in the journal after the measurement. */
   readonly orders: number
   readonly more: Line
 }
@@ -119,10 +118,10 @@ function lineOf(point: Point, { steady: seen, more }: Measured, references: read
   }
 }
 
-/** Where points are measured, one after the other. */
+/** Measures points one after another, and manages their directories. */
 class Site {
   readonly #options: BenchOptions
-  /** The one journal that keeps growing, and orders in it. */
+  /** The directory of the journal that grows from point to point, and the number of orders in it. */
   readonly #grown: string
   #grownOrders = 0
   #points = 0
@@ -132,7 +131,7 @@ class Site {
     this.#grown = join(options.directory, 'orders')
   }
 
-  /** What all the rest is compared with. */
+  /** The reference measurement that the points are compared with. */
   async reference(): Promise<Steady> {
     const measured = await this.#inFresh({ dimension: 'reference', size: 1, filled: REFERENCE_ORDERS })
     return measured.steady
@@ -190,7 +189,7 @@ class Site {
   }
 }
 
-/** How soon orders answer that nobody asked for since they were written. */
+/** The latency of asks to orders that have not been loaded since they were written. */
 async function askOld(shards: Shards, filled: number): Promise<Record<string, Figure>> {
   if (filled === 0) return {}
   const latencies = new Latencies()

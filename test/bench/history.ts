@@ -1,6 +1,6 @@
 /**
- * The history bench: one actor with very many entries. A fresh process opens the journal and has it answer
- * (bound to hold: 100 ms), then reads pages of its history.
+ * The history bench: one actor with very many entries. A new process opens the journal and asks the actor (target: 100
+ * ms), then reads pages of its history.
  */
 import { join } from 'node:path'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
@@ -38,7 +38,7 @@ export const historyBench: Bench = {
   },
 }
 
-/** The birth is the first entry. */
+/** The start counts as the first entry. */
 async function build(path: string, entries: number, told: (share: string) => void): Promise<number> {
   const runtime = await createRuntime({ actors: [idle], path })
   try {

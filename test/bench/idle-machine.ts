@@ -1,6 +1,6 @@
 /**
- * An order that waits: for a payment that may be nudged, with a timer far away. One state, one timer, a small
- * context: what a million of are asleep at any time.
+ * A typical idle actor: an order that waits for payment, with one state, a distant timer and a small context. NUDGE
+ * increments a counter.
  */
 import { assign, setup } from 'xstate'
 import { defineActor } from '../../runtime/index.js'

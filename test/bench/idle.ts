@@ -1,7 +1,7 @@
 /**
- * The idle bench: very many sleeping orders, machines and then workflows, each with a timer far away, given birth through the public API.
- * Then a fresh process opens their journal: how long that takes, what memory it has, how soon one of them,
- * picked at random, answers an event (durable) and a read. Bound to hold: 300 MB, 10 ms.
+ * The idle bench: very many idle orders, first machines and then workflows, each with a distant timer and started
+ * through the public API. A new process then opens their journal. Measures the time to open, the memory, and the
+ * latency of a durable event and of a read for a random order. Targets: 300 MB, 10 ms.
  */
 import { join } from 'node:path'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'

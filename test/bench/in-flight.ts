@@ -1,6 +1,4 @@
-/**
- * Does the same for many numbers with a bounded count in flight, in their order, telling how far it is.
- */
+/** Runs `work` for the numbers from 0 to `total` − 1 in order, with bounded concurrency, and reports progress. */
 
 const STEPS_TOLD = 10
 

@@ -1,6 +1,6 @@
 /**
- * The journal bench: appends alone, each synced, in batches of 1, 100 and 500 entries over 50,000 actors,
- * settling into rows included as it falls due. A line a size; rates are medians of rounds.
+ * The journal bench: synced appends alone, in batches of 1, 100 and 500 entries over 50,000 actors, including
+ * materialization as it falls due. One line for each batch size; rates are medians of rounds.
  */
 import { join } from 'node:path'
 import { encode } from '../../actors/codec.js'
@@ -13,7 +13,7 @@ import { Latencies, median, round } from './statistics.js'
 const ACTORS = 50_000
 const ROUNDS = 7
 const BATCHES = [1, 100, 500]
-/** Entries a round: fewer where each costs a sync. */
+/** Entries in a round: fewer when each entry costs a sync. */
 const ROUND_ENTRIES = { single: 2_000, batched: 40_000 }
 
 export const journalBench: Bench = {
@@ -63,7 +63,7 @@ async function lineOf(batch: number, path: string): Promise<Line> {
   }
 }
 
-/** Makes commits like the engine's: a message to each of so many actors, and their records. */
+/** Makes commits like the engine's: one message to each of `size` actors, with their records. */
 class Commits {
   #position = 0
   readonly #seqs = new Uint32Array(ACTORS)
@@ -86,7 +86,7 @@ class Commits {
 
   #message(at: number): { entry: JournalEntry; change: RecordChange } {
     const position = ++this.#position
-    // A stride prime to the number of actors: every actor in turn, neighbours far apart.
+    // The stride is coprime to the number of actors, so it visits every actor, with consecutive ones far apart.
     const actor = (position * 7919) % ACTORS
     const address = `order/o-${actor}`
     const seq = (this.#seqs[actor] ?? 0) + 1

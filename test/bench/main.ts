@@ -1,6 +1,6 @@
 /**
- * `npm run bench`: all benches, or those named, a table each; `npm run -s bench -- order --json`: a line of
- * JSON a measurement. Progress goes to stderr.
+ * `npm run bench` runs all benches, or the named ones, and prints a table for each. `npm run -s bench -- order --json`
+ * prints a line of JSON for each measurement. Progress goes to stderr.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -122,7 +122,7 @@ function positive(text: string): number {
   return value
 }
 
-/** What the figures hold for; neighbours that keep the machine busy show in the load. */
+/** Describes the machine that the figures apply to. The load average reveals other busy processes. */
 function machine(): string {
   const load = loadavg()[0] ?? 0
   return `Node ${process.version}, ${availableParallelism()} × ${cpus()[0]?.model ?? 'processor'}, load ${load.toFixed(1)}`

@@ -84,7 +84,7 @@ async function underLoad(runtime: Runtime, added: Uint32Array, work: () => Promi
   }
 }
 
-/** Actors with another version, number of entries or total than their events and the upgrade must give. */
+/** Counts the actors whose version, number of entries or total does not match their events and the upgrade. */
 async function countWrong(runtime: Runtime, added: Uint32Array, isUpgraded: boolean): Promise<number> {
   let right = 0
   for await (const { key, seq, attributes } of runtime.list(orderV2, { version: isUpgraded ? '2' : '1' })) {

@@ -1,7 +1,7 @@
 /**
- * The order of the bench: no more than a life with four activities has to have. Placed, scored, charged,
- * notified, shipped; then it waits for the customer, whose word ends it. Six commands: the start, four
- * results, DELIVERED. The activities answer at once, so what is measured is the runtime.
+ * The bench's order: a minimal machine with four activities (score, charge, notify, ship), which then waits for
+ * DELIVERED. It takes six commands: the start, four results and DELIVERED. The activities return at once, so the bench
+ * measures the runtime.
  */
 import { assign, setup } from 'xstate'
 import { activity, defineActor } from '../../runtime/index.js'
@@ -10,7 +10,7 @@ export interface BenchOrder {
   readonly orderId: string
   readonly customer: string
   readonly amount: number
-  /** What makes a context as large as is wanted. */
+  /** Padding that brings the context to a chosen size. */
   readonly note?: string
 }
 
@@ -21,9 +21,9 @@ interface OrderContext extends BenchOrder {
   readonly parcelId?: string
 }
 
-/** Commands of one order's life. */
+/** The number of commands from an order's start to its end. */
 export const commandsPerOrder = 6
-/** Long enough that no run reaches it: what makes every waiting order hold a timer. */
+/** Gives every waiting order a timer that never fires during a run. */
 const patienceMs = 30 * 24 * 3600_000
 
 const score = activity(async ({ input }: { input: BenchOrder }) => ({ risk: (input.amount % 97) / 97 }))

@@ -1,15 +1,14 @@
 /**
- * The order bench: durable lives of orders on SQLite with real files and real syncs, through the public API.
+ * The order bench: complete, durable orders on SQLite with real files and real syncs, through the public API.
  *
- * Three loads: `full`, always as many orders in flight as `--orders` says; `steady`, a share of what `full`
- * gave a second, whatever becomes of those before; `thousand`, a thousand a second in the same way. Rates are
- * the median of windows; latencies are of start and DELIVERED, from the call (or from when it was due) until it is
- * applied and durable.
+ * There are three loads. `full` keeps `--orders` in flight. `steady` is an open load at a share of the rate that `full`
+ * reached. `thousand` is an open load of a thousand orders a second. Rates are medians of windows. Latencies are for
+ * start and DELIVERED, from the call (or its scheduled time) until the command is applied and durable.
  *
- * The backlog, at the beginning and after each window, is the orders begun and not ended: under `full` flat
- * by construction, under the others only if the runtime keeps up. `floorPerSecond` is what the journal alone
- * would allow (floor.ts), in orders: entries a second by the commands of an order. A commit is one sync;
- * `fsyncsPerSecond` leaves out those of checkpoints and of the high-water mark, one in some hundred.
+ * The backlog, sampled at the start and after each window, is the orders begun and not ended. It is flat by
+ * construction under `full`, and under the other loads only if the runtime keeps up. `floorPerSecond` is the order rate
+ * that the journal alone would allow (floor.ts): entries a second divided by the commands of an order. A commit is one
+ * sync; `fsyncsPerSecond` omits the syncs of checkpoints and of the high-water mark, one in several hundred.
  */
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -22,12 +21,12 @@ import { commandsPerOrder, order } from './order-machine.js'
 import { Latencies, median, round } from './statistics.js'
 import { type Steady, steady } from './steady.js'
 
-/** In flight at once, unless told otherwise. */
+/** The default number of orders in flight. */
 const ORDERS = 256
-/** Orders a second of the steady load, as a share of what the full one gave; and how long it runs, as a share as well. */
+/** The steady load's rate as a share of the full load's, and its duration as a share of `--seconds`. */
 const STEADY = { ofFull: 0.7, ofSeconds: 0.5 }
 const THOUSAND = { perSecond: 1_000, ofSeconds: 0.25 }
-/** What the slowest machine's pause may leave behind without it being a backlog that grows. */
+/** Extra backlog that a pause on a slow machine may cause, and that does not count as growth. */
 const BACKLOG_SLACK = 20
 /** How much larger the backlog may be at the end than at the start and still be called flat. */
 const FLAT_FACTOR = 1.5

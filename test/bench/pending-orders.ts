@@ -1,6 +1,6 @@
 /**
- * The order of the lifecycles, as it is caught by a crash: bought, judged by its fraud agent, payment approved,
- * the timer of its promised delivery set, and its charge at a gateway that has not answered yet.
+ * The example's order in the state in which the recovery bench crashes it: purchased, checked for fraud, payment
+ * approved, delivery timer set, and its charge waiting for the gateway.
  */
 
 import { orderMachine } from '../../examples/orders/machines/order.js'
@@ -13,14 +13,14 @@ import type { OrderEvent } from '../../examples/orders/machines/order-events.js'
 import { activity, defineActor } from '../../runtime/index.js'
 
 const dayMs = 24 * 3600_000
-/** A gateway may take that long: none of its charges is given up while the bench runs. */
+/** The timeout of a charge, long enough that none expires during the bench. */
 const patienceMs = 24 * 3600_000
 
 interface Answers {
   charge(orderId: string): Promise<{ readonly receiptId: string }>
 }
 
-/** Orders whose charges are answered like that, and what comes after them at once. */
+/** An order definition with the given `charge`; all later activities return at once. */
 export function pendingOrders({ charge }: Answers) {
   const after = orderActivities({
     ...noServices,
@@ -43,8 +43,8 @@ export function pendingKey(n: number): string {
 }
 
 /**
- * What an order hears until it is to be charged: the same every time, but for the time it happens at. Each has
- * a customer of its own: one who bought ten times in a minute would be sent to a reviewer.
+ * The events that bring an order to its charge, the same in every run except for their time. Each order has its own
+ * customer, because ten purchases in a minute would be sent to a reviewer.
  */
 export function pendingEvents(n: number, at: number): readonly OrderEvent[] {
   const price = 20 + ((n * 7919) % 60)

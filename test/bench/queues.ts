@@ -127,13 +127,13 @@ function startWorker(options: object): Promise<ChildProgram> {
 }
 
 async function emptied(runtime: Runtime, count: number): Promise<void> {
-  // Counting all the time would cost a share of what is measured.
+  // Poll the last job first: counting all the time would distort the measurement.
   const last = runtime.actor(job, String(count - 1))
   while ((await last.getSnapshot())?.status === 'active') await delay(100)
   while ((await runtime.count(job, { status: 'active' })) > 0) await delay(50)
 }
 
-/** Compares the actors' histories with what the Node workers wrote down. */
+/** Compares the actors' histories with the Node workers' log. */
 async function audit(runtime: Runtime, count: number, log: string): Promise<Line> {
   const claimedAt: number[] = []
   const found = { doneByNode: 0, doneByPython: 0, leasesExpired: 0, returned: 0, miscounted: 0 }
@@ -150,7 +150,7 @@ async function audit(runtime: Runtime, count: number, log: string): Promise<Line
       if (output === 'node') found.doneByNode++
       if (output === `sent to ${n}`) found.doneByPython++
       found.leasesExpired += results.length - 1
-      // A claim for a poll whose worker was killed meanwhile is returned, and is no attempt.
+      // A claim whose worker was killed during the poll is returned, and does not count as an attempt.
       const returned = history.filter(({ event }) => event.type === '$unclaim').length
       found.returned += returned
       if (attempt !== claims.length - returned || attempt !== results.length) found.miscounted++

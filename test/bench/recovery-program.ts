@@ -1,9 +1,9 @@
 /**
- * Both lives of the recovery bench's process, each ended by a kill: `node recovery-program.js build DIR ORDERS`
- * brings orders to where their charges are in flight; `silent DIR ORDERS SINCE` and `prompt …` begin again on
- * what is left, with a gateway that answers no charge and room to have them all at once, or with one that
- * answers each and the limits everybody has. SINCE is when the process was spawned, milliseconds since 1970.
- * Each says one line of JSON, and lives on.
+ * The process of the recovery bench, before and after the crash. `node recovery-program.js build DIR ORDERS` runs
+ * orders until their charges are in flight. `silent DIR ORDERS SINCE` and `prompt …` recover from that journal:
+ * `silent` with a gateway that never answers and limits that let all charges run at once, `prompt` with a gateway that
+ * answers at once and the default limits. SINCE is the spawn time in milliseconds since 1970. Each mode prints one line
+ * of JSON and runs until it is killed.
  */
 
 import { riskProfileActor } from '../../examples/orders/machines/order-actors.js'
@@ -17,7 +17,7 @@ import { pendingEvents, pendingKey, pendingOrders } from './pending-orders.js'
 import { Latencies, round } from './statistics.js'
 
 const AT_ONCE = 500
-/** Between the commands that somebody sends while the rest is recovered. */
+/** The pause between the commands that are sent during recovery. */
 const ASK_PAUSE_MS = 10
 /** Which orders are asked: the same in every run. */
 const SEED = 1
@@ -85,7 +85,7 @@ async function recover(isPrompt: boolean): Promise<Line> {
   }
 }
 
-/** Somebody sends commands, one after the other, until that. */
+/** Sends one command after another until `end` resolves. */
 async function askUntil(end: Promise<void>, ask: () => Promise<unknown>, latencies: Latencies) {
   let isOver = false
   void end.then(() => {

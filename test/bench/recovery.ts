@@ -1,12 +1,11 @@
 /**
- * The recovery bench: a process with very many orders in flight is killed (`kill -9`) with every charge out at
- * the gateway and every timer set; a new one begins on its journal. How soon, from its spawning on, a
- * command is answered (bound to hold: 1 s) and every charge that was owed has begun again (5 s); and how soon
- * commands are answered meanwhile.
+ * The recovery bench: a process with very many orders in flight is killed (`kill -9`) while every charge waits for the
+ * gateway and every timer is set. A new process starts on its journal. Measures the time from its spawn until a command
+ * is answered (target: 1 s) and until every pending charge has restarted (5 s), and the latency of commands meanwhile.
  *
- * Two lines, of two gateways. `silent` answers nothing and has room for all: begun again means that each
- * attempt runs. `prompt` answers, under the limits everybody has: attempts take turns in the places there are,
- * and the orders go on to their next activities in between, so more is done by the time the last has begun.
+ * There is one line for each of two gateways. `silent` never answers, and the limits let all attempts run at once.
+ * `prompt` answers at once, under the default limits: attempts wait for free slots, and orders continue to their next
+ * activities in between, so more work is done before the last charge begins.
  */
 import { join } from 'node:path'
 import type { Bench, Figure } from './bench.js'

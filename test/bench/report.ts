@@ -1,6 +1,4 @@
-/**
- * Shows lines of figures: as JSON lines for programs, or for people a table a bench, a column a line.
- */
+/** Formats measurements: as JSON lines, or as one table for each bench with a column for each measurement. */
 import Table from 'cli-table3'
 import type { Figure, Line } from './bench.js'
 
@@ -8,7 +6,7 @@ export function jsonLine(line: Line): string {
   return JSON.stringify(line)
 }
 
-/** The lines of one bench side by side, a row a figure. */
+/** The measurements of one bench side by side, with a row for each figure. */
 export function table(question: string, lines: readonly Line[]): string {
   const names = [...new Set(lines.flatMap(line => Object.keys(line)))].filter(name => name !== 'bench')
   const shown = new Table({

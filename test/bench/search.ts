@@ -1,6 +1,6 @@
 /**
- * The search bench: how soon the first page of a search among very many actors is there, and what an ask takes beside lists
- * that go through all of them. The actors are written straight into the journal; those that are asked are real ones.
+ * The search bench: the time to the first page of a search among very many actors, and the latency of asks while lists
+ * scan all of them. The searched actors are written directly to the journal; the asked actors are real.
  */
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -44,7 +44,7 @@ const order = defineActor({
 
 type Search = Query<{ customer: string; total: number }>
 
-/** By what they ask for; `n` makes each another. */
+/** The queries by name; `n` varies their parameters. */
 const searches: Readonly<Record<string, (n: number) => Search>> = {
   customer: n => ({ where: { customer: `c-${(n * 7) % CUSTOMERS}` } }),
   customerAndTotal: n => ({ where: { customer: `c-${(n * 7) % CUSTOMERS}`, total: { gt: TOTALS / 2 } } }),
@@ -105,7 +105,7 @@ async function fill(path: string, actors: number, told: (share: string) => void)
       ),
     )
   }
-  // They have their attributes already.
+  // Mark the attributes as indexed: the commits above already contain them.
   const { fingerprint: by } = order[behaviour].attributes!
   const { type, version } = order
   journal.enterAttributes({ type, version, from: undefined, entered: { by, to: undefined }, actors: [] })
@@ -113,12 +113,12 @@ async function fill(path: string, actors: number, told: (share: string) => void)
   journal.close()
 }
 
-/** As minted ids are: each comes between others. */
+/** A key that is scattered like generated ids, so that inserts land all over an index. */
 export function scattered(n: number): string {
   return (Math.imul(n, 0x9e3779b1) >>> 0).toString(16).padStart(8, '0')
 }
 
-/** Median time until the first page is there, and the processor time that one takes. */
+/** The median time to the first page, and the mean CPU time of a page. */
 async function firstPages(
   runtime: Runtime,
   name: string,
@@ -135,7 +135,7 @@ async function firstPages(
   return { [`${name}Ms`]: round(median(times)), [`${name}CpuMs`]: round((user + system) / 1000 / PAGES) }
 }
 
-/** Some actors are asked all the time, while somebody goes through lists or nobody does. */
+/** Asks some actors continuously, with or without concurrent list scans, and returns the latencies. */
 async function asked(runtime: Runtime, ms: number, isSearched: boolean): Promise<Latencies> {
   const latencies = new Latencies()
   let isOver = false

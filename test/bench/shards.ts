@@ -1,6 +1,6 @@
 /**
- * Several shards in one process, as a member of a cluster will have them: each a host of its own on a journal
- * of its own, all on one clock. An actor's shard follows from its key.
+ * Several shards in one process, as in a cluster member: each has its own host and journal, and all share one clock. An
+ * actor's key determines its shard.
  */
 
 import { join } from 'node:path'

@@ -1,11 +1,11 @@
-/** Runs a program of the benches that says one line of JSON and lives on; it is killed as soon as it has. */
+/** Runs a bench program until it has printed one line of JSON, then kills it. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { Line } from './bench.js'
 
-/** @throws when it ends by itself */
+/** @throws if the program exits by itself */
 export async function lineOfKilled(program: string, args: readonly string[]): Promise<Line> {
   const path = fileURLToPath(new URL(program, import.meta.url))
   const child = spawn(process.execPath, [...process.execArgv, path, ...args], {

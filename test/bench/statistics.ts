@@ -16,7 +16,7 @@ export class Latencies {
     this.#histogram.recordValue(Math.max(1, Math.round(ms * 1000)))
   }
 
-  /** Milliseconds that this share of them, in percent, took at most. */
+  /** The latency at a percentile (0 to 100), in milliseconds. */
   percentile(percent: number): number {
     return round(this.#histogram.getValueAtPercentile(percent) / 1000)
   }
@@ -30,7 +30,7 @@ export class Latencies {
   }
 }
 
-/** Three figures that mean something, whatever the size. */
+/** Rounds to three significant digits, or to an integer from 1,000 on. */
 export function round(value: number): number {
   if (!Number.isFinite(value) || value === 0) return value
   if (Math.abs(value) >= 1000) return Math.round(value)
@@ -44,7 +44,7 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[Math.floor(middle)]! : (sorted[middle - 1]! + sorted[middle]!) / 2
 }
 
-/** How often something is done a second, in several rounds of at least `ms` each: the median. */
+/** The median rate a second over several rounds of at least `ms` each. `work` returns its number of operations. */
 export function ratePerSecond(rounds: number, ms: number, work: () => number): number {
   const rates: number[] = []
   for (let round = 0; round < rounds; round++) {

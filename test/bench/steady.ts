@@ -1,6 +1,6 @@
 /**
- * A load at a steady pace on one shard or several, and what was seen of it: a warm-up, then windows of equal
- * length. Rates are medians of windows; latencies are of all of them together.
+ * Measures a steady load on one or more shards: a warm-up, then windows of equal length. Rates are medians of the
+ * windows; latencies cover all windows together.
  */
 import type { Commit } from '../../actors/commit.js'
 import type { Shard } from '../../runtime/embedded/embedded-service.js'
@@ -10,7 +10,7 @@ import { type Latencies, median } from './statistics.js'
 
 const WINDOWS = 6
 const WARM_UP_MS = 3_000
-/** How much longer it runs for the sake of the floor. */
+/** Extra running time in which the tap collects commits for floor.ts. */
 const TAP_MS = 3_000
 
 interface Sample {
@@ -19,9 +19,9 @@ interface Sample {
   readonly commands: number
   /** Commits made: each a transaction with a sync of its own. */
   readonly commits: number
-  /** Processor time this process has used, microseconds: what neighbours on the machine take from it does not count. */
+  /** The CPU time of this process in microseconds. It excludes time lost to other processes. */
   readonly cpuUs: number
-  /** Orders begun and not ended, and attempts that wait for a place to run in. */
+  /** Orders begun and not ended, plus attempts that wait for a free slot. */
   readonly backlog: number
 }
 
@@ -30,11 +30,11 @@ export interface SteadyOptions {
   readonly clients: Clients
   readonly latencies: Latencies
   readonly seconds: number
-  /** Keeps them at work until they are told to end. */
+  /** Runs the clients until their `end` is called. */
   drive(clients: Clients): Promise<void>
 }
 
-/** What was seen of a load. */
+/** The measurements of a load. */
 export class Steady {
   readonly samples: readonly Sample[]
   readonly p50Ms: number
@@ -98,7 +98,10 @@ export class Steady {
   }
 }
 
-/** Lets clients run, to their end. @throws what one of them failed with */
+/**
+ * Runs and measures a load, then waits for its clients to end.
+ * @throws the error of a client that failed
+ */
 export async function steady({ shards, clients, latencies, seconds, drive }: SteadyOptions): Promise<Steady> {
   const taps = shards.map(({ journal }) => tap(journal))
   const [first] = taps
@@ -121,7 +124,7 @@ export async function steady({ shards, clients, latencies, seconds, drive }: Ste
       samples.push(sample())
     }
     const seen = new Steady(samples, latencies, first)
-    // Only now: what the tap holds would be work for the collector while it is measured.
+    // Open the tap only now: the commits that it holds would add garbage collection to the measurement.
     first.open()
     await pause(driven, TAP_MS)
     return seen
@@ -131,7 +134,7 @@ export async function steady({ shards, clients, latencies, seconds, drive }: Ste
   }
 }
 
-/** Waits, unless what runs meanwhile fails. */
+/** Waits for `ms`, or until the load fails. */
 async function pause(running: Promise<void>, ms: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined
   const over = new Promise<void>(resolve => {

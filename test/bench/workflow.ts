@@ -1,6 +1,6 @@
 /**
- * The workflow bench: what a step costs a workflow that has few steps behind it, and one that has a thousand; and how long a
- * body takes to run again over that many, which happens when it is not in memory. Bound to hold: 1.5 times, 5 ms.
+ * The workflow bench: the cost of a step after ten steps and after a thousand, and the time to replay a body over a
+ * thousand steps, which happens when the workflow is not in memory. Targets: at most 1.5 times the cost, and 5 ms.
  */
 import { join } from 'node:path'
 import { behaviour } from '../../actors/definition.js'
@@ -13,9 +13,9 @@ import type { Bench } from './bench.js'
 import { round } from './statistics.js'
 
 const WORKFLOWS = 32
-/** Those whose commits are packed a second time, and with which the program warms up. */
+/** The number of workflows whose commits are also packed to measure log bytes. They serve as the warm-up too. */
 const FEW = 8
-/** Steps taken in a row: to the tenth, those that are measured, to the thousandth, those that are measured. */
+/** Consecutive runs of steps: 10 unmeasured, 100 measured, 890 unmeasured (up to step 1,000), 100 measured. */
 const STRETCHES = [10, 100, 890, 100] as const
 const TIMES_MAX = 1.5
 const RERUN_MS_MAX = 5
@@ -70,7 +70,10 @@ export const workflowBench: Bench = {
   },
 }
 
-/** Takes all steps of so many workflows, and says of each stretch what one step added to a sum, activity and disk included. */
+/**
+ * Runs `count` workflows through all stretches. Returns, for each stretch, the growth of `sum` for one step, including
+ * its activity and disk write.
+ */
 async function stretches(
   runtime: EmbeddedRuntime,
   name: string,
@@ -93,7 +96,7 @@ export function cpuUs(): number {
   return user + system
 }
 
-/** Adds up what commits take in the log of a cluster, which holds what changed of a large state. */
+/** Adds up the bytes that commits would take in a cluster's log, which stores large states as differences. */
 export function countLog(journal: Journal): { readonly bytes: number; stop(): void } {
   const append = journal.append
   const writer = commitForm.writer()
@@ -114,7 +117,10 @@ export function countLog(journal: Journal): { readonly bytes: number; stop(): vo
   }
 }
 
-/** Milliseconds for the next step of one that is not in memory, as after a start; of many the fastest, which neighbours disturb least. */
+/**
+ * Milliseconds for the next step of a workflow that is not in memory, as after a restart. Returns the fastest of many
+ * runs, which other load disturbs least.
+ */
 function rerun({ address: self, state, seq, at }: ActorRecord): number {
   const { logic } = stepping[behaviour]
   const context = { self, parent: undefined, seq: seq + 1, at, seed: 1 }

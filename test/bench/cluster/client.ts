@@ -7,7 +7,7 @@ import { answering } from './peer.js'
 
 export interface ClientSetting {
   readonly servers: string
-  /** In flight at once. */
+  /** Orders in flight at once. */
   readonly orders: number
   readonly shards: number
 }
@@ -15,14 +15,14 @@ export interface ClientSetting {
 export interface ClientSample {
   readonly finished: number
   readonly inFlight: number
-  /** Since the last `reset`: of DELIVERED, and from start until underway. */
+  /** Latencies since the last `reset`: of DELIVERED, and from start until `underway`. */
   readonly p50Ms: number
   readonly p99Ms: number
   readonly underwayP50Ms: number
 }
 
 const { servers, orders } = JSON.parse(process.argv[2] ?? '{}') as ClientSetting
-// Every order that is waited for is followed.
+// Each awaited order needs a subscription.
 const client = await connect({ actors: [order], servers, limits: { remoteStreamsMax: 2 * orders } })
 const latencies = new Latencies()
 const underway = new Latencies()

@@ -1,17 +1,17 @@
 /**
- * The cluster bench: durable lives of orders on one member over one NATS server, the client in a process of its own.
+ * The cluster bench: complete, durable orders on one member with one NATS server, and a client in a separate process.
  *
- * Always as many orders in flight as `--orders` says. An order is started `until` it is underway, one call over four
- * activities (`underwayP50Ms`), then told DELIVERED: the other latencies are of that, from the call until it is applied
- * and durable. Rates are medians of windows. Processor shares are of one core each, by
- * /proc: the three of them are the whole of what an order costs. `queued` is how much of the time the main thread of one
- * was ready and others had the processor: each other, where there are two cores. A commit is one shard's; several fly as
- * one atomic batch, which is one sync of the server under `--sync-always`.
+ * `--orders` are always in flight. An order is started with `until: 'underway'`, one call that spans four activities
+ * (`underwayP50Ms`), and is then sent DELIVERED. The other latencies are for DELIVERED, from the call until it is
+ * applied and durable. Rates are medians of windows. CPU figures are shares of one core, read from /proc; server,
+ * member and client together are the whole cost of an order. `queued` is the share of time in which a main thread was
+ * runnable but waiting for a CPU; on two cores the processes compete with each other. A commit belongs to one shard;
+ * several are appended as one atomic batch, which is one server sync under `--sync-always`.
  *
- * `--actors` has so many orders there before, in images of the shards; the member takes them over first.
+ * `--actors` prefills that many orders as shard images, which the member takes over first.
  *
- * `--floor` has the same messages sent and answered by processes that do nothing else: what is left there is the server
- * and two bare connections, so no member and client of ours can carry more on the machine.
+ * `--floor` exchanges the same messages between processes that do nothing else. That leaves only the server and two
+ * bare connections, so it is an upper bound for Perdure's member and client on this machine.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -50,13 +50,13 @@ interface Parties {
 interface Sample extends ClientSample, MemberSample {
   readonly atMs: number
   readonly commits: number
-  /** Processor time so far, seconds. */
+  /** CPU time so far, in seconds. */
   readonly server: number
   readonly member: number
   readonly client: number
-  /** Of the member's, what its main thread took. */
+  /** The CPU time of the member's main thread. */
   readonly memberMain: number
-  /** Time ready and not running so far, seconds. */
+  /** Time spent runnable but waiting for a CPU, in seconds. */
   readonly memberQueued: number
   readonly clientQueued: number
 }
@@ -164,7 +164,7 @@ function lineOf(samples: readonly Sample[], commitsPerBatch: number): Line {
     serverCpuUsPerOrder: round((over(one => one.server) * 1e6) / orders),
     clientCpuUsPerOrder: round((over(one => one.client) * 1e6) / orders),
     memberCpuUsPerCommand: round((over(one => one.member) * 1e6) / over(one => one.commands)),
-    // It falls while code is still being compiled.
+    // This falls while the JIT is still compiling.
     memberCpuUsByWindow: ratios(
       samples,
       one => one.member * 1e6,
@@ -193,7 +193,7 @@ function ratios(
 }
 
 const TICKS_PER_SECOND = 100
-/** Of the fields after the program's name: in user and in kernel mode. */
+/** The indexes of user and system time among the fields after the program's name in /proc/PID/stat. */
 const CPU_FIELDS = [11, 12] as const
 
 function cpuSeconds(pid: number, of = ''): number {
@@ -202,7 +202,7 @@ function cpuSeconds(pid: number, of = ''): number {
   return CPU_FIELDS.reduce((sum, field) => sum + Number(fields[field]), 0) / TICKS_PER_SECOND
 }
 
-/** Of the main thread. */
+/** The time that a process's main thread has waited for a CPU. */
 function queuedSeconds(pid: number): number {
   const [, waitedNs] = readFileSync(`/proc/${pid}/schedstat`, 'utf8').split(' ')
   return Number(waitedNs) / 1e9

@@ -1,6 +1,6 @@
 /**
- * The cold bench: a member with an empty disk takes over very many orders, a tenth of them live. How soon it answers the
- * first command, and one for an order of every shard, from its spawning on; how many bytes it is sent.
+ * The cold bench: a member with an empty disk takes over many orders, a tenth of them active. Measures the time from
+ * its spawn to the first answer and to an answer from every shard, and the bytes that it receives.
  */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -47,7 +47,7 @@ export const coldBench: Bench = {
   },
 }
 
-/** Asks one order of each shard from the beginning on, as soon as there is a member to ask. */
+/** Starts the member, and asks one order of each shard as soon as the member is up. */
 async function takeOver(servers: string, waiting: readonly string[], path: string, shards: number) {
   mkdirSync(path)
   const began = performance.now()
@@ -79,7 +79,7 @@ async function takeOver(servers: string, waiting: readonly string[], path: strin
   }
 }
 
-/** To whoever is connected. */
+/** The bytes that the server has sent to all connections. */
 async function bytesSent(server: NatsServer): Promise<number> {
   return Number((await server.monitor('/varz'))?.out_bytes)
 }

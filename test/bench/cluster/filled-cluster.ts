@@ -1,11 +1,11 @@
 /**
- * A cluster that has run for long, without the running: very many orders, a tenth of them live, in images and in what
- * the log still has.
+ * Fills a cluster as if it had run for a long time: many orders, a tenth of them active, in images and in the tail of
+ * the log.
  *
- * The journals are filled without living the orders' lives (fill.ts), each with the last of its entries only: images leave
- * history behind. The last commit of a shard goes through the log of the cluster, which so is as after a purge: it does
- * not begin with the shard. The orders are all alike, but for their ids: packed they are smaller than orders are. Images are made
- * and stored by what makes them in a member, one after the other.
+ * The journals are filled without running the orders (fill.ts), each order with only its last entry, since images omit
+ * history. Only the last commit of a shard goes through the cluster's log, which therefore looks as it does after a
+ * purge. The orders differ only in their ids, so they compress better than real ones. Images are made and stored one at
+ * a time, by the code that a member uses.
  */
 import { openSync, readSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -35,7 +35,7 @@ import {
 import { round } from '../statistics.js'
 
 const TENTHS = 10
-/** Nothing is held back here. */
+/** Images are not throttled here. */
 const LIMITS: Limits = { ...usual, imageBytesPerSecond: Number.MAX_SAFE_INTEGER }
 
 interface Options extends Pick<BenchOptions, 'directory' | 'progress'> {
@@ -43,7 +43,7 @@ interface Options extends Pick<BenchOptions, 'directory' | 'progress'> {
   readonly shards: number
 }
 
-/** Answers what was filled, and a live order of each shard that has any. */
+/** Returns statistics of the fill, and one active order from each shard that has any. */
 export async function fillCluster(servers: string, options: Options) {
   const connection = await connectCluster({ servers }, 'filler')
   try {
@@ -59,7 +59,7 @@ function lastEntries({ orderId, waiting, ended }: Recorded): Recorded {
   return { orderId, waiting: last(waiting), ended: last(ended) }
 }
 
-/** What is there before a member comes: journals, what the log still has, images. */
+/** Builds the state that exists before a member starts: journals, the tail of the log, and images. */
 class BatchBuilder {
   readonly #connection: ClusterConnection
   readonly #layout: ClusterLayout
@@ -104,7 +104,7 @@ class BatchBuilder {
     }
   }
 
-  /** Of the orders, by shard. */
+  /** The order numbers, grouped by shard. */
   #numbers(): readonly (readonly number[])[] {
     const { shards, actors } = this.#options
     const numbers: number[][] = Array.from({ length: shards }, () => [])

@@ -1,4 +1,4 @@
-/** The client of the floor, in a process of its own: a bare connection. Argument: a `ClientSetting` as JSON. */
+/** The client of the `--floor` baseline, in a separate process: a bare NATS connection. Argument: a `ClientSetting` as JSON. */
 import { connect, headers } from '@nats-io/transport-node'
 import { shardOf } from '../../../cluster/shard-of.js'
 import {
@@ -18,10 +18,10 @@ const subjects = Array.from(
   { length: shards },
   (_, shard) => `perdure.cmd.${commandBatchAddress('order', shard, shards).replace('/', '.')}`,
 )
-/** What leaves at the end of this turn, by shard. */
+/** Commands to send at the end of this event loop turn, by shard. */
 const due = new Map<number, BatchedCommand[]>()
 let parcels = 0
-/** When the message of each that is to be answered was sent, and whether it is the first. */
+/** For each order that awaits an answer: when its message was sent, and whether that was the start. */
 const underway = new Map<number, { sentAt: number; isStart: boolean }>()
 let last = 0
 let finished = 0
@@ -43,7 +43,7 @@ answering({
     inFlight: underway.size,
     p50Ms: latencies.percentile(50),
     p99Ms: latencies.percentile(99),
-    // It follows nobody.
+    // This client waits for no states.
     underwayP50Ms: 0,
   }),
   end: async () => {

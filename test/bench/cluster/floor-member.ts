@@ -1,6 +1,6 @@
 /**
- * The member of the floor, in a process of its own: reads each shard's commands, appends commits as large as a
- * member's, one of a shard at a time, and answers. Argument: a `MemberSetting` as JSON.
+ * The member of the `--floor` baseline, in a separate process. It reads each shard's commands, appends commits of
+ * realistic size, one at a time for each shard, and answers. Argument: a `MemberSetting` as JSON.
  */
 import { headers } from '@nats-io/transport-node'
 import { limits } from '../../../actors/limits.js'
@@ -28,7 +28,7 @@ const { nc } = connection
 const clock = new SystemClock()
 let commands = 0
 let waiting = 0
-/** Orders to be answered at the end of this turn. */
+/** Orders to answer at the end of this event loop turn. */
 let due: number[] = []
 const sessions: StreamSession[] = []
 
@@ -92,7 +92,7 @@ async function serve(shard: number): Promise<void> {
   ask()
 }
 
-/** A commit of one message, after the one before. Answers its sequence. */
+/** Appends a commit as one message, conditional on the previous one. Returns its sequence. */
 async function append(shard: number, after: number, messages: number): Promise<number> {
   const head = headers()
   head.set('Nats-Expected-Last-Subject-Sequence', `${after}`)

@@ -1,26 +1,26 @@
 /**
- * What the floor of the cluster bench sends in place of orders: the messages of an order's life by their number and
- * size, as a server counted them in a run of the bench (`/connz`, `/jsz`). Nobody makes or reads what is in them.
+ * The dummy traffic of the cluster bench's `--floor` baseline. It matches an order's messages in number and size, as a
+ * server counted them in a real run (`/connz`, `/jsz`). Their payloads are never encoded or decoded.
  */
 import { type BatchedCommand, batchedCommand } from '../../../cluster/wire/command-batch.js'
 import { commandsPerOrder } from '../order-machine.js'
 
-/** Of one order from outside: its start, and its end. */
+/** Client messages for each order: the start and DELIVERED. */
 const MESSAGES_PER_ORDER = 2
-/** Of those that come to be of one of them. */
+/** The average number of commands that one client message leads to. */
 export const COMMANDS_PER_MESSAGE = commandsPerOrder / MESSAGES_PER_ORDER
-/** Of a commit, for each message from outside that is in it. */
+/** The bytes that one client message adds to a commit. */
 export const COMMIT_BYTES_PER_MESSAGE = 565 * COMMANDS_PER_MESSAGE
-/** Of the answer to one of them. */
+/** The size of the answer to one client message. */
 const ANSWER_BYTES = 280
 
 const COMMAND_BODY = new Uint8Array(40).fill(0x20)
-/** As long as those that are minted. */
+/** Has the length of a generated command id. */
 const ID = '00000000-0000-4000-8000-000000000000'
 
 export const ANSWERS = `perdure.r.${ID}`
 
-/** As it lies in the message that takes all of one turn to its shard. */
+/** A command as it appears in a batch for its shard. */
 export function floorCommand(order: number): BatchedCommand {
   return batchedCommand(`order/o-${order}`, {
     subject: '',
@@ -34,12 +34,12 @@ export function floorCommand(order: number): BatchedCommand {
   })
 }
 
-/** Whose it is, by the key of its actor. */
+/** The order number in an actor's key. */
 export function orderOfKey(key: string): number {
   return Number(key.slice(key.indexOf('-') + 1))
 }
 
-/** Answers for orders as one message. */
+/** Packs the answers for several orders into one message. */
 export function floorAnswers(orders: readonly number[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(orders.length * ANSWER_BYTES)
   for (const [index, order] of orders.entries()) bytes.writeUInt32LE(order, index * ANSWER_BYTES)

@@ -1,4 +1,4 @@
-/** What a cluster's log says of how it was written: commits so far, and how many of the last were appended as one batch. */
+/** Reads statistics from a cluster's log: the commits so far, and the recent number of commits in each atomic batch. */
 import { DeliverPolicy, jetstream, jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
 
@@ -17,14 +17,14 @@ export class LogRates {
     return new LogRates(await connect({ servers }))
   }
 
-  /** Of all shards. */
+  /** The number of commits in all shards. */
   async commits(): Promise<number> {
     const manager = await jetstreamManager(this.#nc)
     const { state } = await manager.streams.info(STREAM, { subjects_filter: COMMITS })
     return Object.values(state.subjects ?? {}).reduce((sum, count) => sum + count, 0)
   }
 
-  /** Of the last few thousand. */
+  /** The average over the last few thousand messages. */
   async commitsPerBatch(): Promise<number> {
     const manager = await jetstreamManager(this.#nc)
     const { last_seq } = (await manager.streams.info(STREAM)).state
@@ -40,7 +40,7 @@ export class LogRates {
       for await (const message of await consumer.fetch({ max_messages: 1_000, expires: 1_000 })) {
         left = message.info.pending
         commits++
-        // One that was appended alone needed no batch.
+        // A commit that was appended alone has no batch id.
         batches.add(message.headers?.get('Nats-Batch-Id') || String(message.seq))
       }
       if (commits === 0) break

@@ -14,7 +14,7 @@ export interface MemberSetting {
 export interface MemberSample {
   /** Commands applied. */
   readonly commands: number
-  /** Attempts that wait for a place to run in, and commands that wait for a step. */
+  /** Attempts that wait for a free slot, plus commands that wait for a step. */
   readonly waiting: number
   readonly rssMb: number
 }

@@ -1,13 +1,10 @@
-/**
- * A process of the cluster bench and whoever started it: questions by name over Node's channel between them, one at a
- * time, each answered.
- */
+/** Requests by name from the cluster bench to its child processes, over Node's IPC channel, one at a time. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { halfOfTheCores } from '../../../runtime/testing/nats-server/server-settings.js'
 
-/** Answers to questions by their names, in the process that was started. */
+/** Called in the child process: registers a handler for each request name. */
 export function answering(answers: Readonly<Record<string, () => unknown>>): void {
   process.on('message', (question: string) => {
     void Promise.resolve(answers[question]?.()).then(answer => process.send?.({ answer }))
@@ -25,12 +22,12 @@ export class Peer {
   }
 
   /**
-   * Resolves when it is ready.
-   * @param profiles directory to leave a profile of its processor time in.
+   * Resolves when the process is ready.
+   * @param profiles the directory for its CPU profile.
    */
   static async start(program: string, setting: object, profiles: string | undefined): Promise<Peer> {
     const profiling = profiles === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profiles]
-    // Node gives each process four threads that help collecting: on two cores they are in the way of the other processes.
+    // Node gives each process four helper threads for garbage collection, which on two cores compete with the other processes.
     const execArgv = [...process.execArgv, `--v8-pool-size=${halfOfTheCores()}`, ...profiling]
     const path = fileURLToPath(new URL(program, import.meta.url))
     const peer = new Peer(
@@ -50,7 +47,7 @@ export class Peer {
     return this.#answered() as Promise<Answer>
   }
 
-  /** Lets it end by itself: what it was asked last made it. */
+  /** Waits for the process to exit by itself, after a request to end. */
   async ended(): Promise<void> {
     if (this.#child.exitCode === null && this.#child.signalCode === null) await once(this.#child, 'exit')
   }
