@@ -1,6 +1,6 @@
 /**
- * A runtime in a process of its own is killed and started again, or hangs, while a client in this one asks, waits
- * and follows: nothing is missed, nothing doubled.
+ * A runtime in a child process is killed and restarted, or hangs, while a client in this process asks, waits and
+ * follows changes. Nothing is missed or duplicated.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -22,7 +22,7 @@ const CROWD = 300
 
 const start = (path: string): Promise<ChildProgram> => ChildProgram.start(PROGRAM, [path])
 
-test(`a client lives through ${KILLS} kills of its runtime`, async () => {
+test(`a client survives ${KILLS} kills of its runtime`, async () => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-killed-'))
   let child = await start(path)
   const client = await connect({ actors: [counter], path, limits: patient })
@@ -83,7 +83,7 @@ test(`a client lives through ${KILLS} kills of its runtime`, async () => {
 })
 
 for (const round of isSoak ? [1, 2, 3] : [2])
-  test(`asks by the hundred to one actor are applied once over a kill, ${round}`, async () => {
+  test(`hundreds of asks to one actor are applied once across a kill, round ${round}`, async () => {
     const path = mkdtempSync(join(tmpdir(), 'perdure-crowd-'))
     let child = await start(path)
     const client = await connect({ actors: [counter], path, limits: patient })
@@ -94,7 +94,7 @@ for (const round of isSoak ? [1, 2, 3] : [2])
       let again: Promise<void> | undefined
       const asks = Array.from({ length: CROWD }, async (_, n) => {
         await c.ask({ type: 'ADD', n: 1 }, { id: `b${n}`, timeoutMs: PATIENCE_MS })
-        // Amid them: many are on their way, and more wait.
+        // Kill it midway, while many asks are in flight and more are queued.
         if (++answered === 20 * round)
           again = child.end().then(async () => {
             child = await start(path)
@@ -111,7 +111,7 @@ for (const round of isSoak ? [1, 2, 3] : [2])
     }
   })
 
-test('a runtime that hangs is noticed; what was sent to it is applied once', async () => {
+test('a client detects a hung runtime, and a resent command is applied once', async () => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-hung-'))
   const child = await start(path)
   const limits = { askTimeoutMs: 300, remoteReplyMsMax: 300, remoteAwayMsMax: 300 }

@@ -1,4 +1,4 @@
-/** An activity that ends its process is given up; the log names it, and those that ran beside it have their results. */
+/** An activity that kills its process is given up. The log names it, and concurrent activities get their results. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -9,9 +9,9 @@ import { bundled } from '../support/bundled.js'
 
 const program = bundled(new URL('../support/deadly-program.js', import.meta.url))
 
-suite('an activity that ends its process', () => {
+suite('an activity that kills its process', () => {
   for (const how of ['exit', 'abort', 'memory'])
-    test(`by ${how} is given up, and nothing else with it`, t => {
+    test(`by ${how} is given up, and no other activity is`, t => {
       const path = mkdtempSync(join(tmpdir(), 'perdure-deadly-'))
       t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
       const run = () =>

@@ -1,11 +1,11 @@
-/** What an embedded program does not load. */
+/** An embedded program does not load the NATS client. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
-test('an embedded program and its local client load nothing of NATS', async () => {
+test('an embedded program and its local client load no NATS module', async () => {
   const program = fileURLToPath(new URL('../support/loaded-scripts.js', import.meta.url))
   const { stdout } = await promisify(execFile)(process.execPath, [program])
   const [embedded, cluster] = stdout

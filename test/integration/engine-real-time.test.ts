@@ -41,7 +41,7 @@ const machine = setup({
 })
 const job = defineActor({ machine, version: '1' })
 
-test('the real clock: timers, retries and activities run by themselves, and a second runtime finds what the first left', async () => {
+test('timers, retries and activities run on the real clock, and continue in a second runtime', async () => {
   const path = await mkdtemp(join(tmpdir(), 'perdure-real-'))
   try {
     const first = await createRuntime({ actors: [job], path })

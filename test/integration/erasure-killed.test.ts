@@ -1,4 +1,4 @@
-/** A process that is killed during an erasure loses nothing, and the next one completes the erasure without being asked. */
+/** A process that is killed during an erasure loses nothing, and the next process completes the erasure by itself. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '../../actors/limits.js'

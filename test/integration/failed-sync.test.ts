@@ -1,4 +1,4 @@
-/** A disk that takes a commit's bytes and cannot sync them: nobody knows then whether they are there after a crash. */
+/** A disk that accepts a commit's bytes but fails to sync them, so that it is unknown whether they survive a crash. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { counter } from '../support/control-child.js'
 
 const program = fileURLToPath(new URL('../support/failing-sync-program.js', import.meta.url))
 
-/** Refuses to sync a write-ahead log once the file that FAIL_SYNC names is there. */
+/** A preload library that fails the sync of a write-ahead log once the file named by FAIL_SYNC exists. */
 const LIBRARY = `
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -38,7 +38,7 @@ int fdatasync(int fd) {
 }
 `
 
-test('a command whose commit could not be synced is refused as unknown, and is applied once when it is sent again', async t => {
+test('a failed sync gives an unknown outcome, and the resent command is applied once', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-sync-'))
   t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
   const at = (name: string) => join(path, name)

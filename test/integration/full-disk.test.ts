@@ -1,6 +1,6 @@
 /**
- * A runtime whose disk is full: commands are refused by the documented error, whoever watches over it is told, and it goes on
- * by itself once there is room.
+ * A runtime whose disk is full: commands are refused with the documented error, health checks and metrics report it,
+ * and the runtime recovers by itself once there is space.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -12,7 +12,10 @@ import { fileURLToPath } from 'node:url'
 
 const program = fileURLToPath(new URL('../support/full-disk-program.js', import.meta.url))
 
-/** Says of every write to the journal's log, and of one beside it, that the user's quota is used up, while FULL is there. */
+/**
+ * A preload library that fails writes to `journal.db-*`, such as the write-ahead log, with EDQUOT while the file named
+ * by FULL exists.
+ */
 const LIBRARY = `
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -76,12 +79,12 @@ function assertTold(args: readonly string[], env: NodeJS.ProcessEnv, cause: RegE
   ])
 }
 
-test('a file that may not grow', t => {
+test('a file size limit is reached', t => {
   if (spawnSync('prlimit', ['--version']).status !== 0) return t.skip('needs prlimit')
   assertTold([join(directory(t), 'data')], {}, /^counter\/a: .*no room for .*journal\.db.*EFBIG/)
 })
 
-test('a quota that is used up', t => {
+test('a disk quota is used up', t => {
   const path = directory(t)
   const at = (name: string) => join(path, name)
   writeFileSync(at('quota.c'), LIBRARY)

@@ -1,4 +1,4 @@
-/** A journal and the processes that want it: one at a time, and what a kill leaves. */
+/** A journal is held by one process at a time, and survives a kill of that process. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -34,7 +34,7 @@ for (const { name, ownThread } of writers)
       await child.line()
       const held = refusal('DirectoryHeld', new RegExp(`journal-child \\(process ${child.pid} on here`))
       assert.throws(() => openForTest(path, { ownThread }), held)
-      // Asking did not loosen it.
+      // The refused attempt did not release the lock.
       assert.throws(() => openForTest(path, { ownThread }), held)
       await child.kill()
       const journal = openForTest(path, { ownThread })
@@ -45,7 +45,7 @@ for (const { name, ownThread } of writers)
       next.close()
     })
 
-    it('still says that its holder was killed when an opening failed in between', async () => {
+    it('still reports that its holder was killed after a failed attempt to open it', async () => {
       const child = startChild('append', ownThread)
       await child.line()
       await child.kill()
@@ -59,7 +59,7 @@ for (const { name, ownThread } of writers)
 
 for (const { name, ownThread } of writers)
   describe(`a process that is killed while it appends, ${name}`, () => {
-    it('has every acknowledged commit there afterwards, and a whole journal', async () => {
+    it('leaves an intact journal with every acknowledged commit', async () => {
       let reached = 0
       for (let round = 0; round < runs(6); round++) {
         const child = startChild('append', ownThread)
@@ -87,7 +87,7 @@ for (const { name, ownThread } of writers)
 interface Child {
   readonly pid: number | undefined
   line(): Promise<string>
-  /** Kills it at this instant; the lines it had still said. */
+  /** Kills the child at once, and returns its unread lines of output. */
   kill(): Promise<string[]>
 }
 

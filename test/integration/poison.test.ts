@@ -1,4 +1,4 @@
-/** A command that kills its process is given up after three deaths; nothing else is lost with it. */
+/** A command that kills its process is given up after three crashes. No other command is lost. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { bundled } from '../support/bundled.js'
 
 const program = bundled(new URL('../support/poisonous-program.js', import.meta.url))
 
-test('a command that kills its process becomes a dead letter, and no innocent one with it', t => {
+test('a command that kills its process becomes a dead letter, and no other command does', t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-poison-'))
   t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
   const runs = []
@@ -25,7 +25,7 @@ test('a command that kills its process becomes a dead letter, and no innocent on
     const { answers, lives } = JSON.parse(stdout)
     assert.equal(answers[1], 'StepFailed')
     assert.equal(lives, 2, 'the poisoned actor lives on, as it was before')
-    // In each run before this one, the innocent commands were sent once, and died with the process or not at all.
+    // Each earlier run sent the harmless commands once, and they were either applied or lost with the process.
     assert.ok(answers[0] >= 1 && answers[0] <= run && answers[2] >= 1 && answers[2] <= run)
     break
   }
@@ -50,13 +50,16 @@ test('a command that kills its process becomes a dead letter, and no innocent on
   assertRedrives(path, letters[0]!.id)
 })
 
-/** Redriven it kills again, as often as any poison may; then it is where it was, until the machine is mended. */
+/**
+ * A redriven command kills the process again, up to poisonAttemptsMax times. It then remains the same dead letter until
+ * the machine is fixed.
+ */
 function assertRedrives(path: string, letter: string): void {
   const run = (task: string) => {
     const { signal, stdout } = spawnSync(process.execPath, [program, path, '', task], { encoding: 'utf8' })
     return signal ?? (JSON.parse(stdout) as string[])
   }
-  // Begun after a good end the order dies with its process; begun after a kill it is durable before its step.
+  // After a clean stop the redrive order is lost with its process. After a kill it is stored before its step.
   assert.deepEqual([run('redrive'), run('redrive')], ['SIGKILL', 'SIGKILL'])
   const runs = []
   do runs.push(run('look'))

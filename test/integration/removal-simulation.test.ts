@@ -6,7 +6,7 @@ import { EXPECTED } from '../simulation/checks/happenings.js'
 import { simulateRemoval } from '../simulation/removal.js'
 import { replayCommand } from '../simulation/seeds.js'
 
-test('removal among crashes loses nothing and leaves nothing', async () => {
+test('removal with crashes loses no live data and leaves no removed data', async () => {
   const seen = new Set<string>()
   for (let seed = 1; seed <= 6; seed++) {
     const { failure, counts } = await simulateRemoval({ seed })

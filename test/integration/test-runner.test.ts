@@ -1,4 +1,4 @@
-/** What runs these tests: whatever becomes of one file is told, and the others are run. */
+/** The test runner reports every way in which a test file can fail, and still runs the other files. */
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -38,7 +38,7 @@ const FILES = {
   last: `test('well again', () => {})`,
 }
 
-test('a file that fails, exits, hangs or cannot be loaded is named with its reason, and the rest is run', async t => {
+test('a file that fails, exits, hangs or cannot load is reported, and the other files run', async t => {
   const folder = join(root, 'dist', `test-runner-${process.pid}`)
   mkdirSync(folder)
   t.after(() => rmSync(folder, { recursive: true, maxRetries: 20 }))

@@ -57,7 +57,7 @@ async function world(t: TestContext, options: ActivityOptions = {}, own?: Work) 
   return made
 }
 
-test('workers share a queue, each within its concurrency, and metrics show what waits', async t => {
+test('workers share a queue, each within its concurrency, and metrics show waiting tasks', async t => {
   const { job, runtime, url, worker } = await world(t)
   const outputs = await startJobs(runtime, job, 12)
   const { open, opened } = gate()
@@ -92,7 +92,7 @@ test('workers share a queue, each within its concurrency, and metrics show what 
   )
 })
 
-test('a worker that stops hands its attempt and last heartbeat to the next, which outlasts a restart of the runtime', async t => {
+test('a stopping worker hands over attempt and heartbeat; the next survives a runtime restart', async t => {
   const w = await world(t, { retry: { attempts: 1 } })
   await startJobs(w.runtime, w.job, 1)
   const [first, second, finish] = [gate(), gate(), gate()]
@@ -149,7 +149,7 @@ test('a worker renews its lease by itself, and aborts the attempt of an actor th
   await until(() => signals.every(signal => signal.aborted) || undefined)
 })
 
-test('an attempt that a worker hands off frees its place and is completed by its token', async t => {
+test('an attempt that a worker hands off frees its slot and is completed by its token', async t => {
   const { job, runtime, url, worker } = await world(t)
   const outputs = await startJobs(runtime, job, 2)
   const tokens: string[] = []
@@ -169,7 +169,7 @@ test('an attempt that a worker hands off frees its place and is completed by its
   assert.deepEqual(await outputs(), [1, 1])
 })
 
-test('an attempt that the runtime had begun goes to a worker after a restart that leaves queues to workers', async t => {
+test('an attempt started by the runtime goes to a worker after a restart with queues elsewhere', async t => {
   const begun = gate()
   const w = await world(t, {}, ({ signal }) => {
     begun.open()
@@ -185,7 +185,7 @@ test('an attempt that the runtime had begun goes to a worker after a restart tha
   assert.equal(await w.runtime.actor(w.job, '0').output(), 1)
 })
 
-test('a worker that cannot work says why at its start', async t => {
+test('a worker with bad options or no runtime fails at startup with the reason', async t => {
   const { url, worker, runtime } = await world(t)
   const refused = (options: object, message: RegExp) =>
     assert.rejects(

@@ -22,7 +22,7 @@ const worlds = {
 }
 
 for (const [where, open] of Object.entries(worlds))
-  test(`${where}: early and late readers get the answer whole and once across a restart`, async () => {
+  test(`${where}: early and late readers get the complete answer once, across a restart`, async () => {
     const halt = haltAfter(2)
     const long = 'x'.repeat(100_000)
     await using server = await startModelServer([

@@ -122,7 +122,7 @@ test('a reader that leaves does not stop the answer', async () => {
   assert.deepEqual(texts((await world.actor.waitFor('idle')).context.messages), ['Hi', 'Still here'])
 })
 
-test('broken streams are repeated, and the tokens that they reported are counted', async () => {
+test('broken streams are retried, and the tokens that they reported are counted', async () => {
   const failsLate: Answer = response =>
     response.end(
       'data: {"choices":[],"usage":{"prompt_tokens":100,"completion_tokens":0}}\n\ndata: {"error":{"message":"overloaded"}}\n\n',
@@ -135,7 +135,7 @@ test('broken streams are repeated, and the tokens that they reported are counted
   assert.equal((await world.actor.getSnapshot())?.context.usage.totalTokens, 115)
 })
 
-test('a failed answer is tried again when its message is, and a refused file spoils no later answer', async () => {
+test('resending a message retries its failed answer; a rejected file breaks no later answer', async () => {
   await using world = await agentWorld([status(401, {}, 'bad key sk-1'), says('Hello'), says('Sorry')])
   assert.match((await world.say(posted('1', 'Hi'))).error!.message, /bad key/)
   const reader = new StreamReader(chatStream(world.actor, { replay: true }))
@@ -158,7 +158,7 @@ test('timeout ends an answer, and idleMs the conversation', async () => {
   assert.equal((await world.actor.getSnapshot())?.status, 'done')
 })
 
-test('a conversation larger than a state is kept whole, and the model gets its newest turns', async () => {
+test('a conversation larger than a state is kept in full; the model gets its newest turns', async () => {
   const all = Array.from({ length: 60 }, (_, index) => `${index}`.padEnd(20_000, '.'))
   await using world = await agentWorld(
     all.filter((_, index) => index % 2).map(one => says(one)),

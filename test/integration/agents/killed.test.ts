@@ -33,7 +33,7 @@ const script: Record<string, Answer[]> = {
   run: [hangs, succeeds],
 }
 
-test('only the call that a kill cut off is repeated, a tool call under the same id', async t => {
+test('only the call that a kill interrupted is repeated, a tool call under the same id', async t => {
   const { path, remove } = temporaryDirectory()
   const calls = Object.fromEntries(Object.keys(script).map(name => [name, [] as unknown[]]))
   await using server = await startModelServer((body, url) => {

@@ -1,4 +1,4 @@
-/** What is stored of agents: older formats, upgrades, erasure. */
+/** Stored data of agents: older formats, upgrades, erasure. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
@@ -49,7 +49,7 @@ test('agents that were stored in format 3 finish, and their histories replay', a
   assert.deepEqual(verifyJournal(runtime.shard.journal, new Bindings([clerk]), limits).differences, [])
 })
 
-test('a conversation keeps its messages through an upgrade, and goes back by a reset', async t => {
+test('a conversation keeps its messages through an upgrade, and a reset rolls it back', async t => {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
   await using server = await startModelServer(Array(4).fill(says('x'.repeat(70_000))))
@@ -74,7 +74,7 @@ test('a conversation keeps its messages through an upgrade, and goes back by a r
 })
 
 for (const how of ['expired', 'erased'])
-  test(`an ${how} conversation takes all its messages with it, and a pruned history none`, async () => {
+  test(`an ${how} conversation loses all its messages; pruning its history removes none`, async () => {
     const settings = { idleMs: 3_600_000, retainMs: 0, keep: { entries: 2 } }
     await using world = await agentWorld(
       () => says('x'.repeat(70_000)),

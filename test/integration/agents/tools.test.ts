@@ -167,7 +167,7 @@ test('the tools of an MCP server are called once', async t => {
   assert.match(world.server.prompts[2]![2]!.content!, /sunny/)
 })
 
-test('the model is told when a tool exceeds its time', async () => {
+test('the model gets an error result when a tool times out', async () => {
   const wait = tool({ inputSchema: z.object({}), execute: () => new Promise<string>(() => {}) })
   await using world = await agentWorld(
     [callsTools(['wait', {}]), says('Late')],

@@ -1,6 +1,6 @@
 /**
- * Where more comes than goes: who sends is told by a typed error or waits, nothing grows without bound, and what was
- * accepted is done once there is room, or somebody, again.
+ * Back pressure in a cluster: a sender gets a typed error or waits, memory stays bounded, and accepted commands are
+ * applied once there is capacity, or a member, again.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -18,7 +18,7 @@ import { until } from '../../support/until.js'
 
 const MIB = 1024 * 1024
 
-/** What came of a command. */
+/** The outcome of sending a command. */
 interface Sent {
   readonly key: string
   readonly id: string
@@ -41,7 +41,7 @@ function sending(client: Client, key: string, id: string, pad: number): Promise<
     )
 }
 
-/** How often each id is in an actor's history. */
+/** The command ids in an actor's history, with repetitions, without the id of its start. */
 async function appliedTo(api: ClusterApi, key: string): Promise<string[]> {
   const entries = await until(() => api.history({ address: `counter/${key}` }))
   return entries.map(entry => entry.command.commandId).filter(id => !id.endsWith('.start'))
@@ -63,7 +63,7 @@ const codesOf = (sent: readonly Sent[]) => [...new Set(sent.map(one => one.code)
 const residentBytes = (pid: number) =>
   1024 * Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
 
-test('while its member is frozen a client holds so much and no more, and all it sent is applied once', async t => {
+test("while the member is frozen a client's buffer is bounded; accepted commands apply once", async t => {
   const members = await TroubledMembers.on(t, { name: 'frozen', shards: 2 })
   const member = await members.start('m0')
   const bounds = { inboxBytesMax: 4 * MIB }
@@ -90,8 +90,8 @@ test('while its member is frozen a client holds so much and no more, and all it 
       assert.ok(id === 'before' || accepted.some(one => one.id === id), `${id} was refused and applied`)
 })
 
-test('a full stream of commands refuses at the door; what is in it is applied, and with room it goes on', async t => {
-  // Longer than a busy server takes to say that it has a command.
+test('a full command stream refuses new commands, applies stored ones, and recovers with room', async t => {
+  // Longer than a busy server takes to acknowledge a command.
   const clusterAnswerMs = 3_000
   // A purge of applied commands would make room while the stream is expected to be full.
   const limits = { commandsPurgeMs: PATIENCE_MS }
@@ -117,7 +117,7 @@ test('a full stream of commands refuses at the door; what is in it is applied, a
     [first.error.retryable, first.error.details?.max, first.error.message.includes(stream)],
     [true, 2 * MIB, true],
   )
-  // What was accepted is asked for again by then, and finds no room: that refuses nothing.
+  // By then the client has resent the accepted commands to the full stream. That must not fail them.
   await delay(1.5 * clusterAnswerMs)
   await thaw(member)
   const sent = await Promise.all(sends)
@@ -132,7 +132,7 @@ test('a full stream of commands refuses at the door; what is in it is applied, a
       'refused, and applied all the same',
     )
   }
-  // Reads need no room, and with room everything is as before: the refused ones are sent again.
+  // Reads work while the stream is full. After its limit is raised, the refused commands are sent again.
   assert.notEqual(await client.actor(counter, 'k-0').getSnapshot(), undefined)
   assert.equal((await sending(client, 'k-0', 'still', 64 * 1024)).code, 'Overloaded')
   await jsm.streams.update(stream, { max_bytes: 64 * MIB })
@@ -143,16 +143,16 @@ test('a full stream of commands refuses at the door; what is in it is applied, a
   await assertOnce(api, sent, () => true)
 })
 
-test('a command larger than a message may be is refused with both sizes, and its actor never hears of it', async t => {
+test('an oversized command is refused with its size and the limit, and never reaches its actor', async t => {
   const maxPayloadBytes = 600 * 1024
   const members = await TroubledMembers.on(t, { name: 'large', shards: 2 }, { maxPayloadBytes })
   await members.start('m0')
   const client = await members.client()
-  // The client's own bound is the first: its payload may be no larger than what every part of the way can carry.
+  // The client's own limit applies first: a payload must fit through every stage on its way.
   const tooLarge = await sending(client, 'large', 'large', 650 * 1024)
   assert.ok(tooLarge.error instanceof TooLargeError, String(tooLarge.error))
   assert.match(tooLarge.error.message, /^counter\/large: .* has \d{6} bytes, at most \d{6} are allowed$/)
-  // Each part fits, and both together do not fit the message.
+  // The event and the input each fit, but together they exceed the message size.
   const { api } = await members.reach()
   const together = { pad: 'x'.repeat(350 * 1024) }
   const error = await api
@@ -167,7 +167,7 @@ test('a command larger than a message may be is refused with both sizes, and its
     bytes > 700 * 1024 && bytesMax < maxPayloadBytes && bytesMax > 590 * 1024,
     `${bytes} of ${bytesMax}`,
   )
-  // Someone who minds no client's bounds is told by the server's.
+  // A command within the client's limits can still be refused by the stream's limit.
   const { reach } = await members.reach()
   const jsm = await managerOf(reach.connection.nc)
   await jsm.streams.update(reach.layout.names.commandsStream, { max_msg_size: 100_000 })
@@ -178,7 +178,7 @@ test('a command larger than a message may be is refused with both sizes, and its
   assert.equal((await sending(client, 'large', 'small', 100)).code, 'ok')
 })
 
-test('while NATS is away calls wait so long and are told; members stay small, and go on when it is back', async t => {
+test('while NATS is down calls wait up to their limit; a member stays small and then resumes', async t => {
   const awayMs = Number(process.env.PERDURE_NATS_AWAY_MS ?? 6_000)
   const members = await TroubledMembers.on(t, { name: 'away', shards: 4 })
   const child = await members.start('m0')
@@ -219,7 +219,7 @@ test('while NATS is away calls wait so long and are told; members stay small, an
   )
   assert.ok(grown < 64 * MIB, `the member grew by ${grown} bytes`)
   await assertOnce(api, sent, () => true)
-  // Work that was under way goes on, in the same process.
+  // Running actors continue, in the same process.
   const ticks = await ticksOf()
   await until(async () => ((await ticksOf()) > ticks ? true : undefined))
   assert.deepEqual(members.deaths, [])

@@ -1,4 +1,4 @@
-/** A batch in a cluster: begun by a client, over all shards, on when its owner leaves. */
+/** A batch in a cluster: a client starts it, it covers all shards, and it continues when its owner leaves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setup } from 'xstate'
@@ -34,7 +34,7 @@ const job = defineActor({
   }),
 })
 
-test('each actor gets the event once, whoever owns the batch, and failed activities are retried on all shards', async t => {
+test('a batch reaches each actor once across a change of owner, and retries on all shards', async t => {
   const server = await startNatsServer()
   const cluster = { servers: server.url, shards: SHARDS, name: 'counting' }
   const members = await Promise.all(

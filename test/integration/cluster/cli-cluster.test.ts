@@ -1,4 +1,4 @@
-/** The command line on a cluster: real members, real servers, what a person types. */
+/** The command line against a cluster with real members and a real server. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -20,7 +20,7 @@ interface Said {
   readonly code: number
   readonly out: string
   readonly err: string
-  /** Of --json: a value a line. */
+  /** With --json: the parsed value of each line. */
   readonly lines: readonly Record<string, unknown>[]
 }
 
@@ -61,7 +61,7 @@ async function startMember(id: string, ...more: string[]): Promise<{ banner: str
   return { banner, member }
 }
 
-/** What was printed, without what is another each time: numbers, names of servers, the widths of columns. */
+/** The output without the parts that vary between runs: numbers, server names, column widths. */
 function shapeOf(text: string): string {
   return text
     .replaceAll(hostname(), 'HOST')
@@ -72,7 +72,7 @@ function shapeOf(text: string): string {
     .replace(/─+/g, '─')
 }
 
-/** The shards, once that holds of each. */
+/** Polls `perdure shards` until the predicate holds for every shard. */
 async function shardsOnce(holds: (shard: Record<string, unknown>) => boolean): Promise<Said> {
   let said: Said | undefined
   return await until(
@@ -84,10 +84,10 @@ async function shardsOnce(holds: (shard: Record<string, unknown>) => boolean): P
   )
 }
 
-/** Looked at again until every shard is taken up. */
+/** Polls until no shard reports trouble. */
 const settledShards = () => shardsOnce(one => one.trouble === undefined)
 
-/** Until each standby has all that its shard's owner has. */
+/** Polls until no standby lags behind its shard's owner. */
 const untilLevel = () => shardsOnce(one => one.lag === 0)
 
 before(async () => {
@@ -110,7 +110,7 @@ after(async () => {
   await rm(directory, { recursive: true, maxRetries: 20 })
 })
 
-test('a cluster that is not there is said not to be', async () => {
+test('a missing cluster or an unreachable server is reported with exit code 3', async () => {
   const said = await perdure('members', '--json')
   assert.equal(said.code, 3)
   assert.match(said.err, /StreamMismatch.*PERDURE_COMMANDS/)
@@ -124,7 +124,7 @@ test('a cluster that is not there is said not to be', async () => {
   env = { ...env, NATS_URL: server.url }
 })
 
-test('members share actors, commands find them, and a drained one has none', async () => {
+test('members share the shards, commands find their actors, and a drained member owns none', async () => {
   const { banner } = await startMember('a1', '--http', '0', '--metrics', '--stately', '0')
   await startMember('a2')
   // All shards also have an owner before a1 begins to hand some over.
@@ -175,7 +175,7 @@ test('members share actors, commands find them, and a drained one has none', asy
   assert.equal((await perdure('drain', 'nobody')).code, 1)
 })
 
-test('a doctor finds what is good, and what is bad once nobody runs the shards', async () => {
+test('doctor passes a healthy cluster, and fails once no member runs the shards', async () => {
   const well = await perdure('doctor', '--json')
   assert.equal(well.code, 0, well.out + well.err)
   const verdicts = new Map(well.lines.map(one => [one.about, one.verdict]))
@@ -194,7 +194,7 @@ test('a doctor finds what is good, and what is bad once nobody runs the shards',
   assert.match((await perdure('doctor')).out, /start one: 'perdure start <module> --nats/)
 })
 
-test('a directory that is named is meant, whatever servers the environment names', async () => {
+test('--path takes precedence over NATS_URL; an embedded journal cannot join a cluster', async () => {
   const said = await perdure('list', '--path', 'nowhere', '--json')
   assert.equal(said.code, 2)
   assert.match(said.err, /JournalMissing/)

@@ -1,4 +1,4 @@
-/** A client of a cluster is held against the contract of every client. */
+/** Runs the contract tests of clients against a cluster client. */
 import { after, before } from 'node:test'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { clientContract } from '../../contracts/client.contract.js'

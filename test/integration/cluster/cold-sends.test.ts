@@ -1,6 +1,6 @@
 /**
- * What shards sent each other and published, while logs let go of it and members begin with images: heard once, however
- * often whoever hears it starts from nothing.
+ * Messages between shards and published events while the log is purged and members start from images: each is delivered
+ * once, however often the receiver starts with an empty disk.
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
@@ -20,7 +20,7 @@ const LIMITS = { imageLookMs: 50, imageEntriesMin: 5, logPurgeSpan: 1, commandsP
 const names = namesOf()
 const till = tillOf()
 
-/** Each till tells a tally of each of its commands, most of them in another shard. */
+/** Sends commands to tills. Each makes its till send a message to a tally, usually in another shard. */
 async function tell(member: ClusterMember, from: number, to: number): Promise<void> {
   for (let n = from; n < to; n++)
     await member.actor(till, `t-${n % TILLS}`).ask({ type: 'ADD', tally: `y-${n % TALLIES}` })
@@ -33,7 +33,7 @@ async function heardBy(member: ClusterMember): Promise<number> {
   return snapshots.reduce((sum, one) => sum + (one?.context.heard ?? 0), 0)
 }
 
-test('commands between shards are heard once by members that begin with images', async t => {
+test('commands between shards are delivered once when members start from images', async t => {
   const world = await HealingWorld.open(t, [till, tally])
   const connection = await connectionFor(t, world.server.url)
   const inLog = async (filter: string) => {
@@ -47,7 +47,8 @@ test('commands between shards are heard once by members that begin with images',
       await tell(member, told, told + 40)
       told += 40
       await until(async () => (await heardBy(member)) === told || undefined)
-      // Each shard has let go of what it read, but for its place; events but for the last that was taken over.
+      // Wait for purges: of the messages that shards have read (except at their positions), and of the events that were
+      // copied to their stream (except the last).
       await until(async () => {
         await tell(member, told, told + 1)
         told++

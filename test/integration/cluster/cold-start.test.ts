@@ -1,6 +1,6 @@
 /**
- * Members that begin with images of their shards, and logs that let go of what images hold: whatever is damaged, gone or
- * killed on the way, a shard goes on from where it was or says why not.
+ * Members that start from images of their shards, and logs that are purged of the commits in those images. After
+ * damage, loss or a kill, a shard continues where it was or reports why it cannot.
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
@@ -56,7 +56,7 @@ class World {
     this.floors = new LogFloors(connection, layout)
   }
 
-  /** Members end before their server. */
+  /** Defines a test whose members are stopped before their server. */
   static test(name: string, body: (world: World) => Promise<void>): void {
     test(name, async t => {
       const world = await World.open(t)
@@ -87,7 +87,7 @@ class World {
     return this.healing.start(id, {}, { ...LIMITS, ...limits })
   }
 
-  /** Adds one by one until the log has let go of its beginning, and of so many more positions; answers the total. */
+  /** Adds 1 repeatedly until the log's floor has reached `position`. Returns the total. */
   async addUntilFloor(member: ClusterMember, position = 1): Promise<number> {
     for (;;) {
       const total = await add(member, 's-1', 1)
@@ -97,7 +97,7 @@ class World {
     }
   }
 
-  /** Until all of a journal's commits are in rows: what an image leaves behind. */
+  /** Waits until all commits of the journal are materialized into rows, which an image does not include. */
   async settled(member: ClusterMember): Promise<void> {
     await until(async () => member.shard(SHARD)?.journal?.backlog().segments === 0 || undefined)
   }
@@ -106,7 +106,7 @@ class World {
     return (await this.images.kept(SHARD)).map(one => one.member)
   }
 
-  /** A member in a process of its own, on the directory it has here. Resolves when it runs. */
+  /** Starts a member in its own process, on the same directory as `start` uses. Resolves when it runs. */
   async spawn(id: string, limits: Partial<Limits>): Promise<void> {
     const path = this.healing.path(id)
     const cluster = { servers: this.healing.server.url, shards: 1, member: id }
@@ -116,19 +116,19 @@ class World {
     await child.ready()
   }
 
-  /** Resolves when nothing of them is there, and nothing is held by them. */
+  /** Resolves when all spawned members have exited and hold no locks. */
   async killAll(): Promise<void> {
     await Promise.all(this.#children.splice(0).map(child => child.end()))
   }
 
-  /** Adds from elsewhere. */
+  /** Adds 1 `times` times through a separate client. */
   async send(times: number): Promise<void> {
     const client = await connect({ actors: [strict], servers: this.healing.server.url })
     for (let n = 0; n < times; n++) await client.actor(strict, 's-1').ask({ type: 'ADD', n: 1 })
     await client[Symbol.asyncDispose]()
   }
 
-  /** What a member has of its shards. */
+  /** The names of the shard files and directories of a member. */
   async files(id: string): Promise<readonly string[]> {
     const found = await readdir(this.healing.path(id)).catch(() => [])
     return found.filter(name => name.startsWith('shard-'))
@@ -142,7 +142,7 @@ class World {
     return found?.seq ?? 0
   }
 
-  /** Makes a chunk of an image another one, which looks as it should from outside. */
+  /** Corrupts a chunk of an image and gives it a matching checksum header. */
   async damage(id: string): Promise<void> {
     const subject = names.imageChunks(SHARD, id)
     const found = await this.jsm.streams.getMessage(names.imagesStream, { last_by_subj: subject })
@@ -157,7 +157,7 @@ class World {
   }
 }
 
-World.test('an empty disk begins with an image where the log has let go of its beginning', async world => {
+World.test('a member with an empty disk starts from an image if the log was purged', async world => {
   const first = await world.start('m1')
   await add(first, 's-1', 10)
   await world.settled(first)
@@ -173,37 +173,34 @@ World.test('an empty disk begins with an image where the log has let go of its b
   assert.ok(journal !== undefined && journal.historyFrom > 10, String(journal?.historyFrom))
   assert.ok(journal.entries('strict/s-1', 0, 100).every(one => one.position >= journal.historyFrom))
   assert.deepEqual([await world.healing.aside('m2'), world.healing.errors], [[], []])
-  // What it does from there on is in its images as well.
+  // The new member makes images of its later commits too.
   const kept = (await world.images.kept(SHARD))[0]?.id
   await world.addUntilFloor(second, journal.position)
   assert.notEqual((await world.images.kept(SHARD))[0]?.id, kept)
 })
 
-World.test(
-  'the floor is never above the oldest image that is kept, and images there are two',
-  async world => {
-    const member = await world.start('m1')
-    let floor: Awaited<ReturnType<typeof world.floors.get>>
-    for (let n = 0; n < 60 || floor === undefined; n++) {
-      assert.ok(n < 2_000, 'the floor does not rise')
-      await add(member, 's-1', 1)
-      // In that order: both only rise.
-      floor = await world.floors.get(SHARD)
-      const first = await world.firstCommit()
-      const kept = await world.images.kept(SHARD)
-      assert.ok(kept.length <= 2)
-      if (first > 1 && floor === undefined) {
-        // Before the floor is there nothing is purged.
-        assert.equal((await world.floors.get(SHARD))?.log.sequence, first)
-      }
-      if (floor === undefined) continue
-      assert.equal(kept.length, 2)
-      assert.ok(floor.log.sequence <= kept[1]!.log.sequence)
+World.test('the floor is never above the oldest kept image, and two images are kept', async world => {
+  const member = await world.start('m1')
+  let floor: Awaited<ReturnType<typeof world.floors.get>>
+  for (let n = 0; n < 60 || floor === undefined; n++) {
+    assert.ok(n < 2_000, 'the floor does not rise')
+    await add(member, 's-1', 1)
+    // Read in this order, because both values only rise.
+    floor = await world.floors.get(SHARD)
+    const first = await world.firstCommit()
+    const kept = await world.images.kept(SHARD)
+    assert.ok(kept.length <= 2)
+    if (first > 1 && floor === undefined) {
+      // Nothing is purged before the floor is stored.
+      assert.equal((await world.floors.get(SHARD))?.log.sequence, first)
     }
-  },
-)
+    if (floor === undefined) continue
+    assert.equal(kept.length, 2)
+    assert.ok(floor.log.sequence <= kept[1]!.log.sequence)
+  }
+})
 
-World.test('who begins with an image says where its history begins, and nothing is made up', async world => {
+World.test('a member started from an image reports where its history begins', async world => {
   const first = await world.start('m1')
   await add(first, 's-old', 3)
   await world.settled(first)
@@ -217,7 +214,7 @@ World.test('who begins with an image says where its history begins, and nothing 
     code: 'NotFound',
     details: { after: 0, lastSeq: 4, historyFrom },
   })
-  // Who follows it from before is given the state that there is, and goes on.
+  // A follower that asks for earlier states gets the current state, then the later ones.
   const states: unknown[] = []
   const following = (async () => {
     for await (const { context } of old.changes({ afterSeq: 1 })) if (states.push(context.n) === 2) return
@@ -239,7 +236,7 @@ World.test('who begins with an image says where its history begins, and nothing 
   assert.ok(report.entries > 0)
 })
 
-World.test('an image that is damaged is reported and skipped: the one before serves', async world => {
+World.test('a damaged image is reported and skipped, and the previous image is used', async world => {
   const total = await world.addUntilFloor(await world.start('m1'), 20)
   await world.healing.stop('m1')
   const [newest, older] = await world.images.kept(SHARD)
@@ -252,7 +249,7 @@ World.test('an image that is damaged is reported and skipped: the one before ser
   assert.equal(report?.facts.image, newest.id)
 })
 
-World.test('an image that took longer than the next one is not stored after it', async world => {
+World.test('an image that finishes after a newer image is not stored', async world => {
   const member = await world.start('m1')
   await world.addUntilFloor(member)
   await world.healing.stop('m1')
@@ -264,7 +261,7 @@ World.test('an image that took longer than the next one is not stored after it',
   assert.deepEqual(await world.images.kept(SHARD), kept)
 })
 
-World.test('without an image that can be used the shard is refused, and both are named', async world => {
+World.test('without a usable image the shard is refused, and the error names both images', async world => {
   await world.addUntilFloor(await world.start('m1'), 20)
   await world.healing.stop('m1')
   const [newest, older] = await world.images.kept(SHARD)
@@ -276,7 +273,7 @@ World.test('without an image that can be used the shard is refused, and both are
   assert.match(error.message, /purged: expected the log from its beginning, or an image/)
   assert.ok(error.message.includes(newest.id) && error.message.includes(older.id), error.message)
   assert.match(error.message, /in the log: entries \d+ to \d+/)
-  // The one whose journal has it goes on.
+  // The member that still has its journal can continue.
   await world.healing.stop('m2')
   assert.ok((await add(await world.start('m1'), 's-1', 1)) > 20)
 })
@@ -300,54 +297,48 @@ World.test('a standby that lags behind the floor takes an image; its journal is 
   assert.match(world.healing.errors[0]?.message ?? '', /the shard starts again from an image/)
 })
 
-World.test(
-  'the standby makes the images, and only with them does the owner let go of anything',
-  async world => {
-    const { owner: owning, standby } = assign([{ id: 'm1' }, { id: 'm2' }], 1)[SHARD]!
-    assert.ok(owning !== undefined && standby !== undefined)
-    // What the owner would make in its stead is a while off; what the standby makes never comes, at first.
-    const owner = await world.start(owning, { imagePatience: 3 })
-    await world.start(standby, { imageEntriesMin: 1_000_000 })
-    await until(async () => {
-      await add(owner, 's-1', 5)
-      return (await world.images.kept(SHARD)).length === 2 || undefined
-    })
-    assert.deepEqual(await world.makers(), [owning, owning])
-    assert.equal(await world.floors.get(SHARD), undefined)
-    await world.healing.stop(standby)
-    await world.healing.stop(owning)
-    const again = await world.start(owning, { imagePatience: 1_000_000 })
-    await world.start(standby)
-    const position = await until(() => again.shard(SHARD)?.journal?.position)
-    // Only with images that are still to be made, and the owner makes none.
-    await world.addUntilFloor(again, position + 1)
-    assert.ok((await world.makers()).includes(standby))
-  },
-)
+World.test('the standby makes the images, and the log is purged only once it has made some', async world => {
+  const { owner: owning, standby } = assign([{ id: 'm1' }, { id: 'm2' }], 1)[SHARD]!
+  assert.ok(owning !== undefined && standby !== undefined)
+  // The owner makes images itself only after a delay. At first the standby is configured to make none.
+  const owner = await world.start(owning, { imagePatience: 3 })
+  await world.start(standby, { imageEntriesMin: 1_000_000 })
+  await until(async () => {
+    await add(owner, 's-1', 5)
+    return (await world.images.kept(SHARD)).length === 2 || undefined
+  })
+  assert.deepEqual(await world.makers(), [owning, owning])
+  assert.equal(await world.floors.get(SHARD), undefined)
+  await world.healing.stop(standby)
+  await world.healing.stop(owning)
+  const again = await world.start(owning, { imagePatience: 1_000_000 })
+  await world.start(standby)
+  const position = await until(() => again.shard(SHARD)?.journal?.position)
+  // The floor can get there only through new images, and the owner now makes none.
+  await world.addUntilFloor(again, position + 1)
+  assert.ok((await world.makers()).includes(standby))
+})
 
-World.test(
-  'a member that is killed while it makes an image leaves nothing that is in the way',
-  async world => {
-    // So slow that it does not get beyond the first chunk.
-    await world.spawn('m1', { imageBytesPerSecond: 1, imageChunkBytes: 500 })
-    await world.send(12)
-    const chunks = async () => {
-      const info = await world.jsm.streams.info(names.imagesStream, { subjects_filter: names.images(SHARD) })
-      return Object.keys(info.state.subjects ?? {})
-    }
-    const begun = await until(async () => (await chunks())[0])
-    await world.killAll()
-    assert.deepEqual(await world.images.kept(SHARD), [])
-    assert.ok((await world.files('m1')).includes('shard-0.image'))
-    const again = await world.start('m1')
-    assert.ok((await world.addUntilFloor(again, 20)) > 20)
-    assert.ok(!(await chunks()).includes(begun))
-    await world.healing.stop('m1')
-    assert.deepEqual(await world.files('m1'), ['shard-0'])
-  },
-)
+World.test('a member that is killed while it makes an image cleans up at its next start', async world => {
+  // So slow that the upload does not get beyond the first chunk.
+  await world.spawn('m1', { imageBytesPerSecond: 1, imageChunkBytes: 500 })
+  await world.send(12)
+  const chunks = async () => {
+    const info = await world.jsm.streams.info(names.imagesStream, { subjects_filter: names.images(SHARD) })
+    return Object.keys(info.state.subjects ?? {})
+  }
+  const begun = await until(async () => (await chunks())[0])
+  await world.killAll()
+  assert.deepEqual(await world.images.kept(SHARD), [])
+  assert.ok((await world.files('m1')).includes('shard-0.image'))
+  const again = await world.start('m1')
+  assert.ok((await world.addUntilFloor(again, 20)) > 20)
+  assert.ok(!(await chunks()).includes(begun))
+  await world.healing.stop('m1')
+  assert.deepEqual(await world.files('m1'), ['shard-0'])
+})
 
-World.test('a member that is killed while it begins with an image begins anew', async world => {
+World.test('a member that is killed while it loads an image starts over', async world => {
   const total = await world.addUntilFloor(await world.start('m1'), 20)
   await world.healing.stop('m1')
   // The directory exists only while the image is loaded, so polling for it may miss it.
@@ -361,7 +352,7 @@ World.test('a member that is killed while it begins with an image begins anew', 
   await starting
   const again = await world.start('m2')
   assert.equal(await add(again, 's-1', 1), total + 1)
-  // It makes images meanwhile.
+  // Stop it first: a running member has temporary files for the images that it makes.
   await world.healing.stop('m2')
   assert.deepEqual(await world.files('m2'), ['shard-0'])
 })

@@ -1,4 +1,4 @@
-/** The stream of commands is emptied of what was taken, and every shard's place stays in it. */
+/** Consumed commands are purged from the command stream, except the message at each shard's position. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
@@ -18,7 +18,7 @@ async function fewAreLeft(jsm: JetStreamManager): Promise<void> {
 }
 
 for (const members of [['m1'], ['m1', 'm2']])
-  test(`commands that were taken are forgotten by ${members.length} member(s), and the next owner goes on`, async t => {
+  test(`${members.length} member(s) purge consumed commands, and the next owner continues`, async t => {
     const world = await HealingWorld.open(t)
     const jsm = await managerOf(await connectionTo(t, world.server.url))
     const cluster = { shards: SHARDS }
@@ -29,7 +29,7 @@ for (const members of [['m1'], ['m1', 'm2']])
       await fewAreLeft(jsm)
     }
     assert.ok((await jsm.streams.info('PERDURE_COMMANDS')).state.first_seq > SHARDS)
-    // One shard works on, the others idle on their places.
+    // One shard advances while the others stay at their positions.
     assert.equal(await add(first, 's-0', 30), 45)
     await fewAreLeft(jsm)
     await world.stopAll()

@@ -1,4 +1,4 @@
-/** The log of a cluster as its members write to it, on a real server. */
+/** Writing to the commit log of a cluster, on a real server. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import type { Command } from '../../../actors/command.js'
@@ -53,7 +53,7 @@ async function stored({ jsm, layout }: LogMember): Promise<Stored[]> {
   return found
 }
 
-test('commits of a shard follow its claim and each other, and the last is known', async t => {
+test('commits of a shard follow its claim in order, and last() returns the newest', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'follow' })
   assert.equal(await member.log.last(3), undefined)
   const log = await claimed(member, 3, 7)
@@ -72,7 +72,7 @@ test('commits of a shard follow its claim and each other, and the last is known'
   )
 })
 
-test('appends of a few shards fly side by side, and none is in a batch', async t => {
+test('concurrent appends of a few shards are sent separately, not in a batch', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'beside', shape: { shards: 16 } })
   const logs = await Promise.all(Array.from({ length: 16 }, (_, shard) => claimed(member, shard)))
   await Promise.all(logs.map((log, shard) => log.append(commitsOf(`order/o-${shard}`, 3_000)())))
@@ -81,7 +81,7 @@ test('appends of a few shards fly side by side, and none is in a batch', async t
   assert.ok(messages.every(({ headers }) => headers['Nats-Batch-Id'] === undefined))
 })
 
-test('appends of many shards made at once fly in one batch', async t => {
+test('concurrent appends of many shards are sent in one batch', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'gather', shape: { shards: 64 } })
   const shards = Array.from({ length: 64 }, (_, shard) => shard)
   const logs = await Promise.all(shards.map(shard => claimed(member, shard)))
@@ -91,7 +91,7 @@ test('appends of many shards made at once fly in one batch', async t => {
   assert.equal(new Set(messages.slice(64).map(({ headers }) => headers['Nats-Batch-Id'])).size, 1)
 })
 
-test('what a commit sends and publishes is written with it, and events go on to their stream', async t => {
+test('a commit is written with its messages and events, and events reach their stream', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'ride' })
   const log = await claimed(member, 0)
   const targets = ['order/a', 'order/b', 'order/c', 'order/a']
@@ -128,7 +128,7 @@ test('what a commit sends and publishes is written with it, and events go on to 
 })
 
 for (const company of ['alone', 'in one batch'])
-  test(`of two who race for a shard one commits each position; other shards, ${company}, come through`, async t => {
+  test(`a former owner is fenced, and another shard's commit, ${company}, succeeds`, async t => {
     const name = company.replaceAll(' ', '-')
     const one = await memberFor(t, server.url, 'm1', { name })
     const two = await memberFor(t, server.url, 'm2', { name })
@@ -156,7 +156,7 @@ for (const company of ['alone', 'in one batch'])
     await taken.append(base())
   })
 
-test('of many claims at once exactly one is granted', async t => {
+test('of many concurrent claims exactly one is granted', async t => {
   const members = await Promise.all(
     ['m1', 'm2', 'm3', 'm4'].map(id => memberFor(t, server.url, id, { name: 'claims' })),
   )
@@ -167,7 +167,7 @@ test('of many claims at once exactly one is granted', async t => {
   }
 })
 
-test('a claim is lost when the shard went on, or a higher epoch has it', async t => {
+test('a claim fails if the shard has newer commits or a higher epoch', async t => {
   const one = await memberFor(t, server.url, 'm1', { name: 'stale' })
   const log = await claimed(one, 1, 4)
   await log.append(commitsOf('order/o-1')())
@@ -178,7 +178,7 @@ test('a claim is lost when the shard went on, or a higher epoch has it', async t
   assert.ok(await two.log.claim(1, 5, await two.log.last(1)))
 })
 
-test('a commit larger than a message goes in chunks, and the next follows the last of them', async t => {
+test('a commit larger than a message is chunked, and the next follows its last chunk', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'chunks' })
   const log = await claimed(member, 1)
   const next = commitsOf('order/o-1', 2_500_000)
@@ -193,7 +193,7 @@ test('a commit larger than a message goes in chunks, and the next follows the la
   assert.deepEqual(last, { ...second, epoch: 1, member: 'm1', chunks: 3, commitId: last?.commitId })
 })
 
-test('a commit that no batch can hold is refused, and the shard goes on', async t => {
+test('a commit too large for a batch is refused, and the shard can still append', async t => {
   const member = await memberFor(t, server.url, 'm1', {
     name: 'large',
     limits: { clusterCommitBytesMax: 100_000 },
@@ -215,7 +215,7 @@ test('a commit that no batch can hold is refused, and the shard goes on', async 
   assert.equal((await log.append({ ...commitsOf('order/o-1')(), published: published.slice(1) })).sequence, 2)
 })
 
-test('who waits for no answer writes everything once all the same', async t => {
+test('appends that are retried before their acknowledgement arrives are written once', async t => {
   const member = await memberFor(t, server.url, 'm1', {
     name: 'hasty',
     limits: { clusterAckMs: 1, clusterRetryMs: 0 },
@@ -230,7 +230,7 @@ test('who waits for no answer writes everything once all the same', async t => {
   assert.equal((await stored(member)).length, 10)
 })
 
-test('a commit that the stream does not take takes no other along', async t => {
+test("a commit that the stream rejects does not fail another shard's commit", async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'apart' })
   const { jsm, layout } = member
   const [one, two] = [await claimed(member, 1), await claimed(member, 2)]
@@ -247,7 +247,7 @@ test('a commit that the stream does not take takes no other along', async t => {
   )
 })
 
-test('an answer that was lost is settled by what stands in the log', async t => {
+test('an append whose acknowledgement was lost is resolved by reading the log', async t => {
   const link = await Link.to(server.port)
   t.after(() => link.close())
   const member = await memberFor(t, link.url, 'm1', { name: 'lostack' })
@@ -268,7 +268,7 @@ test('an answer that was lost is settled by what stands in the log', async t => 
   assert.equal((await log.append(commitsOf('order/o-2')())).sequence, 3)
 })
 
-test('an answer lost while another took the shard over is settled as well', async t => {
+test('a lost acknowledgement is also resolved after another member took the shard over', async t => {
   const link = await Link.to(server.port)
   t.after(() => link.close())
   const member = await memberFor(t, link.url, 'm1', { name: 'lostboth' })
@@ -321,7 +321,7 @@ test('appends survive kills of the server: each is in the log once, in order', a
   }
 })
 
-test('a released shard appends no more, and what waits hears of it', async t => {
+test('releasing a shard rejects its pending and later appends', async t => {
   const own = await serverFor(t)
   const member = await memberFor(t, own.url, 'm1')
   const log = await claimed(member, 1)
@@ -332,7 +332,7 @@ test('a released shard appends no more, and what waits hears of it', async t => 
   await assert.rejects(log.append(commitsOf('order/o-1')()), UnavailableError)
 })
 
-test('a log that was deleted or made anew is told from the one it was', async t => {
+test('a deleted or recreated log is detected as a mismatch', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'gone', limits: { clusterLagMsMax: 100 } })
   const { jsm, layout } = member
   const [one, two] = [await claimed(member, 1), await claimed(member, 2)]

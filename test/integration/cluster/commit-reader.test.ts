@@ -1,4 +1,4 @@
-/** Commits of a shard as others read them, on a real server. */
+/** Reading the commits of a shard from the log, on a real server. */
 import assert from 'node:assert/strict'
 import { cp, rm } from 'node:fs/promises'
 import { after, before, type TestContext, test } from 'node:test'
@@ -19,7 +19,7 @@ before(async () => {
 })
 after(() => server.stop())
 
-/** A reader and what it has read. */
+/** Starts a reader of shard 1 and collects the commits that it delivers. */
 function following(
   t: Pick<TestContext, 'after'>,
   member: LogMember,
@@ -37,7 +37,7 @@ async function claimed({ log }: LogMember, epoch: number, shard = 1): Promise<Sh
   return claim
 }
 
-test('a reader is handed every claim and commit in order, whole, and those to come', async t => {
+test('a reader gets every stored and future claim and commit, complete and in order', async t => {
   const one = await memberFor(t, server.url, 'm1', { name: 'order' })
   const two = await memberFor(t, server.url, 'm2', { name: 'order' })
   const first = await claimed(one, 1)
@@ -72,7 +72,7 @@ test('a reader is handed every claim and commit in order, whole, and those to co
   assert.deepEqual(read[0]?.at, first.claimed)
 })
 
-test('a reader goes on after any position it had, be it the last', async t => {
+test('a reader resumes after any position, including the last', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'goon' })
   const log = await claimed(member, 1)
   const next = commitsOf('order/o-1', 1_500_000)
@@ -89,7 +89,7 @@ test('a reader goes on after any position it had, be it the last', async t => {
   }
 })
 
-test('an empty shard is caught up with at once', async t => {
+test('a reader of an empty shard is caught up at once', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'empty' })
   const { reader, read } = following(t, member)
   await reader.caughtUp()
@@ -171,7 +171,7 @@ test('kills of the server and lost connections: each commit once, in order', asy
   )
 })
 
-test('a consumer that is taken away is made again', async t => {
+test('a deleted consumer is recreated', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'taken' })
   const log = await claimed(member, 1)
   const { reader, read } = following(t, member)
@@ -184,7 +184,7 @@ test('a consumer that is taken away is made again', async t => {
   assert.equal(read.length, 2)
 })
 
-test('a position that was purged, and a beginning that was, are told', async t => {
+test('a purged position and a purged start of the log are reported', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'purged' })
   const log = await claimed(member, 1)
   const next = commitsOf('order/o-1')
@@ -201,7 +201,7 @@ test('a position that was purged, and a beginning that was, are told', async t =
   await reader.caughtUp()
 })
 
-test('a stream that was deleted, or made anew, is told', async t => {
+test('a deleted or recreated stream is reported', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'anew' })
   const { jsm, layout } = member
   const log = await claimed(member, 1)
@@ -215,7 +215,7 @@ test('a stream that was deleted, or made anew, is told', async t => {
   await refused(following(t, member, at).reader, 'another stream', /a stream made at/)
 })
 
-test('an older store that was restored is told, and so is what was written on it since', async t => {
+test('a store restored from an older copy is detected, also after new writes to it', async t => {
   const own = await serverFor(t)
   const limits = { clusterLagMsMax: 100 }
   const member = await memberFor(t, own.url, 'm1', { limits })
@@ -244,7 +244,7 @@ test('an older store that was restored is told, and so is what was written on it
   await refused(following(t, member, late).reader, 'another stream', /hash/)
 })
 
-test('a reader ends with what its listener throws, or with its connection', async t => {
+test('a reader fails when its listener throws or its connection is closed', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'ends' })
   await claimed(member, 1)
   const failing = followCommits(member, 1, undefined, () => {
@@ -258,7 +258,7 @@ test('a reader ends with what its listener throws, or with its connection', asyn
   await assert.rejects(reader.ended, UnavailableError)
 })
 
-test('a stopped reader is handed nothing more and leaves no consumer', async t => {
+test('a stopped reader delivers nothing more and leaves no consumer', async t => {
   const member = await memberFor(t, server.url, 'm1', { name: 'stop' })
   const log = await claimed(member, 1)
   const { reader, read } = following(t, member)
@@ -267,11 +267,11 @@ test('a stopped reader is handed nothing more and leaves no consumer', async t =
   await log.append(commitsOf('order/o-1')())
   assert.equal(read.length, 1)
   const { state } = await member.jsm.streams.info(member.layout.names.journalStream)
-  // One is that of the events' stream.
+  // One consumer belongs to the event stream.
   assert.ok(state.consumer_count <= 1)
 })
 
-test('a reader can be stopped while the server is away', async t => {
+test('a reader can be stopped while the server is down', async t => {
   const own = await serverFor(t)
   const member = await memberFor(t, own.url, 'm1')
   const { reader } = following(t, member)

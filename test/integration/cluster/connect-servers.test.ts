@@ -1,4 +1,4 @@
-/** A client of a cluster, with the handles of a runtime. */
+/** A cluster client, which offers the same actor handles as a runtime. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { setup } from 'xstate'
@@ -15,7 +15,7 @@ before(async () => {
 })
 after(() => server.stop())
 
-test('a client asks, follows and lists actors of all shards, whoever owns them', async t => {
+test('a client asks, follows and lists actors of all shards, on any member', async t => {
   const servers = server.url
   for (const member of ['m1', 'm2'])
     await runningMember(t, [parcel, strict], { servers, name: 'two', shards: 8, member })
@@ -42,7 +42,7 @@ test('a client asks, follows and lists actors of all shards, whoever owns them',
   assert.ok(states.includes('"sent"'), states.join())
 })
 
-test('a client makes nothing: a cluster that is not there is refused by name', async t => {
+test('connecting to a missing cluster fails with the name of its stream and creates nothing', async t => {
   const nc = await connectionTo(t, server.url)
   const error = await connect({ actors: [strict], servers: server.url, name: 'nowhere' }).then(
     () => assert.fail('there is none'),

@@ -1,4 +1,4 @@
-/** Connections to the servers of a cluster: who is let in, what is refused, and how they come back. */
+/** Connections to the servers of a cluster: authentication, unfit servers, and reconnection. */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
@@ -62,7 +62,7 @@ test('a token', async t => {
   await isRefused({ servers }, 'ClusterRefused', /Authorization/)
 })
 
-test('an nkey seed, itself or in a file', async t => {
+test('an nkey seed, as a string or in a file', async t => {
   const user = nkeyUser()
   const { url: servers } = await serverFor(t, { config: user.config })
   const seed = new TextDecoder().decode(user.seed)
@@ -83,7 +83,7 @@ test('a credentials file', async t => {
   await isRefused({ servers, credentialsFile: '/nowhere/x.creds' }, 'ClusterRefused', /\/nowhere\/x\.creds/)
 })
 
-test('TLS, with a certificate of its own', async t => {
+test('TLS with a client certificate', async t => {
   const directory = await mkdtemp(join(tmpdir(), 'perdure-tls-'))
   t.after(() => rm(directory, { recursive: true, force: true, maxRetries: 20 }))
   const { ca, server, client } = await certificatesIn(directory)
@@ -94,19 +94,19 @@ test('TLS, with a certificate of its own', async t => {
   await isRefused({ servers }, 'ClusterRefused', /certificate|tls/i)
 })
 
-test('servers that do not answer are named', async () => {
+test('the error names the servers that do not answer', async () => {
   const [one, two] = [await freePort(), await freePort()]
   const servers = [`nats://127.0.0.1:${one}`, `ann:secret@127.0.0.1:${two}`]
   await isRefused({ servers }, 'Unavailable', new RegExp(`127.0.0.1:${one}, 127.0.0.1:${two}`))
   await isRefused({ servers: ' , ' }, 'InvalidDefinition', /servers: expected at least one/)
 })
 
-test('of several servers one that answers is enough', async t => {
+test('one reachable server of several is enough', async t => {
   const { url } = await serverFor(t)
   await isLetIn(t, { servers: `nats://127.0.0.1:${await freePort()},${url}` })
 })
 
-test('a server without JetStream, with small messages or too old is unfit', async t => {
+test('a server that lacks JetStream, has a small max_payload or is too old is refused', async t => {
   const small = await serverFor(t, { maxPayloadBytes: 100_000 })
   await isRefused({ servers: small.url }, 'ServerUnfit', /max_payload of at least 528384 bytes, found 100000/)
   const config = 'accounts { A { users: [ { user: "ann", password: "secret" } ] } }'
@@ -119,7 +119,7 @@ test('a server without JetStream, with small messages or too old is unfit', asyn
   await isRefused({ servers: await oldServer(t) }, 'ServerUnfit', /version 2\.12 or newer, found 2\.11\.9/)
 })
 
-/** Says hello as an older server does, and answers pings. */
+/** A fake server that sends the INFO of an older version and answers pings. */
 async function oldServer(t: TestContext): Promise<string> {
   const info = {
     server_id: 'S',
@@ -142,7 +142,7 @@ async function oldServer(t: TestContext): Promise<string> {
   return `nats://127.0.0.1:${port}`
 }
 
-test('it comes back whenever the server does, and says so', async t => {
+test('a connection reconnects whenever the server is back, and reports each change', async t => {
   const server = await serverFor(t)
   const link = await Link.to(server.port)
   t.after(() => link.close())
@@ -164,12 +164,12 @@ test('it comes back whenever the server does, and says so', async t => {
   await assert.rejects(connection.connected(), /the connection 'test' to NATS is closed/)
 })
 
-test('a server that was not there when it was made is gone to when the other one goes', async t => {
+test('a connection fails over to a server that was unreachable when it was opened', async t => {
   const [first, second] = [await serverFor(t), await serverFor(t)]
   const link = await Link.to(second.port)
   t.after(() => link.close())
   await link.refuse()
-  // Each begins with one or the other by chance.
+  // Each connection tries a random server first, so open several.
   const connections = await Promise.all(
     Array.from({ length: 6 }, () => connectCluster({ servers: [first.url, link.url] }, 'test')),
   )
@@ -180,7 +180,7 @@ test('a server that was not there when it was made is gone to when the other one
   await until(() => connections.every(isThere) || undefined)
 })
 
-test('told to go elsewhere it does not come back to where it was, and goes on there when nobody else is', async t => {
+test('goElsewhere() moves to another server, or reconnects to the only reachable server', async t => {
   const servers = await startNatsCluster({ servers: 3 })
   t.after(() => servers.stop())
   const connection = await connectCluster({ servers: servers.urls }, 'test')
@@ -203,7 +203,7 @@ test('told to go elsewhere it does not come back to where it was, and goes on th
   }
 })
 
-test('closed while the server is away, those who wait for it hear so', async t => {
+test('closing a connection while the server is down rejects a pending connected()', async t => {
   const server = await serverFor(t)
   const connection = await connectCluster({ servers: server.url }, 'test')
   await server.kill()

@@ -1,4 +1,4 @@
-/** A machine that is not deterministic: failover goes on from what was committed, and `verify` names who differs. */
+/** A non-deterministic machine: failover continues from the committed state, and `verify` names the actor that differs. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
@@ -27,8 +27,8 @@ function verify(
   )
 }
 
-test('what a machine read from outside is kept over a failover, and verify names actor and entry', async t => {
-  // So that the very entry is named; with fewer digests it is the next that has one.
+test('a value that a step read from outside survives failover; verify names actor and entry', async t => {
+  // So that verify names the exact entry. With fewer digests it names the next entry that has a digest.
   const limits = { digestEvery: 1 }
   const members = await TroubledMembers.on(t, { name: 'dice', shards: 1, limits })
   await members.start('m0', { TROUBLE_SALT: '10' })
@@ -67,7 +67,7 @@ test('what a machine read from outside is kept over a failover, and verify names
   )
 })
 
-test('verify has exactly that actor quarantined; others go on, and so it stays over a failover until its release', async t => {
+test('verify quarantines only the differing actor, which stays so over failover until released', async t => {
   const limits = { digestEvery: 1 }
   const members = await TroubledMembers.on(t, { name: 'rest', shards: 1, limits })
   await members.start('m0', { TROUBLE_SALT: '10' })
@@ -94,7 +94,7 @@ test('verify has exactly that actor quarantined; others go on, and so it stays o
   await assert.rejects(fickle.ask({ type: 'PASS' }), refused)
   assert.equal((await honest.ask({ type: 'PASS' })).snapshot.context.sum, 4)
 
-  // Its code is mended: what differed does so no more.
+  // The new member stands for corrected code, which no longer differs.
   await members.start('m1', { TROUBLE_SALT: '1' })
   await members.end('m0', 'SIGKILL')
   assert.deepEqual(await resting(), ['dice/fickle'])

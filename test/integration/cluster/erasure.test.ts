@@ -1,4 +1,4 @@
-/** Erasure, retention and pruning reach every copy in a cluster, and the cluster goes on from what is left. */
+/** Erasure, retention and pruning reach every copy in a cluster, and the cluster continues with the remaining data. */
 
 import assert from 'node:assert/strict'
 import { cpSync } from 'node:fs'
@@ -60,7 +60,7 @@ test('after an erasure with wait no file of a member or of the server has a byte
   for (const { journal } of [...a.shards, ...b.shards])
     assert.deepEqual(verifyJournal(journal!, a.bindings, limits).differences, [])
 
-  // Images are compressed: a new member shows what is in them.
+  // Images are compressed and cannot be searched, so start a new member from them and search its files.
   await world.stopAll()
   await world.server.kill()
   await world.server.restart()

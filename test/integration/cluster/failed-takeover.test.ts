@@ -1,4 +1,4 @@
-/** A member that claims shards and cannot step them: who comes next knows how they were left before. */
+/** A member claims shards and cannot run them. The next owner still knows whether the previous owner died or stopped. */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -19,14 +19,14 @@ const good = defineActor({
   machine: setup({}).createMachine({ id: 'lamp', initial: 'off', states: { off: {} } }),
   version: '1',
 })
-/** Another structure under the same version, as nobody may have it. */
+/** A different structure under the same version, which is not allowed. */
 const bad = defineActor({
   machine: setup({}).createMachine({ id: 'lamp', initial: 'on', states: { on: {} } }),
   version: '1',
 })
 
 for (const how of ['killed', 'stopped'] as const)
-  test(`a take-over that fails after its claim leaves shards as they were: ${how}`, async t => {
+  test(`a takeover that fails after its claim preserves that the owner was ${how}`, async t => {
     const server = await serverFor(t)
     const path = await mkdtemp(join(tmpdir(), 'perdure-failed-'))
     t.after(() => rm(path, { recursive: true, force: true, maxRetries: 20 }))

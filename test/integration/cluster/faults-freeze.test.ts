@@ -1,6 +1,6 @@
 /**
- * A member that stands still for longer than its lease, and goes on as if nothing had been: others have its shards by
- * then. For longer: PERDURE_FREEZE_MS=15000.
+ * A member is frozen for longer than its lease and resumes unaware, after other members have taken over its shards. For
+ * a longer freeze: PERDURE_FREEZE_MS=15000.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -16,7 +16,7 @@ import { until } from '../../support/until.js'
 
 const FREEZE_MS = Number(process.env.PERDURE_FREEZE_MS ?? 6_000)
 
-/** What a member has begun and not ended. */
+/** The activity runs that a member has started and not finished. */
 function inHandOf(runs: readonly Run[], member: string): Run[] {
   const own = runs.filter(run => run.member === member)
   const ended = new Set(own.filter(({ what }) => what === 'ended').map(({ key }) => key))
@@ -30,13 +30,13 @@ async function frozenWorld(t: TestContext) {
   return { world, frozen: world.members[0] as TillMember }
 }
 
-/** From now on it takes itself for the owner of what it owns, until the log refuses what it commits. */
+/** Makes the member believe that it keeps its shards, until the log refuses its commits. */
 async function trustWrongly(member: TillMember) {
   member.process.kill('SIGUSR2')
   await until(() => (member.said.some(({ isBlind }) => isBlind) ? true : undefined))
 }
 
-/** Frozen while it prints and pays, and owns shards; thawed after others have long had them. */
+/** Freezes a member that owns shards and runs activities. Thaws it well after the others have taken over. */
 async function frozenFor(t: TestContext, world: TillWorld, frozen: TillMember) {
   await until(() => (inHandOf(world.runs, frozen.id).some(({ work }) => work === 'print') ? true : undefined))
   await freeze(frozen.process)
@@ -58,7 +58,7 @@ async function frozenFor(t: TestContext, world: TillWorld, frozen: TillMember) {
   return { inHand, owned }
 }
 
-test('an owner frozen for longer than its lease: nothing it still does counts, and it is a member again', async t => {
+test('an owner frozen for longer than its lease has its late results dropped, and rejoins', async t => {
   const { world, frozen } = await frozenWorld(t)
   const { inHand } = await frozenFor(t, world, frozen)
   const ownedAgainMs = await world.settled()
@@ -82,7 +82,7 @@ test('an owner frozen for longer than its lease: nothing it still does counts, a
   }
 })
 
-test('an owner that trusts its lease wrongly after a freeze: the log refuses what it commits', async t => {
+test('the log refuses the commits of an owner that wrongly trusts its lease after a freeze', async t => {
   const { world, frozen } = await frozenWorld(t)
   await trustWrongly(frozen)
   const { owned, inHand } = await frozenFor(t, world, frozen)

@@ -1,4 +1,4 @@
-/** A member that cannot reach NATS for a while: shorter and longer than its lease, and than its connection's patience. */
+/** A member is partitioned from NATS: for less than its lease, then for longer than its lease and its ping timeout. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -8,7 +8,7 @@ import { TillWorld } from '../../support/faults/till-world.js'
 import { serverFor } from '../../support/nats/nats-world.js'
 import { Span } from '../../support/patience.js'
 
-test('a member parted from NATS and joined again: nothing acknowledged is lost, and it serves again', async t => {
+test('a member partitioned from NATS loses nothing acknowledged, and serves again afterwards', async t => {
   const { url } = await serverFor(t)
   const link = await between(url)
   const world = await TillWorld.open(t, { servers: [[link.url], [url], [url]], clientServers: [url] })
@@ -23,7 +23,7 @@ test('a member parted from NATS and joined again: nothing acknowledged is lost, 
   await link.heal()
   const shortMs = short.ms
   const servedShortMs = await world.served()
-  // On a machine that stood still meanwhile it was no short one.
+  // If the machine stalled meanwhile, the partition was not short.
   if (shortMs < limits.leaseMs / 2) {
     assert.deepEqual(parted!.owned, before)
     // A standby that is just being opened may time out, and is opened again.

@@ -1,4 +1,4 @@
-/** Three servers, three replicas: one is cut off, one is lost, all are lost; service comes back by itself each time. */
+/** Three servers with three replicas: one is partitioned, one is killed, all are killed. Service recovers each time. */
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '../../../actors/limits.js'
@@ -7,7 +7,7 @@ import { startPartitionableCluster } from '../../support/faults/partitionable-cl
 import { kill } from '../../support/faults/processes.js'
 import { TillWorld } from '../../support/faults/till-world.js'
 
-test('servers cut off, killed and restarted: nothing acknowledged is lost, and service comes back', async t => {
+test('servers isolated, killed and restarted: nothing acknowledged is lost; service recovers', async t => {
   const world3 = await startPartitionableCluster({ servers: 3 })
   t.after(() => world3.stop())
   const { cluster } = world3
@@ -49,7 +49,7 @@ test('servers cut off, killed and restarted: nothing acknowledged is lost, and s
   await world.checked()
 })
 
-test('the server that every member speaks to is cut off from the others: they go to those', async t => {
+test('members switch to the other servers when the server that they all use is isolated', async t => {
   const world3 = await startPartitionableCluster({ servers: 3 })
   t.after(() => world3.stop())
   const [first, ...others] = world3.cluster.urls

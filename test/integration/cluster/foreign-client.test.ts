@@ -1,6 +1,6 @@
 /**
- * An order driven by a client that shares no code with us: the wire protocol as docs/wire-protocol.md has it, in NATS'
- * own text protocol over a socket.
+ * An order driven by a client that shares no code with Perdure. It follows docs/wire-protocol.md and speaks the NATS
+ * text protocol over a socket.
  */
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
@@ -83,13 +83,13 @@ async function serveOrders(t: TestContext): Promise<void> {
   await until(() => member.owned.length === 8 || undefined)
 }
 
-/** What JetStream says of a message that was published to a stream. */
+/** Publishes a message to a stream and returns JetStream's acknowledgement. */
 async function stored(raw: RawNats, subject: string, event: object, fields = {}) {
   const { body } = await raw.request(subject, JSON.stringify(event), fields)
   return JSON.parse(body) as { stream: string; seq: number; duplicate?: boolean; error?: object }
 }
 
-/** The state of an actor at its newest, once its history has got there. */
+/** The newest state of an order, once its history has reached entry `after`. */
 async function got(raw: RawNats, key: string, after: number): Promise<View> {
   const fields = { 'Perdure-After': String(after) }
   const answer = answerIn(await raw.request(`perdure.get.order.${key}`, '', fields))
@@ -97,7 +97,7 @@ async function got(raw: RawNats, key: string, after: number): Promise<View> {
   return answer.snapshot
 }
 
-/** Follows events by a consumer without acknowledgements, as JetStream's API describes it. */
+/** Follows events through a consumer without acknowledgements, created with the JetStream API. */
 async function following(raw: RawNats, filter: string): Promise<RawMessage[]> {
   const heard: RawMessage[] = []
   const deliver = raw.inbox()
@@ -116,7 +116,7 @@ async function following(raw: RawNats, filter: string): Promise<RawMessage[]> {
   return heard
 }
 
-test('an order is started, told, asked, looked at and followed in lines of text', async t => {
+test('an order is started, sent events, asked, read and followed in the text protocol', async t => {
   await serveOrders(t)
   const raw = await RawNats.open(server.url)
   t.after(() => raw.close())
@@ -167,7 +167,7 @@ test('an order is started, told, asked, looked at and followed in lines of text'
   )
 })
 
-test('an activity is completed elsewhere, by a client that was only told its token', async t => {
+test('an activity is completed elsewhere, by a client that has only its token', async t => {
   const tokens: string[] = []
   const lasts: unknown[] = []
   const errand = defineActor({
@@ -246,7 +246,7 @@ test('two orders that are given the same command id both get their command', asy
   }
 })
 
-test('a wrong request is refused in words, and one nobody can serve says so at once', async t => {
+test('an invalid request gets an error reply, and a request without a responder fails at once', async t => {
   const raw = await RawNats.open(server.url)
   t.after(() => raw.close())
   await assert.rejects(raw.request('perdure.get.order.o-1'), /nobody serves it/)

@@ -1,10 +1,10 @@
 /**
- * The first release beside this version: what either wrote the other goes on with, whichever comes first.
+ * The first release and this version in one cluster: each continues from the other's data, whichever starts first.
  *
- * `support/released/bf38792.tar.gz` is that release without its dependencies, so that a checkout without history has it. It
- * was made of `git archive bf38792` by `esbuild runtime/index.ts journal/sqlite/writer/thread.ts journal/image/worker.ts
- * cluster/members/heartbeat-worker.ts --bundle --splitting --packages=external --platform=node --format=esm --target=node20
- * --minify --keep-names '--entry-names=[name]'`.
+ * `support/released/bf38792.tar.gz` is that release without its dependencies, so that a checkout without history has
+ * it. It was built from `git archive bf38792` by `esbuild runtime/index.ts journal/sqlite/writer/thread.ts
+ * journal/image/worker.ts cluster/members/heartbeat-worker.ts --bundle --splitting --packages=external --platform=node
+ * --format=esm --target=node20 --minify --keep-names '--entry-names=[name]'`.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -28,7 +28,7 @@ import type { VersionedMember } from '../../support/versioned-member.js'
 
 const PROGRAM = new URL('../../support/versioned-member.js', import.meta.url)
 const CURRENT = new URL('../../../runtime/index.js', import.meta.url).href
-/** As few as give every two members some. */
+/** The smallest number at which both members of every pair own a shard. */
 const SHARDS = 4
 const { journey, inn } = travelWith(current)
 
@@ -46,7 +46,7 @@ class Mixed {
   static async open(t: TestContext): Promise<Mixed> {
     const { url } = await serverFor(t)
     const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))
-    // Within the project, where its dependencies are found.
+    // Inside the project, so that the old release resolves its dependencies.
     const directory = mkdtempSync(join(root, 'dist/released-'))
     const mixed = new Mixed(url, directory)
     t.after(async () => {
@@ -57,7 +57,7 @@ class Mixed {
     return mixed
   }
 
-  /** One whose name begins with `old` is of the first release. */
+  /** A member whose name begins with `old` runs the first release. */
   async start(member: string): Promise<void> {
     const isOld = member.startsWith('old')
     const setting: VersionedMember = {
@@ -77,7 +77,7 @@ class Mixed {
     await this.#members.get(member)!.end('SIGTERM')
   }
 
-  /** All journeys take a step, by that member's handles. */
+  /** Advances every journey by one step, through the handles of that member. */
   async walk(member: string): Promise<void> {
     const { process, output } = this.#members.get(member)!
     const said = once(output, 'line')
@@ -104,7 +104,7 @@ class Mixed {
     await until(look, () => JSON.stringify(seen))
   }
 
-  /** In which formats entries are written that hold something newer than the first release where they may. */
+  /** Provokes failed steps, whose entries use a newer format when that is allowed. Returns the formats written. */
   async formats(): Promise<readonly (number | undefined)[]> {
     await using client = await current.connect({ actors: [journey], servers: this.#servers })
     const formats = new Set<number | undefined>()
@@ -118,7 +118,7 @@ class Mixed {
     return [...formats]
   }
 
-  /** Nothing was lost and nothing done twice. */
+  /** Asserts that no step was lost or applied twice. */
   async assertWhole(): Promise<void> {
     await using client = await current.connect({ actors: [journey, inn], servers: this.#servers })
     const steps = Array.from({ length: this.#steps }, (_, at) => at + 1)
@@ -136,7 +136,7 @@ class Mixed {
 
 const share = (owns: Record<string, number>): boolean => Object.values(owns).every(count => count > 0)
 
-test('a cluster of the first release is upgraded, after one that was taken back', async t => {
+test('a cluster of the first release is upgraded, after an upgrade that was rolled back', async t => {
   const cluster = await Mixed.open(t)
   await cluster.start('old-1')
   await cluster.walk('old-1')
@@ -156,7 +156,7 @@ test('a cluster of the first release is upgraded, after one that was taken back'
   await cluster.assertWhole()
 })
 
-test('a member of the first release that comes to newer ones is given no shards, and its handles work', async t => {
+test('a first-release member that joins newer members gets no shards, but its handles work', async t => {
   const cluster = await Mixed.open(t)
   await cluster.start('new-1')
   await cluster.walk('new-1')

@@ -1,9 +1,9 @@
-/** Which format members agree to write: what all who live read, and whoever does not read what was written stays out. */
+/** Members write the newest format that all live members read. A member that cannot read the written format is refused. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { OwnersWorld, until } from '../../support/cluster-member.js'
 
-test('a format is written once all who live read it, and a member that does not read it is refused', async t => {
+test('a format is written once all live members read it; a member that cannot is refused', async t => {
   const world = await OwnersWorld.open(t, { shards: 4, limits: { formatWaitMs: 100 } })
   const old = await world.join('old', { format: 1 })
   const first = await world.join('first', { format: 2 })
@@ -26,7 +26,7 @@ test('a format is written once all who live read it, and a member that does not 
   assert.equal(second.membership.format, 3)
 })
 
-test('a member of an older version that starts again finds that nothing newer was written', async t => {
+test('an older member that restarts promptly finds that no newer format was written', async t => {
   const world = await OwnersWorld.open(t, { shards: 4 })
   const old = await world.join('old', { format: 1 })
   const current = await world.join('current', { format: 2 })

@@ -1,4 +1,4 @@
-/** A member whose disk is full: what it was told to do is in the log, and goes on where there is room. */
+/** A member whose disk is full: its accepted commands are in the log, and the shard continues on a member with space. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PerdureError } from '../../../actors/errors.js'
@@ -17,7 +17,7 @@ const adding = (member: ClusterMember, n: number) =>
 
 const isOwner = (member: ClusterMember) => until(() => member.owned.length === 1 || undefined)
 
-test('a copy without room holds its shard up, says so, and loses nothing of it', async t => {
+test('a full journal stalls its shard, reports that, and loses no command', async t => {
   const world = await HealingWorld.open(t, [counter])
   const first = await world.start('m1', {}, LIMITS, { bytesMax: 1_000_000 })
   await isOwner(first)
@@ -36,14 +36,14 @@ test('a copy without room holds its shard up, says so, and loses nothing of it',
   assert.deepEqual([first.owned, [...first.broken]], [[0], []], 'it stands still, and is well otherwise')
   assert.equal((await first.actor(counter, 'c').getSnapshot())?.context.n, told, 'what is known can be read')
 
-  // Another has room.
+  // Another member has space.
   const second = await world.start('m2', {}, LIMITS)
   await world.stop('m1')
   await isOwner(second)
   assert.equal((await adding(second, told)).snapshot.context.n, told + 1, 'once, whoever stepped it')
   assert.equal((await adding(second, told + 1)).snapshot.context.n, told + 2)
 
-  // And here there is some again.
+  // The first member has space again.
   const again = await world.start('m1', {}, LIMITS)
   await world.stop('m2')
   await isOwner(again)

@@ -1,6 +1,6 @@
 /**
- * Servers that have no room for what a cluster commits, or lost one of its streams: who sends is told, and so is who watches
- * over a member, and who asks the doctor. With room again it goes on by itself.
+ * Servers that have no space for a cluster's commits, or have lost one of its streams. Senders, health checks and
+ * `perdure doctor` all report it. Once there is space again, the cluster recovers by itself.
  */
 import assert from 'node:assert/strict'
 import { execFile, execFileSync } from 'node:child_process'
@@ -36,7 +36,7 @@ interface World {
   readonly runtime: Runtime
   readonly jsm: JetStreamManager
   publish(subject: string, bytes: number): Promise<unknown>
-  /** What a load balancer sees, and the gauges that are up. */
+  /** The status of /readyz, and the places whose perdure_storage_failing gauge is 1. */
   health(): Promise<{ status: number; failing: string[] }>
   doctor(): Promise<{ code: unknown; out: string }>
   readonly said: string[]
@@ -125,7 +125,7 @@ test('an account that is full', async t => {
   )
 })
 
-test('a log that takes no more: commands that wait for it are told, and applied later', async t => {
+test('a full log: waiting commands fail with an unknown outcome, and are applied later', async t => {
   const w = await world(t, account(`max_file: ${64 * MIB}, max_bytes_required: true`))
   await add(w, 'first')
   const { state } = await w.jsm.streams.info('PERDURE_JOURNAL')

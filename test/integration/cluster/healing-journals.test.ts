@@ -1,6 +1,6 @@
 /**
- * Journals of members that do not fit the log of their cluster, and logs that lost what journals hold: found out when a
- * member takes the shard up, mended where the log has it all, refused where it has not.
+ * Member journals that do not match the cluster's log, and logs that lost commits which journals hold. A member detects
+ * this when it opens the shard. It repairs the journal if the log is complete, and otherwise refuses the shard.
  */
 import assert from 'node:assert/strict'
 import { readdir, rm } from 'node:fs/promises'
@@ -23,7 +23,7 @@ async function brokenIn(member: ClusterMember): Promise<LogMismatchError> {
   return error
 }
 
-/** A journal of two lives over a log that knows of one; the server as it was after both is kept as 'newest'. */
+/** A journal with two sessions and a log with only the first. The server's store after both is saved as 'newest'. */
 async function aheadOfLog(t: TestContext): Promise<HealingWorld> {
   const world = await HealingWorld.open(t)
   await world.live('m1')
@@ -34,7 +34,7 @@ async function aheadOfLog(t: TestContext): Promise<HealingWorld> {
   return world
 }
 
-test('a journal that was deleted is there again from the log', async t => {
+test('a deleted journal is rebuilt from the log', async t => {
   const world = await HealingWorld.open(t)
   await world.live('m1')
   await rm(world.shard('m1'), { recursive: true, maxRetries: 20 })
@@ -43,7 +43,7 @@ test('a journal that was deleted is there again from the log', async t => {
   assert.deepEqual([await world.aside('m1'), world.errors], [[], []])
 })
 
-test('an old journal that is brought back catches up', async t => {
+test('a journal restored from an old copy catches up', async t => {
   const world = await HealingWorld.open(t)
   await world.live('m1')
   await world.keep(world.shard('m1'))
@@ -53,7 +53,7 @@ test('an old journal that is brought back catches up', async t => {
   assert.deepEqual([await world.aside('m1'), world.errors], [[], []])
 })
 
-test('a journal whose file alone is an old one is set aside, and is there again from the log', async t => {
+test('a journal of which only journal.db is an old copy is set aside and rebuilt from the log', async t => {
   const world = await HealingWorld.open(t)
   await world.live('m1')
   const file = join(world.shard('m1'), 'journal.db')
@@ -65,9 +65,9 @@ test('a journal whose file alone is an old one is set aside, and is there again 
   assert.match(world.errors[0]?.message ?? '', /a damaged journal was renamed/)
 })
 
-test('a journal that went another way than the log is set aside, and what it alone held is reported', async t => {
+test('a journal that diverged from the log is set aside, and its lost entries are reported', async t => {
   const world = await aheadOfLog(t)
-  // Another member, which knows of nothing, goes further from there.
+  // Another member, unaware of the loss, continues from the shortened log.
   await add(await world.start('m2'), 's-2', 20)
   const first = await world.start('m1')
   const report = await until(async () => world.errors[0])
@@ -77,13 +77,13 @@ test('a journal that went another way than the log is set aside, and what it alo
   assert.ok(Number(given) >= 5 && Number(logPosition) >= Number(position), JSON.stringify(report.facts))
   assert.deepEqual(await world.aside('m1'), [`shard-0.set-aside-${position}`])
   assert.ok((await readdir(join(world.path('m1'), `shard-0.set-aside-${position}`))).includes('journal.db'))
-  // It stands by again, and takes over.
+  // m1 is a standby again, and takes over.
   await world.stop('m2')
   assert.deepEqual([await totalOf(first, 's-1'), await totalOf(first, 's-2')], [5, 20])
   assert.equal(await add(first, 's-1', 1), 6)
 })
 
-test('a log that lost its acknowledged end stops the shard until its store is back', async t => {
+test('a log that lost acknowledged commits stops the shard until its store is restored', async t => {
   const world = await aheadOfLog(t)
 
   const first = await world.start('m1')
@@ -92,7 +92,7 @@ test('a log that lost its acknowledged end stops the shard until its store is ba
   assert.match(error.message, /expected all of the journal here, up to position \d+, found entries up to \d+/)
   assert.match(error.message, /acceptLogLoss/)
   assert.deepEqual(await world.aside('m1'), [])
-  // Nobody else goes on from the log as it is, though it could.
+  // No other member continues from the shortened log either, although it could.
   await world.stop('m1')
   const second = await world.start('m2')
   await assert.rejects(second.actor(strict, 's-1').ask({ type: 'ADD', n: 1 }, { timeoutMs: 5_000 }), {
@@ -105,7 +105,7 @@ test('a log that lost its acknowledged end stops the shard until its store is ba
   assert.equal(await add(await world.start('m1'), 's-1', 1), 11)
 })
 
-test('an operator may go on without what the log lost: the journal that has it is set aside', async t => {
+test('acceptLogLoss continues without the lost commits and sets aside the journal with them', async t => {
   const world = await aheadOfLog(t)
   await brokenIn(await world.start('m1'))
   await world.stop('m1')
@@ -114,12 +114,12 @@ test('an operator may go on without what the log lost: the journal that has it i
   assert.equal((await world.aside('m1')).length, 1)
   const report = world.errors.find(one => one.message.includes('set aside'))
   assert.ok(Number(report?.facts.given) >= 5, JSON.stringify(world.errors))
-  // From then on it is a log like any other.
+  // From then on the log works without the option.
   await world.stop('m1')
   assert.equal(await add(await world.start('m2'), 's-1', 1), 7)
 })
 
-test('a member finds out that the log under it lost its end', async t => {
+test('a running member detects that the log lost its newest commits', async t => {
   const world = await HealingWorld.open(t)
   const member = await world.start('m1')
   await add(member, 's-1', 5)
@@ -132,7 +132,7 @@ test('a member finds out that the log under it lost its end', async t => {
   assert.deepEqual([member.owned, await world.aside('m1')], [[], []])
 })
 
-test('a log that is deleted and made anew is refused: by who runs, and by who starts', async t => {
+test('a deleted and recreated log is refused by running and by starting members', async t => {
   const world = await HealingWorld.open(t)
   const member = await world.start('m1')
   await add(member, 's-1', 5)
@@ -150,7 +150,7 @@ test('a log that is deleted and made anew is refused: by who runs, and by who st
   assert.deepEqual(await world.aside('m1'), [])
 })
 
-test('a member that lags behind a purge, and one with nothing, are refused; the owner goes on', async t => {
+test('after a purge a lagging member and an empty member are refused; the owner continues', async t => {
   const world = await HealingWorld.open(t)
   const owner = await world.start('m1')
   await add(owner, 's-1', 5)
@@ -169,7 +169,7 @@ test('a member that lags behind a purge, and one with nothing, are refused; the 
   assert.equal(await add(owner, 's-1', 1), 11)
 })
 
-test('a stream of commands that is gone stops the shard, and on an operator’s word is read from its beginning', async t => {
+test('a lost command stream stops the shard; acceptLogLoss reads the new stream from its start', async t => {
   const world = await HealingWorld.open(t)
   await world.live('m1')
   await removeStreams(await managerOf(await connectionTo(t, world.server.url)), /_COMMANDS$/)
@@ -180,12 +180,12 @@ test('a stream of commands that is gone stops the shard, and on an operator’s 
   assert.equal(await add(await world.start('m1', { acceptLogLoss: true }), 's-1', 1), 6)
   assert.deepEqual(await world.aside('m1'), [])
   assert.match(world.errors.at(-1)?.message ?? '', /continues from the journal on this member/)
-  // The word was for one start.
+  // The option is needed for one start only.
   await world.stop('m1')
   assert.equal(await add(await world.start('m1'), 's-1', 1), 7)
 })
 
-test('a directory is one member’s: another one on it is refused, and told who has it', async t => {
+test('a second member on a directory is refused, and the error names the process that holds it', async t => {
   const world = await HealingWorld.open(t)
   const member = await world.start('m1')
   await assert.rejects(world.start('m1', { member: 'm2' }), {
@@ -202,7 +202,7 @@ async function removeStreams(jsm: JetStreamManager, prefix: RegExp): Promise<voi
     if (prefix.test(config.name)) await jsm.streams.delete(config.name)
 }
 
-test('with all of the servers gone, who begins with nothing leaves the shards to who has them', async t => {
+test('after all streams are lost, an empty member leaves shards to the member with journals', async t => {
   const world = await HealingWorld.open(t)
   await world.live('m1')
   await removeStreams(await managerOf(await connectionTo(t, world.server.url)), /./)
@@ -213,7 +213,7 @@ test('with all of the servers gone, who begins with nothing leaves the shards to
   assert.deepEqual(await world.aside('m1'), [])
 })
 
-test('each of many shards goes on from its longest journal, whoever comes first', async t => {
+test('each of many shards continues from its longest journal, whichever member starts first', async t => {
   const world = await HealingWorld.open(t)
   const keys = Array.from({ length: 16 }, (_, n) => `s-${n}`)
   const all = { shards: 8 }
@@ -237,12 +237,12 @@ test('each of many shards goes on from its longest journal, whoever comes first'
   assert.deepEqual(await world.aside('m1'), [])
 })
 
-test('a member that waits for those with longer journals stops at once', async t => {
+test('a member that waits for members with longer journals can be stopped at once', async t => {
   const world = await HealingWorld.open(t)
   await world.live('m1')
   await removeStreams(await managerOf(await connectionTo(t, world.server.url)), /./)
   const member = await world.start('m1', { acceptLogLoss: true }, { logRemadeWaitMs: PATIENCE_MS })
-  // It stands by, and may not own the shard yet.
+  // It is a standby, and may not own the shard yet.
   await until(async () => member.shard(0))
   const span = new Span()
   await world.stop('m1')
@@ -253,7 +253,7 @@ for (const [what, streams] of [
   ['a log', /_JOURNAL$/],
   ['all of the servers', /./],
 ] as const)
-  test(`${what} that is gone goes on from the longest journal, on an operator's word`, async t => {
+  test(`after losing ${what}, acceptLogLoss continues from the longest journal`, async t => {
     const world = await HealingWorld.open(t)
     await add(await world.start('m1'), 's-1', 5)
     await world.start('m2')
@@ -268,11 +268,11 @@ for (const [what, streams] of [
     assert.ok(first)
     assert.equal(await add(first, 's-1', 1), 11)
     assert.deepEqual(await world.aside('m1'), [])
-    // The word was for one start.
+    // The option is needed for one start only.
     await world.stopAll()
     const again = await world.start('m1')
     assert.equal(await add(again, 's-1', 1), 12)
-    // The one that was behind cannot follow: what it lacks is in no log.
+    // The lagging member cannot catch up: the commits that it lacks are not in the new log.
     const { kind } = await brokenIn(await world.start('m2'))
     assert.equal(kind, 'purged')
   })

@@ -1,4 +1,4 @@
-/** Actors of 100 KB in a cluster: the log is given what changed, and whoever goes on from it has all of it. */
+/** Actors of 100 KB in a cluster: the log stores only differences, and a member that reads it gets the full state. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -27,7 +27,7 @@ interface Archive {
   getSnapshot(): Promise<{ readonly context: { readonly pages: readonly string[] } } | undefined>
 }
 
-/** Writes on so many pages, the first of which is that. Answers how many were written in all. */
+/** Writes `times` pages, starting at page `first`. Returns the actor's total number of writes. */
 async function write(handle: Archive, first: number, times: number): Promise<number> {
   let written = 0
   for (let page = first; page < first + times; page++) {
@@ -37,13 +37,13 @@ async function write(handle: Archive, first: number, times: number): Promise<num
   return written
 }
 
-/** Bytes of the stream that holds the log. */
+/** Returns a function that reads the size of the log's stream in bytes. */
 async function logBytes(t: TestContext, servers: string, name: string): Promise<() => Promise<number>> {
   const manager = await managerOf(await connectionTo(t, servers))
   return async () => (await manager.streams.info(`${name.toUpperCase()}_JOURNAL`)).state.bytes
 }
 
-test('a command costs the log what it changed, and nothing is lost over members that are killed', async t => {
+test('a command adds only its changes to the log, and killing members loses nothing', async t => {
   const members = await TroubledMembers.on(t, { name: 'large', shards: 1 })
   const bytes = await logBytes(t, members.server.url, 'large')
   await members.start('m0')
@@ -57,11 +57,11 @@ test('a command costs the log what it changed, and nothing is lost over members 
   t.diagnostic(`bytes of the log: ${whole} for the first command, ${each} for each of the next 29`)
   assert.ok(whole > 100_000 && each < 10_000, `${whole}, ${each}`)
 
-  // It begins with the log, and ends as the owner.
+  // m1 starts from the log and becomes the owner.
   await members.start('m1')
   await members.end('m0', 'SIGKILL')
   assert.equal(await write(handle, 30, 30), 60)
-  // It stood still meanwhile, and goes on with what its copy has.
+  // m0 was down meanwhile, and continues from its own journal.
   await members.start('m0')
   await members.end('m1', 'SIGKILL')
   assert.equal(await write(handle, 60, 30), 90)
@@ -78,7 +78,7 @@ test('a command costs the log what it changed, and nothing is lost over members 
   journal.close()
 })
 
-/** Members of which one owns the shard for good, and the other stands by with a copy that is changed. */
+/** Two members: the permanent owner of the shard, and a standby whose journal the test modifies. */
 class Standing {
   readonly world: HealingWorld
   readonly owner: string
@@ -105,7 +105,7 @@ class Standing {
     const world = await HealingWorld.open(t, [archive])
     const start = (id: string) => world.start(id, {}, limits)
     const members = { m1: await start('m1'), m2: await start('m2') }
-    // Whoever is meant to have it.
+    // Find out which member the shard was assigned to.
     const owner = await until(async () => {
       const [id] = (['m1', 'm2'] as const).filter(id => members[id].owned.length === 1)
       await members.m1.actor(archive, 'a-1').getSnapshot()
@@ -115,7 +115,7 @@ class Standing {
     return new Standing(world, owner, owner === 'm1' ? 'm2' : 'm1', handle, limits)
   }
 
-  /** Writes until the log has let go of its beginning. */
+  /** Writes until the start of the log has been purged. */
   async writeUntilFloor(t: TestContext): Promise<void> {
     const connection = await connectionFor(t, this.world.server.url)
     const floors = new LogFloors(connection, { names: namesOf() })
@@ -125,7 +125,7 @@ class Standing {
     })
   }
 
-  /** The standby is away while its copy is changed, and a command is committed on what that was. */
+  /** Stops the standby, modifies the record in its journal, then commits a command on top of the unmodified state. */
   async change(
     how: (record: Buffer, checksum: number) => { record: Buffer; checksum: number },
   ): Promise<void> {
@@ -148,7 +148,7 @@ class Standing {
     await write(this.handle, 3, 1)
   }
 
-  /** What was reported of the standby's copy, once it is as it should be, and it has taken over. */
+  /** Restarts the standby and checks that it repairs its journal and takes over. Returns the reported reason. */
   async healed(how = /was set aside; the shard is read again from the log/): Promise<string> {
     const standby = await this.world.start(this.standby, {}, this.#limits)
     const found = await until(async () => this.world.errors[0])
@@ -163,7 +163,7 @@ class Standing {
   }
 }
 
-test('a copy that has another state than was committed is set aside, and read again from the log', async t => {
+test('a copy whose state differs from the committed state is set aside and rebuilt from the log', async t => {
   const standing = await Standing.begin(t)
   await standing.change(record => {
     const other = Buffer.from(record)
@@ -176,7 +176,7 @@ test('a copy that has another state than was committed is set aside, and read ag
   )
 })
 
-test('where the log has let go of its beginning, it begins again with an image', async t => {
+test('a damaged copy is rebuilt from an image if the start of the log was purged', async t => {
   const limits = { imageLookMs: 50, imageEntriesMin: 5, logPurgeSpan: 1, commandsPurgeMs: 100 }
   const standing = await Standing.begin(t, limits)
   await standing.writeUntilFloor(t)
@@ -187,13 +187,13 @@ test('where the log has let go of its beginning, it begins again with an image',
   assert.match(reason, /another state: .* found none that is whole/)
 })
 
-test('so is one whose state is damaged', async t => {
+test('a copy whose state is damaged is set aside and rebuilt from the log', async t => {
   const standing = await Standing.begin(t)
   await standing.change((record, checksum) => ({ record, checksum: checksum ^ 1 }))
   assert.match(await standing.healed(), /another state: .* found none that is whole/)
 })
 
-test('a log that says the changes of a state it never held stops the shard, and sets no second copy aside', async t => {
+test('a patch to a state that the log never held stops the shard; only one copy is set aside', async t => {
   const world = await HealingWorld.open(t, [archive])
   const { log } = await memberFor(t, world.server.url, 'm0', { shape: { shards: 1 } })
   const owned = await log.claim(0, 1, undefined)

@@ -20,7 +20,7 @@ async function afterLoss(t: test.TestContext): Promise<HealingWorld> {
   return world
 }
 
-test('a shorter journal is still refused after the member with the longest has failed to take the shard', async t => {
+test('a shorter journal is still refused after the member with the longest failed to take over', async t => {
   const world = await afterLoss(t)
   const { own } = MemberShard.prototype
   const failing = t.mock.method(MemberShard.prototype, 'own', async () => false)
@@ -37,7 +37,7 @@ test('a shorter journal is still refused after the member with the longest has f
   assert.equal(await add(short, 's-1', 1), 11)
 })
 
-test('a failed announcement is repeated, and of concurrent ones the longest is kept', async t => {
+test('a failed announcement is retried, and of concurrent announcements the longest is kept', async t => {
   const world = await afterLoss(t)
   const notes = t.mock.method(LostTails.prototype, 'note')
   notes.mock.mockImplementationOnce(() => Promise.reject(new Error('timeout')))

@@ -1,7 +1,7 @@
 /**
- * Members come and go under a steady load, each in a process of its own: one, three, two. Only what rendezvous moves is
- * moved, no ask fails, and no shard waits for a lease to end. How long asks took is told, and judged by that alone: on a
- * crowded machine the rest is the crowd's doing.
+ * Members join and leave under a steady load, each in its own process: first one, then three, then two. Only the shards
+ * that rendezvous hashing reassigns are moved, no ask fails, and no shard waits for a lease to expire. Ask latencies
+ * are reported, but checked only against the lease: a tighter bound would measure the load on the machine.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -25,7 +25,7 @@ const NAME = 'comers'
 
 const counter = defineActor({ machine: counterMachine, version: '1' })
 
-/** Whom a shard is meant for among those. */
+/** The assigned owner of each shard, given these members. */
 function ownersAmong(ids: readonly string[]): readonly (string | undefined)[] {
   return assign(
     ids.map(id => ({ id })),
@@ -38,12 +38,12 @@ function movesBetween(from: readonly string[], to: readonly string[]): number {
   return ownersAmong(from).filter((owner, shard) => owner !== after[shard]).length
 }
 
-/** The table of shards, as it is written. */
+/** Follows the bucket of shards and counts changes of owner. */
 class Table {
   readonly #records = new Map<number, ShardRecord>()
   /** How often a shard got an owner. */
   claims = 0
-  /** Of those, of a shard that its owner before had not released: waited for until his lease was over. */
+  /** The claims of a shard that its previous owner had not released, so that its lease had to expire first. */
   unplanned = 0
 
   async follow(entries: AsyncIterable<KvWatchEntry>): Promise<void> {
@@ -64,8 +64,8 @@ class Table {
   }
 }
 
-test('one member, three, two, under a load of asks: no storm, no failed ask', async t => {
-  // They go before their server does.
+test('scaling from one member to three to two under load: minimal moves, no failed ask', async t => {
+  // Created first, so that the members stop before their server.
   const members = counterMembers(t, { name: NAME, shards: SHARDS })
   const server = await serverFor(t)
   await members.start('a', server.url)
@@ -113,7 +113,7 @@ test('one member, three, two, under a load of asks: no storm, no failed ask', as
   assert.deepEqual(load.failures, [])
   for (const phase of ['two come', 'one goes'])
     span.assertWithin(2 * limits.leaseMs, load.told(phase), load.at(phase, 0.99))
-  // Whoever of the two was seen first may have taken what then was the other's.
+  // The member that was seen first may have taken shards that then moved on to the other.
   const stepwise = ['b', 'c'].map(
     first => movesBetween(['a'], ['a', first]) + movesBetween(['a', first], ['a', 'b', 'c']),
   )

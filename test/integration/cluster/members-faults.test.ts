@@ -1,4 +1,4 @@
-/** What befalls servers, buckets, connections and clocks: nobody wrongly loses a shard, and no shard has two owners. */
+/** Faults of servers, buckets, connections and clocks: no member wrongly loses a shard, and no shard has two owners. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -23,7 +23,7 @@ async function settled(owners: readonly ShardOwner[]): Promise<void> {
     `${owners.length} members own ${SHARDS} shards`,
     () =>
       Array.from({ length: SHARDS }, (_, shard) => shard).every(isOwned) &&
-      // A member that has not seen a new one yet still wants and owns that one's shards.
+      // A member that has not yet seen a new member still wants and owns the shards assigned to it.
       owners.every(one => one.owned.length === one.membership.wanted().own.size) &&
       owners.reduce((sum, one) => sum + one.owned.length, 0) === SHARDS,
   )
@@ -34,7 +34,7 @@ const epochs = (owners: readonly ShardOwner[]): [string, number, number][] =>
     [...one.membership.held].map(([s, e]) => [one.membership.id, s, e] as [string, number, number]),
   )
 
-test('the server is away for longer than a term: the leases stop, and go on with what was owned', async t => {
+test('a server outage longer than a lease: leases lapse, then resume with the same shards', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const owners = [await world.join('a'), await world.join('b')]
   await settled(owners)
@@ -54,7 +54,7 @@ test('the server is away for longer than a term: the leases stop, and go on with
   reignsOf(world.samples)
 })
 
-test('the bucket of shards is deleted: its members write it again, and keep what they own', async t => {
+test('the bucket of shards is deleted: members rewrite it and keep their shards', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const owners = [await world.join('a'), await world.join('b')]
   await settled(owners)
@@ -69,13 +69,13 @@ test('the bucket of shards is deleted: its members write it again, and keep what
     const record = entry.json<{ owner: string; epoch: number }>()
     assert.deepEqual([record.owner, record.epoch], [member, epoch])
   }
-  // One that knows nothing of before learns it from what was written again.
+  // A new member learns the owners from the rewritten bucket.
   const c = await world.join('c')
   await settled([...owners, c])
   reignsOf(world.samples)
 })
 
-test('the bucket of members is deleted: all live on under a new lease, and no shard changes hands', async t => {
+test('the bucket of members is deleted: all get a new lease, and no shard changes its owner', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const owners = [await world.join('a'), await world.join('b')]
   await settled(owners)
@@ -138,7 +138,7 @@ test('a renewal counts from before its write was sent, and is refused once other
   ])
 })
 
-test('a member whose watch is cut off judges nobody, and its own lease lives by its heartbeats', async t => {
+test('a member whose watch is cut off declares no member dead, and still renews its own lease', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const a = await world.join('a')
   const link = await linkTo(t, world.server.url)
@@ -165,7 +165,7 @@ test('a member whose watch is cut off judges nobody, and its own lease lives by 
   reignsOf(world.samples)
 })
 
-test('a member whose heartbeats are cut off is dead within a term, while it still reads and writes', async t => {
+test('a member loses its shards within a lease if only its heartbeats are cut off', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const a = await world.join('a')
   const link = await linkTo(t, world.server.url)
@@ -182,7 +182,7 @@ test('a member whose heartbeats are cut off is dead within a term, while it stil
   reignsOf(world.samples)
 })
 
-test('epochs grow, and each is one member’s, however many claim at once', async t => {
+test('epochs grow, and each is granted to one member, under concurrent claims', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const owners = [await world.join('a'), await world.join('b'), await world.join('c')]
   await settled(owners)
@@ -211,7 +211,7 @@ test('epochs grow, and each is one member’s, however many claim at once', asyn
   reignsOf(world.samples)
 })
 
-test('a table that was lost is not taken for a new one by somebody who knows nothing', async t => {
+test('a new member of an old cluster waits a lease before it trusts an empty shard table', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS, foundedMs: Date.now() - 3600_000 })
   const begun = performance.now()
   const a = await world.join('a')
@@ -221,7 +221,7 @@ test('a table that was lost is not taken for a new one by somebody who knows not
   assert.ok(took >= limits.leaseMs - 100, `claimed after ${took} ms`)
 })
 
-test('an entry of a life in a bucket that is no more is free in the end', async t => {
+test('a shard held by a session of a deleted members bucket eventually becomes free', async t => {
   const world = await OwnersWorld.open(t, { shards: 1 })
   const nc = await connectionTo(t, world.server.url)
   const table = await new Kvm(nc).create('perdure_shards')
@@ -233,7 +233,7 @@ test('an entry of a life in a bucket that is no more is free in the end', async 
   assert.deepEqual(a.membership.owner(0), { member: 'a', epoch: 42 })
 })
 
-test('a thread that steps for longer than a term costs its member nothing', async t => {
+test('blocking the main thread for longer than a lease costs a member no shard', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const owners = [await world.join('a'), await world.join('b')]
   await settled(owners)

@@ -1,4 +1,4 @@
-/** Members that come and go of their own will: what moves, how fast, and that it is never owned twice. */
+/** Members that join and leave voluntarily: which shards move, how fast, and that no shard has two owners. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
@@ -22,7 +22,7 @@ const isSettled = (owners: readonly ShardOwner[]): boolean => {
   })
 }
 
-test('one member, three, two: only what rendezvous moves is moved, and nobody waits long', async t => {
+test('one member, three, two: only reassigned shards move, and none is long without an owner', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const all = world.owners
   const released = (): number => all.reduce((sum, one) => sum + one.released, 0)
@@ -43,7 +43,7 @@ test('one member, three, two: only what rendezvous moves is moved, and nobody wa
   const c = await world.join('c')
   await until('a, b and c share', () => isSettled([a, b, c]))
   assert.equal(released(), moved(['a'], ['a', 'b']) + moved(['a', 'b'], ['a', 'b', 'c']))
-  // Each hears of the others' claims in its own time.
+  // Members learn of each other's claims asynchronously.
   await until('a knows who owns how many', () =>
     isDeepStrictEqual(
       a.membership
@@ -93,7 +93,7 @@ test('moves are rate-limited on both sides', async t => {
   assert.equal(atOnce, 2)
 })
 
-test('the only member leaves without waiting, and the next owns at once', async t => {
+test('the only member leaves without waiting, and the next member owns all shards at once', async t => {
   const waitMs = PATIENCE_MS
   const limits = { leaseMs: waitMs, leaveMsMax: waitMs }
   const world = await OwnersWorld.open(t, { shards: SHARDS, limits })

@@ -1,4 +1,4 @@
-/** Members over three servers: the one that leads their buckets dies, and nobody loses anything by it. */
+/** Members on three servers: the leader of their buckets is killed, and no member loses a shard. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '../../../actors/limits.js'
@@ -9,7 +9,7 @@ import { until as untilFound } from '../../support/until.js'
 
 const SHARDS = 16
 
-test('the server that leads the buckets of members and shards is killed: nobody loses a shard', async t => {
+test('no member loses a shard when the leader of the members or shards bucket is killed', async t => {
   const servers = await startNatsCluster()
   const owners: ShardOwner[] = []
   t.after(async () => {
@@ -35,7 +35,7 @@ test('the server that leads the buckets of members and shards is killed: nobody 
     assert.ok(found !== undefined, `${bucket} is led by ${leader}`)
     await found.kill()
     const killed = performance.now()
-    // A term later all who were thought dead would be so.
+    // After a lease, any member that was considered dead would have been removed.
     await new Promise(resolve => setTimeout(resolve, limits.leaseMs * 1.5))
     await until('both own again what they did', isSettled)
     t.diagnostic(

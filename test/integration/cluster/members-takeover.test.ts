@@ -1,4 +1,4 @@
-/** Members that die or freeze: others take over within a term, and nobody owns what another does. */
+/** Members that die or freeze: other members take over within a lease, and no shard has two owners. */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -25,11 +25,11 @@ interface Child {
   readonly samples: OwnSample[]
   readonly thaws: { readonly thawed: number; readonly isValid: boolean }[]
   owns(): number
-  /** Why it may not own, as it last said. */
+  /** The last reason that it reported for not being allowed to own shards. */
   reason(): string | undefined
 }
 
-/** Both own what they are meant to. */
+/** Both members own their assigned shards. */
 const areSettled = ({ membership, owned }: ShardOwner, child: Child): boolean => {
   const meant = membership.wanted().own
   return child.owns() > 0 && child.owns() === SHARDS - meant.size && owned.length === meant.size
@@ -62,7 +62,7 @@ async function childFor(
   return child
 }
 
-test('a killed member: its shards are taken over within a term and a little', async t => {
+test('the shards of a killed member are taken over within a lease plus 500 ms', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const a = await world.join('a')
   const tookMs: number[] = []
@@ -83,7 +83,7 @@ test('a killed member: its shards are taken over within a term and a little', as
   reignsOf([...samples, ...world.samples])
 })
 
-test('a frozen member is not valid when it thaws, before anything else ran; then it lives again', async t => {
+test('a frozen member knows on thawing, before anything runs, that it is invalid; it rejoins', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const a = await world.join('a')
   const child = await childFor(t, world, 'b')
@@ -92,7 +92,7 @@ test('a frozen member is not valid when it thaws, before anything else ran; then
   await until('a owns all', () => a.owned.length === SHARDS)
   child.process.kill('SIGCONT')
   await until('b owns again', () => areSettled(a, child))
-  // A busy machine lets it stand still for a moment too: the longest was the freeze.
+  // A busy machine causes short stalls too. The longest stall is the freeze.
   const longest = () => child.thaws.toSorted((one, other) => other.thawed - one.thawed)[0]
   await until('it thawed', () => (longest()?.thawed ?? 0) > limits.leaseMs / 2)
   assert.equal(longest()?.isValid, false)
@@ -100,7 +100,7 @@ test('a frozen member is not valid when it thaws, before anything else ran; then
   reignsOf([...child.samples, ...world.samples])
 })
 
-test('a freeze shorter than a term costs nobody anything', async t => {
+test('a freeze shorter than a lease costs no shard', async t => {
   const world = await OwnersWorld.open(t, { shards: SHARDS })
   const a = await world.join('a')
   const child = await childFor(t, world, 'b')
@@ -121,7 +121,7 @@ for (const [word, offMs] of [
   ['ahead of', limits.clockSkewMsMax * 3],
   ['behind', limits.clockSkewMsMax * -3],
 ] as const)
-  test(`a member whose clock is ${word} the servers' may not own, says why, and is meant for nothing`, async t => {
+  test(`a member whose clock is ${word} the servers' is assigned no shards, and reports why`, async t => {
     const world = await OwnersWorld.open(t, { shards: SHARDS })
     const a = await world.join('a')
     const directory = mkdtempSync(join(tmpdir(), 'perdure-skew-'))

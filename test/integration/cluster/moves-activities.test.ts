@@ -1,4 +1,4 @@
-/** Works that run while their shard goes from a member that lives to another. */
+/** Activities that are running while their shard moves from one live member to another. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,7 +26,7 @@ const ownersAmong = (...ids: string[]) =>
     SHARDS,
   ).map(shardAssignment => shardAssignment.owner)
 
-/** Of what goes from `a` when `b` comes. */
+/** The keys whose shards move from `a` to `b` when `b` joins. */
 const MOVED = KEYS.filter(key => ownersAmong('a', 'b')[shardOf(`press/${key}`, SHARDS)] === 'b')
 
 async function pressWorld(t: TestContext, limits: Partial<Limits> = {}) {
@@ -79,7 +79,7 @@ async function pressWorld(t: TestContext, limits: Partial<Limits> = {}) {
 const runsOf = (runs: readonly PressRun[], key: string, work: string): string[] =>
   runs.filter(one => one.key === key && one.work === work).map(({ member }) => member)
 
-test('works of a shard that moves end where they were begun: each runs once, its result is recorded', async t => {
+test('activities of a moved shard finish on the old owner, run once, and record their results', async t => {
   assert.ok(MOVED.length > 2 && MOVED.length < KEYS.length, `${MOVED}`)
   const world = await pressWorld(t)
   world.finish()
@@ -92,7 +92,7 @@ test('works of a shard that moves end where they were begun: each runs once, its
   assert.ok((await world.history(MOVED[0]!)).includes('away'))
 })
 
-test('a member that hands its shards over and leaves ends its works first', async t => {
+test('a member that hands over its shards and leaves finishes its activities first', async t => {
   const world = await pressWorld(t)
   const leaving = world.end('a', 'SIGTERM')
   await world.settled('b')
@@ -105,7 +105,7 @@ test('a member that hands its shards over and leaves ends its works first', asyn
   assert.ok(runsIn(world.directory).every(({ member }) => member === 'a'))
 })
 
-test('works that have not ended when their member stops are made again as the same attempt, but for those that run once', async t => {
+test('activities cut off by a stop run again as the same attempt, unless they are `once`', async t => {
   const world = await pressWorld(t, { stopMsMax: 100 })
   await world.end('a', 'SIGTERM')
   const plain = () => runsIn(world.directory).filter(({ work }) => work === 'plain')
@@ -119,7 +119,7 @@ test('works that have not ended when their member stops are made again as the sa
   assert.deepEqual(new Set(plain().map(({ attempt }) => attempt)), new Set([1]))
 })
 
-test('a member killed after its shards moved: what it still ran once is unknown, the rest is run again', async t => {
+test('the old owner is killed: `once` activities end as OutcomeUnknown, the others run again', async t => {
   const world = await pressWorld(t)
   await world.end('a', 'SIGKILL')
   await until(

@@ -1,4 +1,4 @@
-/** What can be seen of a member from outside: its metrics, its traces over a failover, its actors, whether it is well. */
+/** Observing a member: its metrics, its traces across a failover, its inspector, its health checks. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -35,7 +35,7 @@ after(() => context.disable())
 
 const order = watchedOrder(async () => 'paid')
 
-// Members leave before it does: what a test ends, it ends in the order in which it began.
+// Shared, so that members stop before the server: a test's cleanup hooks run in the order of registration.
 let server: NatsServer
 before(async () => {
   server = await startNatsServer()
@@ -96,7 +96,7 @@ function scrapedWhen(member: ClusterMember, holds: (scrape: Scrape) => boolean):
   )
 }
 
-/** Both own something, and each stands by for what the other owns. */
+/** True when the member owns its assigned shards and is the standby of all others. */
 function settled(member: ClusterMember): true | undefined {
   const roles = member.shards.map(shard => shard.isOwned)
   return roles.length === SHARDS && member.owned.length === member.membership.wanted().own.size
@@ -117,7 +117,7 @@ async function assertTraceContinued(): Promise<void> {
   assert.equal(run?.attributes['perdure.attempt'], 2)
 }
 
-test('a trace begun outside goes on over a failover; metrics count what came of it', async t => {
+test('a trace started outside continues across a failover, and metrics count the takeover', async t => {
   const hanging = await hangingMember(t, 'failover')
   const member = await observedMember(t, 'failover')
   await until(() => settled(member))
@@ -185,13 +185,13 @@ test('a trace begun outside goes on over a failover; metrics count what came of 
 const isFarewell = (address: string) => (message: Message) =>
   message.type === '@xstate.snapshot' && message.sessionId === address && message.event.type === '$elsewhere'
 
-test('its handles trace what they send, its inspector shows actors of its shards', async t => {
+test("a member's handles trace their commands, and its inspector shows actors of its shards", async t => {
   const inspect = { actors: [{ type: 'order' }], port: 0 }
   const member = await observedMember(t, 'shown', { inspect })
   await until(() => settled(member))
   using viewer = await Listener.open(member.inspectUrl!.replace(/^http/, 'ws'))
   exporter.reset()
-  // Of several shards.
+  // Enough keys to cover several shards.
   const keys = Array.from({ length: 8 }, (_, n) => `i-${n}`)
   for (const key of keys) await member.actor(order, key).start(undefined)
   for (const key of keys)
@@ -208,14 +208,14 @@ test('its handles trace what they send, its inspector shows actors of its shards
     new Set(applied.map(span => span.parentSpanContext?.spanId)),
     new Set(sent.map(span => span.spanContext().spanId)),
   )
-  // Whoever comes later is shown who is there.
+  // A viewer that connects later is shown the existing actors.
   using late = await Listener.open(member.inspectUrl!.replace(/^http/, 'ws'))
   for (const key of keys)
     await late.until(({ sessionId }) => sessionId.includes(`order/${key}`), `order/${key}, late`)
   // An order that moved before it was packed would change its state after its last snapshot here.
   for (const key of keys)
     await member.actor(order, key).waitFor(snapshot => snapshot.matches('packed'), { timeoutMs: PATIENCE_MS })
-  // Of those that go to another member it is said that they did, and of nobody else.
+  // The inspector reports exactly the actors that move to another member.
   await observedMember(t, 'shown', { cluster: clusterOf('shown', 'other') })
   await until(() => member.owned.length < SHARDS || undefined)
   await until(() => settled(member))
@@ -230,7 +230,7 @@ test('its handles trace what they send, its inspector shows actors of its shards
     assert.equal(viewer.heard.some(isFarewell(`order/${key}`)), moved.includes(key), key)
 })
 
-test('it is ready once it has its shards, and not while NATS is away', async t => {
+test('a member is ready once it has its shards, and not while NATS is down', async t => {
   const member = await observedMember(t, 'ready')
   const http = createServer(member.handler).listen(0, '127.0.0.1')
   t.after(() => http.close())

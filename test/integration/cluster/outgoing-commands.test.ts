@@ -1,4 +1,4 @@
-/** Commands of a client that leave in one turn, over a stream of a real server. */
+/** Batching of the commands that a client sends in one turn of the event loop, on a real server. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type Limits, limitsWith, limits as usual } from '../../../actors/limits.js'
@@ -33,7 +33,7 @@ async function storedIn({ jsm, layout }: InboxWorld): Promise<number> {
   return (await jsm.streams.info(layout.names.commandsStream)).state.messages
 }
 
-test('what is given in one turn is one message a shard, read in order, and within one it is gone on with', async t => {
+test('commands of one turn form one message per shard, in order; a reader can resume inside it', async t => {
   const world = await inboxWorld(t)
   const { add } = outgoing(t, world)
   const ours = eventsFor(0, 30)
@@ -69,7 +69,7 @@ test('what is given in one turn is one message a shard, read in order, and withi
   assert.equal(deliveries.at(-1)?.place?.index, undefined)
 })
 
-test('more than one message may hold are several, and the inbox keeps to its bounds', async t => {
+test('commands beyond the limit of a message are split into several, and all are read in order', async t => {
   const world = await inboxWorld(t, { clusterInboxCommandsMax: 40 })
   const { add } = outgoing(t, world, { clusterParcelCommandsMax: 10 })
   const commands = eventsFor(0, 95)
@@ -81,7 +81,7 @@ test('more than one message may hold are several, and the inbox keeps to its bou
   assert.deepEqual(read.ids, numbers(95))
 })
 
-test('what nobody answered is sent again as it was, and stored once', async t => {
+test('an unacknowledged batch is resent unchanged, and stored once', async t => {
   const world = await inboxWorld(t)
   const { add } = outgoing(t, world, { clusterAckMs: 300 })
   await freeze(world.server)
@@ -96,7 +96,7 @@ test('what nobody answered is sent again as it was, and stored once', async t =>
   assert.equal(await storedIn(world), 1)
 })
 
-test('what the stream refused is sent again when that is asked for', async t => {
+test('a batch that the stream refused is resent on request', async t => {
   const world = await inboxWorld(t)
   const { add } = outgoing(t, world)
   const { jsm } = world
@@ -109,7 +109,7 @@ test('what the stream refused is sent again when that is asked for', async t => 
   assert.equal(await storedIn(world), 1)
 })
 
-test('a parcel that holds a command of another shard is refused whole, as is one that is none', async t => {
+test('a batch with a command for another shard is refused entirely, as is a malformed batch', async t => {
   const world = await inboxWorld(t)
   const subject = world.layout.names.command(commandBatchAddress('order', 0, world.layout.shards))
   const [here, elsewhere] = [eventsFor(0, 1)[0]!, eventsFor(1, 1)[0]!]
@@ -127,7 +127,7 @@ test('a parcel that holds a command of another shard is refused whole, as is one
   assert.deepEqual([last?.command, last?.refusal], [here, undefined])
 })
 
-test('who sends after a pause is not taken for one whom nobody has heard for as long', async t => {
+test('notStoredSince counts from the first unacknowledged send, not from before an idle period', async t => {
   const world = await inboxWorld(t)
   const { add, commands, clock } = outgoing(t, world, { clusterAckMs: 300 })
   const first = add(0, eventsFor(0, 1)[0]!)
@@ -152,11 +152,11 @@ test('who sends after a pause is not taken for one whom nobody has heard for as 
   assert.ok(commands.notStoredSince > sent + 300)
 })
 
-test('what a member sends after it has begun anew is no copy of what it sent before', async t => {
+test('batches of a restarted member are not taken for duplicates of its earlier batches', async t => {
   const world = await HealingWorld.open(t)
-  // It has the shard, and keeps it: one that takes a shard over asks for what was lost before.
+  // m1 keeps the shard throughout. After a takeover, lost commands would be resent, which would hide the bug.
   await world.start('m1')
-  // Longer than the asks may take: what is taken for a copy is not answered in time.
+  // Longer than the timeout of the asks, so that a batch dropped as a duplicate is not resent in time.
   const limits = { clusterAnswerMs: 2 * PATIENCE_MS, clusterAnswerMsMax: 2 * PATIENCE_MS }
   for (const total of [1, 2]) {
     const member = await world.start('m2', {}, limits)
@@ -168,7 +168,7 @@ test('what a member sends after it has begun anew is no copy of what it sent bef
   }
 })
 
-test('whoever waits for an answer when the client is closed is told so at once', async t => {
+test('closing the client rejects pending commands at once', async t => {
   const world = await inboxWorld(t)
   const { connection, layout } = world
   const client = new ClusterClient({ connection, layout, id: 'me', clock: new SystemClock(), limits: usual })

@@ -1,4 +1,7 @@
-/** A command that kills its process, in a cluster: it goes from member to member, and is given up; nothing else is. */
+/**
+ * A command that kills its process, in a cluster: it kills one member after another until it is given up. No other
+ * command is affected.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Command } from '../../../actors/command.js'
@@ -14,7 +17,7 @@ const INNOCENT = 24
 
 const outcome = (error: unknown) => (error instanceof PerdureError ? error.code : String(error))
 
-test('a command that kills its process ends as a dead letter, alone, and is redriven once it is mended', async t => {
+test('a command that kills its process becomes the only dead letter; a redrive works once fixed', async t => {
   const members = await TroubledMembers.on(t, { name: 'poison', shards: SHARDS })
   for (const member of MEMBERS) await members.start(member)
   const client = await members.client()
@@ -26,7 +29,7 @@ test('a command that kills its process ends as a dead letter, alone, and is redr
   const shard = reach.client.shardOf('counter/poisoned')
   const near = keys.filter(key => reach.client.shardOf(`counter/${key}`) === shard)
   assert.ok(near.length > 0 && near.length < INNOCENT, `${near.length} of the same shard`)
-  // Before it, with it, after it, in its shard and in others: each twice, in its order.
+  // Other commands are sent along with it, to its shard and to others: two per actor, which must stay in order.
   const [bad, ...good] = await Promise.all([
     poisoned.ask({ type: 'BOOM' }, { id: 'boom' }).then(() => 'applied', outcome),
     ...keys.flatMap(key =>
@@ -68,7 +71,7 @@ test('a command that kills its process ends as a dead letter, alone, and is redr
   assert.equal(members.deaths.length, deaths)
 })
 
-test('an activity that ends its process goes from member to member, and is given up alone', async t => {
+test('an activity that kills one member after another is given up, and no other activity is', async t => {
   const members = await TroubledMembers.on(t, { name: 'deadly', shards: SHARDS })
   for (const member of MEMBERS) await members.start(member)
   const client = await members.client()
@@ -86,12 +89,12 @@ test('an activity that ends its process goes from member to member, and is given
     ended,
     inputs.map(arg => (arg === 'deadly' ? [arg, 'failed', 'Poisonous'] : [arg, 'done', arg])),
   )
-  // A shard that moves while it runs may cost one more.
+  // A shard that moves while the activity runs may cost one more death.
   assert.ok(members.deaths.length <= limits.poisonAttemptsMax + 4, members.deaths.join())
 })
 
 for (const how of ['a start', 'a first message'] as const)
-  test(`a birth that kills its process is given up and remembered, however often it is sent: ${how}`, async t => {
+  test(`a creation that kills its process is given up, and stays so when resent: ${how}`, async t => {
     const members = await TroubledMembers.on(t, { name: 'unborn', shards: 1 })
     for (const member of MEMBERS.slice(1)) await members.start(member)
     const client = await members.client()

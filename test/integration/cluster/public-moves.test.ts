@@ -1,4 +1,4 @@
-/** Public requests while shards change hands. */
+/** Public requests while shards change their owners. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
@@ -11,10 +11,10 @@ let server: NatsServer
 before(async () => {
   server = await startNatsServer()
 })
-// After the members, which leave by it.
+// Stops after the members, which need it to leave the cluster.
 after(() => server.stop())
 
-test('no request fails, and none is done twice, while a member leaves and another comes', async t => {
+test('no request fails or is applied twice while one member leaves and another joins', async t => {
   const cluster = { servers: server.url, name: 'moves', shards: 8 }
   await runningMember(t, [strict], { ...cluster, member: 'm1' })
   const leaving = await runningMember(t, [strict], { ...cluster, member: 'm2' })

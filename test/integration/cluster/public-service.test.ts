@@ -1,4 +1,4 @@
-/** The public requests as they are on the wire, answered by a micro service of NATS. */
+/** The wire format of public requests, answered by a NATS micro service. */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -40,7 +40,7 @@ interface View {
   readonly seq: number
 }
 
-test('an order is started, asked, looked at, and its history read', async t => {
+test('an actor is started, asked, read and terminated, and its history is read', async t => {
   await publicWire(t, server.url, api, { name: 'whole' })
   const born = await requested(nc, 'whole.ask.parcel.p-1', { type: '$start', input: { to: 'ann' } })
   assert.equal(born.head?.get('content-type'), 'application/json')
@@ -90,7 +90,7 @@ test('an order is started, asked, looked at, and its history read', async t => {
   assert.equal((dead.body.snapshot as View).status, 'stopped')
 })
 
-test('a child is spoken to by its path below the root', async t => {
+test('a child is addressed by its path below the root', async t => {
   await publicWire(t, server.url, api, { name: 'child' })
   await requested(nc, 'child.ask.parcel.p-2', { type: '$start', input: { to: 'ann' } })
   const child = { 'Perdure-Child': 'item%2E1' }
@@ -100,7 +100,7 @@ test('a child is spoken to by its path below the root', async t => {
   assert.equal((seen.body.snapshot as View).context.picked, 1)
 })
 
-test('an event gives birth on the way, and a state to come is waited for', async t => {
+test('an event can create its actor, and a request can wait for a future state', async t => {
   await publicWire(t, server.url, api, { name: 'birth' })
   const body = { type: '$start', input: { to: 'ann' }, event: { type: 'WEIGH', grams: 7 } }
   const named = { 'Nats-Msg-Id': 'parcel/p-3/first' }
@@ -126,7 +126,7 @@ test('an event gives birth on the way, and a state to come is waited for', async
   assert.deepEqual(((await started).body.snapshot as View).value, 'arrived')
 })
 
-test('what was written in MessagePack is answered so, and loses nothing', async t => {
+test('a request in MessagePack is answered in MessagePack, with rich values intact', async t => {
   await publicWire(t, server.url, api, { name: 'packed' })
   const head = { 'content-type': 'application/msgpack' }
   const born = await requested(
@@ -146,7 +146,7 @@ test('what was written in MessagePack is answered so, and loses nothing', async 
   assert.equal('state' in snapshot, false)
 })
 
-test('what cannot be meant or is not there is told, in the body and as tools of NATS expect it', async t => {
+test('errors are reported in the body and in the headers that NATS tools expect', async t => {
   await publicWire(t, server.url, api, { name: 'wrong' })
   const cases: readonly [string, unknown, Record<string, string>, string, string][] = [
     ['ask.strict.s-1', { type: 'SUB' }, {}, 'NotHandled', '409'],
@@ -175,7 +175,7 @@ test('what cannot be meant or is not there is told, in the body and as tools of 
   }
 })
 
-test('an answer that fits no message is given as far as it fits', async t => {
+test('oversized answers: an ask omits the snapshot, a get fails, a history is paged', async t => {
   await publicWire(t, server.url, api, { name: 'tight', answerBytesMax: 700 })
   const born = await requested(nc, 'tight.ask.parcel.p-5', {
     type: '$start',
@@ -202,7 +202,7 @@ test('an answer that fits no message is given as far as it fits', async t => {
   assert.deepEqual(seqs, [1, 2, 3, 4, 5, 6, 7])
 })
 
-test('members share the requests, and tools find each of them', async t => {
+test('members share the requests, and service discovery finds each member', async t => {
   const one = await publicWire(t, server.url, api, { name: 'shared', member: 'm1' })
   await publicWire(t, server.url, api, { name: 'shared', member: 'm2' })
   const found = async (verb: string) => {
@@ -250,7 +250,7 @@ test('members share the requests, and tools find each of them', async t => {
   }
 })
 
-test('who asked before a member stops is answered, and too many at once are turned away', async t => {
+test('requests over the limit are refused, and a closing service answers pending requests', async t => {
   const service = await publicWire(t, server.url, api, {
     name: 'busy',
     limits: { remoteRequestsMax: 1 },

@@ -1,4 +1,4 @@
-/** Queues in a cluster: limits over all members and workers, a coordinator that moves, and workers by NATS. */
+/** Queues in a cluster: limits across all members and workers, a coordinator that moves, and workers over NATS. */
 import assert from 'node:assert/strict'
 import { after, type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -32,7 +32,7 @@ async function world(
   return { cluster, members, client }
 }
 
-/** Work that waits for a gate, and counts how many run at once. */
+/** An activity that waits for a gate, and counts its concurrent runs. */
 function counted() {
   const { open, opened } = gate()
   const seen = { running: 0, most: 0, begun: 0 }

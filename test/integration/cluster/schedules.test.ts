@@ -1,4 +1,4 @@
-/** A schedule in a cluster: set by a client, one actor a tick, on when its owner leaves. */
+/** A schedule in a cluster: a client sets it, each tick starts one actor, and it continues when its owner leaves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { shardOf } from '../../../cluster/shard-of.js'
@@ -16,7 +16,7 @@ const report = defineActor({
   store: { context: (input: { at: number }) => ({ at: input.at }), on: {} },
 })
 
-test('each tick starts one actor, whoever owns the schedule', async t => {
+test("each tick starts one actor, across a change of the schedule's owner", async t => {
   const server = await startNatsServer()
   const cluster = { servers: server.url, shards: SHARDS, name: 'ticking' }
   const members = await Promise.all(

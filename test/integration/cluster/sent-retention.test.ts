@@ -1,4 +1,4 @@
-/** What rode in the log with commits leaves it once it has arrived, and not before. */
+/** Messages and events that were written to the log with commits are purged after their delivery, and not before. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SentRetention } from '../../../cluster/images/sent-retention.js'
@@ -8,7 +8,7 @@ import { until } from '../../support/until.js'
 
 const place = (sequence: number) => ({ inbox: 'sends', sequence, hash: 'h' }) as const
 
-test('commands to other shards, up to where these have read; events, as far as their own stream has them', async t => {
+test('sent commands are purged once read by their shard, and events once copied to their stream', async t => {
   const server = await serverFor(t)
   const { layout } = await memberFor(t, server.url, 'm1')
   const { names } = layout
@@ -43,6 +43,6 @@ test('commands to other shards, up to where these have read; events, as far as t
   await retention.forgetEvents(1)
   assert.equal(await left(names.publishedOfAll), 1)
   assert.equal(await taken(), 4)
-  // What is there of commits is not this one's to touch.
+  // Commits are not purged by SentRetention.
   assert.ok((await jsm.streams.getMessage(names.journalStream, { seq: commit })) !== null)
 })

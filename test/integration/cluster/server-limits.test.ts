@@ -1,4 +1,4 @@
-/** Members on servers with other limits than NATS has by itself: they keep to them, or say at the start which is too low. */
+/** Members on servers with non-default limits: they respect the limits, or report at startup which limit is too low. */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -15,7 +15,7 @@ import { counter } from '../../support/troubled-actors.js'
 
 const MIB = 1024 ** 2
 
-/** An account of its own, whose user is `a`. */
+/** Server options for a separate account with these limits, whose user is `a`. */
 const account = (limits: string): ServerOptions => ({
   config: `accounts { A { jetstream: { ${limits} }, users: [{ user: a, password: a }] } }`,
 })
@@ -41,7 +41,7 @@ async function memberOn(
   return { runtime, url }
 }
 
-/** Commands to actors of many shards, each applied once. */
+/** Sends commands to actors of many shards, and asserts that each is applied once. */
 async function assertWorks(runtime: Runtime, actors = 20): Promise<void> {
   const keys = Array.from({ length: actors }, (_, n) => `c-${n}`)
   const asked = keys.map(key => runtime.actor(counter, key).ask({ type: 'ADD' }))
@@ -59,7 +59,7 @@ async function streamsAt(t: TestContext, servers: string): Promise<Record<string
   return sizes
 }
 
-test('requests of few messages: commands are read in as many as it takes, events too', async t => {
+test('a small max_request_batch: commands and events are read in several requests', async t => {
   const { runtime } = await memberOn(t, { jetstream: 'limits { max_request_batch: 3 }' }, { shards: 2 })
   const heard: unknown[] = []
   const t0 = runtime.actor(talker, 't-0')
@@ -70,7 +70,7 @@ test('requests of few messages: commands are read in as many as it takes, events
   following.unsubscribe()
 })
 
-test('atomic batches of few messages: what does not fit one waits for the next, or is refused by its step', async t => {
+test('small atomic batches: commits wait for the next batch, and an oversized step fails', async t => {
   const { runtime } = await memberOn(t, { jetstream: 'limits { batch { max_msgs: 120 } }' }, { shards: 2 })
   const talkers = Array.from({ length: 12 }, (_, n) => runtime.actor(talker, `t-${n}`))
   await Promise.all(talkers.map(one => one.ask({ type: 'EMIT', times: 30, bytes: 10 })))
@@ -78,14 +78,14 @@ test('atomic batches of few messages: what does not fit one waits for the next, 
   await assertWorks(runtime)
 })
 
-test('atomic batches that no commit fits are refused at the start', async t => {
+test('an atomic batch limit too small for a commit is refused at startup', async t => {
   await assert.rejects(memberOn(t, { jetstream: 'limits { batch { max_msgs: 10 } }' }), {
     code: 'ServerUnfit',
     message: /atomic batches of at least \d+ messages \(max_msgs .*found 10/,
   })
 })
 
-test('an account of a gibibyte that wants a bound for each stream', async t => {
+test('an account of 1 GiB that requires max_bytes on each stream', async t => {
   const { runtime, url } = await memberOn(t, account(`max_file: ${1024 * MIB}, max_bytes_required: true`), {
     shards: 2,
   })
@@ -98,19 +98,19 @@ test('an account of a gibibyte that wants a bound for each stream', async t => {
   )
 })
 
-test('an account with next to no room is refused at the start', async t => {
+test('an account with too little storage is refused at startup', async t => {
   await assert.rejects(memberOn(t, account('max_file: 1000000')), {
     code: 'ServerUnfit',
     message: /max_storage.*at least 16777216 bytes, found 1000000/,
   })
 })
 
-test('a server that may use a gibibyte of its disk', async t => {
+test('a server with a file store limit of 1 GiB', async t => {
   const { runtime } = await memberOn(t, { jetstream: 'max_file_store: 1GB' }, { shards: 2 })
   await assertWorks(runtime)
 })
 
-test('fifty consumers: as many shards as they are enough for, and no more', async t => {
+test('max_consumers of 50: the default number of shards fits, and 64 shards are refused', async t => {
   const { runtime, url } = await memberOn(t, account('max_consumers: 50'))
   await assertWorks(runtime)
   await assert.rejects(

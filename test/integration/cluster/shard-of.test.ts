@@ -1,4 +1,4 @@
-/** The shard we find for an address is the one the servers put it into. */
+/** `shardOf` computes the same shard for an address as the servers' partitioning does. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DeliverPolicy } from '@nats-io/jetstream'
@@ -14,7 +14,7 @@ const ADDRESSES = 6_000
 const AT_ONCE = 500
 
 for (const shards of [64, 7])
-  test(`the shard of an address, of ${shards}, is the one its commands arrive in`, async t => {
+  test(`with ${shards} shards, the commands of an address arrive in its computed shard`, async t => {
     const { url } = await serverFor(t)
     const connection = await connectionFor(t, url)
     const { names } = await prepareStreams(connection, undefined, { shards })

@@ -1,4 +1,4 @@
-/** A step that wants to send more than one atomic batch of the log can carry fails alone: its shard goes on. */
+/** A step that sends more than one atomic batch of the log can hold fails, and its shard continues. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
@@ -15,7 +15,7 @@ before(async () => {
 })
 after(() => server.stop())
 
-test('more than 64 MiB in one step is the failure of that step', async t => {
+test('a step that sends or emits more than 64 MiB fails', async t => {
   const member = await runningMember(t, [talker], { servers: server.url, shards: SHARDS })
   const one = member.actor(talker, 'one')
   for (const type of ['SEND', 'EMIT'] as const)
@@ -23,7 +23,7 @@ test('more than 64 MiB in one step is the failure of that step', async t => {
       code: 'StepFailed',
       message: /all that one step sends and emits/,
     })
-  // What just fits arrives, in other shards too.
+  // Messages that just fit are delivered, also to other shards.
   const times = 15
   const said = await one.ask({ type: 'SEND', times, bytes: BYTES }, { timeoutMs: PATIENCE_MS })
   assert.equal(said.snapshot.context.said, 1)

@@ -1,4 +1,4 @@
-/** A member that is told to stop while the servers are away. */
+/** Stopping a member while the servers are down. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { UnavailableError } from '../../../actors/errors.js'
@@ -10,7 +10,7 @@ import { runningMember } from '../../support/running-member.js'
 import { until } from '../../support/until.js'
 
 for (const when of ['before it stops', 'while it stops'] as const)
-  test(`servers that go ${when} are waited for no longer than a bound; whoever waits is told`, async t => {
+  test(`a member stops in bounded time and rejects pending asks if servers die ${when}`, async t => {
     const server = await serverFor(t)
     const member = await runningMember(t, [strict], { servers: server.url, name: 'alone', shards: 8 })
     await until(() => member.owned.length === 8 || undefined)

@@ -1,4 +1,4 @@
-/** An inbox over a stream of a real server: what it delivers, and what it does when reading is interrupted. */
+/** An inbox that reads a stream on a real server: delivery, and recovery when reading is interrupted. */
 import assert from 'node:assert/strict'
 import { cp, rename, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
@@ -15,7 +15,7 @@ import { until } from '../../support/until.js'
 
 const SENT = 'perdure.j.1.3.send.0'
 
-/** Publishes as a client that minds no rules. */
+/** Publishes over a raw socket, without the checks of a client library. */
 async function publishRaw(world: InboxWorld, subject: string, head: string, body: string): Promise<void> {
   const socket = connect(world.server.port, '127.0.0.1')
   const bytes = Buffer.from(`NATS/1.0\r\n${head}\r\n\r\n`)
@@ -31,7 +31,7 @@ async function sendAll(world: InboxWorld, commands: readonly Command[]): Promise
 }
 
 suite('an inbox of commands', () => {
-  test('delivers what was sent to its shard, in order, each with its place; answers go to who asked', async t => {
+  test('delivers the commands of its shard in order with their positions, and replies to asks', async t => {
     const world = await inboxWorld(t)
     const replies: [string, Uint8Array][] = []
     const read = world.read({ reply: (...reply) => replies.push(reply) })
@@ -55,7 +55,7 @@ suite('an inbox of commands', () => {
     assert.equal(answer.ok === false && answer.error.code, 'InvalidEvent')
   })
 
-  test('refuses what nobody can read, and goes on', async t => {
+  test('refuses unreadable messages, and continues', async t => {
     const world = await inboxWorld(t)
     const read = world.read()
     await read.start()
@@ -73,7 +73,7 @@ suite('an inbox of commands', () => {
       new RegExp(`order/${key}: expected a body of application/json`),
     )
     assert.deepEqual([headers?.wantsNoReply, body?.wantsNoReply, good?.refusal], [true, true, undefined])
-    // It goes on from such a one as well.
+    // It can also resume from the position of an unreadable message.
     const next = world.read()
     await next.start(headers?.place)
     assert.deepEqual(
@@ -82,7 +82,7 @@ suite('an inbox of commands', () => {
     )
   })
 
-  test('keeps the order though the checks at the door take their time', async t => {
+  test('keeps the order when admission checks finish out of order', async t => {
     const world = await inboxWorld(t)
     const waiting: ((verdict: PerdureError | undefined) => void)[] = []
     const read = world.read({
@@ -103,14 +103,14 @@ suite('an inbox of commands', () => {
     )
   })
 
-  test('reads ahead within its bounds, and takes up as it is taken from', async t => {
+  test('reads ahead up to its limit, and reads more as commands are taken', async t => {
     const world = await inboxWorld(t, { clusterInboxCommandsMax: 100 })
     await sendAll(world, eventsFor(0, 1_000))
     const read = world.read()
     read.isTaking = false
     await read.start()
     while (read.inbox.size < 51) await new Promise(setImmediate)
-    // Asked for twice at the most, fifty each.
+    // At most two pull requests of fifty messages each.
     await world.connection.nc.flush()
     assert.ok(read.inbox.size <= 100, `${read.inbox.size} are held`)
     assert.deepEqual(
@@ -123,7 +123,7 @@ suite('an inbox of commands', () => {
     assert.deepEqual(read.ids, numbers(997, 3))
   })
 
-  test('reads ahead within bytes too, and one message always fits', async t => {
+  test('limits its read-ahead in bytes too, but always admits one message', async t => {
     const world = await inboxWorld(t, { clusterInboxBytesMax: 10_000 })
     const [key] = keysIn(0)
     const large = numbers(20).map(
@@ -166,7 +166,7 @@ suite('an inbox of commands', () => {
   })
 })
 
-suite('an inbox that goes on', () => {
+suite('an inbox that resumes reading', () => {
   async function read100(t: TestContext) {
     const world = await inboxWorld(t)
     await sendAll(world, eventsFor(0, 100))
@@ -176,7 +176,7 @@ suite('an inbox that goes on', () => {
     return { world, read, placeOf: (id: number) => deliveries[id]!.place! }
   }
 
-  test('begins after the place it was read to', async t => {
+  test('starts after the given position', async t => {
     const { world, placeOf } = await read100(t)
     const next = world.read()
     await next.start(placeOf(39))
@@ -184,7 +184,7 @@ suite('an inbox that goes on', () => {
     assert.deepEqual(next.ids, numbers(60, 40))
   })
 
-  test('refuses a stream that was made anew, and one that ends before its place', async t => {
+  test('refuses a recreated stream, and a stream that ends before its position', async t => {
     const { world, read, placeOf } = await read100(t)
     await read.stop()
     const { jsm } = world
@@ -203,7 +203,7 @@ suite('an inbox that goes on', () => {
     })
   })
 
-  test('refuses a stream that was purged beyond its place, but not up to it', async t => {
+  test('refuses a stream that was purged beyond its position, but not up to it', async t => {
     const { world, placeOf } = await read100(t)
     const { jsm } = world
     const stream = world.layout.names.commandsStream
@@ -233,7 +233,7 @@ suite('an inbox that goes on', () => {
     assert.deepEqual(read.ids, numbers(400))
   })
 
-  test('loses nothing and repeats nothing when its server is killed in the midst of it', async t => {
+  test('loses nothing and repeats nothing when its server is killed during reading', async t => {
     const { world, read } = await read100(t)
     for (let round = 1; round <= 2; round++) {
       const sending = eventsFor(0, 2_000, 100 + (round - 1) * 2_000)
@@ -248,11 +248,11 @@ suite('an inbox that goes on', () => {
     assert.deepEqual(read.ids, numbers(4_100))
   })
 
-  test('loses nothing and repeats nothing when its server falls silent for a while', async t => {
+  test('loses nothing and repeats nothing when its server is frozen for a while', async t => {
     const { world, read } = await read100(t)
     process.kill(world.server.pid, 'SIGSTOP')
     t.after(() => world.server.runs && process.kill(world.server.pid, 'SIGCONT'))
-    // Longer than the heartbeats that may stay away.
+    // Longer than the inbox tolerates missing heartbeats.
     await delay(2_500)
     process.kill(world.server.pid, 'SIGCONT')
     await sendAll(world, eventsFor(0, 100, 100))
@@ -260,7 +260,7 @@ suite('an inbox that goes on', () => {
     assert.deepEqual(read.ids, numbers(200))
   })
 
-  test('finds out that the stream went back under it', async t => {
+  test('detects that the stream was recreated while it reads', async t => {
     const { world, read } = await read100(t)
     const { jsm } = world
     const { config } = await jsm.streams.info(world.layout.names.commandsStream)
@@ -273,7 +273,7 @@ suite('an inbox that goes on', () => {
     assert.equal(read.ids.length, 100)
   })
 
-  test('finds out that its server came back with an older store', async t => {
+  test('detects that its server restarted with an older store', async t => {
     const { world, read } = await read100(t)
     const kept = `${world.server.storeDir}-kept`
     await world.server.kill()
@@ -307,7 +307,8 @@ test('an inbox loses nothing and repeats nothing when the server of its consumer
   const { nc } = world.connection
   const stream = world.layout.names.commandsStream
   await sendAll(world, eventsFor(0, 100))
-  // Consumers are put anywhere: one that is not where we are connected to, so that only silence tells.
+  // The server places consumers arbitrarily. Retry until ours is on another server than our connection, so that only
+  // missing heartbeats reveal its death.
   let read = world.read()
   for (;;) {
     await read.start()
@@ -333,8 +334,8 @@ test('an inbox loses nothing and repeats nothing when the server of its consumer
   assert.deepEqual(read.ids, numbers(600))
 })
 
-suite('an inbox of what other shards sent', () => {
-  test('delivers the commands of a message in order, and goes on within one', async t => {
+suite('an inbox of commands from other shards', () => {
+  test('delivers the commands of a message in order, and can resume inside a message', async t => {
     const world = await inboxWorld(t)
     const { js } = world
     const read = world.read({ kind: 'sends' })
@@ -373,7 +374,7 @@ suite('an inbox of what other shards sent', () => {
     }
   })
 
-  test('keeps one that cannot be read as what it was', async t => {
+  test('delivers an unreadable message as a refused command that can be stored', async t => {
     const world = await inboxWorld(t)
     const read = world.read({ kind: 'sends' })
     await read.start()

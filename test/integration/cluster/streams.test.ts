@@ -15,7 +15,7 @@ before(async () => {
 })
 after(() => server.stop())
 
-test('all is made once, by whoever comes first, and found by the others', async t => {
+test('concurrent members create the streams once, and all get the same layout', async t => {
   const connections = await Promise.all(['a', 'b', 'c'].map(label => connectionFor(t, server.url, label)))
   const layouts = await Promise.all(connections.map(one => prepareStreams(one, 'both', { shards: 16 })))
   const [first] = layouts
@@ -32,7 +32,7 @@ test('all is made once, by whoever comes first, and found by the others', async 
   assert.deepEqual([again.shards, again.commandsCreated], [16, first?.commandsCreated])
 })
 
-test('a command is kept under its shard, its id once, and a full stream refuses', async t => {
+test('a command is stored under its shard and deduplicated by id; a full stream refuses', async t => {
   const connection = await connectionFor(t, server.url)
   const { names } = await prepareStreams(connection, 'keeps', { shards: 4, commandBytesMax: 2_000 })
   const publish = (id: string, body = '{}') => {
@@ -77,7 +77,7 @@ for (const [what, stream, config, field] of wrong) {
   })
 }
 
-test('another number of shards is refused', async t => {
+test('a different number of shards is refused', async t => {
   const connection = await connectionFor(t, server.url)
   await prepareStreams(connection, 'count', { shards: 8 })
   const error = await refused(
@@ -89,7 +89,7 @@ test('another number of shards is refused', async t => {
   assert.match(error.message, /partition\(16,1,2\).*found.*partition\(8,1,2\)/)
 })
 
-test('fewer replicas than asked for are told, more than there are servers refused', async t => {
+test('fewer replicas than requested cause a warning; more than there are servers are refused', async t => {
   const connection = await connectionFor(t, server.url)
   await assert.rejects(prepareStreams(connection, 'copies', { replicas: 3 }), (error: unknown) => {
     assert.ok(error instanceof SetupError && error.code === 'StreamMismatch')
@@ -101,13 +101,13 @@ test('fewer replicas than asked for are told, more than there are servers refuse
   assert.equal(warnings[1], 'stream COPIES_JOURNAL: expected 3 replicas, found 1')
 })
 
-test('who only uses a cluster makes none', async t => {
+test('with mustExist, a missing cluster is refused and not created', async t => {
   const connection = await connectionFor(t, server.url)
   await refused(connection, 'none', { mustExist: true }, { stream: 'NONE_COMMANDS', field: 'it' })
   await assert.rejects(connection.jsm.streams.info('NONE_COMMANDS'))
 })
 
-test('a log that was made anew is refused, or begins a new life above every journal', async t => {
+test('a recreated log is refused, or gets an incarnation above that of every journal', async t => {
   const connection = await connectionFor(t, server.url)
   await prepareStreams(connection, 'anew')
   await connection.jsm.streams.delete('ANEW_JOURNAL')
@@ -116,7 +116,7 @@ test('a log that was made anew is refused, or begins a new life above every jour
   assert.equal((await prepareStreams(connection, 'anew')).incarnation, 5)
 })
 
-test('a bucket that was lost takes up where the log is', async t => {
+test('after the bucket of shards is lost, the incarnation is recovered from the log', async t => {
   const connection = await connectionFor(t, server.url)
   const { names } = await prepareStreams(connection, 'lost')
   await connection.js.publish(names.commit(3, 1), 'x')
@@ -126,7 +126,7 @@ test('a bucket that was lost takes up where the log is', async t => {
   }
 })
 
-test('a shape that cannot be is refused before anything is made', async t => {
+test('an invalid shard count or cluster name is refused before anything is created', async t => {
   const connection = await connectionFor(t, server.url)
   await assert.rejects(
     prepareStreams(connection, 'shape', { shards: 0 }),

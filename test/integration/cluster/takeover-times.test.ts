@@ -1,8 +1,8 @@
 /**
- * How long a shard is without anybody who commits to it, read off the log: between the last commit of an owner that is
- * killed and the first of the next, under a steady load. With three servers that keep all thrice:
- * PERDURE_TAKEOVER_SERVERS=3. A term and half a second is what it takes on a machine that is not crowded:
- * PERDURE_TAKEOVER_MS_MAX=3500, with an ask every few milliseconds: PERDURE_TAKEOVER_EVERY_MS=8.
+ * Measures from the log how long a shard has no commits under a steady load: from the last commit of a killed owner to
+ * the first commit of the next owner. For three servers with three replicas: PERDURE_TAKEOVER_SERVERS=3. On an idle
+ * machine it takes a lease plus half a second: PERDURE_TAKEOVER_MS_MAX=3500, with an ask every few milliseconds:
+ * PERDURE_TAKEOVER_EVERY_MS=8.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -27,7 +27,7 @@ const PAUSE_MS_MAX = Number(process.env.PERDURE_TAKEOVER_MS_MAX ?? 4 * limits.le
 const KILLS = Number(process.env.PERDURE_TAKEOVER_KILLS ?? (isSoak ? 3 : 1))
 const SHARDS = 24
 const COUNTERS = 96
-/** The rarer, the longer before the kill the last commit of a shard is. */
+/** With fewer asks, a shard's last commit lies further before the kill, which lengthens the measured pause. */
 const ASK_EVERY_MS = Number(process.env.PERDURE_TAKEOVER_EVERY_MS ?? (isSoak ? 16 : 50))
 const CALM_MS = 2_000
 const NAME = 'takers'
@@ -50,7 +50,7 @@ interface Written {
   readonly atMs: number
 }
 
-/** By the servers' clock: a shard's last commit by one member, the next one's claim, and its first commit. */
+/** Times on the servers' clock: a shard's last commit by one owner, the next owner's claim, and its first commit. */
 interface Pause {
   readonly shard: number
   readonly lastMs: number
@@ -58,7 +58,7 @@ interface Pause {
   readonly firstMs: number
 }
 
-/** What stands in the log, by shard, as it was written. */
+/** The claims and commits in the log, by shard, in log order. */
 class LogTimes {
   readonly #shards = new Map<number, Written[]>()
 
@@ -68,14 +68,14 @@ class LogTimes {
     else all.push(written)
   }
 
-  /** Who has committed to a shard last. */
+  /** The member that made the shard's last commit. */
   lastBy(shard: number): string | undefined {
     return this.#shards.get(shard)?.findLast(isCommit)?.member
   }
 
   /**
-   * The pause of a shard whose last commit was that member's: from that one to the next one's first after a time, and
-   * when that one claimed. Undefined while there is none.
+   * The pause of a shard that `member` lost: from its last commit to the first commit of another member after
+   * `sinceMs`, with the time of that member's claim. Undefined until there is such a commit.
    */
   lostBy(member: string, shard: number, sinceMs: number): Pause | undefined {
     const all = this.#shards.get(shard) ?? []
@@ -94,7 +94,7 @@ function isCommit({ kind }: Written): boolean {
   return kind === 'commit'
 }
 
-/** The cluster as it stands written: whose each shard is, who was removed when, and what stands in the log. */
+/** The stored state of the cluster: the owner of each shard, when members were removed, and the log. */
 class Observed {
   readonly table = new Map<number, ShardRecord & { atMs: number }>()
   readonly removed = new Map<string, number>()
@@ -137,7 +137,7 @@ class Observed {
     return [...this.table].filter(([, record]) => record.owner === member).map(([shard]) => shard)
   }
 
-  /** Once every shard is its own member's. */
+  /** Waits until every shard has its assigned owner. */
   async settled(): Promise<void> {
     const seats = assign(
       MEMBERS.map(id => ({ id })),
@@ -151,7 +151,7 @@ class Observed {
     )
   }
 
-  /** The shards of a member, once it was the last to commit to each. */
+  /** Waits until a member has made the last commit of each of its shards, and returns these shards. */
   async busy(member: string): Promise<number[]> {
     return await until(
       () => {
@@ -167,7 +167,7 @@ class Observed {
     )
   }
 
-  /** How these shards of a member that was killed came to others, once they have. */
+  /** Waits until other members have committed to these shards of a killed member, and returns the pauses. */
   async takenFrom(member: string, shards: readonly number[], killedMs: number): Promise<Pause[]> {
     const pauseOf = (shard: number) => this.log.lostBy(member, shard, killedMs)
     return await until(
@@ -183,7 +183,7 @@ class Observed {
     )
   }
 
-  /** In ms after the kill. */
+  /** A summary of the takeover, with times in ms after the kill. */
   told(member: string, taken: readonly Pause[], killedMs: number): string {
     const span = (from: number[]) => `${Math.round(Math.min(...from))}–${Math.round(Math.max(...from))}`
     return (
@@ -200,7 +200,7 @@ function lengthOf({ firstMs, lastMs }: Pause): number {
   return firstMs - lastMs
 }
 
-test('owners killed under load: others commit to their shards soon after their term', async t => {
+test('owners killed under load: others commit to their shards soon after the lease expires', async t => {
   const shape = { name: NAME, shards: SHARDS, ...(SERVERS > 1 ? { replicas: SERVERS } : {}) }
   const members = counterMembers(t, shape)
   const servers = await serversFor(t)

@@ -1,4 +1,4 @@
-/** The log on three servers, one of which is killed at a time: the one that leads its stream. */
+/** The log on three servers, while the leader of its stream is killed repeatedly. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { followCommits } from '../../../cluster/log/commit-reader.js'
@@ -6,7 +6,7 @@ import { startNatsCluster } from '../../../runtime/testing/nats-server/start-clu
 import { commitsOf, memberFor } from '../../support/cluster-log.js'
 import { until } from '../../support/until.js'
 
-test('commits and their readers outlive the leaders of the stream: each once, in order', async t => {
+test("commits are written and read once, in order, across kills of the stream's leader", async t => {
   const servers = await startNatsCluster({ servers: 3 })
   t.after(() => servers.stop())
   const shape = { shards: 8, replicas: 3 }
@@ -46,7 +46,7 @@ test('commits and their readers outlive the leaders of the stream: each once, in
   }
   isDone = true
   await load
-  // It asks the stream's leader once, and throws if the answer is late.
+  // caughtUp() asks the stream's leader only once, and throws if the answer is late.
   await Promise.all(readers.map(reader => until(() => reader.caughtUp().then(() => true))))
   assert.deepEqual(read, written)
 })

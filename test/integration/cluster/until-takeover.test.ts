@@ -1,4 +1,4 @@
-/** States that are waited for by name at an owner which is killed before they come. */
+/** Commands that wait for a named state with `until`, while the owner is killed before the state is reached. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,7 @@ import { until } from '../../support/until.js'
 const PROGRAM = new URL('../../support/press-member.js', import.meta.url)
 const KEYS = Array.from({ length: 8 }, (_, n) => `p-${n}`)
 
-test('whoever waits is answered by the next owner, and the command is applied once', async t => {
+test('the next owner answers a waiting caller, and the command is applied once', async t => {
   const members = new ChildMembers(t, PROGRAM)
   const { directory } = members
   const { url } = await serverFor(t)

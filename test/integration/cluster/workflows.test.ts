@@ -1,4 +1,4 @@
-/** Workflows in a cluster are held against the same contract as anywhere. */
+/** Runs the contract tests of workflows in a cluster. */
 import { after, before } from 'node:test'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { workflowContract } from '../../contracts/workflow.contract.js'

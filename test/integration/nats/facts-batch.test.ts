@@ -1,6 +1,6 @@
 /**
- * What a commit of a cluster rests on, asked of a real server: atomic batches with an expectation a subject. Should a
- * later server answer otherwise, the cluster must be thought through again.
+ * The NATS behaviour that cluster commits rely on, checked on a real server: atomic batches with an expected last
+ * sequence per subject. If a later server version behaves differently, the design of the cluster must be reviewed.
  */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
@@ -42,7 +42,7 @@ const refused = (code: number, err_code: number, description: string) => ({
 })
 
 suite('an atomic batch', () => {
-  test('is acknowledged by its last sequence and count; its messages lie without a gap, whoever else writes', async t => {
+  test('is acknowledged with last sequence and count, and is contiguous despite other writers', async t => {
     const { nc, jsm, commit } = await world(t)
     const js = jetstreamOf(nc)
     const batches = Array.from({ length: 50 }, (_, n) =>
@@ -64,7 +64,7 @@ suite('an atomic batch', () => {
     }
   })
 
-  test('with one wrong expectation changes nothing; the refusal tells the true last sequence, but not of whom', async t => {
+  test('with a wrong expectation writes nothing; the error has the sequence but not the subject', async t => {
     const { commit, lastSeq } = await world(t)
     await commit({ subject: 'j.1', expected: 0 }, { subject: 'j.2', expected: 0 })
     const answer = await commit({ subject: 'j.1', expected: 1 }, { subject: 'j.2', expected: 1 })
@@ -72,7 +72,7 @@ suite('an atomic batch', () => {
     assert.equal(await lastSeq(), 2)
   })
 
-  test('may have many messages of a subject, if only the first expects something', async t => {
+  test('may have many messages on a subject if only the first has an expectation', async t => {
     const { commit } = await world(t)
     const wrong = refused(400, 10164, 'wrong last sequence')
     assert.deepEqual(await commit({ subject: 'j.1', expected: 0 }, { subject: 'j.1', expected: 1 }), wrong)
@@ -81,7 +81,7 @@ suite('an atomic batch', () => {
     assert.equal((await commit({ subject: 'j.1', expected: 0 }, { subject: 'j.1' })).seq, 2)
   })
 
-  test('loses to who writes between its first message and its commit', async t => {
+  test('is refused if another writer gets in between its first message and its commit', async t => {
     const { nc, commit } = await world(t)
     const id = nuid.next()
     assert.equal(await openBatch(nc, id, { subject: 'j.1', expected: 0 }), undefined)
@@ -90,7 +90,7 @@ suite('an atomic batch', () => {
     assert.deepEqual(answer, refused(400, 10071, 'wrong last sequence: 1'))
   })
 
-  test('is refused for one message id that was there before, or that it has twice', async t => {
+  test('is refused if a message id is already stored, or occurs twice in the batch', async t => {
     const { nc, commit, lastSeq } = await world(t)
     const marked = (subject: string, id: string) => ({ subject, headers: { 'Nats-Msg-Id': id } })
     const duplicate = refused(400, 10201, 'atomic publish batch contains duplicate message id')
@@ -105,7 +105,7 @@ suite('an atomic batch', () => {
     )
   })
 
-  test(`has at most ${BATCH_MESSAGES_MAX} messages, each numbered without a gap, all of one stream that allows it`, async t => {
+  test(`has at most ${BATCH_MESSAGES_MAX} gapless messages, in one stream that allows batches`, async t => {
     const { nc, jsm, commit, lastSeq } = await world(t)
     const of = (count: number) => Array.from({ length: count }, (_, n) => ({ subject: `j.${n}` }))
     assert.equal((await commit(...of(BATCH_MESSAGES_MAX))).seq, BATCH_MESSAGES_MAX)
@@ -122,7 +122,7 @@ suite('an atomic batch', () => {
     assert.equal(await lastSeq(), BATCH_MESSAGES_MAX)
   })
 
-  test('of which a part does not fit leaves nothing behind', async t => {
+  test('writes nothing if a part of it exceeds a limit of the stream', async t => {
     const { jsm, commit, lastSeq } = await world(t, { max_msgs: 3, discard: 'new' })
     const full = refused(503, 10077, 'maximum messages exceeded')
     assert.deepEqual(await commit(...Array.from({ length: 4 }, () => ({ subject: 'j.1' }))), full)
@@ -138,7 +138,7 @@ suite('an atomic batch', () => {
 })
 
 suite('batches in flight', () => {
-  test('follow each other on one connection: the second may expect what the first will have written', async t => {
+  test('are ordered on one connection: the second may expect the sequence of the first', async t => {
     const { commit } = await world(t)
     const shards = (expected: (shard: number) => number) =>
       [0, 1].map(n => ({ subject: `j.${n}`, expected: expected(n) }))
@@ -160,9 +160,9 @@ suite('batches in flight', () => {
     )
   })
 
-  test(`that stay open are at most ${OPEN_BATCHES_MAX} a stream; a publisher who fills them bars all others`, async t => {
+  test(`are limited to ${OPEN_BATCHES_MAX} per stream; at the limit, new batches are refused`, async t => {
     const { nc, commit } = await world(t)
-    // At once: each is abandoned after ten seconds.
+    // Open them concurrently, because each is abandoned after ten seconds.
     const opened = Array.from({ length: OPEN_BATCHES_MAX }, (_, n) =>
       openBatch(nc, `open-${n}`, { subject: 'j.1' }),
     )
@@ -176,7 +176,7 @@ suite('batches in flight', () => {
     assert.equal((await commit({ subject: 'j.1' }, { subject: 'j.2' })).seq, 4)
   })
 
-  test('outlive the connection of their publisher: whoever knows the id may end them', async t => {
+  test("outlive their publisher's connection: any client with the id can commit them", async t => {
     const { nc, url } = await world(t)
     const other = await connectionTo(t, url)
     const id = nuid.next()
@@ -185,7 +185,7 @@ suite('batches in flight', () => {
     assert.equal((await commitBatch(nc, [{ subject: 'j.2' }], { id, from: 2 })).seq, 2)
   })
 
-  test('that nobody ends are abandoned after ten seconds, and told of', async t => {
+  test('are abandoned after ten seconds without a commit, with an advisory', async t => {
     const { nc, lastSeq } = await world(t)
     const told = nc.subscribe('$JS.EVENT.ADVISORY.STREAM.BATCH_ABANDONED.J', { max: 1 })
     const id = nuid.next()

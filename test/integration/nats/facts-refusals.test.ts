@@ -1,5 +1,6 @@
 /**
- * What one hears who publishes and is refused, or heard by nobody, asked of a real server and the client library.
+ * The errors that a publisher gets when its message is refused or unanswered, checked with a real server and the client
+ * library.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -13,7 +14,7 @@ import {
 } from '../../support/nats/nats-world.js'
 
 suite('a publication that is refused', () => {
-  test('by a stream that takes nothing new, or nothing so large', async t => {
+  test('by a stream that is full, or whose message size limit is exceeded', async t => {
     const nc = await connectionTo(t, (await serverFor(t)).url)
     const [js, jsm] = [jetstreamOf(nc), await managerOf(nc)]
     await jsm.streams.add({ name: 'S', subjects: ['s'], max_msgs: 1, discard: 'new' })
@@ -29,7 +30,7 @@ suite('a publication that is refused', () => {
     assert.equal((await js.publish('s')).seq, 2)
   })
 
-  test('for its size by the client already, as the server told it; headers count', async t => {
+  test("by the client, for exceeding the server's max_payload; headers count", async t => {
     const nc = await connectionTo(t, (await serverFor(t, { maxPayloadBytes: 1_000 })).url)
     await (await managerOf(nc)).streams.add({ name: 'S', subjects: ['s'] })
     const large = { name: 'InvalidArgumentError', message: "'payload' max_payload size exceeded" }
@@ -48,8 +49,8 @@ suite('a publication that is refused', () => {
   })
 })
 
-suite('a publication whose server is away', () => {
-  test('frozen: it times out, and may have been taken none the less', async t => {
+suite('a publication whose server is unavailable', () => {
+  test('frozen: it times out, but may still be stored', async t => {
     const server = await serverFor(t)
     const nc = await connectionTo(t, server.url)
     const jsm = await managerOf(nc)
@@ -61,7 +62,7 @@ suite('a publication whose server is away', () => {
     while ((await jsm.streams.info('S')).state.last_seq !== 1);
   })
 
-  test('killed: one on its way waits for its time-out all the same; one sent meanwhile times out, and is never sent', async t => {
+  test('killed: it waits for its timeout; a publication during the outage is never sent', async t => {
     const server = await serverFor(t)
     const nc = await connectionTo(t, server.url, { reconnectTimeWait: 20, maxReconnectAttempts: -1 })
     const jsm = await managerOf(nc)

@@ -1,6 +1,6 @@
 /**
- * What a commit rests on where three servers keep each stream: a batch is whole or absent, whichever server dies; what
- * was acknowledged is there; and without a majority nobody is told yes.
+ * The NATS behaviour that commits rely on with three replicas: a batch is stored completely or not at all, whichever
+ * server dies; acknowledged batches are kept; and nothing is acknowledged without a majority.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -18,7 +18,7 @@ const KILLS = 3
 const stream = { name: 'J', subjects: ['j.>'], allow_atomic: true, num_replicas: 3 }
 
 suite('three replicas', () => {
-  test('hold each batch whole or not at all, and all that were acknowledged, whichever leader is killed', async t => {
+  test('keep batches atomic and lose no acknowledged batch when leaders are killed', async t => {
     const cluster = await startNatsCluster()
     t.after(() => cluster.stop())
     const options = { reconnectTimeWait: 20, maxReconnectAttempts: -1 }
@@ -57,7 +57,7 @@ suite('three replicas', () => {
     t.diagnostic(`${acknowledged.size} acknowledged, ${found.size} found`)
   })
 
-  test('without a majority: nobody is told yes; with one again, all goes on', async t => {
+  test('acknowledge nothing without a majority, and recover once it is back', async t => {
     const cluster = await startNatsCluster()
     t.after(() => cluster.stop())
     const [first, second, third] = cluster.servers as [NatsServer, NatsServer, NatsServer]

@@ -1,6 +1,4 @@
-/**
- * What sharding, events, positions and the retention floor rest on, asked of a real server.
- */
+/** The NATS behaviour that sharding, events, positions and the retention floor rely on, checked on a real server. */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { DeliverPolicy, type JetStreamClient, type JetStreamManager } from '@nats-io/jetstream'
@@ -22,7 +20,7 @@ async function world(t: TestContext): Promise<World> {
   return { nc, js: jetstreamOf(nc), jsm: await managerOf(nc) }
 }
 
-suite('commands in their shards', () => {
+suite('partitioned commands', () => {
   async function withCommands(t: TestContext): Promise<World> {
     const made = await world(t)
     await made.jsm.streams.add({
@@ -36,7 +34,7 @@ suite('commands in their shards', () => {
     return made
   }
 
-  test('are the FNV-1a hash of type and key, joined, by the count of shards; every shard gets its share', async t => {
+  test('go to the shard FNV-1a(type + key) modulo the shard count, and are spread evenly', async t => {
     const { js, jsm } = await withCommands(t)
     const keys = Array.from({ length: 3_200 }, (_, n) => `o-${n}`)
     await Promise.all(keys.map(key => js.publish(`cmd.order.${key}`)))
@@ -53,7 +51,7 @@ suite('commands in their shards', () => {
     assert.ok(Math.max(...counts.values()) < 1.6 * (keys.length / SHARDS))
   })
 
-  test('are reached by the public subject alone; an expectation is about the subject they come to lie under', async t => {
+  test('are accepted on the public subject only; expectations refer to the stored subject', async t => {
     const { js } = await withCommands(t)
     assert.equal((await js.publish('cmd.order.o-1')).seq, 1)
     await assert.rejects(js.publish('shard.42.order.o-1'), { name: 'JetStreamNotEnabled' })
@@ -62,7 +60,7 @@ suite('commands in their shards', () => {
     await assert.rejects(js.publish('cmd.order.o-1', '', { expect: { lastSubjectSequence: 0 } }), wrong)
   })
 
-  test('are de-duplicated over the whole stream: a bare id takes another actor’s command for a second one', async t => {
+  test("are deduplicated across the stream, so a message id must include the actor's address", async t => {
     const { js } = await withCommands(t)
     await js.publish('cmd.order.o-1', '', { msgID: 'pay' })
     assert.equal((await js.publish('cmd.order.o-2', '', { msgID: 'pay' })).duplicate, true)
@@ -77,7 +75,7 @@ function fnv1a(text: string): number {
 }
 
 suite('a stream sourced from another', () => {
-  test('has the events of each batch that was committed, renamed, once and in order; of a refused one nothing', async t => {
+  test('has the events of committed batches only, with mapped subjects, once and in order', async t => {
     const { nc, js, jsm } = await world(t)
     await jsm.streams.add({ name: 'JOURNAL', subjects: ['j.>'], allow_atomic: true })
     const renamed = {
@@ -139,12 +137,12 @@ suite('reading a journal', () => {
     return seqs
   }
 
-  test('one ordered consumer reads several shards from a sequence on', async t => {
+  test('one ordered consumer reads several shards from a start sequence', async t => {
     const made = await withJournal(t)
     assert.deepEqual(await read(made, 2, ['j.1.commit', 'j.3.commit'], 3), [3, 4, 6])
   })
 
-  test('a consumer that starts beyond the end waits there, and never sees what comes before', async t => {
+  test('a consumer that starts beyond the end waits there, and never sees earlier messages', async t => {
     const made = await withJournal(t)
     assert.deepEqual(await read(made, 9, ['j.>'], 10, 1_000), [])
     const consumer = await made.js.consumers.get('J', {
@@ -157,13 +155,13 @@ suite('reading a journal', () => {
     for await (const { seq } of messages) assert.equal(seq, 9)
   })
 
-  test('one that starts before what was purged begins later, and says nothing', async t => {
+  test('a consumer that starts at a purged sequence silently skips ahead', async t => {
     const made = await withJournal(t)
     await made.jsm.streams.purge('J', { seq: 5 })
     assert.deepEqual(await read(made, 2, ['j.>'], 2), [5, 6])
   })
 
-  test('the last message of a subject, or of several, is had without a consumer; of none is null', async t => {
+  test('a direct get returns the last message of one or more subjects, or null if there is none', async t => {
     const { jsm } = await withJournal(t)
     assert.equal((await jsm.direct.getMessage('J', { last_by_subj: 'j.1.commit' }))?.seq, 6)
     assert.equal(await jsm.direct.getMessage('J', { last_by_subj: 'j.9.commit' }), null)
@@ -175,7 +173,7 @@ suite('reading a journal', () => {
     assert.deepEqual(seqs, [5, 6])
   })
 
-  test('a purge takes the fence along: the owner’s expectation fails then, and a newcomer’s holds', async t => {
+  test("a full purge removes the fence: the owner's expectation fails, and expecting 0 succeeds", async t => {
     const { nc, jsm } = await withJournal(t)
     const append = (expected: number) => commitBatch(nc, [{ subject: 'j.1.commit', expected }])
     await jsm.streams.purge('J', { filter: 'j.1.commit', seq: 7 })
@@ -183,7 +181,7 @@ suite('reading a journal', () => {
     assert.equal((await append(0)).seq, 7)
   })
 
-  test('a purge that keeps the last one keeps the fence; sequences go on, however much was purged', async t => {
+  test('a purge that keeps the last message keeps the fence; no purge resets sequences', async t => {
     const { nc, jsm } = await withJournal(t)
     const append = (expected: number) => commitBatch(nc, [{ subject: 'j.1.commit', expected }])
     await jsm.streams.purge('J', { filter: 'j.1.commit', keep: 1 })
@@ -199,7 +197,7 @@ suite('reading a journal', () => {
     assert.deepEqual([state.messages, state.first_seq, state.last_seq], [0, 8, 7])
   })
 
-  test('a stream that was made anew under its name is known by when it was created', async t => {
+  test('a stream recreated under the same name has a different creation time', async t => {
     const { jsm } = await withJournal(t)
     const { created } = await jsm.streams.info('J')
     await jsm.streams.delete('J')

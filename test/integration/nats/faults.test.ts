@@ -1,6 +1,4 @@
-/**
- * The faults themselves: each does what it says, to real servers, and is over when it is taken back.
- */
+/** Tests of the fault injection helpers: each fault has its stated effect on real servers, and can be undone. */
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -26,7 +24,7 @@ import { until } from '../../support/until.js'
 const SKEWED = fileURLToPath(new URL('../../support/faults/skewed-program.js', import.meta.url))
 
 suite('a link', () => {
-  test('lets everything through, and counts it', async t => {
+  test('forwards all traffic, and counts its bytes', async t => {
     const server = await serverFor(t)
     const link = await between(server.url)
     t.after(() => link.close())
@@ -69,7 +67,7 @@ suite('a link', () => {
     assert.deepEqual(heard, ['kept back'])
   })
 
-  test('that is slow takes its time each way, in order', async t => {
+  test('that is slow adds its delay in each direction', async t => {
     const server = await serverFor(t)
     const link = await between(server.url)
     t.after(() => link.close())
@@ -80,7 +78,7 @@ suite('a link', () => {
     await until(async () => (await nc.rtt()) < 200 || undefined)
   })
 
-  test('that is partitioned keeps back what it held for being slow', async t => {
+  test('that is partitioned also holds back data that was already delayed', async t => {
     const server = await serverFor(t)
     const link = await between(server.url)
     t.after(() => link.close())
@@ -103,7 +101,7 @@ suite('a link', () => {
     assert.ok(link.bytes.toServer > passed)
   })
 
-  test('that is cut ends connections at once, and takes new ones', async t => {
+  test('that is cut closes its connections at once, and accepts new connections', async t => {
     const server = await serverFor(t)
     const link = await between(server.url)
     t.after(() => link.close())
@@ -115,7 +113,7 @@ suite('a link', () => {
     assert.equal(link.connections, 1)
   })
 
-  test('passes the end of a connection on, but not through a partition', async t => {
+  test('forwards the close of a connection, but not during a partition', async t => {
     const server = await serverFor(t)
     const link = await between(server.url)
     t.after(() => link.close())
@@ -132,7 +130,7 @@ suite('a link', () => {
 })
 
 suite('processes', () => {
-  test('a frozen server answers nobody; thawed, it goes on where it was', async t => {
+  test('a frozen server does not answer, and resumes when thawed', async t => {
     const server = await serverFor(t)
     const nc = await connectionTo(t, server.url)
     await freeze(server)
@@ -142,7 +140,7 @@ suite('processes', () => {
     assert.equal(await answer, 'answered')
   })
 
-  test('a killed one is gone', async t => {
+  test('a killed server refuses connections', async t => {
     const server = await serverFor(t)
     await kill(server)
     await server.kill()
@@ -150,7 +148,7 @@ suite('processes', () => {
     await assert.rejects(connect({ servers: server.url }))
   })
 
-  test('a skewed clock is wrong by so much, and durations are not', async t => {
+  test('clock skew shifts the wall clock by the given amount, but not durations', async t => {
     const env = { ...process.env, ...skewedFromStart(-5_000) }
     const child = fork(SKEWED, { env, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
     t.after(() => child.kill())
@@ -174,7 +172,7 @@ suite('processes', () => {
 })
 
 suite('a cluster whose routes fail', () => {
-  test('goes on without an isolated leader, which comes back', async t => {
+  test('continues without an isolated leader, which catches up after it rejoins', async t => {
     const parts = await startPartitionableCluster()
     t.after(() => parts.stop())
     const { cluster } = parts

@@ -1,6 +1,6 @@
 /**
- * A nats-server is found where it was given, on the search path or in the cache, and fetched where it was not:
- * once, however many processes want it.
+ * A nats-server binary is found at a configured path, on PATH or in the cache. Otherwise it is downloaded, only once
+ * even if many processes need it.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -19,7 +19,7 @@ async function directory(t: TestContext): Promise<string> {
   return path
 }
 
-/** A program that says it is a nats-server of that version. */
+/** Writes a fake nats-server that prints the given version. */
 async function impostor(folder: string, version: string): Promise<string> {
   const path = join(folder, 'nats-server')
   await mkdir(folder, { recursive: true })
@@ -27,7 +27,7 @@ async function impostor(folder: string, version: string): Promise<string> {
   return path
 }
 
-/** Answers every request with what it is given. */
+/** Starts a fake release server that answers every request with this status and body. */
 async function releases(t: TestContext, status: number, body: string): Promise<string> {
   const server = createServer((_, response) => response.writeHead(status).end(body))
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
@@ -35,7 +35,7 @@ async function releases(t: TestContext, status: number, body: string): Promise<s
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-/** A search path with what a fetch needs, and no nats-server. */
+/** A PATH with the programs that a download needs, and no nats-server. */
 async function plainPath(folder: string): Promise<string> {
   await mkdir(folder)
   for (const program of ['tar', 'gzip']) await symlink(whereIs(program), join(folder, program))
@@ -56,8 +56,8 @@ function canRun(path: string): boolean {
   }
 }
 
-suite('where a nats-server is found', () => {
-  test('the one given by the environment comes first', async t => {
+suite('finding a nats-server', () => {
+  test('PERDURE_NATS_SERVER takes precedence over PATH', async t => {
     const folder = await directory(t)
     const given = await impostor(join(folder, 'given'), '2.13.4')
     const path = join(folder, 'path')
@@ -66,7 +66,7 @@ suite('where a nats-server is found', () => {
     assert.deepEqual(found, { path: given, version: '2.13.4' })
   })
 
-  test('one that was given and will not do is an error, never passed over', async t => {
+  test('an unusable PERDURE_NATS_SERVER is an error, with no fallback', async t => {
     const folder = await directory(t)
     const old = await impostor(folder, '2.11.9')
     await assert.rejects(findNatsServer({ env: { PERDURE_NATS_SERVER: old, PATH: '' } }), {
@@ -79,7 +79,7 @@ suite('where a nats-server is found', () => {
     })
   })
 
-  test('on the search path, one too old is passed over; of the cache, the newest is taken', async t => {
+  test('a version on PATH that is too old is skipped; the newest cached version is used', async t => {
     const folder = await directory(t)
     const [old, recent] = [join(folder, 'old'), join(folder, 'recent')]
     await impostor(old, '2.10.1')
@@ -97,7 +97,7 @@ suite('where a nats-server is found', () => {
 })
 
 suite('fetching a nats-server', () => {
-  test('several at once fetch once, and none sees a half of it', async t => {
+  test('concurrent callers download once, and none sees a partial file', async t => {
     const folder = await directory(t)
     let fetched = 0
     const fill = () =>
@@ -112,7 +112,7 @@ suite('fetching a nats-server', () => {
     assert.deepEqual(await readdir(join(folder, 'perdure')), ['nats-server-2.12.3'])
   })
 
-  test('a lock whose holder has died holds nobody up', async t => {
+  test('a lock whose holder has died does not block', async t => {
     const folder = await directory(t)
     const dead = execFileSync(process.execPath, ['-p', 'process.pid'], { encoding: 'utf8' }).trim()
     await writeFile(join(folder, 'nats-server.lock'), dead)
@@ -120,12 +120,12 @@ suite('fetching a nats-server', () => {
     assert.equal(found?.version, '2.12.3')
   })
 
-  test('what is not the release is refused; where nobody has one, the error names all that was tried', async t => {
+  test('a download with a wrong checksum is refused; the error lists every source tried', async t => {
     const folder = await directory(t)
     const env = { PATH: await plainPath(join(folder, 'bin')), XDG_CACHE_HOME: folder }
     const wrong = await releases(t, 200, 'not the release')
     const { PATH } = process.env
-    // apt is looked for on the search path of this very process.
+    // apt is looked up on the PATH of this process, not on that in `env`.
     process.env.PATH = env.PATH
     t.after(() => {
       process.env.PATH = PATH
@@ -143,7 +143,7 @@ suite('fetching a nats-server', () => {
     assert.deepEqual(await readdir(join(folder, 'perdure')), [], 'nothing is left behind')
   })
 
-  test('where the release cannot be reached, apt brings the newest Debian build', {
+  test('if the release is unavailable, apt downloads the newest Debian build', {
     skip: canRun(whereIs('apt-get')) ? false : 'there is no apt here',
   }, async t => {
     const folder = await directory(t)

@@ -1,6 +1,6 @@
 /**
- * Servers for tests: ready when they say so, on ports of their own, gone with whoever started them; as a cluster
- * with a leader; with TLS and every kind of credentials.
+ * NATS servers for tests: they are ready when started, use free ports and exit with their parent process. Also covers
+ * clusters, TLS and every kind of credentials.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -35,7 +35,7 @@ import { until } from '../../support/until.js'
 const OWNER = fileURLToPath(new URL('../../support/nats/server-owner.js', import.meta.url))
 
 suite('one server', () => {
-  test('is ready when its promise is, keeps its streams over kill and restart, and leaves nothing', async () => {
+  test('is ready once started, keeps its streams across a kill, and leaves no files', async () => {
     const server = await startNatsServer()
     const nc = await connect({ servers: server.url, reconnectTimeWait: 20 })
     const jsm = await managerOf(nc)
@@ -55,7 +55,7 @@ suite('one server', () => {
     assert.ok(!existsSync(dirname(storeDir)))
   })
 
-  test('of `perdure/testing` is there until its block ends', async () => {
+  test('of `perdure/testing` stops at the end of its `await using` block', async () => {
     let url: string
     {
       await using server = await testing.startNatsServer({ cores: 1 })
@@ -66,7 +66,7 @@ suite('one server', () => {
     await assert.rejects(connect({ servers: url, reconnect: false }), { name: 'ConnectionError' })
   })
 
-  test('keeps a store it was given, and takes options', async t => {
+  test('keeps a store directory that it was given, and applies options', async t => {
     const storeDir = await mkdtemp(join(tmpdir(), 'perdure-store-'))
     t.after(() => rm(storeDir, { recursive: true, maxRetries: 20 }))
     const options = { storeDir, maxPayloadBytes: 2_000, domain: 'hub', syncAlways: true }
@@ -83,14 +83,14 @@ suite('one server', () => {
     assert.ok(existsSync(storeDir))
   })
 
-  test('says why it does not start', async () => {
+  test('reports why it fails to start', async () => {
     await assert.rejects(
       startNatsServer({ config: 'no such setting: 1' }),
       /ended before it was ready: .*Parse error/,
     )
   })
 
-  test('does not outlive a process that was killed', async () => {
+  test('exits when its parent process is killed', async () => {
     const owner = spawn(process.execPath, [OWNER], { stdio: ['ignore', 'pipe', 'inherit'] })
     const [said] = (await once(owner.stdout, 'data')) as [Buffer]
     const { pid, storeDir } = JSON.parse(said.toString()) as { pid: number; storeDir: string }
@@ -111,7 +111,7 @@ function isAlive(pid: number): boolean {
 }
 
 suite('three servers', () => {
-  test('have a leader when they are ready, replicate at once, and go on without one', async () => {
+  test('have a leader when ready, replicate at once, and survive the loss of the leader', async () => {
     const cluster = await startNatsCluster()
     const nc = await connect({ servers: cluster.urls })
     const jsm = await managerOf(nc)
@@ -131,7 +131,7 @@ suite('three servers', () => {
   })
 })
 
-suite('who is let in', () => {
+suite('authentication', () => {
   const { seed, config: nkeyConfig } = nkeyUser()
   const operator = operatorUser()
   const enter: Readonly<Record<string, [config: string, options: NodeConnectionOptions]>> = {
@@ -161,7 +161,7 @@ suite('who is let in', () => {
     await assert.rejects(bob.streams.info('S'), { name: 'StreamNotFoundError', code: 10059 })
   })
 
-  test('by TLS, only one whom the authority knows', async t => {
+  test('TLS admits only a client with a certificate from the CA', async t => {
     const directory = await mkdtemp(join(tmpdir(), 'perdure-tls-'))
     t.after(() => rm(directory, { recursive: true, maxRetries: 20 }))
     const { ca, server: own, client } = await certificatesIn(directory)
