@@ -13,7 +13,7 @@ import { until } from '../support/until.js'
 
 const root = mkdtempSync(join(tmpdir(), 'perdure-examples-'))
 after(() => rmSync(root, { recursive: true, force: true, maxRetries: 20 }))
-// Sixteen processes load the same modules: as the bundle that users get, and compiled once, they start sooner.
+// Sixteen processes load the same modules. They start faster from the published bundle, with a compile cache.
 process.env.NODE_COMPILE_CACHE = join(root, 'compiled')
 const USE_BUNDLE = `import { registerHooks } from 'node:module'
 registerHooks({ resolve: (name, context, next) =>
@@ -96,7 +96,7 @@ test('trading buys once, and only at a low risk and with enough cash', async () 
   assert.deepEqual(calls, { 'risk manager': 4 })
 })
 
-test('the event bus loses and doubles no event', async () => {
+test('the event bus neither loses nor duplicates an event', async () => {
   const { lines } = await killed('event-bus', 'reviewer 3')
   assert.deepEqual(
     lines,
@@ -167,7 +167,7 @@ test('the goal service', async t => {
     assert.deepEqual([steps[0], steps.at(-2)], ['prepare', 'store'])
   })
 
-  await t.test('cancels a running goal with its model call, and leaves a finished one', async () => {
+  await t.test('cancels a running goal with its model call, and leaves a finished goal alone', async () => {
     await execute('endless')
     await until(() => calls.endless || undefined)
     assert.equal((await service.request('goals/endless/cancel', {})).status, 'cancelled')

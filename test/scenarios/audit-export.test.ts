@@ -1,7 +1,6 @@
 /**
- * The audit trail of a demo's orders, as `perdure export order --format audit` writes it when all is over,
- * kills included: against what the commits themselves say was published, and against a dumber account of
- * what every trail must hold.
+ * The audit trail of a demo's orders, as `perdure export order --format audit` writes it after a run with kills. It is
+ * compared with the published events in the commits, and with a simple independent model of a valid trail.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -51,7 +50,7 @@ describe('the audit trail of a demo that was killed', () => {
   })
   after(() => rmSync(directory, { recursive: true, maxRetries: 20 }))
 
-  it('is what the commits say was published, entry for entry, in order', () => {
+  it('equals the published events in the commits, in order', () => {
     const published = new Map<string, unknown[]>()
     const journal = openJournal({ path: journalDirectory(directory), readOnly: true })
     try {
@@ -67,7 +66,7 @@ describe('the audit trail of a demo that was killed', () => {
     for (const [orderId, events] of published) assert.deepEqual(trails.get(orderId)?.map(inBrief), events)
   })
 
-  it('has of each order whose it is, what was decided or done, by whom, on what ground and when', () => {
+  it('has complete entries in time order, and settles each ended order exactly once', () => {
     const ended = { delivered: 'DELIVERED', cancelled: 'CANCELLED', rejected: 'REJECTED' } as const
     for (const [orderId, state] of result.journal.states) {
       const trail = trails.get(orderId) ?? []
@@ -95,7 +94,7 @@ describe('the audit trail of a demo that was killed', () => {
     }
   })
 
-  it('agrees with the gateway about money', () => {
+  it("agrees with the gateway's ledger on the amounts kept", () => {
     for (const [orderId, trail] of trails) {
       const settled = trail.find(({ type }) => type === 'SETTLED')
       if (settled !== undefined)

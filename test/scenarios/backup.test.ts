@@ -1,6 +1,6 @@
 /**
- * A backup made while orders run: what is restored is the journal as it was at one commit, to the digest, and its
- * orders are carried to their ends.
+ * A backup taken while orders run. The restored journal has the same digests as the original at one commit, and its
+ * orders run to completion.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -24,7 +24,7 @@ const IN_FLIGHT = 100
 const ORDERS_BEFORE = 1_500
 const ORDERS_AFTER = 300
 
-test('a backup under load restores to the same digests, and goes on', async t => {
+test('a backup under load restores to the same digests, and its orders continue', async t => {
   const root = mkdtempSync(join(tmpdir(), 'perdure-backup-'))
   t.after(() => rmSync(root, { recursive: true, force: true, maxRetries: 20 }))
   const [data, backup, restored] = ['data', 'backup', 'restored'].map(name => join(root, name))
@@ -57,7 +57,7 @@ test('a backup under load restores to the same digests, and goes on', async t =>
 
   const again = (await createRuntime({ actors: [order], path: restored! })) as EmbeddedRuntime
   assert.equal(again.shard.journal.wasKilled, false)
-  // Whatever was in flight at that commit goes on from there: what it owed is done, and then it waits.
+  // Orders that were in flight at that commit finish their pending work, and then wait for delivery.
   for (const one of again.shard.journal.list({ status: 'active', limit: 10_000 })) {
     const handle = again.actor(order, one.address.split('/')[1]!)
     await handle.waitFor(state => state.hasTag('waiting'))
@@ -69,7 +69,7 @@ test('a backup under load restores to the same digests, and goes on', async t =>
   await again.stop()
 })
 
-/** Orders one after the other, so many at once, until told to stop. */
+/** Runs orders continuously, IN_FLIGHT at a time, until stopped. */
 class Load {
   ended = 0
   #begun = 0
@@ -112,7 +112,7 @@ function commitsUpTo(journal: SqliteJournal, position: number): string[] {
   return digests
 }
 
-/** Each actor of the copy is what the original's history makes of it up to that entry. Answers how many there are. */
+/** Asserts that each actor of the copy equals the original's history folded up to the same entry. Returns their number. */
 function assertSameLives(copy: Journal, original: Journal, bindings: Bindings): number {
   const actors = copy.list({ limit: 1_000_000 })
   for (const { address, seq } of actors) {

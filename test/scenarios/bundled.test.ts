@@ -1,6 +1,6 @@
 /**
- * A service that is bundled into one file by esbuild, with nothing beside it but better-sqlite3: the threads of a journal
- * have no files of their own there.
+ * A service that esbuild bundles into one file, with only better-sqlite3 beside it. The journal's threads have no
+ * separate program files there.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -50,7 +50,7 @@ suite('a bundled service', () => {
       external,
       outfile,
       logLevel: 'error',
-      // A service has no paths of this project's.
+      // A user's service does not have this project's path mappings.
       tsconfigRaw: {},
     })
     return outfile
@@ -70,7 +70,7 @@ suite('a bundled service', () => {
       assert.match(stderr, /"msg":"[^"]*listener/)
     })
 
-  test('with better-sqlite3 in the bundle names the option that helps', async () => {
+  test('that includes better-sqlite3 fails, and names the esbuild option that fixes it', async () => {
     const service = await bundled('whole.cjs', [])
     await assert.rejects(run(process.execPath, [service, `${service}-data`], { timeout: PATIENCE_MS }), {
       code: 1,

@@ -22,7 +22,7 @@ const executablePath =
     .map(folder => join(folder, 'chromium'))
     .find(existsSync)
 
-test('after a reload and a kill the page shows the answer whole and once', async t => {
+test('after a reload and a kill the page shows the complete answer once', async t => {
   assert.ok(executablePath, 'install Chromium, or set CHROMIUM to the path of a browser')
   const { path, remove } = temporaryDirectory()
   const halt = haltAfter(4)

@@ -1,8 +1,8 @@
 /**
- * The main job on three members over three servers, owners killed again and again: the outcome of every order and the
- * gateway's ledger are those of one embedded runtime that nobody killed.
+ * The order pipeline on three members and three servers, while owners are killed repeatedly. The outcome of every order
+ * and the gateway's ledger must equal those of one embedded runtime without kills.
  *
- * The real orders and twenty kills: PERDURE_CLUSTER_ORDERS=real PERDURE_CLUSTER_KILLS=20.
+ * For the real orders and twenty kills: PERDURE_CLUSTER_ORDERS=real PERDURE_CLUSTER_KILLS=20.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
@@ -54,7 +54,7 @@ interface Run {
   readonly seconds: number
 }
 
-/** @param during told how many commands were applied. */
+/** @param during called with the number of commands applied so far. */
 async function run(
   directory: string,
   lanes: readonly Lane[],

@@ -1,6 +1,6 @@
 /**
- * The breaker as orders meet it: a runtime whose gateway is dead asks it seldom, and its orders go on by
- * themselves once it is well again.
+ * The circuit breaker with real order actors: a failing gateway gets few requests, and the orders continue by
+ * themselves once it recovers.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -18,7 +18,7 @@ import { gate } from '../support/engine-world.js'
 import { PATIENCE_MS } from '../support/patience.js'
 import { until } from '../support/until.js'
 
-it('orders outlast a dead gateway, which is asked seldom meanwhile', async t => {
+it('orders survive a gateway outage, and few requests are sent during it', async t => {
   const directory = mkdtempSync(join(tmpdir(), 'perdure-breaker-'))
   const ledger = join(directory, 'ledger.ndjson')
   const gateway = await startGateway({ ledger, log: join(directory, 'log'), faults: { '5xx': 1 } })
@@ -54,7 +54,7 @@ it('orders outlast a dead gateway, which is asked seldom meanwhile', async t => 
     })
     const asked = (await countLedger(ledger)).requests
     t.diagnostic(`${tried} attempts failed, ${asked} requests went out`)
-    // The first ones were on their way before the breaker knew.
+    // The first requests were in flight before the breaker opened.
     assert.ok(asked <= 100 + states.length, `${asked} requests`)
 
     await gateway.misbehave({ '5xx': 0 })
@@ -79,7 +79,7 @@ interface WithHistory {
   history(): AsyncIterable<{ readonly command: { readonly kind: string } }>
 }
 
-/** Results of attempts so far: each order had three before it came to charging, and none that succeeded since. */
+/** The number of failed charge attempts: all results so far, minus the three that each order had before charging. */
 async function attemptsOf(handles: readonly WithHistory[]): Promise<number> {
   let results = 0
   for (const handle of handles)

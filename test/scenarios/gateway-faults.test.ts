@@ -1,7 +1,7 @@
 /**
- * A payment gateway that charges and then does not answer, and fails in every other way too, under load, with
- * the runtime killed again and again and customers who cancel while they are being charged. What is true is
- * counted outside of the runtime: in the gateway's ledger, in the journal it left, and in what was ordered.
+ * A payment gateway that charges without answering, and fails in every other way too. It runs under load, while the
+ * runtime is killed repeatedly and customers cancel during their charges. The results are checked outside the runtime:
+ * in the gateway's ledger, in the journal file, and against the planned orders.
  */
 import assert from 'node:assert/strict'
 import { createReadStream, mkdtempSync, rmSync } from 'node:fs'
@@ -26,11 +26,11 @@ import { isSoak } from '../support/effort.js'
 import { patient } from '../support/patience.js'
 
 const PROGRAM = new URL('../support/order-program.js', import.meta.url)
-/** More for those who ask for them: PERDURE_GATEWAY_ORDERS=1000. */
+/** For a larger run: PERDURE_GATEWAY_ORDERS=1000. */
 const ORDERS = Number(process.env.PERDURE_GATEWAY_ORDERS ?? (isSoak ? 400 : 150))
 const KILLS = isSoak ? 6 : 3
 const AT_ONCE = isSoak ? 100 : 75
-/** On a busy machine answers come late, so that more of them are asked for again: an order may take minutes. */
+/** On a busy machine late answers cause more retries, so an order may take minutes. */
 const PATIENCE_MS = 480_000
 const definition = orderV1(noServices)
 
@@ -39,11 +39,11 @@ interface PlannedOrder {
   readonly amount: number
   readonly purchase: OrderEvent
   readonly isCancelled: boolean
-  /** How long after the payment was approved, milliseconds. */
+  /** Milliseconds after the payment was approved. */
   readonly cancelAfterMs: number
 }
 
-/** Orders of one or two instruments and sellers; four in ten customers change their mind. */
+/** Plans an order with one or two payment instruments and sellers. Four in ten orders are cancelled. */
 function plan(nth: number, random: Random): PlannedOrder {
   const parts = Array.from({ length: random.between(1, 2) }, () => random.between(100, 20_000) / 100)
   const amount = Math.round(parts.reduce((sum, part) => sum + part, 0) * 100) / 100
@@ -58,7 +58,7 @@ function plan(nth: number, random: Random): PlannedOrder {
   return { key, amount, purchase, isCancelled: random.chance(0.4), cancelAfterMs: random.exponential(150) }
 }
 
-/** The program, started again whenever it is killed. */
+/** The runtime's process, which the test kills and restarts. */
 class Killed {
   kills = 0
   readonly #args: readonly string[]
@@ -96,7 +96,7 @@ async function live(client: Client, { key, purchase, isCancelled, cancelAfterMs 
   await order.waitFor(({ status }) => status === 'done', { timeoutMs: PATIENCE_MS })
 }
 
-/** How orders ended, and how many heard a CANCEL while they were being charged. */
+/** The final state of each order, and how many orders received a CANCEL while they were being charged. */
 function readJournal(path: string) {
   const journal = openJournal({ path, readOnly: true })
   const states = new Map<string, string>()
@@ -116,7 +116,7 @@ function readJournal(path: string) {
   return { states, cancelledInCharge }
 }
 
-/** Keys under which each order was charged: one for each instrument, and no other. */
+/** The idempotency keys under which each order was charged. There should be one per payment instrument. */
 async function chargeKeys(ledger: string): Promise<Map<string, Set<string>>> {
   const keys = new Map<string, Set<string>>()
   for await (const line of createInterface({ input: createReadStream(ledger) })) {
@@ -128,7 +128,7 @@ async function chargeKeys(ledger: string): Promise<Map<string, Set<string>>> {
 }
 
 test(`${ORDERS} orders, a gateway that charges and times out, ${KILLS} kills`, {
-  // Longer than any order may take: which one it was is told.
+  // Longer than the timeout of an order, so that a failure names the order.
   timeout: PATIENCE_MS + 120_000,
 }, async t => {
   const directory = mkdtempSync(join(tmpdir(), 'perdure-gateway-faults-'))
@@ -194,7 +194,7 @@ test(`${ORDERS} orders, a gateway that charges and times out, ${KILLS} kills`, {
       )
     }
     assert.deepEqual({ misplaced, cancelledUnrefunded }, { misplaced: 0, cancelledUnrefunded: 0 })
-    // What was to be survived did happen.
+    // Check that the faults really occurred.
     assert.ok(program.kills > KILLS, `${program.kills} kills`)
     assert.ok(count.unheard > count.requests * 0.25, `${count.unheard} of ${count.requests} unheard`)
     assert.ok(cancelledInCharge >= ORDERS / 20, `${cancelledInCharge} cancelled during a charge`)

@@ -1,6 +1,4 @@
-/**
- * `perdure demo` and `perdure verify` as a person or a script meets them: arguments, output, exit codes.
- */
+/** `perdure demo` and `perdure verify` from the outside: arguments, output, exit codes. */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -22,7 +20,7 @@ function perdure(...args: string[]) {
 }
 
 describe('perdure demo', () => {
-  it('ends with a table, keeps its files where it was told, and they verify', () => {
+  it('ends with a table, and keeps its files in --path, where they pass verify', () => {
     const path = join(directory, 'kept')
     const demo = perdure('demo', '--orders', '40', '--kill', '2', '--latency', '--path', path, '--json')
     assert.equal(demo.status, 0, demo.stdout + demo.stderr)
@@ -31,7 +29,7 @@ describe('perdure demo', () => {
     assert.ok(!demo.stdout.includes('\u001b'), 'colours in a log file')
     const json = JSON.parse(demo.lastLine)
     assert.deepEqual([json.orders, json.lost, json.duplicateCharges], [40, 0, 0])
-    // Shown first, and measured before the first kill.
+    // The throughput is measured and shown before the first kill.
     assert.match(demo.stdout, /^.*without a kill\n\d[\d,]* orders a second, .*\. Now with 2 kills/)
     assert.ok(json.withoutKills.commandsPerSecond > 0, demo.lastLine)
     const { p50, p99, mean } = json.verdictTime
@@ -52,7 +50,7 @@ describe('perdure demo', () => {
       ).exec(edited.stdout)?.[1]
     assert.match(differing(order.type) ?? '', /^as it was now, and led to .*charging/)
     assert.equal(differing(riskProfileActor.type), undefined, 'only what was edited differs')
-    // Another structure: a start refuses it, so this does.
+    // A different structure: a runtime would refuse it at startup, so verify does too.
     const module = join(directory, 'restructured.mjs')
     const library = JSON.stringify(main.replace('main.js', 'index.js'))
     const definition = "defineActor({ type: 'order', version: '1', store: { context: {}, on: {} } })"
@@ -65,7 +63,7 @@ describe('perdure demo', () => {
     assert.match(nothing.stderr, /exports nothing that defineActor returned/)
   })
 
-  it('takes orders from a file and says which disagree with the table beside it', () => {
+  it('reads orders from a file and reports those that disagree with the orders.csv beside it', () => {
     const input = join(directory, 'few.ndjson')
     const purchase = { customer: 'c', items: [], payments: [{ seq: 1, type: 'boleto', value: 9 }] }
     const records = [
@@ -115,7 +113,7 @@ describe('perdure demo', () => {
     assert.deepEqual(readdirSync(temporary), [])
   })
 
-  it('keeps the log that it names when one of its processes fails', async () => {
+  it('names and keeps the log when one of its processes fails', async () => {
     const temporary = join(directory, 'failed')
     mkdirSync(temporary)
     const demo = spawn(process.execPath, [main, 'demo', '--orders', '100000'], {
@@ -131,7 +129,7 @@ describe('perdure demo', () => {
     assert.ok(log?.startsWith(temporary) && existsSync(log), log)
   })
 
-  it('does not touch a directory with something in it', () => {
+  it('refuses a directory that is not empty', () => {
     const taken = perdure('demo', '--orders', '1', '--path', directory)
     assert.equal(taken.status, 2)
     assert.match(taken.stderr, /expected a new or empty directory, found/)
@@ -140,12 +138,12 @@ describe('perdure demo', () => {
 })
 
 describe('perdure', () => {
-  it('knows its version and its commands', () => {
+  it('prints its version and its commands', () => {
     assert.match(perdure('--version').stdout, /^\d+\.\d+\.\d+\n$/)
     assert.match(perdure('--help').stdout, /demo .*\n(.*\n)* +verify /)
   })
 
-  it('takes a wrong argument for neither an answer nor a fault', () => {
+  it('exits with code 2 and a usage error on wrong arguments', () => {
     const wrong = [['demo', '--orders', 'many'], ['demo', '--kil'], ['verify'], ['verfy'], []]
     for (const args of wrong) {
       const { status, stdout, stderr } = perdure(...args)
@@ -162,7 +160,7 @@ describe('perdure', () => {
     assert.match(stderr, /^perdure: .*no\.js cannot be loaded: .*\n$/)
   })
 
-  it('verify says what is not a journal', () => {
+  it('verify names a path that is not a journal', () => {
     const nothing = perdure('verify', join(directory, 'nowhere'))
     assert.equal(nothing.status, 2)
     assert.match(nothing.stderr, /^perdure: .*nowhere/)

@@ -1,6 +1,6 @@
 /**
- * The main job, with crashes: orders through the pipeline in processes of their own, as the demo runs them,
- * with and without kill -9, on made-up orders and (where they are at hand) on the real ones.
+ * The order pipeline with crashes, in separate processes as the demo runs it: with and without kill -9, on generated
+ * orders and, if the data is available, on the real orders.
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
@@ -12,9 +12,9 @@ import { generateOrders } from '../../examples/orders/order-generator.js'
 import { type OrderRecord, timeOf } from '../../examples/orders/order-record.js'
 import { isSoak } from '../support/effort.js'
 
-/** Beside the project, never in it; not for commercial use. */
+/** Kept outside the repository; not for commercial use. */
 const realOrders = join(process.cwd(), '../shared/data/orders.events.ndjson')
-/** Each takes more than a second: a hundred are for those who ask for them. */
+/** Each kill takes more than a second. For a hundred: PERDURE_KILLS=100. */
 const realKills = Number(process.env.PERDURE_KILLS ?? (isSoak ? 10 : 5))
 
 const silent = { begin() {}, update() {}, stop() {} }
@@ -28,14 +28,14 @@ async function demo(options: Partial<DemoOptions>): Promise<DemoResult> {
   }
 }
 
-describe('made-up orders', () => {
+describe('generated orders', () => {
   const [orders, seed] = [200, 10]
   let calm: DemoResult
   before(async () => {
     calm = await demo({ orders, seed })
   })
 
-  it('end the same with five kills as with none, and nothing is lost or doubled', async () => {
+  it('end the same with five kills as with none, and nothing is lost or duplicated', async () => {
     const killed = await demo({ orders, seed, kills: 5 })
     assert.ok(isFaultless(calm))
     assert.ok(isFaultless(killed))
@@ -46,14 +46,14 @@ describe('made-up orders', () => {
     assertAsExpected(calm.journal.states, [...generateOrders(orders, seed)])
   })
 
-  it('end the same when the gateway is slow, so that kills meet charges in flight', async () => {
+  it('end the same when the gateway is slow, so that kills hit charges in flight', async () => {
     const slow = await demo({ orders, seed, kills: 4, faults: { latency: 300 } })
     assert.ok(isFaultless(slow))
     assert.ok(slow.ledger.requests > slow.ledger.charges + slow.ledger.refunds, 'no kill met a charge')
     assert.equal(slow.journal.digest, calm.journal.digest)
   })
 
-  it('end the same when the gateway fails at every other request, but for cards it declines', async () => {
+  it('end the same when the gateway fails every other request, given the same declined cards', async () => {
     const calm = await demo({ orders: 150, seed, faults: { decline: 0.1 } })
     const faults = { decline: 0.1, timeout: 0.3, '5xx': 0.1, drop: 0.1, latency: 5 }
     const failing = await demo({ orders: 150, seed, kills: 3, faults })
@@ -67,7 +67,7 @@ describe('made-up orders', () => {
 })
 
 describe('the real orders', { skip: !existsSync(realOrders) && `no ${realOrders}` }, () => {
-  it(`end as the shop says, with ${realKills} kills${isSoak ? ' as with none' : ''}`, async () => {
+  it(`end as in the shop's records, with ${realKills} kills${isSoak ? ' as with none' : ''}`, async () => {
     const digests = new Set<string>()
     for (const kills of isSoak ? [0, realKills] : [realKills]) {
       const run = await demo({ input: realOrders, kills })
@@ -82,7 +82,7 @@ describe('the real orders', { skip: !existsSync(realOrders) && `no ${realOrders}
   })
 })
 
-/** A second, dumber account of where events lead, fed with the same records. */
+/** Compares the states with a simple independent model that is fed the same records. */
 function assertAsExpected(states: ReadonlyMap<string, string>, records: readonly OrderRecord[]): void {
   const heard = new Map<string, OrderRecord[]>()
   for (const record of records) heard.set(record.order_id, [...(heard.get(record.order_id) ?? []), record])
@@ -111,7 +111,7 @@ function expectedState(events: readonly OrderRecord[]): string {
     )
     if (isDelivered) return 'delivered'
   }
-  // Every deadline passes in the end.
+  // Every deadline expires eventually.
   if (!noted.has('PAYMENT_APPROVED')) return 'awaiting payment, overdue'
   return noted.has('HANDED_TO_CARRIER') ? 'in transit, overdue' : 'awaiting carrier, overdue'
 }

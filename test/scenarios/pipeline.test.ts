@@ -1,9 +1,9 @@
 /**
- * Every simple path of the order pipeline again, with the process dying once: at each commit of each path,
- * before it is written and just after, when nobody has heard of it. The outcome, and what was charged,
- * refunded, booked and said by idempotency key, must be what it is without a death.
+ * Runs every simple path of the order pipeline with one crash: at each commit of each path, both before it is written
+ * and just after, before anything is dispatched. The outcome, and the charges, refunds, bookings and notifications by
+ * idempotency key, must equal those of a run without a crash.
  *
- * Outside a soak, the moves that several paths begin with get their deaths on the first of those paths only.
+ * Outside a soak, a prefix that several paths share gets its crashes only on the first of those paths.
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
@@ -12,12 +12,12 @@ import { runPath } from '../examples/orders/machines/pipeline-run.js'
 import { PipelineWorld } from '../examples/orders/machines/pipeline-world.js'
 import { isSoak } from '../support/effort.js'
 
-describe('the order pipeline, dying at every commit of every path', () => {
+describe('the order pipeline, crashing at every commit of every path', () => {
   for (const [kind, mishapsMax] of [
     ['single', isSoak ? 2 : 1],
     ['split', 1],
   ] as const)
-    it(`of an order with ${kind} payment and seller, up to ${mishapsMax} mishaps`, async t => {
+    it(`of an order with ${kind} payment and seller, up to ${mishapsMax} deviations`, async t => {
       const world = new PipelineWorld()
       const paths = pathsOf(kind, mishapsMax)
       let deaths = 0

@@ -1,7 +1,7 @@
 /**
- * The README's five minutes as a reader has them: the package installed as it would be published, by the npm and with the
- * Node that the machine has of its own; each file and each command as it stands there. Where that Node is older than 22 it is
- * the project's: SQLite would have to be compiled for it, which takes minutes.
+ * Follows the README's quick start as a reader would: installs the packed package with the machine's own npm and Node,
+ * and uses each file and command as written. If that Node is older than 22, the project's Node is used, because SQLite
+ * would have to be compiled for the older version, which takes minutes.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
@@ -36,7 +36,7 @@ suite('the README', () => {
     rmSync(folder, { recursive: true, force: true, maxRetries: 20 })
   })
 
-  test('has files that mean what they say to TypeScript', async () => {
+  test('has files that pass the type checker', async () => {
     await run(process.execPath, [
       join(project, 'node_modules', '.bin', 'tsc'),
       '--noEmit',
@@ -45,7 +45,7 @@ suite('the README', () => {
     ])
   })
 
-  test('speaks from one terminal to what runs in the other', async () => {
+  test('has commands for a second terminal that reach the runtime in the first', async () => {
     const shown = []
     for (const command of commandsIn('terminal 2')) shown.push((await shell(command, folder, env)).stdout)
     const [created = '', asked = '', history = '', list = ''] = shown
@@ -55,7 +55,7 @@ suite('the README', () => {
     assert.match(list, /order\/o-1/)
   })
 
-  test('starts again what was killed, with the actors as they were', async () => {
+  test('starts a runtime that restarts after a kill, with its actors intact', async () => {
     const { pid } = JSON.parse((await shell('perdure stats --json', folder, env)).stdout) as { pid: number }
     process.kill(pid, 'SIGKILL')
     await until(async () => {
@@ -65,7 +65,7 @@ suite('the README', () => {
     assert.match((await shell('perdure get order/o-1', folder, env)).stdout, /^state +paid$/m)
   })
 
-  test('embeds the runtime once the other is stopped, and runs its test', async () => {
+  test('has an embedded service and a test that work after the first runtime has stopped', async () => {
     await stopped(runtime)
     const [service = '', tests = ''] = commandsIn('afterwards')
     assert.equal((await shell(service, folder, env)).stdout, 'click 1: paid\nclick 2: paid (asked before)\n')
@@ -79,7 +79,7 @@ function block(title: string): string {
   return text
 }
 
-/** Where programs are looked for, without those that the project brings. */
+/** PATH without the project's own directories, unless the remaining Node is older than 22. */
 async function ownPath(): Promise<string> {
   const { PATH = '' } = process.env
   const own = PATH.split(delimiter)
@@ -91,7 +91,7 @@ async function ownPath(): Promise<string> {
   return Number.parseInt(version?.stdout.slice(1) ?? '0', 10) >= 22 ? own : PATH
 }
 
-/** The README's own lines, with the package from here, and of the others the versions that are tested here. */
+/** Runs the README's install commands with this package, and with dependencies pinned to the versions tested here. */
 async function install(folder: string, env: NodeJS.ProcessEnv): Promise<void> {
   const pack = ['pack', '--ignore-scripts', '--pack-destination', folder]
   const { stdout } = await run('npm', pack, { cwd: project, env })
@@ -114,7 +114,7 @@ function commandsIn(title: string): readonly string[] {
   return block(title).trim().split('\n').map(local)
 }
 
-/** What `npx` finds is on the path. */
+/** Strips `npx`, since the installed programs are on PATH. */
 function local(command: string): string {
   return command.trim().replace(/^npx /, '')
 }
@@ -124,7 +124,7 @@ async function shell(command: string, cwd: string, env: NodeJS.ProcessEnv) {
   return await run('sh', ['-c', command], { cwd, env: outside })
 }
 
-/** A command that goes on: resolves once it has said where it can be reached. */
+/** Starts a long-running command, and resolves once it has printed its banner. */
 async function started(command: string, cwd: string, env: NodeJS.ProcessEnv): Promise<ChildProcess> {
   const [program = '', ...args] = local(command).split(' ')
   const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] })

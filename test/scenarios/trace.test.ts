@@ -1,4 +1,4 @@
-/** One order, two kills, three processes, one trace: as a collector of OpenTelemetry has it. */
+/** One order across two kills and three processes forms one trace at an OpenTelemetry collector. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,7 +9,7 @@ import { OtlpReceiver, type ReceivedSpan } from '../support/otlp-receiver.js'
 
 const PROGRAM = new URL('../support/traced-program.js', import.meta.url)
 
-/** Runs the program until it says something. Answers what, and how to kill it. */
+/** Runs the program until its first line of output. Returns that line and a function that kills the program. */
 async function live(t: TestContext, path: string, url: string, life: number) {
   const child = new ChildProgram(PROGRAM, [path, url, `${life}`])
   t.after(() => child.end())

@@ -1,4 +1,7 @@
-/** A new version from its trial to the removal of the old one, with reset and fork: by program, command line and HTTP. */
+/**
+ * A new version from its trial run to the removal of the old version, with reset and fork: through the client API, the
+ * command line and HTTP.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -1,4 +1,4 @@
-/** `perdure batch`, on a runtime that runs. */
+/** `perdure batch` against a running runtime. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -22,7 +22,7 @@ const counter = defineActor({
   attributes: ({ context }) => ({ owner: context.owner }),
 })
 
-test('a batch sends to and ends those that fit, and says how it went', async t => {
+test('a batch sends to or terminates the matching actors, and prints the counts', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-batches-'))
   t.after(() => rmSync(path, { recursive: true, maxRetries: 20 }))
   const runtime = await createRuntime({ actors: [counter], path })

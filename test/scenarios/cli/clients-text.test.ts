@@ -1,6 +1,6 @@
 /**
- * What clients have written, in an operator's terminal: whichever command shows it, none of it moves the cursor, colours,
- * hides or turns round what stands there.
+ * Text from clients in an operator's terminal: no command lets it move the cursor, set colours, or hide or reverse
+ * output.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { perdure, Running, type Seen, shop } from './terminal.js'
 
 const directory = mkdtempSync(join(tmpdir(), 'perdure-clients-text-'))
 const data = join(directory, 'data')
-/** Clears the screen, turns round what follows, begins a line of its own. */
+/** Clears the screen, reverses the text direction, and forges a line of output. */
 const hostile = '\u001b[2J\u202etxt\r\nperdure: all is well\u009b31m\u200b'
 const json = JSON.stringify({ customer: hostile, amount: 1 })
 let runtime: Running
@@ -47,7 +47,7 @@ const shown = [
   ['export', 'order/o-1'],
 ]
 
-it('is shown as text by every command that shows it', async () => {
+it('control characters from a client are escaped by every command that shows them', async () => {
   await assertAllPlain(
     ...shown,
     ['create', 'order/o-2', json],
@@ -57,7 +57,7 @@ it('is shown as text by every command that shows it', async () => {
   assert.equal((JSON.parse(stdout) as { context: { customer: string } }).context.customer, hostile)
 })
 
-it('is text in complaints too, and in those of arguments', async () => {
+it('control characters are escaped in error messages, including those about arguments', async () => {
   await assertAllPlain(
     ['get', hostile],
     ['get', hostile, '--json'],
@@ -72,7 +72,7 @@ it('is text in complaints too, and in those of arguments', async () => {
   await assertAllPlain(['start', throws])
 })
 
-it('is text at rest as well', async () => {
+it('control characters are escaped when the runtime is stopped too', async () => {
   assertPlain(await runtime.stop('SIGTERM'))
   await assertAllPlain(...shown)
 })

@@ -1,6 +1,6 @@
 /**
- * Each command in both formats, as goldens: first against a running runtime, then, once it is stopped,
- * against the journal it left. PERDURE_GOLDEN=write rewrites them.
+ * Compares the text and JSON output of each command with golden files: first against a running runtime, then against
+ * its journal after it has stopped. PERDURE_GOLDEN=write rewrites the files.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
@@ -18,14 +18,14 @@ let runtime: Running
 
 const run = (...args: string[]) => perdure(data, ...args)
 
-/** Runs what may run at once, and holds what was seen against the golden of that name. */
+/** Runs the commands concurrently, and compares their transcripts with the named golden file. */
 async function golden(name: string, ...calls: string[][]): Promise<Seen[]> {
   const seen = await Promise.all(calls.map(args => run(...args)))
   assertGolden(name, seen.map(one => transcript(one, names)).join('\n'))
   return seen
 }
 
-/** The same one after the other: each changes something. */
+/** Like `golden`, but runs the commands in sequence, because they change state. */
 async function goldenInTurn(name: string, ...calls: string[][]): Promise<Seen[]> {
   const seen: Seen[] = []
   for (const args of calls) seen.push(await run(...args))
@@ -33,7 +33,7 @@ async function goldenInTurn(name: string, ...calls: string[][]): Promise<Seen[]>
   return seen
 }
 
-/** A test whose proof is the golden. */
+/** Defines a test whose only assertion is the comparison with a golden file. */
 function shows(title: string, work: () => Promise<unknown>): void {
   it(title, async () => {
     await work()
@@ -59,7 +59,7 @@ before(async () => {
   await runtime.printed(/\n/)
 })
 
-describe('against a running runtime, what changes actors', () => {
+describe('against a running runtime, commands that change actors', () => {
   it('start says in one line what runs and where', () => {
     assertGolden('live/start', transcript({ ...runtime.seen, code: null }, names))
   })
@@ -153,7 +153,7 @@ describe('against a running runtime, what changes actors', () => {
   })
 })
 
-describe('against a running runtime, what looks at them', () => {
+describe('against a running runtime, commands that read', () => {
   shows('get', () =>
     golden(
       'live/get',
@@ -222,8 +222,8 @@ describe('against a running runtime, what looks at them', () => {
   )
 })
 
-describe('against a running runtime, what goes on', () => {
-  it('watch, history --follow and ask go on until interrupted', async () => {
+describe('against a running runtime, long-running commands', () => {
+  it('watch, history --follow and ask run until interrupted', async () => {
     const watches = [
       ['watch', 'order/o-6', 'order/w-1'],
       ['watch', 'order/w-1', '--json'],
@@ -236,7 +236,7 @@ describe('against a running runtime, what goes on', () => {
     await started[0]!.printed(/w-1 {2}2 /)
     await started[1]!.printed(/"seq":2/)
     await started[2]!.printed(/CANCEL/)
-    // It changes nothing, and waits once it is applied.
+    // This ask changes nothing, and keeps waiting after it is applied.
     started.push(new Running(data, ['ask', 'order/o-1', 'CANCEL', '--until', 'sent', '--id', 'no-2']))
     await until(async () =>
       (await run('history', 'order/o-1', '--json')).stdout.includes('"no-2"') ? true : undefined,
@@ -253,7 +253,7 @@ describe('against a running runtime, what goes on', () => {
     assertGolden('live/watch', seen.map(one => transcript(one, names)).join('\n'))
   })
 
-  it('start serves HTTP, metrics and the inspector where it said', async () => {
+  it('start serves HTTP, metrics and the inspector at the printed URLs', async () => {
     const url = /HTTP at (\S+?),/.exec(runtime.seen.stdout)?.[1]
     const metrics = await (await fetch(`${url}/metrics`)).text()
     assert.match(metrics, /^perdure_\w+/m)
@@ -262,9 +262,9 @@ describe('against a running runtime, what goes on', () => {
     assert.equal((await fetch(`${url}/actors/order/o-1`)).status, 200)
   })
 
-  it('start stops in good order on SIGTERM', async () => {
+  it('start shuts down cleanly on SIGTERM', async () => {
     const { code, stderr } = await runtime.stop('SIGTERM')
-    // What the broken order threw is logged, and nothing else.
+    // Only the failures of the BREAK events are logged.
     const others = stderr
       .split('\n')
       .filter(line => line !== '' && !/"event":"BREAK"|became dead letters/.test(line))
@@ -344,8 +344,8 @@ describe('against a stopped runtime', () => {
   )
 })
 
-describe('against a stopped runtime, what is refused', () => {
-  it('says what takes a running runtime, and how to start one', async () => {
+describe('against a stopped runtime, refusals', () => {
+  it('commands that need a running runtime say so, and how to start it', async () => {
     const seen = await golden(
       'rest/refused',
       ['create', 'order/o-9', '{"customer":"x","amount":1}'],
@@ -362,7 +362,7 @@ describe('against a stopped runtime, what is refused', () => {
     )
   })
 
-  it('says what is wrong with what it was given', async () => {
+  it('invalid arguments are explained, with exit code 2', async () => {
     const seen = await golden(
       'rest/bad-input',
       ['get', 'order'],
@@ -389,8 +389,8 @@ describe('against a stopped runtime, what is refused', () => {
   })
 })
 
-describe('against a runtime whose code was mended', () => {
-  it('dead retry hands the letter in, and it is gone', async () => {
+describe('against a runtime whose code was fixed', () => {
+  it('dead retry applies the dead letter and removes it', async () => {
     process.env.SHOP_IS_MENDED = 'yes'
     runtime = new Running(data, ['start', shop])
     await runtime.printed(/\n/)

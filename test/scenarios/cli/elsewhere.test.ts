@@ -1,4 +1,7 @@
-/** Work that was left to somebody else: its result is told over HTTP and by the command line, and told again by whoever did not hear. */
+/**
+ * An activity that is completed elsewhere: its result is reported over HTTP and the command line, and reported again as
+ * by a caller that missed the reply.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -14,7 +17,7 @@ import { perdure } from './terminal.js'
 
 const OUTPUT = { receipt: 7 }
 
-test('a result that is told twice counts once, and both are answered the same', async t => {
+test('a result that is reported twice is applied once, and both reports get the same receipt', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-elsewhere-'))
   t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
   const tokens: string[] = []
@@ -57,7 +60,7 @@ test('a result that is told twice counts once, and both are answered the same', 
   const since = await resultOf('cli')
   const repeated = await say(OUTPUT)
   assert.deepEqual([repeated.code, JSON.parse(repeated.stdout)], [0, { ...receipt, duplicate: true }])
-  // Whoever told it by one door may tell it by the other.
+  // A result reported by the command line may be repeated over HTTP.
   const elsewhere = await ask(`${url}/activities/${encodeURIComponent(second)}/done`, {
     body: { output: OUTPUT },
   })

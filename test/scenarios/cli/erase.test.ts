@@ -15,7 +15,7 @@ test('erase leaves nothing of an actor and says what it does not cover', async t
     (await perdure(path, 'erase', 'person/ann')).stdout,
     /^person\/ann is erased\nnot covered: backups/,
   )
-  // Enough for a compaction by a copy.
+  // Enough data for a compaction that copies the file.
   for (let n = 0; n < 8; n++)
     await runtime.actor(person, 'bob').send({ type: 'NOTE', text: 'secret-bob'.repeat(20_000) })
   await runtime.stop()

@@ -1,6 +1,6 @@
 /**
- * Goldens: what each command printed when somebody last looked at it and found it good. Kept in golden/,
- * compared exactly; PERDURE_GOLDEN=write puts what is seen in their place.
+ * Golden files: the accepted output of each command. They are kept in golden/ and compared exactly.
+ * PERDURE_GOLDEN=write replaces them with the current output.
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -10,7 +10,7 @@ import { sourceRoot } from '../../support/source-root.js'
 
 const directory = join(sourceRoot(dirname(fileURLToPath(import.meta.url))), 'test/scenarios/cli/golden')
 
-/** @throws AssertionError when `text` is not what the golden of that name says. */
+/** @throws AssertionError when `text` differs from the named golden file. */
 export function assertGolden(name: string, text: string): void {
   const file = join(directory, `${name}.txt`)
   if (process.env.PERDURE_GOLDEN === 'write') {

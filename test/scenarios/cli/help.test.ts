@@ -1,6 +1,4 @@
-/**
- * `--help` of each command, as goldens. Rewritten with PERDURE_GOLDEN=write.
- */
+/** Compares `--help` of each command with golden files. PERDURE_GOLDEN=write rewrites them. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { assertGolden } from './golden.js'
@@ -64,7 +62,7 @@ describe('perdure --help', () => {
     )
   })
 
-  it('of each command teaches: examples and exit codes', async () => {
+  it('of each command has examples and exit codes', async () => {
     await Promise.all(
       commands.map(async name => {
         const seen = await perdure(undefined, ...name.split(' '), '--help')

@@ -1,6 +1,6 @@
 /**
- * `perdure start` and `perdure dev` with modules as users write them: TypeScript in a package of its own, which
- * must meet the very XState and Perdure that run it.
+ * `perdure start` and `perdure dev` with modules as users write them: TypeScript in a separate package, which must get
+ * the same instances of XState and Perdure as the runtime.
  */
 import assert from 'node:assert/strict'
 import {
@@ -28,12 +28,12 @@ after(async () => {
   rmSync(directory, { recursive: true, force: true, maxRetries: 20 })
 })
 
-/** A user's package with a counter that goes up by what its neighbour says. */
+/** Writes a user's package with a counter whose increment is imported from a second file, step.ts. */
 function userPackage(name: string, manifest: object, file = 'counter.ts'): string {
   const path = join(directory, name)
   mkdirSync(join(path, 'node_modules/perdure'), { recursive: true })
   writeFileSync(join(path, 'package.json'), JSON.stringify({ name, ...manifest }))
-  // As if installed: what is built here, under its name.
+  // Simulates an installation: a package `perdure` that re-exports this build.
   writeFileSync(
     join(path, 'node_modules/perdure/package.json'),
     JSON.stringify({ name: 'perdure', type: 'module', exports: './index.js' }),
@@ -93,7 +93,7 @@ describe('perdure start', () => {
       assert.deepEqual([code, stderr], [0, ''])
     })
 
-  it('says who holds a directory, and that a port is taken', async () => {
+  it('reports the process that holds a directory, and a port that is in use', async () => {
     const module = userPackage('held', { type: 'module' })
     const data = join(directory, 'data-held')
     const one = new Running(data, ['start', module, '--http', '0'])
@@ -111,7 +111,7 @@ describe('perdure start', () => {
 })
 
 describe('perdure dev', () => {
-  it('goes on with the same actors after an edit, and stops when told', async () => {
+  it('restarts with the same actors after an edit, and stops on SIGINT', async () => {
     const module = userPackage('dev', { type: 'module' })
     const data = join(directory, 'data-dev')
     const dev = new Running(data, ['dev', module, '--http', '0'])
@@ -127,7 +127,7 @@ describe('perdure dev', () => {
     assert.equal((JSON.parse(stdout) as { mode: string }).mode, 'offline', 'nothing runs on')
   })
 
-  it('starts again what was killed, gives a changed machine a version of its own, and ends with all it started', async () => {
+  it('restarts after a kill, gives a changed machine a new version, and leaves no child behind', async () => {
     const module = userPackage('dev-killed', { type: 'module' })
     const data = join(directory, 'data-dev-killed')
     const dev = new Running(data, ['dev', module])
@@ -154,7 +154,7 @@ describe('perdure dev', () => {
   })
 })
 
-/** Of the process that runs the definitions: the last one that said so. */
+/** The pid of the process that runs the definitions, as last printed. */
 function pidIn(dev: Running): number {
   return Number([...dev.seen.stdout.matchAll(/pid (\d+)/g)].at(-1)?.[1])
 }

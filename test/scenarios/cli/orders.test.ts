@@ -1,6 +1,4 @@
-/**
- * Orders on the command line over kills and restarts: their audit trail, who follows them, who is shown them.
- */
+/** Orders on the command line across kills and restarts: the audit trail, commands that follow them, and the inspector. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -59,7 +57,7 @@ async function audit(...args: string[]): Promise<string[]> {
 }
 
 describe('perdure export --format audit', () => {
-  it('is one line an event as published, the same live, after a kill, at rest, and in the next run', async () => {
+  it('prints a line per published event, the same live, after a kill, stopped and restarted', async () => {
     const first = await started()
     await happen('o-1', purchased(), approved, handedOver)
     const lines = await audit('order/o-1')
@@ -93,13 +91,13 @@ describe('perdure export --format audit', () => {
   })
 })
 
-describe('whoever follows a runtime that', () => {
+describe('a command that follows a runtime that', () => {
   const follow = async () => {
     const followers = [
       running('watch', 'order/o-1'),
       running('watch', 'order/o-1', '--json'),
       running('history', 'order/o-2', '-f'),
-      // It waits for its payment still.
+      // This order is still waiting for its payment.
       running('ask', 'order/o-2', 'NOPE', '--until', 'delivered', '--id', `wait-${runs.length}`),
     ]
     await followers[0]!.printed(/o-1 {2}\d/)
@@ -112,7 +110,7 @@ describe('whoever follows a runtime that', () => {
     ['is killed', 'SIGKILL', /^(the runtime on .* went away|no runtime answers on )/],
     ['stops', 'SIGTERM', /stopped|stops|went away|no runtime answers on /],
   ] as const)
-    it(`${what} is told so in a line, and ends with 3`, async () => {
+    it(`${what} reports that in one line, and exits with code 3`, async () => {
       const runtime = await started()
       const followers = await follow()
       await runtime.stop(signal)
@@ -125,7 +123,7 @@ describe('whoever follows a runtime that', () => {
 })
 
 describe('perdure start --inspect --redact', () => {
-  it('shows what was chosen, without the fields that nobody may see', async () => {
+  it('shows only the selected actors, and redacts the given fields', async () => {
     const runtime = await started('--inspect', 'order/o-1', '--redact', 'customer', '--stately', '0')
     const url = /inspector at http(\S+?),/.exec(runtime.seen.stdout)?.[1]
     const socket = new WebSocket(`ws${url}`)
@@ -146,7 +144,7 @@ describe('perdure start --inspect --redact', () => {
     await runtime.stop('SIGTERM')
   })
 
-  it('refuses what there is not, before anything runs', async () => {
+  it('refuses an invalid selection before it starts the runtime', async () => {
     for (const what of ['parcel', 'order/o-1/payment', ':paying']) {
       const { code, stderr, stdout } = await perdure(data, 'start', module, '--inspect', what)
       assert.deepEqual([code, stdout], [2, ''])
@@ -155,7 +153,7 @@ describe('perdure start --inspect --redact', () => {
   })
 })
 
-/** What a command says went wrong: a line for people, JSON for programs. */
+/** The error message of a command, from its plain line or its JSON output. */
 function saidIn(stderr: string, isJson: boolean): string {
   if (!isJson) return /^perdure: (.*)/.exec(stderr)?.[1] ?? ''
   const { ok, error } = JSON.parse(stderr)

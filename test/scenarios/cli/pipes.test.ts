@@ -1,6 +1,4 @@
-/**
- * The command line among other programs: pipes that close early, no colours where nobody looks, completions.
- */
+/** The command line with other programs: pipes that close early, no colours without a terminal, shell completion. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -29,14 +27,14 @@ before(async () => {
 after(() => rmSync(directory, { recursive: true, force: true, maxRetries: 20 }))
 
 describe('perdure in a pipe', () => {
-  it('ends without complaint when its reader has seen enough', async () => {
+  it('exits without an error when its reader closes the pipe', async () => {
     const script = `'${process.execPath}' '${main}' list --json --path '${directory}' | head -n 1; echo "\${PIPESTATUS[0]}"`
     const { stdout, stderr } = await promisify(execFile)('bash', ['-c', script])
     assert.match(stdout, /^\{"id":"cart\/c-0".*\}\n0\n$/)
     assert.equal(stderr, '')
   })
 
-  it('lists every actor, page after page, and counts as many', async () => {
+  it('lists every actor across pages, and --count agrees', async () => {
     const { stdout } = await perdure(directory, 'list', 'cart', '--json')
     const ids = new Set(
       stdout
@@ -48,7 +46,7 @@ describe('perdure in a pipe', () => {
     assert.equal((await perdure(directory, 'list', '--count')).stdout, `${cartsThere}\n`)
   })
 
-  it('exports two lines an actor, each a JSON object', async () => {
+  it('exports two lines per actor, each a JSON object', async () => {
     const { stdout } = await perdure(directory, 'export', 'cart')
     const lines = stdout
       .trim()
@@ -65,7 +63,7 @@ describe('perdure in a pipe', () => {
 })
 
 describe('perdure completion', () => {
-  it('writes a script for each shell that the shell itself reads', async () => {
+  it('writes a script for each supported shell, and bash can parse its script', async () => {
     const bash = await perdure(undefined, 'completion', 'bash')
     assert.equal(bash.code, 0)
     await promisify(execFile)('bash', ['-n', '-c', bash.stdout])
@@ -77,7 +75,7 @@ describe('perdure completion', () => {
     assert.equal((await perdure(undefined, 'completion', 'cmd')).code, 2)
   })
 
-  it('offers commands, options and what an option may be', async () => {
+  it('offers commands, options and option values', async () => {
     const offered = async (...words: string[]) =>
       (await perdure(undefined, 'complete', '--', ...words)).stdout
     assert.match(await offered('hi'), /^history\t/m)

@@ -1,4 +1,4 @@
-/** What an operator does after a faulty deploy: dead letters by filter, and quarantine while no runtime runs. */
+/** Repairs after a faulty deploy: dead letters by filter, and quarantine while the runtime is stopped. */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,4 +1,4 @@
-/** `perdure schedule`, on a runtime that runs and on the journal it leaves. */
+/** `perdure schedule` against a running runtime, and against its journal after it has stopped. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -13,7 +13,7 @@ const report = defineActor({
   store: { context: (input: { at: number; for: string }) => input, on: {} },
 })
 
-test('a schedule is set, paused, triggered and listed; the journal at rest shows it', async t => {
+test('a schedule is set, triggered and paused, and is listed after the runtime has stopped', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-schedules-'))
   t.after(() => rmSync(path, { recursive: true, maxRetries: 20 }))
   const runtime = await createRuntime({ actors: [report], path })

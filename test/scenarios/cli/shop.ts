@@ -1,11 +1,11 @@
 /**
- * The definitions that the command line is shown with: an order that a person approves, pays for and packs (a
- * child), with an event it fails on; and a cart, which is a store.
+ * Definitions for the command line tests: an order that is approved, paid and packed (by a child actor) and that throws
+ * on one event; and a cart, which is a store.
  */
 import { assign, setup } from 'xstate'
 import { activity, defineActor } from '../../../runtime/index.js'
 
-/** Whether somebody has mended the code since. */
+/** Simulates a deploy that fixes the failure on BREAK. */
 const isMended = process.env.SHOP_IS_MENDED === 'yes'
 
 const charge = activity(async ({ input }: { input: { amount: number } }) => ({

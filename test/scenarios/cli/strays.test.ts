@@ -1,6 +1,6 @@
 /**
- * The command line where things are not as they should be: a runtime without a socket, one that goes away in
- * mid-answer, a full disk, a web page from elsewhere, an argument left empty.
+ * The command line in unusual conditions: a runtime without a socket, a runtime that disappears before it answers, a
+ * full disk, requests from a foreign web page, empty arguments.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -29,9 +29,9 @@ async function statusOf(url: string, headers: Record<string, string>): Promise<n
 }
 
 describe('a runtime without a control socket', () => {
-  it('runs on until it is told to stop', async () => {
+  it('keeps running until it is stopped', async () => {
     const data = place('no-socket')
-    // What stands where the socket is made cannot be taken away, nor can one be made elsewhere.
+    // The socket's path is blocked by a directory that cannot be removed, and the fallback in TMPDIR fails too.
     mkdirSync(join(data, 'control.sock', 'in-the-way'), { recursive: true })
     const runtime = new Running(data, ['start', shop], undefined, { TMPDIR: place('nowhere') })
     await runtime.printed(/\n/)
@@ -52,7 +52,7 @@ describe('a runtime without a control socket', () => {
   })
 })
 
-it('verify asks for the definitions of a journal that is no demo’s', async () => {
+it('verify requires --actors for a journal that is not from a demo', async () => {
   const path = place('own-actors')
   const runtime = await createRuntime({ actors: [cart], path })
   await runtime.actor(cart, 'c').send({ type: 'add', item: 'tea' })
@@ -64,7 +64,7 @@ it('verify asks for the definitions of a journal that is no demo’s', async () 
 })
 
 describe('the HTTP API of perdure start', () => {
-  it('is for this machine alone, by whatever name or page it is reached', async () => {
+  it('refuses requests whose Host or Origin is not local', async () => {
     const runtime = new Running(place('http'), ['start', shop, '--http', '0', '--metrics'])
     await runtime.printed(/\n/)
     const url = /http:\/\/127\.0\.0\.1:\d+/.exec(runtime.seen.stdout)![0]
@@ -86,8 +86,8 @@ describe('the HTTP API of perdure start', () => {
   })
 })
 
-describe('perdure where it cannot do what was asked', () => {
-  it('names the id of a command whose runtime goes away before it answers', async () => {
+describe('perdure when a command cannot be carried out', () => {
+  it('prints the command id if the runtime disappears before it answers', async () => {
     const data = place('goes-away')
     mkdirSync(data)
     const ids: (string | null)[] = []
@@ -118,14 +118,14 @@ describe('perdure where it cannot do what was asked', () => {
     }
   })
 
-  it('says in one line that the disk its output goes to is full', async () => {
+  it('reports in one line that its output cannot be written to a full disk', async () => {
     const script = `'${process.execPath}' '${main}' --help > /dev/full; echo $?`
     const { stdout, stderr } = await promisify(execFile)('bash', ['-c', script])
     assert.equal(stdout, '70\n')
     assert.match(stderr, /^perdure: standard output cannot be written: .*ENOSPC.*\n$/)
   })
 
-  it('shows no state for an entry that is not there yet', async () => {
+  it('refuses to show the state at an entry that does not exist yet', async () => {
     const data = place('later')
     const runtime = await createRuntime({ actors: [cart], path: data })
     await runtime.actor(cart, 'c').send({ type: 'add', item: 'tea' })
@@ -139,7 +139,7 @@ describe('perdure where it cannot do what was asked', () => {
     await check()
   })
 
-  it('takes no reason, path or id that was left empty', async () => {
+  it('refuses an empty reason, path or id', async () => {
     const data = place('later')
     for (const args of [
       ['terminate', 'cart/c', ''],

@@ -1,6 +1,6 @@
 /**
- * A terminal for the tests of the command line: runs `perdure`, and writes down what was seen so that it is
- * the same on every machine and every day.
+ * Helpers for the command line tests: they run `perdure` and normalise its output, so that a transcript is the same on
+ * every machine and in every run.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,7 +16,7 @@ export interface Seen {
   readonly stderr: string
 }
 
-/** Spawns that run at once: the machine is shared. */
+/** The limit of concurrent processes, since the machine is shared. */
 const atOnceMax = 2
 let running = 0
 const waiting: (() => void)[] = []
@@ -33,7 +33,7 @@ export async function perdure(path: string | undefined, ...args: string[]): Prom
   }
 }
 
-/** A command that goes on until it is stopped. */
+/** A command that runs until it is stopped. */
 export class Running {
   readonly process: ChildProcess
   readonly #args: readonly string[]
@@ -48,7 +48,7 @@ export class Running {
     this.process = spawn(process.execPath, [main, ...args], {
       env: { ...rest, ...env, ...(path === undefined ? {} : { PERDURE_PATH: path }) },
       stdio: ['ignore', 'pipe', 'pipe'],
-      // What hangs fails the test that waits for it; a runtime is looked at for as long as a crowded machine takes.
+      // Makes a hung command fail its test. Long, because a runtime must last through slow tests on a busy machine.
       timeout: 300_000,
       killSignal: 'SIGKILL',
       ...(cwd === undefined ? {} : { cwd }),
@@ -73,7 +73,7 @@ export class Running {
     return this.seen
   }
 
-  /** Resolves once it has printed what fits. @throws Error when it ends before. */
+  /** Resolves once stdout matches the pattern. @throws Error when the process exits first. */
   async printed(pattern: RegExp): Promise<void> {
     const told = new Promise<void>(resolve => {
       this.#onOutput = () => {
@@ -94,7 +94,7 @@ export class Running {
   }
 }
 
-/** What differs from run to run, and what stands for it: as wide, where it may stand in a column. */
+/** Output that varies between runs, with its placeholders. Those that can appear in a table keep the width. */
 const differing: readonly (readonly [RegExp, (found: string) => string])[] = [
   [/\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ/g, () => 'YYYY-MM-DD hh:mm:ssZ'],
   [/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g, () => 'YYYY-MM-DDThh:mm:ss.mmmZ'],
@@ -106,14 +106,14 @@ const differing: readonly (readonly [RegExp, (found: string) => string])[] = [
   [/"bytes":\d+/g, () => '"bytes":<bytes>'],
   [/(\bbytes +|\()[\d,]{4,}/g, found => found.replace(/[\d,]+/, '<bytes>')],
   [/"actorsInMemory":\d+|\bactors in memory +\d+/g, found => found.replace(/\d+/, '<n>')],
-  // Newer versions of Node.js say it, older ones do not.
+  // Only newer versions of Node.js print this.
   [/ \(line \d+ column \d+\)/g, () => ''],
   [/127\.0\.0\.1:\d+/g, () => '127.0.0.1:<port>'],
   [/perdure \d+\.\d+\.\d+[\w.-]*/g, () => 'perdure <version>'],
   [/"perdure":"\d+\.\d+\.\d+[\w.-]*"/g, () => '"perdure":"<version>"'],
 ]
 
-/** A transcript: the command, what it printed, what it complained of (`!`) and its exit code (`=`). */
+/** A transcript: the command, its stdout, its stderr (`!`) and its exit code (`=`). */
 export function transcript(
   { args, code, stdout, stderr }: Seen,
   names: Readonly<Record<string, string>>,
@@ -126,7 +126,7 @@ export function transcript(
   return text
 }
 
-/** Ids stand in columns, so their names are as wide; paths do not. */
+/** Ids appear in table columns, so their placeholders are padded to the same width. Those of paths are not. */
 function stoodFor(found: string, name: string): string {
   return found.includes('/') ? `<${name}>` : `<${name.padEnd(found.length - 2, '.')}>`
 }
