@@ -29,7 +29,7 @@ const lamp = (states: 'two' | 'three', version: string, previous: readonly AnyDe
 const lamp1 = lamp('two', '1')
 const lamp2 = lamp('three', '2', [lamp1])
 
-/** A runtime, and clients of it. */
+/** A restartable runtime in a temporary directory, with a factory for its clients. */
 async function place(actors: readonly AnyDefinition[]) {
   const path = mkdtempSync(join(tmpdir(), 'perdure-connect-'))
   const start = () => createRuntime({ actors, path })
@@ -54,7 +54,7 @@ async function place(actors: readonly AnyDefinition[]) {
 }
 
 suite('connect', () => {
-  test('finds nobody where nobody is, or where the door is shut, and says so at once', async () => {
+  test('fails at once when no runtime runs or its control socket is disabled', async () => {
     const path = mkdtempSync(join(tmpdir(), 'perdure-connect-'))
     const expected = {
       code: 'Unavailable',
@@ -73,7 +73,7 @@ suite('connect', () => {
     rmSync(path, { recursive: true })
   })
 
-  test('refuses what the runtime cannot mean: another type, no version in common, a definition that is none', async () => {
+  test('refuses unknown types, mismatched versions or structures, and invalid options', async () => {
     await using w = await place([counter, lamp2])
     const stranger = defineActor({ machine: setup({}).createMachine({ id: 'ship' }), version: '1' })
     await assert.rejects(w.client([stranger]), { code: 'NotFound', message: /'ship'.*'lamp', 'counter'/ })
@@ -95,7 +95,7 @@ suite('connect', () => {
     })
   })
 
-  test('several clients meet in one runtime, and one that leaves takes nobody with it', async () => {
+  test('several clients share a runtime, and closing one does not affect the others', async () => {
     await using w = await place([counter])
     const clients = await Promise.all([1, 2, 3].map(() => w.client([counter])))
     await Promise.all(clients.map(client => client.actor(counter, 'c').send({ type: 'ADD', n: 1 })))
@@ -116,7 +116,7 @@ suite('connect', () => {
 })
 
 suite('a client of another version', () => {
-  test('reads actors of versions it holds; of others it says which, and sends to them all the same', async () => {
+  test('can send to actors of a version it lacks; reading their state names that version', async () => {
     await using w = await place([lamp2])
     const old = await w.client([lamp1])
     const o = old.actor(lamp1, 'new')
@@ -147,7 +147,7 @@ suite('a client of another version', () => {
     await current[Symbol.asyncDispose]()
   })
 
-  test('both versions are read by who holds both', async () => {
+  test('reads an actor of the old version, whether given that version or both', async () => {
     const path = mkdtempSync(join(tmpdir(), 'perdure-connect-'))
     const before = await createRuntime({ actors: [lamp1], path })
     await before.actor(lamp1, 'old').send({ type: 'NEXT' })
@@ -164,8 +164,8 @@ suite('a client of another version', () => {
   })
 })
 
-suite('a client whose runtime is away', () => {
-  test('waits for it, sends what was not answered again under its id, and misses nothing', async () => {
+suite('a client whose runtime is down', () => {
+  test('waits for it, resends unanswered commands with the same id, and misses nothing', async () => {
     await using w = await place([counter])
     await using client = await w.client([counter])
     const c = client.actor(counter, 'c')
@@ -181,7 +181,7 @@ suite('a client whose runtime is away', () => {
     assert.equal((await c.send({ type: 'ADD', n: 1 }, { id: 'x' })).duplicate, true)
   })
 
-  test('gives up after its time, and is there again when the runtime is', async () => {
+  test('gives up after remoteAwayMsMax, and reconnects when the runtime is back', async () => {
     await using w = await place([counter])
     await using client = await w.client([counter], { remoteAwayMsMax: 60 })
     const c = client.actor(counter, 'c')
@@ -201,7 +201,7 @@ suite('a client whose runtime is away', () => {
     assert.equal((await c.waitFor(s => s.context.n === 2)).seq, 3)
   })
 
-  test('is told to ask again with the id when its own time is over first', async () => {
+  test('gets a retryable Timeout with the command id when timeoutMs expires first', async () => {
     await using w = await place([counter])
     await using client = await w.client([counter])
     const c = client.actor(counter, 'c')
@@ -215,7 +215,7 @@ suite('a client whose runtime is away', () => {
     assert.equal((await c.ask({ type: 'ADD', n: 1 }, { id: 'x' })).snapshot.context.n, 1)
   })
 
-  test('does not hold up its stop', async () => {
+  test('does not delay the stop of the runtime with its open waits', async () => {
     await using w = await place([counter])
     await using client = await w.client([counter], { remoteAwayMsMax: 10 })
     const c = client.actor(counter, 'c')
@@ -231,7 +231,7 @@ suite('a client whose runtime is away', () => {
   })
 })
 
-test('a client follows no more than may be: the one too many is refused, the others go on', async () => {
+test('a stream beyond remoteStreamsMax is refused, and the others continue', async () => {
   await using w = await place([counter])
   await using client = await w.client([counter], { remoteStreamsMax: 2 })
   const [a, b, c] = ['a', 'b', 'c'].map(key => client.actor(counter, key))
@@ -249,7 +249,7 @@ test('a client follows no more than may be: the one too many is refused, the oth
   assert.equal((await c!.waitFor(s => s.context.n === 1)).seq, 2)
 })
 
-test('a listener that throws harms nobody, and is logged', async () => {
+test('a listener that throws is logged and does not affect other listeners', async () => {
   await using w = await place([counter])
   const warned: string[] = []
   const logger = { warn: (_: object, message: string) => void warned.push(message), error: () => {} }

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import { SystemClock } from '../../runtime/system-clock.js'
 
-// Node 20 warns of its mocked timers; they are the same in later ones, which do not.
+// Node 20 warns that mock timers are experimental. Later versions have the same API without the warning.
 const { emitWarning } = process
 mock.method(process, 'emitWarning', (warning: string | Error, ...rest: never[]) => {
   if (!String(warning).startsWith('The MockTimers API')) emitWarning.call(process, warning, ...rest)
 })
 
-test('what became due while the machine slept is noticed soon after it wakes', () => {
+test('a timer that became due during system sleep fires soon after the wake-up', () => {
   const wall = Date.now
   let slept = 0
   Date.now = () => wall() + slept
@@ -20,7 +20,7 @@ test('what became due while the machine slept is noticed soon after it wakes', (
     const cancel = clock.after(3_600_000, () => cancelled++)
     mock.timers.tick(30_000)
     assert.equal(rang, 0)
-    // Timers stand still while it sleeps; the wall clock does not.
+    // Node's timers stand still during system sleep; the wall clock does not.
     slept = 8 * 3_600_000
     cancel()
     mock.timers.tick(30_000)
@@ -32,7 +32,7 @@ test('what became due while the machine slept is noticed soon after it wakes', (
   }
 })
 
-test('time that is set back goes on, and keeps nobody waiting longer', async () => {
+test('setting the wall clock back neither stops time nor delays timers', async () => {
   const wall = Date.now
   try {
     const clock = new SystemClock()
@@ -46,9 +46,9 @@ test('time that is set back goes on, and keeps nobody waiting longer', async () 
   }
 })
 
-test('time goes on at its pace when the clock is set back, never backwards, and comes back to it at last', () => {
+test('after the wall clock is set back, time advances monotonically and converges to it', () => {
   let [wallMs, steadyMs] = [1_700_000_000_000, 5]
-  // A mock would keep each of the many calls.
+  // Replaced by hand, because a mock would record each of the many calls.
   const [wallNow, steadyNow] = [Date.now, performance.now]
   Date.now = () => Math.floor(wallMs)
   performance.now = () => steadyMs
@@ -61,7 +61,7 @@ test('time goes on at its pace when the clock is set back, never backwards, and 
     const before = clock.now()
     wallMs -= 3_600_000
     let last = before
-    // Read often, in parts of a millisecond: nothing of it is lost.
+    // Frequent reads at fractions of a millisecond must not lose time to rounding.
     for (let passed = 0; passed < 60_000; passed += 1.5) {
       pass(1.5)
       assert.ok(clock.now() >= last)
@@ -76,7 +76,7 @@ test('time goes on at its pace when the clock is set back, never backwards, and 
   }
 })
 
-test('alarms of one delay ring in order, each once, whatever becomes of the others', () => {
+test('timers with the same delay fire once and in order, even if others throw or are cancelled', () => {
   mock.timers.enable({ apis: ['setTimeout', 'Date'] })
   const elapsed = mock.method(performance, 'now', () => Date.now())
   try {
@@ -110,7 +110,7 @@ test('alarms of one delay ring in order, each once, whatever becomes of the othe
   }
 })
 
-test('what is set as it rings has its own turn, even without a delay', () => {
+test('a timer set from a timer callback fires in a later turn, even with no delay', () => {
   mock.timers.enable({ apis: ['setTimeout', 'Date'] })
   const elapsed = mock.method(performance, 'now', () => Date.now())
   try {

@@ -1,10 +1,10 @@
-/** Text of others in a terminal: nothing that a terminal obeys or hides is left in it, and JSON means the same. */
+/** Untrusted text in a terminal: control and invisible characters are escaped, and JSON keeps its meaning. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { visible, visibleLines } from '../../runtime/visible-text.js'
 
-test('what a terminal obeys or hides is written as its escape', () => {
+test('control and invisible characters are escaped', () => {
   const escapes: Record<string, string> = {
     '\u001b[2J\u001b]0;title\u0007': '\\u001b[2J\\u001b]0;title\\u0007',
     '\u009b31m': '\\u009b31m',
@@ -17,12 +17,12 @@ test('what a terminal obeys or hides is written as its escape', () => {
   assert.equal(visibleLines('one\ntwo\u001b[A\r\n'), 'one\ntwo\\u001b[A\\r\n')
 })
 
-test('what people read stays as they wrote it', () => {
+test('readable text in any script, and emoji, stay unchanged', () => {
   for (const text of ['naïve Größe', 'שלום مرحبا', '東京 葛\u{e0100}城', '👩🏽‍💻 ❤️ 🏳️‍🌈 👨‍👩‍👧', '€ 5 – “ja”'])
     assert.equal(visible(text), text)
 })
 
-test('JSON means the same afterwards, and nothing is escaped twice', () => {
+test('escaped JSON parses to the same value, and nothing is escaped twice', () => {
   const unit = fc.oneof(
     fc.string({ unit: 'binary-ascii' }),
     fc.constantFrom('\u009b', '\u202e', '\u200d', '\u{e0041}', '\u{e0100}', '\ufeff', '葛', '👩'),

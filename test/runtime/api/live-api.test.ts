@@ -30,7 +30,7 @@ async function openWorld(limits: Parameters<typeof engineWorld>[1] = {}) {
 const born = { address: P, input: { to: 'Ann' } }
 
 suite('the API of a running runtime', () => {
-  test('shows a state with what a client of the definition needs to make it again', async () => {
+  test('returns the encoded state, from which a client can rebuild the snapshot', async () => {
     await using world = await openWorld()
     const { snapshot, created } = await world.api.start(born)
     assert.equal(created, true)
@@ -42,7 +42,7 @@ suite('the API of a running runtime', () => {
     assert.equal(await world.api.get({ address: 'parcel/none' }), undefined)
   })
 
-  test('a page of history, and a state of the past, read the entries they need and no more', async t => {
+  test('a history page and a past state read only the entries they need', async t => {
     await using world = await openWorld({ readAheadBytesMax: 2_000, snapshotEvery: 1_000 })
     const { api, rt } = world
     await api.start(born)
@@ -68,12 +68,12 @@ suite('the API of a running runtime', () => {
     assert.equal((await api.published({ address: P })).next, undefined)
   })
 
-  test("'until' is a path, a tag, or the end, however it came", async () => {
+  test("'until' is a state path, a tag, or 'done', which includes termination", async () => {
     await using world = await openWorld()
     const { api } = world
     const weigh = { address: P, event: { type: 'WEIGH', grams: 1 } }
     await api.start(born)
-    // A child has states of its own, or none.
+    // `until` is checked against the child's own states, and this child has none.
     const pick = { address: `${P}/item%2E1`, event: { type: 'PICK' }, until: 'open' }
     await assert.rejects(api.ask(pick), { code: 'InvalidEvent', message: /it has no states/ })
     for (const until of ['open', 'open.waiting', '#waiting'])
@@ -86,7 +86,7 @@ suite('the API of a running runtime', () => {
       await assert.rejects(api.ask({ ...weigh, until }), { code: 'InvalidEvent' })
   })
 
-  test('a wait ends with its signal, and the command stays applied', async () => {
+  test('aborting a wait leaves its command applied', async () => {
     await using world = await openWorld()
     await world.api.start(born)
     const controller = new AbortController()
@@ -103,7 +103,7 @@ suite('the API of a running runtime', () => {
     assert.equal((await world.api.get({ address: P }))!.seq, 2)
   })
 
-  test('hands on the trace context of a command, where traces are kept', async () => {
+  test('stores the trace context of a command when tracing is on', async () => {
     const path = await mkdtemp(join(tmpdir(), 'perdure-api-'))
     const runtime = await createRuntime({ actors: [parcel], path, tracing: true })
     try {
@@ -123,7 +123,7 @@ suite('the API of a running runtime', () => {
     }
   })
 
-  test('keeps an event for as long as it is told to', async () => {
+  test('delays an event by delayMs', async () => {
     await using world = await openWorld()
     await world.api.start(born)
     await world.api.tell({ address: P, event: { type: 'WEIGH', grams: 9 }, delayMs: 1_000 })
@@ -133,7 +133,7 @@ suite('the API of a running runtime', () => {
     assert.deepEqual(await grams(), [9])
   })
 
-  test('large entries make short pages, and none is missed', async () => {
+  test('large entries shorten pages, and no entry is skipped', async () => {
     await using world = await openWorld({ pageBytesMax: 5_000, readAheadEntriesMax: 8 })
     const to = 'x'.repeat(2_000)
     for (let n = 0; n < 6; n++)
@@ -148,7 +148,7 @@ suite('the API of a running runtime', () => {
     assert.ok(pages.length >= 2, JSON.stringify(pages))
   })
 
-  test('events are told from the call on; a reader too far behind is told that some are gone', async () => {
+  test('events are buffered from the call on; a reader too far behind gets Overloaded', async () => {
     await using world = await openWorld({ eventsWaitingMax: 3 })
     const { api } = world
     await api.start(born)
@@ -170,7 +170,7 @@ suite('the API of a running runtime', () => {
     assert.deepEqual(await read(cut, 1), [])
   })
 
-  test('changes are told to many readers of one actor', async () => {
+  test('changes reach many readers of one actor', async () => {
     await using world = await openWorld()
     await world.api.start(born)
     const read = async (changes: AsyncIterable<ActorView>) => {
@@ -188,7 +188,7 @@ suite('the API of a running runtime', () => {
     for (const seqs of await Promise.all(readers)) assert.deepEqual(seqs, expected)
   })
 
-  test('types that are not here, and children asked for what only roots have, are refused', async () => {
+  test('unknown types, and root-only verbs on a child, are refused', async () => {
     await using world = await openWorld()
     const { api } = world
     await api.start(born)
@@ -214,7 +214,7 @@ suite('the API of a running runtime', () => {
     assert.equal((await api.ask({ address: child, event: { type: 'PICK' } })).handled, true)
   })
 
-  test('copies the journal while work goes on, and another runtime starts on the copy', async () => {
+  test('backs up the journal while running, and another runtime starts on the copy', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'perdure-api-'))
     try {
       await using world = await openWorld()
@@ -235,7 +235,7 @@ suite('the API of a running runtime', () => {
     }
   })
 
-  test('shows how far activities are, running and at rest', async t => {
+  test('shows the heartbeats of activities, live and offline', async t => {
     const path = await mkdtemp(join(tmpdir(), 'perdure-api-'))
     const worker = workerOf(async ({ heartbeat, signal }) => {
       heartbeat({ page: 7 })
@@ -262,7 +262,7 @@ suite('the API of a running runtime', () => {
     }
   })
 
-  test('shows what an actor waits for, running and at rest', async t => {
+  test('shows pending activities, timers and children, live and offline', async t => {
     const path = await mkdtemp(join(tmpdir(), 'perdure-api-'))
     t.after(() => rm(path, { recursive: true, force: true }))
     const failing = async () => {
@@ -303,12 +303,12 @@ suite('the API of a running runtime', () => {
     const journal = openJournal({ path, readOnly: true })
     t.after(() => journal.close())
     const rested = offlineView('job/j', undefined, { journal, limits, bindings: undefined })
-    // How often it is tried only the definition says.
+    // `attempts` is missing, because only the definition has it.
     assert.deepEqual(rested?.pending, [{ ...waiting, since, dueAt }])
     assert.deepEqual([rested.timers, rested.children], [seen.timers, seen.children])
   })
 
-  test('says where it runs', async () => {
+  test('describes its path, process id, mode and start time', async () => {
     const path = await mkdtemp(join(tmpdir(), 'perdure-api-'))
     const runtime = await createRuntime({ actors: [strict], path })
     try {

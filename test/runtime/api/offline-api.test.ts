@@ -1,6 +1,4 @@
-/**
- * A journal at rest answers what the runtime answered while it ran, with the definitions at hand or without.
- */
+/** The offline API returns what the live runtime returned, with or without the actor definitions. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -24,7 +22,7 @@ const path = mkdtempSync(join(tmpdir(), 'perdure-offline-'))
 const clock = new SystemClock()
 const addresses = ['order/o-1', 'order/o-1/parcel', 'order/o-2', 'order/o-3', 'cart/c-1', 'order/none']
 
-/** What the reading verbs say, bytes of states aside. */
+/** The results of the read verbs, without the encoded states. */
 async function answers(api: Api) {
   const { mode: _, pid: __, startedAt: ___, types: ____, ...description } = await api.describe()
   const { live: _____, bytes: ______, ...stats } = await api.stats()
@@ -97,7 +95,7 @@ after(() => {
   rmSync(path, { recursive: true })
 })
 
-describe('a journal at rest', () => {
+describe('the offline API', () => {
   it('answers as the runtime did, without definitions', async () => {
     assert.deepEqual(await answers(offline()), live)
   })
@@ -106,7 +104,7 @@ describe('a journal at rest', () => {
     assert.deepEqual(await answers(offline(new Bindings([order, cart]))), live)
   })
 
-  it('folds states of the past with definitions', async () => {
+  it('rebuilds past states when it has definitions', async () => {
     const api = offline(new Bindings([order, cart]))
     const found: (object | undefined)[] = []
     for (let seq = 1; seq <= 3; seq++) found.push(shown(await api.get({ address: 'order/o-1', atSeq: seq })))
@@ -114,7 +112,7 @@ describe('a journal at rest', () => {
     assert.ok(new Set(past.map(view => JSON.stringify(view))).size >= 3, 'the past differs from the present')
   })
 
-  it('says that states of the past take definitions', async () => {
+  it('reports that past states need definitions', async () => {
     await assert.rejects(offline().get({ address: 'order/o-1', atSeq: 2 }), {
       code: 'Unavailable',
       retryable: false,
@@ -122,7 +120,7 @@ describe('a journal at rest', () => {
     })
   })
 
-  it('says that an entry is not there yet, and what the last is, with definitions and without', async () => {
+  it('refuses a seq beyond the history and names the last, with or without definitions', async () => {
     for (const api of [offline(), offline(new Bindings([order, cart]))])
       await assert.rejects(api.get({ address: 'order/o-1', atSeq: 4 }), {
         code: 'NotFound',
@@ -130,7 +128,7 @@ describe('a journal at rest', () => {
       })
   })
 
-  it('says that nobody has heard of a type, unless there are actors of it', async () => {
+  it('refuses a type that has neither a definition nor stored actors', async () => {
     await assert.rejects(offline().list({ type: 'nope' }), {
       code: 'NotFound',
       message: "the journal has no actor of type 'nope': it has 'cart', 'order'",
@@ -140,7 +138,7 @@ describe('a journal at rest', () => {
     assert.equal(await orders.count({ type: 'cart' }), 1)
   })
 
-  it('says what its types are as far as it knows', async () => {
+  it('describes its types, in detail only where it has the definition', async () => {
     const { mode, types } = await offline(new Bindings([order])).describe()
     assert.equal(mode, 'offline')
     assert.deepEqual(
@@ -152,7 +150,7 @@ describe('a journal at rest', () => {
     )
   })
 
-  it('refuses what would change something, and says how to start a runtime', async () => {
+  it('refuses verbs that need a runtime, and says how to start one', async () => {
     const api = offline()
     const address = 'order/o-1'
     const event = { type: 'X' }
@@ -178,7 +176,7 @@ describe('a journal at rest', () => {
   })
 })
 
-describe('an actor at rest whose record is damaged', () => {
+describe('a damaged record, read offline', () => {
   const tally = defineActor({
     type: 'tally',
     version: '1',
@@ -199,7 +197,7 @@ describe('an actor at rest whose record is damaged', () => {
     db.close()
   })
 
-  it('is folded again with its definition, and not guessed without', async t => {
+  it('is rebuilt with the definition, and is an error without it', async t => {
     const damaged = openJournal({ path: directory, readOnly: true })
     t.after(() => damaged.close())
     const whole = await offlineApi({ ...asked, journal: damaged, bindings: new Bindings([tally]) }).get({

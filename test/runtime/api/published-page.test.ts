@@ -38,7 +38,7 @@ const types: readonly OrderEntry['type'][] = [
   ...(['SETTLED', 'FACT_EARLY', 'CANCEL_ACCEPTED', 'UNDONE', 'CANCELLED'] as const),
 ]
 
-/** All pages, each of which must end. */
+/** Reads all pages, and checks that each advances the cursor. */
 async function trailOf(api: Api, address: string, limit?: number): Promise<PublishedView[]> {
   const found: PublishedView[] = []
   for (let after: number | undefined = 0; after !== undefined; ) {
@@ -50,7 +50,7 @@ async function trailOf(api: Api, address: string, limit?: number): Promise<Publi
   return found
 }
 
-describe('what an order published', () => {
+describe('the published events of an order', () => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-published-'))
   const world = new PipelineWorld()
   const clock = new SystemClock()
@@ -88,7 +88,7 @@ describe('what an order published', () => {
     rmSync(path, { recursive: true })
   })
 
-  it('is in order and complete: as it was heard, as it was committed, over the socket and at rest', async () => {
+  it('are complete and in order: for listeners, in commits, over the socket and offline', async () => {
     const committed = [...journal.commits(0)].flatMap(commit => commit.published)
     for (const key of Object.keys(lives)) {
       const trail = live.get(key)!
@@ -106,7 +106,7 @@ describe('what an order published', () => {
     }
   })
 
-  it('says who did what on what ground, and when in the life of the order', () => {
+  it('name the agent, the payload and the event time', () => {
     const events = live.get('delivered')!.map(({ event }) => event as unknown as OrderEntry)
     assert.deepEqual(
       events.map(({ type, agent }) => `${type} ${agent}`),
@@ -132,7 +132,7 @@ describe('what an order published', () => {
     assert.equal(events[0]?.timestamp, noon)
   })
 
-  it('comes in pages of which none parts what one entry published', async () => {
+  it('come in pages that never split the events of one entry', async () => {
     for (const limit of [1, 2, 3]) {
       const api = offline(world.definition)
       assert.deepEqual(await trailOf(api, 'order/delivered', limit), live.get('delivered'))
@@ -142,11 +142,11 @@ describe('what an order published', () => {
     }
   })
 
-  it('is nothing of an order that was never born', async () => {
+  it('are empty for an order that was never started', async () => {
     assert.deepEqual(await trailOf(offline(world.definition), 'order/unheard-of'), [])
   })
 
-  it('takes the code it was published by: none, or other code, is refused', async () => {
+  it('cannot be read offline without the version that published them', async () => {
     const address = 'order/delivered'
     const refused = { code: 'Unavailable', retryable: false, actorId: address }
     await assert.rejects(offline().published({ address }), { ...refused, message: /--actors/ })
@@ -158,7 +158,7 @@ describe('what an order published', () => {
   })
 })
 
-describe('a long trail', () => {
+describe('a long list of published events', () => {
   const counter = defineActor({
     machine: counterMachine,
     version: '1',
@@ -166,7 +166,7 @@ describe('a long trail', () => {
     snapshotEvery: 10,
   })
 
-  it('is read a bounded number of entries at a time, over a crash, and from the oldest state that is kept', async () => {
+  it('is read in bounded pages, also after a crash, from the oldest retained state', async () => {
     const bounds = limitsWith({ pageRowsMax: 16, readAheadEntriesMax: 4 })
     await using rt = await engineWorld([counter], bounds)
     const { api } = rt.engine
@@ -186,7 +186,7 @@ describe('a long trail', () => {
     assert.deepEqual(await numbers(), [31, 32, 33, 34, 35, 36, 37, 38, 39])
   })
 
-  it('lets others have their turn', async () => {
+  it('does not block commands while it is read', async () => {
     await using rt = await engineWorld([counter], { readAheadEntriesMax: 4 })
     const c = rt.actor(counter, 'c')
     for (let n = 1; n <= 40; n++) await c.send({ type: 'ADD', n })

@@ -1,4 +1,4 @@
-/** Arguments of the command line, one by one: what is taken, and what is refused. */
+/** The parsers of command-line arguments: accepted and refused values. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
@@ -38,7 +38,7 @@ describe('arguments', () => {
     refuses(payload, '{by:1}', '[1]', '"x"', 'null', '{"type":"STOP"}')
   })
 
-  it('an actor is named as it is written, encoded or not', () => {
+  it('an address may be given percent-encoded or not', () => {
     assert.equal(address('order/o-1'), 'order/o-1')
     assert.equal(address('cart/c 1'), 'cart/c%201')
     assert.equal(address('cart/c%201'), 'cart/c%201')
@@ -47,7 +47,7 @@ describe('arguments', () => {
     refuses(address, '', 'order', 'order/', '/o-1', 'order/o-1/', 'order//x', `order/${'k'.repeat(300)}`)
   })
 
-  it('what lists print can be given back', () => {
+  it('every address that a list prints is accepted unchanged', () => {
     const token = fc
       .string({ unit: 'grapheme', minLength: 1, maxLength: 20 })
       .filter(text => text.isWellFormed())

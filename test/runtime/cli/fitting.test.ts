@@ -1,10 +1,10 @@
-/** Text that is made to fit a terminal. */
+/** Truncation of text to the width of a terminal. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { cut, fitToWidth } from '../../../runtime/cli/fitting.js'
 
 describe('text for a terminal', () => {
-  it('is cut between characters, and counts what is two columns wide as two', () => {
+  it('is cut between characters, and wide characters count as two columns', () => {
     assert.equal(cut('approval', 8), 'approval')
     assert.equal(cut('approval', 7), 'approv…')
     assert.equal(cut('注文注文', 6), '注文…')
@@ -12,7 +12,7 @@ describe('text for a terminal', () => {
     assert.equal(cut('x'.repeat(1_000), Number.POSITIVE_INFINITY).length, 1_000)
   })
 
-  it('as a table keeps the first column whole for as long as others can be cut', () => {
+  it('in a table keeps the first column whole as long as others can be cut', () => {
     const rows = [
       ['ACTOR', 'STATE', 'ERROR'],
       ['order/o-1234567890', 'charging', 'the gateway is down and does not say for how long'],

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { condition } from '../../../runtime/cli/where.js'
 
-test('conditions are read as people write them, several for one attribute together', () => {
+test('conditions are parsed, and several for one attribute are combined', () => {
   const where = [
     'customer=ann',
     'total>100',
@@ -26,7 +26,7 @@ test('conditions are read as people write them, several for one attribute togeth
   assert.deepEqual(condition('note='), { note: { in: [''] } })
 })
 
-test('what is no condition is refused, saying what is', () => {
+test('a malformed or repeated condition is refused with an explanation', () => {
   for (const text of ['customer', '=ann', '']) assert.throws(() => condition(text), /customer=ann, total>100/)
   assert.throws(() => condition('total>2', condition('total>1')), /'total' is compared by '>' twice/)
 })

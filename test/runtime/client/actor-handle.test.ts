@@ -1,4 +1,4 @@
-/** What a client beside its engine does, besides what the contract of clients says. */
+/** Behaviour of an in-process client beyond the contract tests that all clients share. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
@@ -16,8 +16,8 @@ const counter = defineActor({
 })
 const add = (n: number): CounterEvent => ({ type: 'ADD', n })
 
-suite('a handle beside its engine', () => {
-  test('started several times at one moment, gives birth once', async () => {
+suite('an in-process actor handle', () => {
+  test('creates the actor once when started several times concurrently', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     const answers = await Promise.all([1, 2, 3].map(from => c.start({ from })))
@@ -31,7 +31,7 @@ suite('a handle beside its engine', () => {
     )
   })
 
-  test('whose selector asks the time is told the engine’s', async () => {
+  test('passes the time of the engine to selectors', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
@@ -39,7 +39,7 @@ suite('a handle beside its engine', () => {
     assert.equal(await c.select('at'), rt.clock.now())
   })
 
-  test('hears every event from its call on, over a crash, beside a listener that throws', async () => {
+  test('delivers all events after on(), across a crash and despite a throwing listener', async () => {
     const logger = listeningLogger()
     await using rt = await engineWorld([counter], {}, logger)
     const c = rt.actor(counter, 'c')
@@ -59,7 +59,7 @@ suite('a handle beside its engine', () => {
     assert.deepEqual(logger.said, ['a listener threw', 'a listener threw'])
   })
 
-  test('sends nothing once its signal has come', async () => {
+  test('sends nothing when its signal is already aborted', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
@@ -68,7 +68,7 @@ suite('a handle beside its engine', () => {
     assert.equal((await historyOf(c)).length, 1)
   })
 
-  test('that waits for an output is told that its actor was ended', async () => {
+  test('rejects output() when the actor is terminated', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
@@ -77,7 +77,7 @@ suite('a handle beside its engine', () => {
     await never
   })
 
-  test('is answered what was accepted before a stop', async () => {
+  test('gets replies to all commands that were accepted before a stop', async () => {
     const rt = await engineWorld([counter], { batchCommandsMax: 7 })
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
@@ -90,7 +90,7 @@ suite('a handle beside its engine', () => {
   })
 })
 
-test('what a client does to a snapshot does not reach the actor', async () => {
+test('mutating a snapshot does not affect the actor', async () => {
   const machine = setup({
     types: { context: {} as { items: number[] }, events: {} as { type: 'PUSH' } },
   }).createMachine({
@@ -114,7 +114,7 @@ test('what a client does to a snapshot does not reach the actor', async () => {
   assert.deepEqual((await actor.getSnapshot())?.context.items, [0, 1])
 })
 
-test('what a client does to the tags it is shown reaches neither the actor nor its lists', async () => {
+test('mutating the tags of a snapshot affects neither the actor nor lists', async () => {
   const lamp = defineActor({
     machine: setup({ types: { tags: {} as 'lit' | 'broken', events: {} as { type: 'LOOK' } } }).createMachine(
       {
@@ -135,7 +135,7 @@ test('what a client does to the tags it is shown reaches neither the actor nor i
   for await (const { id } of rt.list(lamp, { tag: 'broken' })) assert.fail(id)
 })
 
-test('whoever waits for an actor is told what the step of its timer threw, and whoever only follows it is not', async () => {
+test('a timer step that throws rejects waitFor and output, but does not end subscriptions', async () => {
   const alarm = defineActor({ machine: alarmMachine, version: '1' })
   await using rt = await engineWorld([alarm])
   const one = rt.actor(alarm, 'one')

@@ -24,7 +24,7 @@ type ErrorClass = new (...args: never[]) => PerdureError
 interface Expected {
   readonly is: ErrorClass
   readonly code: string
-  /** What the message must name. */
+  /** Patterns that the message must match. */
   readonly says: readonly RegExp[]
   readonly retryable?: boolean
 }
@@ -39,7 +39,7 @@ async function refused(promise: Promise<unknown>, { is, code, says, retryable = 
   })
 }
 
-/** A counter at 1 that must be as it was once `bad` is over. */
+/** Runs `bad` against a counter at 1, and checks that nothing changed. */
 async function unharmed(bad: (c: Counter, rt: VirtualTimeRuntime) => Promise<void>) {
   await using rt = await engineWorld([counter, strict])
   const c = rt.actor(counter, 'c-1')
@@ -55,8 +55,8 @@ async function unharmed(bad: (c: Counter, rt: VirtualTimeRuntime) => Promise<voi
 
 const event = (value: unknown) => value as CounterEvent
 
-suite('who is not there', () => {
-  test('a type this runtime was not given is named beside those it was', async () => {
+suite('unknown actors', () => {
+  test('an unknown type is refused with the list of known types', async () => {
     await using rt = await engineWorld([counter, strict])
     const unknown = {
       is: UnknownTypeError,
@@ -70,7 +70,7 @@ suite('who is not there', () => {
     await refused(rt.list(stranger)[Symbol.asyncIterator]().next(), unknown)
   })
 
-  test('keys that cannot be one', async () => {
+  test('invalid keys are refused', async () => {
     await using rt = await engineWorld([counter])
     const bad: [unknown, RegExp][] = [
       ['', /empty/],
@@ -93,7 +93,7 @@ suite('who is not there', () => {
     assert.equal(rt.actor(counter, 'a/b c').id, 'counter/a%2Fb%20c')
   })
 
-  test('an actor that was never born is not found, whatever is wanted of it', async () => {
+  test('commands and selectors on an actor that was never started give NotFound', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'nobody')
     const notBorn = { is: NotBornError, code: 'NotFound', says: [/counter\/nobody/, /never started/] }
@@ -107,9 +107,9 @@ suite('who is not there', () => {
   })
 })
 
-suite('what no event can be', () => {
+suite('invalid events are refused', () => {
   const notEvents: [string, unknown, RegExp][] = [
-    ['nothing', undefined, /undefined/],
+    ['undefined', undefined, /undefined/],
     ['null', null, /null/],
     ['a string', 'ADD', /string/],
     ['a number', 3, /3/],
@@ -117,14 +117,14 @@ suite('what no event can be', () => {
     ['an array', [{ type: 'ADD' }], /array/],
     ['no type', { n: 1 }, /type.*undefined/],
     ['an empty type', { type: '' }, /type/],
-    ['a type that is no string', { type: 7 }, /7/],
+    ['a type that is not a string', { type: 7 }, /7/],
     ['XState’s own type', { type: 'xstate.done.actor.x' }, /'xstate.done.actor.x', which is reserved/],
     ['the engine’s own type', { type: '$start' }, /'\$start', which is reserved/],
     ['a function inside', { type: 'ADD', n: () => 1 }, /n is a function/],
     ['a symbol inside', { type: 'ADD', deep: [{ here: Symbol('s') }] }, /deep.*here.*symbol/],
     ['an instance of a class', { type: 'ADD', n: new (class Weird {})() }, /Weird/],
     ['a promise', { type: 'ADD', n: Promise.resolve(1) }, /Promise/],
-    ['itself inside', cyclic(), /deep|nest|circular|itself/],
+    ['a circular reference', cyclic(), /deep|nest|circular|itself/],
   ]
   for (const [what, value, found] of notEvents)
     test(what, () =>
@@ -135,7 +135,7 @@ suite('what no event can be', () => {
       }),
     )
 
-  test('one over the size allowed says both sizes', () =>
+  test('an event or input over the size limit, with the limit in the message', () =>
     unharmed(async c => {
       const tooLarge = {
         is: TooLargeError,
@@ -149,7 +149,7 @@ suite('what no event can be', () => {
       })
     }))
 
-  test('what may nest as deep as an event may, the journal takes too', async () => {
+  test('nesting that is too deep; the journal can store every accepted depth', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'deep')
     await c.start({ from: 0 })
@@ -174,7 +174,7 @@ suite('what no event can be', () => {
   })
 })
 
-suite('options that cannot be meant', () => {
+suite('invalid options are refused', () => {
   test('command ids', () =>
     unharmed(async c => {
       for (const [id, found] of [
@@ -195,7 +195,7 @@ suite('options that cannot be meant', () => {
       }
     }))
 
-  test('waits', () =>
+  test('timeouts', () =>
     unharmed(async (c, rt) => {
       const max = rt.engine.service.limits.waitMsMax
       for (const ms of [-1, Number.NaN, Number.POSITIVE_INFINITY, max + 1, '5' as never, null as never]) {
@@ -223,7 +223,7 @@ suite('options that cannot be meant', () => {
         })
     }))
 
-  test('a selector nobody has', () =>
+  test('an unknown selector', () =>
     unharmed(async c => {
       for (const name of ['m', 'toString', '__proto__'])
         await refused(c.select(name as 'n'), {
@@ -233,7 +233,7 @@ suite('options that cannot be meant', () => {
         })
     }))
 
-  test('a reason to terminate that is no text, or a book', () =>
+  test('a termination reason that is not a string or is too large', () =>
     unharmed(async c => {
       await refused(c.terminate({} as string), {
         is: InvalidEventError,
@@ -248,8 +248,8 @@ suite('options that cannot be meant', () => {
     }))
 })
 
-suite('what the state does not handle', () => {
-  test('is applied without effect, and the answer says so', async () => {
+suite('an event that the state does not handle', () => {
+  test('is recorded without effect, and the reply reports it as unhandled', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c-1')
     await c.start({ from: 1 })
@@ -259,7 +259,7 @@ suite('what the state does not handle', () => {
     assert.deepEqual((await historyOf(c)).at(-1)?.outcome, 'unhandled')
   })
 
-  test('is refused where the definition says so', async () => {
+  test('is refused with `unhandled: refuse`', async () => {
     await using rt = await engineWorld([strict])
     const s = rt.actor(strict, 's-1')
     await s.start({ from: 1 })

@@ -1,4 +1,4 @@
-/** Batches under virtual time: whom they reach, how often, and what they say of it. */
+/** Batch operations in virtual time: which actors they reach, how often, and what they report. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
@@ -47,7 +47,7 @@ async function runtimeWith(accounts: number) {
 const anns = { where: { customer: 'ann' } } as const
 
 suite('a batch', () => {
-  test('with a condition that it does not know is refused, and ends nobody', async () => {
+  test('with an invalid query is refused and terminates no actor', async () => {
     await using runtime = await runtimeWith(2)
     for (const query of [
       { customer: 'bob' },
@@ -63,7 +63,7 @@ suite('a batch', () => {
     assert.equal(await runtime.count(account, { status: 'active' }), 2)
   })
 
-  test('gives each actor that fits its event once, on through a crash in the middle of a page', async () => {
+  test('sends its event once to each matching actor, despite a crash within a page', async () => {
     await using runtime = await runtimeWith(300)
     const batch = await runtime.batch('credit', account, anns, { send: { type: 'CREDIT' } })
     await runtime.actor(account, 'a-150').waitFor('credited')
@@ -74,7 +74,7 @@ suite('a batch', () => {
     assert.equal(await runtime.count(account, { state: 'open' }), 30)
   })
 
-  test('is the same under the same id, and refuses to become another', async () => {
+  test('is idempotent by id, and refuses the same id with another query', async () => {
     await using runtime = await runtimeWith(20)
     const credit = () => runtime.batch('credit', account, anns, { send: { type: 'CREDIT' } })
     await (await credit()).output()
@@ -85,7 +85,7 @@ suite('a batch', () => {
     })
   })
 
-  test('terminates, leaves out those that have ended, and says why others failed', async () => {
+  test('terminates actors, skips those that have ended, and reports failures', async () => {
     await using runtime = await runtimeWith(20)
     await runtime.actor(account, 'a-000').send({ type: 'CLOSE' })
     const reopened = await runtime.batch('reopen', account, anns, { send: { type: 'REOPEN' } })
@@ -97,7 +97,7 @@ suite('a batch', () => {
     assert.equal(await runtime.count(account, { status: 'active' }), 2)
   })
 
-  test('begins failed activities again before their time, of those that have such', async () => {
+  test('retries failed activities immediately, matching only actors that have any', async () => {
     let isDown = true
     const work = activity(
       async () => {
@@ -129,7 +129,7 @@ suite('a batch', () => {
     assert.equal(await runtime.count(job, { state: 'worked' }), 2)
   })
 
-  test('refuses what cannot be meant, before anything is stored', async () => {
+  test('refuses invalid arguments before anything is stored', async () => {
     await using runtime = await runtimeWith(1)
     const wrong = [
       runtime.batch('wrong', account, { where: { customer: {} } }, { terminate: 'x' }),

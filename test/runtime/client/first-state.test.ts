@@ -1,4 +1,4 @@
-/** A runtime that is far away: what is read of it takes its time, while its actors go on. */
+/** Simulates a remote runtime: reads are slow, while its actors keep changing. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { Address } from '../../../actors/address.js'
@@ -11,7 +11,7 @@ import { engineWorld, gate } from '../../support/engine-world.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
-/** The runtime's own service, its answers to questions held back; what it tells unasked comes at once. */
+/** The runtime's service with reads delayed by `held`. Notifications are not delayed. */
 function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorService {
   const { service } = rt.engine
   return {
@@ -50,12 +50,12 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
   }
 }
 
-suite('waiting for a state of an actor far away', () => {
-  test('an ask gives the first that fits after its command, though later ones are told before it is read', async () => {
+suite('waiting for a state of a remote actor', () => {
+  test('an ask returns the first match after its command, even if later states come first', async () => {
     await using rt = await engineWorld([counter])
     const near = rt.actor(counter, 'c')
     await near.send({ type: 'ADD', n: 1 })
-    // The command came before, so what followed it is past when it is asked again.
+    // The command is applied beforehand, so the repeated ask must read the later states from the history.
     await near.ask({ type: 'ADD', n: 1 }, { id: 'asked' })
     for (let n = 0; n < 3; n++) await near.send({ type: 'ADD', n: 1 })
     const read = gate()
@@ -78,7 +78,7 @@ suite('waiting for a state of an actor far away', () => {
     assert.deepEqual([snapshot.context.n, snapshot.seq, duplicate], [4, 5, true])
   })
 
-  test('what is told while the past is read is not lost when the past does not fit', async () => {
+  test('states that arrive while the history is read are tested if the history has no match', async () => {
     await using rt = await engineWorld([counter])
     const near = rt.actor(counter, 'c')
     await near.ask({ type: 'ADD', n: 1 }, { id: 'asked' })
@@ -97,7 +97,7 @@ suite('waiting for a state of an actor far away', () => {
     assert.equal((await asked).snapshot.context.n, 4)
   })
 
-  test('a wait takes the state at its call before any that came while it was fetched', async () => {
+  test('a wait tests the state at its call before states that arrive during the fetch', async () => {
     await using rt = await engineWorld([counter])
     const near = rt.actor(counter, 'c')
     await near.send({ type: 'ADD', n: 1 })
@@ -109,7 +109,7 @@ suite('waiting for a state of an actor far away', () => {
     assert.equal((await waiting).context.n, 1)
   })
 
-  test('changes leave none out, whenever they come', async () => {
+  test('changes() skips no state while history reads and commits interleave', async () => {
     await using rt = await engineWorld([counter], { readAheadEntriesMax: 2 })
     const near = rt.actor(counter, 'c')
     for (let n = 0; n < 5; n++) await near.send({ type: 'ADD', n: 1 })
@@ -134,7 +134,7 @@ suite('waiting for a state of an actor far away', () => {
     )
   })
 
-  test('a wait ends when the runtime does, and what cannot be read says why', async () => {
+  test('a wait rejects with the error of a failed read, and when the runtime stops', async () => {
     await using rt = await engineWorld([counter])
     const far = new LocalClient(farFrom(rt, () => Promise.reject(new RangeError('nobody there')))).actor(
       counter,

@@ -13,7 +13,7 @@ async function listed(rt: VirtualTimeRuntime, query: ListOptions): Promise<strin
 }
 
 suite('a list', () => {
-  test('wakes nobody', async () => {
+  test('loads no actor into memory', async () => {
     await using rt = await engineWorld([counter])
     for (const key of ['b', 'a']) await rt.actor(counter, key).send({ type: 'ADD', n: 1 })
     await rt.crash()
@@ -21,7 +21,7 @@ suite('a list', () => {
     assert.equal(rt.engine.shard.host.cache.size, 0)
   })
 
-  test('by how long nothing has happened', async () => {
+  test('filters by idle time', async () => {
     await using rt = await engineWorld([counter])
     await rt.actor(counter, 'old').send({ type: 'ADD', n: 1 })
     await rt.advance(1_000)
@@ -33,7 +33,7 @@ suite('a list', () => {
   })
 })
 
-test('reading a multitude keeps no more of them in memory than may be', async () => {
+test('reading many actors keeps at most activeActorsMax in memory', async () => {
   await using rt = await engineWorld([counter], { activeActorsMax: 10 })
   const keys = Array.from({ length: 40 }, (_, n) => `k-${n}`)
   await Promise.all(keys.map(key => rt.actor(counter, key).send({ type: 'ADD', n: 1 })))

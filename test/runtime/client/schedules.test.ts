@@ -1,4 +1,4 @@
-/** Schedules under virtual time: when they start actors, once each, and what becomes of what came in between. */
+/** Schedules in virtual time: when they start actors, once per tick, and how missed ticks are handled. */
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -34,7 +34,7 @@ async function keysOf(runtime: TestRuntime): Promise<string[]> {
 }
 
 suite('a schedule', () => {
-  test('starts an actor at each tick, told its tick, on through a crash', async () => {
+  test('starts an actor at each tick with the tick time as input, also after a crash', async () => {
     await using runtime = await runtimeAt('2026-05-01T00:00:00Z')
     const nightly = await runtime.schedule('nightly', {
       cron: '0 3 * * *',
@@ -59,7 +59,7 @@ suite('a schedule', () => {
     ])
   })
 
-  test('keeps to the wall clock of its time zone over both changes of summer time', async () => {
+  test('follows the wall clock of its time zone across both daylight saving changes', async () => {
     const zone = { cron: '30 2 * * *', timeZone: 'Europe/Berlin', start: report, input: { for: 'x' } }
     for (const [now, ticks] of [
       ['2027-03-27T12:00:00Z', ['2027-03-28T01:00:00Z', '2027-03-29T00:30:00Z']],
@@ -75,7 +75,7 @@ suite('a schedule', () => {
     }
   })
 
-  test('skips a tick while the one before is at work, waits for it, or does not care', async () => {
+  test('skips, queues or allows a tick while the previous actor is still running', async () => {
     for (const [overlap, started] of [
       ['skip', 1],
       ['queue', 1],
@@ -94,7 +94,7 @@ suite('a schedule', () => {
     }
   })
 
-  test('is paused, goes on, is started by hand, backfilled, changed and removed', async () => {
+  test('can be paused, resumed, triggered, backfilled, changed and removed', async () => {
     await using runtime = await runtimeAt('2026-05-01T00:30:00Z')
     const given = { cron: '0 * * * *', start: report, input: { for: 'x' }, overlap: 'allow' } as const
     const hourly = await runtime.schedule('hourly', given)
@@ -123,7 +123,7 @@ suite('a schedule', () => {
     assert.equal((await keysOf(runtime)).length, 5)
   })
 
-  test('after a stop of a day starts the last missed tick, all of them, or none', async () => {
+  test('after a day of downtime starts the last missed tick, all of them, or none', async () => {
     await using runtime = await engineWorld([report])
     for (const missed of ['all', 'last', 'skip'] as const)
       await runtime.schedule(missed, {
@@ -146,7 +146,7 @@ suite('a schedule', () => {
     assert.equal((await keysOf(runtime)).at(-1), 'last-2026-01-01T20:30:00Z')
   })
 
-  test('is triggered at once while a tick waits, and not at all when removed', async () => {
+  test('can be triggered while a tick is queued, but not after removal', async () => {
     await using runtime = await engineWorld([report])
     const hourly = await runtime.schedule('hourly', {
       cron: '30 * * * *',
@@ -162,7 +162,7 @@ suite('a schedule', () => {
     assert.deepEqual(await keysOf(runtime), ['hourly-2026-01-01T00:30:00Z', key])
   })
 
-  test('refuses what cannot be meant, before anything is stored', async () => {
+  test('refuses invalid options before anything is stored', async () => {
     await using runtime = await runtimeAt('2026-05-01T00:30:00Z')
     const given = { start: report, input: { for: 'x' } }
     for (const [wrong, named] of [

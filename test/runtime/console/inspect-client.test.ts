@@ -1,4 +1,4 @@
-/** Reporting to an inspector elsewhere: Stately's own relay. */
+/** Reporting to an external inspector, here Stately's relay server. */
 import assert from 'node:assert/strict'
 import { createServer } from 'node:net'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ async function freePort(): Promise<number> {
   return port
 }
 
-test("an order's life reaches those who look through Stately's relay, also one that starts later", async () => {
+test("an order's history reaches viewers through Stately's relay, even if it starts late", async () => {
   const port = await freePort()
   const url = `ws://localhost:${port}`
   await using orders = await InspectedOrders.start(

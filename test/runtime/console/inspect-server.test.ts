@@ -1,4 +1,7 @@
-/** The server: pages for people, a WebSocket for those who may, and Stately's own tools on the other end. */
+/**
+ * The inspector's server: its pages, the origin check of its WebSocket, and compatibility with Stately's
+ * tools.
+ */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
@@ -33,7 +36,7 @@ suite("the inspector's server", () => {
     assert.ok(heard.every(one => one._version === '0.7.2'))
   })
 
-  test("hands on what another program's inspector says, to those there and those who come", async () => {
+  test("relays messages from another program's inspector to current and later viewers", async () => {
     await using orders = await InspectedOrders.start(o1)
     using viewer = await Listener.open(orders.webSocket)
     const other = createWebSocketInspector({ url: orders.webSocket })
@@ -45,7 +48,7 @@ suite("the inspector's server", () => {
     other.stop()
   })
 
-  test('passes over what is no message of the protocol', async () => {
+  test('ignores messages that are not part of the protocol', async () => {
     await using orders = await InspectedOrders.start(o1)
     using viewer = await Listener.open(orders.webSocket)
     using talker = await Listener.open(orders.webSocket)
@@ -86,7 +89,7 @@ suite("the inspector's server", () => {
       assert.equal(await statusOf(orders, target), status, target)
   })
 
-  test('outlives a page that is turned away and is gone before it hears of it', async () => {
+  test('survives a refused client that resets its connection before the reply', async () => {
     await using orders = await InspectedOrders.start(o1)
     const { hostname, port } = new URL(orders.runtime.inspectUrl!)
     for (let n = 0; n < 20; n++) {
@@ -102,7 +105,7 @@ suite("the inspector's server", () => {
   })
 })
 
-/** As curl asks: the target as it is, which fetch would mend. */
+/** Requests `path` verbatim, as curl does; fetch would normalize it. */
 async function statusOf(orders: InspectedOrders, path: string): Promise<number | undefined> {
   const { hostname, port } = new URL(orders.runtime.inspectUrl!)
   const [incoming] = (await once(get({ hostname, port, path, agent: false }), 'response')) as [
@@ -116,7 +119,7 @@ suite('a web page that opens a WebSocket', () => {
   const from = (orders: InspectedOrders, origin: string, host?: string) =>
     Listener.open(orders.webSocket, { origin, ...(host !== undefined && { headers: { host } }) })
 
-  test('may when it is on this machine, or of Stately', async () => {
+  test('is accepted from localhost and from Stately', async () => {
     await using orders = await InspectedOrders.start(o1)
     for (const origin of [
       'http://localhost:3000',
@@ -127,7 +130,7 @@ suite('a web page that opens a WebSocket', () => {
       (await from(orders, origin))[Symbol.dispose]()
   })
 
-  test('may not when it is of anybody else, by whatever name it reached us', async () => {
+  test('is refused from any other origin, whatever the Host header says', async () => {
     await using orders = await InspectedOrders.start(o1)
     for (const origin of [
       'https://evil.example',
@@ -142,14 +145,14 @@ suite('a web page that opens a WebSocket', () => {
     await assert.rejects(from(orders, 'http://evil.example:8080', 'evil.example:8080'), /403/)
   })
 
-  test('may when it was named', async () => {
+  test('is accepted from a configured origin', async () => {
     await using orders = await InspectedOrders.start({ ...o1, origins: ['null', 'https://desk.example'] })
     for (const origin of ['null', 'https://desk.example']) (await from(orders, origin))[Symbol.dispose]()
   })
 })
 
-suite('a start', () => {
-  test('is refused when the port is taken, and leaves the directory free', async () => {
+suite('starting a runtime with an inspector', () => {
+  test('is refused when the port is taken', async () => {
     await using orders = await InspectedOrders.start(o1)
     const port = Number(new URL(orders.runtime.inspectUrl!).port)
     await assert.rejects(InspectedOrders.start({ ...o1, port }), {
@@ -158,7 +161,7 @@ suite('a start', () => {
     })
   })
 
-  test('is refused for what cannot be shown', async () => {
+  test('is refused for invalid inspect options', async () => {
     const cases: [Parameters<typeof InspectedOrders.start>[0], RegExp][] = [
       [{ actors: [] }, /inspect\.actors: expected at least one/],
       [{ actors: ['ordre/o-1'] }, /inspect\.actors: expected a type of order, risk-profile, found 'ordre'/],

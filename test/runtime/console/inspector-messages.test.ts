@@ -1,4 +1,4 @@
-/** What becomes of each kind of entry in an inspector's words. */
+/** The inspector messages that each kind of journal entry produces. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
@@ -13,7 +13,7 @@ import { tellOf } from './orders.js'
 const inspection = inspectionOf({ actors: ['job/j'] }, ['job'], limits)
 const redactor = new Redactor(inspection, limits.inspectMessageBytesMax, () => {})
 
-/** A runtime in which all that happens is told. */
+/** A runtime that records the inspector messages of every step as text. */
 function tellingRuntime() {
   let failures = 2
   const job = defineActor({
@@ -70,8 +70,8 @@ function tellingRuntime() {
   return { runtime, told, job: runtime.actor(job, 'j') }
 }
 
-suite('the story of an entry', () => {
-  test('work that fails is seen to be tried again; the machine hears of its end alone', async () => {
+suite('the inspector messages of an entry', () => {
+  test('retries show on the activity; the machine receives only the final result', async () => {
     const { runtime, told, job } = tellingRuntime()
     await using _ = runtime
     await job.send({ type: 'GO' })
@@ -83,7 +83,7 @@ suite('the story of an entry', () => {
       'job/j hears GO',
       'job/j is "working"',
       'job/j@deed.1 is there',
-      // Each failure, and each wait that is over.
+      // One message for each of the two failures and the two retries.
       'job/j@deed.1 is "active"',
       'job/j@deed.1 is "active"',
       'job/j@deed.1 is "active"',
@@ -97,7 +97,7 @@ suite('the story of an entry', () => {
     ])
   })
 
-  test('a timer is the event it was set for, from the actor itself', async () => {
+  test('a timer is shown as its event, sent by the actor itself', async () => {
     const { runtime, told, job } = tellingRuntime()
     await using _ = runtime
     await job.send({ type: 'WAIT' })
@@ -115,7 +115,7 @@ suite('the story of an entry', () => {
     assert.ok(told.includes('job/other hears WAIT from job/j'), told.join('\n'))
   })
 
-  test('an event that nothing handles, or that fails, is shown as that', async () => {
+  test('unhandled and failed events are marked with their outcome', async () => {
     const { runtime, told, job } = tellingRuntime()
     await using _ = runtime
     await job.send({ type: 'WAIT' })
@@ -126,7 +126,7 @@ suite('the story of an entry', () => {
     assert.deepEqual(told.slice(-2), ['job/j hears BOOM (failed)', 'job/j is "idle" (failed)'])
   })
 
-  test('an end from outside, and a message kept for later', async () => {
+  test('a delayed send and a termination are shown as events', async () => {
     const { runtime, told, job } = tellingRuntime()
     await using _ = runtime
     await job.send({ type: 'WAIT' }, { delayMs: 10_000 })

@@ -1,4 +1,4 @@
-/** Who looks sees what was chosen: from birth to end, as it happens, and no more than is meant for them. */
+/** Viewers see the selected actors live from start to end, without redacted data. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { Message } from '../../../runtime/console/protocol.js'
@@ -15,11 +15,11 @@ function isAt(address: string, state: string) {
     JSON.stringify(message.snapshot.value ?? '').includes(`"${state}"`)
 }
 
-/** Everything a viewer heard as one text, to look for what must not be in it. */
+/** All messages that a viewer received, as one string to search for secrets. */
 const allOf = (viewer: Listener) => JSON.stringify(viewer.heard)
 
 suite('a viewer', () => {
-  test('sees an order from its birth to its end, with its agent and its deeds', async () => {
+  test('sees an order from start to end, with its child agent and its activities', async () => {
     await using orders = await InspectedOrders.start({ actors: ['order/o-1', { type: 'risk-profile' }] })
     using viewer = await Listener.open(orders.webSocket)
     const order = orders.runtime.actor(orders.order, 'o-1')
@@ -64,7 +64,7 @@ suite('a viewer', () => {
     assert.ok(paid !== undefined, 'the order hears of the charge from the charge')
   })
 
-  test('that comes late sees the present first, with as much of the past as was asked for', async () => {
+  test('that connects late first receives the configured history, up to the current state', async () => {
     await using orders = await InspectedOrders.start({ ...o1, history: 3 }, { hold: ['charge'] })
     const order = orders.runtime.actor(orders.order, 'o-1')
     for (const event of [purchased(), approved]) await order.send(event)
@@ -87,7 +87,7 @@ suite('a viewer', () => {
     await viewer.until(isAt('order/o-1', 'awaitingCarrier'), 'what happened next')
   })
 
-  test('that comes late without a past sees everyone as they are, work under way too', async () => {
+  test('that connects late with `history: 0` sees the current actors and activities', async () => {
     await using orders = await InspectedOrders.start({ ...o1, history: 0 }, { hold: ['charge'] })
     const order = orders.runtime.actor(orders.order, 'o-1')
     for (const event of [purchased(), approved]) await order.send(event)
@@ -100,7 +100,7 @@ suite('a viewer', () => {
     )
   })
 
-  slowTest('that is too slow misses messages, is told how many, and sees the present again', async () => {
+  slowTest('that is too slow skips messages, then gets their count and the current state', async () => {
     const limits = { inspectWaitingBytesMax: 64 * 1024 }
     await using orders = await InspectedOrders.start({ actors: [{ type: 'order' }] }, { limits })
     using slow = await Listener.open(orders.webSocket)
@@ -108,7 +108,7 @@ suite('a viewer', () => {
     slow.pause()
     const note = 'x'.repeat(100_000)
     const order = orders.runtime.actor(orders.order, 'o-1')
-    // More than the sockets of this machine take on their own.
+    // More data than the socket buffers of the operating system hold.
     for (let n = 0; n < 60; n++) await order.send({ type: 'CANCEL', at: n, reason: note })
     await quick.until(message => message.perdure.seq >= 60, 'all of it')
     slow.resume()
@@ -120,7 +120,7 @@ suite('a viewer', () => {
     assert.ok(slow.heard.length < quick.heard.length)
   })
 
-  test('costs nothing while there is none', async () => {
+  test('causes no work while none is connected', async () => {
     let asked = 0
     const sanitizeContext = (context: unknown) => {
       asked++
@@ -138,7 +138,7 @@ suite('a viewer', () => {
     assert.ok(before > 0)
     await orders.runtime.actor(orders.order, 'o-1').send(approved)
     assert.equal(asked, before)
-    // Who comes after that is not told twice.
+    // A later viewer receives no message twice.
     using next = await Listener.open(orders.webSocket)
     await orders.runtime.actor(orders.order, 'o-1').send(handedOver)
     await next.until(
@@ -149,14 +149,14 @@ suite('a viewer', () => {
     assert.deepEqual([...new Set(ids)], ids)
   })
 
-  test('beyond as many as may look is asked to come again', async () => {
+  test('beyond inspectViewersMax is closed with code 1013, try again later', async () => {
     await using orders = await InspectedOrders.start(o1, { limits: { inspectViewersMax: 1 } })
     using _first = await Listener.open(orders.webSocket)
     using second = await Listener.open(orders.webSocket)
     assert.equal(await second.closed, 1013)
   })
 
-  test('hears the runtime stop', async () => {
+  test('is disconnected when the runtime stops', async () => {
     const orders = await InspectedOrders.start(o1)
     using viewer = await Listener.open(orders.webSocket)
     await orders[Symbol.asyncDispose]()
@@ -165,8 +165,8 @@ suite('a viewer', () => {
   })
 })
 
-suite('who is shown', () => {
-  test('of more than may be, an actor that ended gives way to a new one; one that lives does not', async () => {
+suite('the selection of actors', () => {
+  test('at inspectActorsMax a new actor replaces an ended actor, but not an active one', async () => {
     await using orders = await InspectedOrders.start(
       { actors: [{ type: 'order' }], history: 0 },
       { limits: { inspectActorsMax: 2 } },
@@ -185,7 +185,7 @@ suite('who is shown', () => {
     )
   })
 
-  test('a query by state brings in an actor when it comes there', async () => {
+  test('a query by state adds an actor when it enters that state', async () => {
     await using orders = await InspectedOrders.start({
       actors: [{ type: 'order', state: 'open.stage.awaitingPayment' }],
       history: 0,
@@ -198,7 +198,7 @@ suite('who is shown', () => {
   })
 })
 
-suite('what is not for viewers', () => {
+suite('redaction', () => {
   const life = async (orders: InspectedOrders, viewer: Listener) => {
     const order = orders.runtime.actor(orders.order, 'o-1')
     for (const event of [purchased({ customer: 'secret-ann' }), approved, handedOver, delivered])
@@ -206,7 +206,7 @@ suite('what is not for viewers', () => {
     await viewer.until(isAt('order/o-1', 'delivered'), 'the end')
   }
 
-  test('fields redacted by name are nowhere: context, events, inputs, outputs', async () => {
+  test('redacted fields are removed from context, events, inputs and outputs', async () => {
     const redact = ['customer', 'key', 'receiptId', 'receipts']
     await using orders = await InspectedOrders.start({ ...o1, redact })
     using viewer = await Listener.open(orders.webSocket)
@@ -216,7 +216,7 @@ suite('what is not for viewers', () => {
     assert.ok(allOf(viewer).includes('"customer":"[redacted]"'))
   })
 
-  test('sanitisers of contexts and events are given all there is', async () => {
+  test('context and event sanitisers apply to all data that is shown', async () => {
     await using orders = await InspectedOrders.start({
       ...o1,
       sanitizeContext: () => ({ hidden: true }),
@@ -228,7 +228,7 @@ suite('what is not for viewers', () => {
     assert.ok(!allOf(viewer).includes('"r-1"'))
   })
 
-  test('a sanitiser that throws shows nothing, and is told of', async () => {
+  test('a sanitiser that throws reveals nothing and is logged', async () => {
     const fail = () => {
       throw new Error('no')
     }

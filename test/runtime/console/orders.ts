@@ -1,6 +1,6 @@
 /**
- * Orders in a running, inspected runtime, whose outside world answers at once but for what is held back; and
- * viewers that note what they hear.
+ * A runtime with orders and an inspector, whose services reply at once unless they are held; and a viewer
+ * that records the messages it receives.
  */
 import { EventEmitter, once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -36,7 +36,7 @@ export class InspectedOrders implements AsyncDisposable {
     this.#held = rest.held
   }
 
-  /** @param hold deeds that do not end before they are let go. */
+  /** @param hold services whose calls block until `release` is called. */
   static async start(
     inspect: InspectOptions,
     { hold = [], limits = {} }: { hold?: readonly (keyof OrderServices)[]; limits?: Partial<Limits> } = {},
@@ -73,7 +73,7 @@ export class InspectedOrders implements AsyncDisposable {
     }
   }
 
-  /** Lets those deeds end that are under way. */
+  /** Completes the calls of this service that are blocked. */
   release(name: keyof OrderServices): void {
     const going = this.#held.get(name) ?? []
     if (going.length === 0) throw new Error(`'${name}' is not under way`)
@@ -97,7 +97,7 @@ export class InspectedOrders implements AsyncDisposable {
   }
 }
 
-/** A plain WebSocket that keeps what it hears. */
+/** A plain WebSocket client that records the messages it receives. */
 export class Listener implements Disposable {
   readonly heard: Message[] = []
   /** Resolves with the code that the other side closed it with. */
@@ -124,7 +124,7 @@ export class Listener implements Disposable {
     return listener
   }
 
-  /** Resolves with the first message, heard already or to come, that fits. */
+  /** Resolves with the first matching message, whether already received or still to come. */
   async until(fits: (message: Message) => boolean, what: string): Promise<Message> {
     let found = this.heard.find(fits)
     if (found !== undefined) return found
@@ -147,13 +147,13 @@ export class Listener implements Disposable {
     this.#socket.send(JSON.stringify(message))
   }
 
-  /** Leaves, and waits until the other side knows. */
+  /** Closes the socket and waits for the closing handshake. */
   async close(): Promise<void> {
     this.#socket.close()
     await this.closed
   }
 
-  /** Stops reading, so that what is sent piles up. */
+  /** Stops reading, so that messages queue up at the sender. */
   pause(): void {
     this.#socket.pause()
   }
@@ -167,7 +167,7 @@ export class Listener implements Disposable {
   }
 }
 
-/** A message in a few words. */
+/** A short description of a message. */
 export function tellOf(message: Message): string {
   const { type, sessionId } = message
   if (type === '@xstate.actor') return `${sessionId} is there`

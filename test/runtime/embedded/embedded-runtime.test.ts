@@ -1,4 +1,4 @@
-/** What a start looks at: versions, their structure, their code. */
+/** The checks of definitions at startup: version, structure and code. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -40,14 +40,14 @@ suite('versions', () => {
   const of = (machine: typeof plusOne, version: string, previous: AnyDefinition[] = []) =>
     defineActor({ machine, version, previous, create: () => undefined })
 
-  test('another structure under the same version is refused, with what to do', async () => {
+  test('a changed structure under the same version is refused, with advice', async () => {
     await (await run(of(plusOne, '1'))).stop()
     await assert.rejects(run(of(withStates as unknown as typeof plusOne, '1')), {
       code: 'InvalidDefinition',
       message:
         /counter@1 has another structure.*expected fingerprint \w+, found \w+.*new version.*'previous'/,
     })
-    // Refused is refused whole: the directory is free, and what was there goes on.
+    // The refusal changed nothing: the directory is unlocked, and the original definition still starts.
     const runtime = await run(of(plusOne, '1'))
     await runtime.stop()
     assert.deepEqual(warnings, [])
@@ -69,7 +69,7 @@ suite('versions', () => {
     await (await run(of(plusOne, '1'))).stop()
   })
 
-  test('other code under the same structure is let through, and said', async () => {
+  test('changed code with the same structure is accepted with a warning', async () => {
     await (await run(of(plusOne, '1'))).stop()
     const changed = of(plusTen, '1')
     const runtime = await run(changed)
@@ -79,7 +79,7 @@ suite('versions', () => {
     assert.match(warnings[0]!, /functions of this version are not those/)
   })
 
-  test('actors in flight finish on the version they began on, new ones begin on the new', async () => {
+  test('existing actors stay on their version, and new actors use the new version', async () => {
     const first = of(plusOne, '1')
     const before = await run(first)
     await before.actor(first, 'old').send({ type: 'GO' })

@@ -8,7 +8,7 @@ const counter = defineActor({ machine: counterMachine, version: '1', create: () 
 const ENTRIES = 200
 const READERS = 20
 
-test('many who read a long history leave room for commands between their shares', async () => {
+test('many readers of a long history yield to the event loop between slices', async () => {
   await using rt = await engineWorld([counter], { snapshotEvery: 10_000 })
   const long = rt.actor(counter, 'long')
   await Promise.all(Array.from({ length: ENTRIES }, () => long.send({ type: 'ADD', n: 1 })))
@@ -23,11 +23,11 @@ test('many who read a long history leave room for commands between their shares'
     }
     assert.fail('it ended before the last state')
   })
-  // As many rounds of the event loop as a command takes, and more.
+  // More turns of the event loop than a command needs.
   const rounds = 10
   for (let round = 0; round < rounds; round++) await new Promise(resolve => setImmediate(resolve))
   const { readShareEntriesMax } = service.limits
-  // The first share of each is read when it begins.
+  // Each reader reads its first slice immediately.
   assert.ok(folded <= (READERS + rounds + 1) * readShareEntriesMax, `${folded} entries in ${rounds} rounds`)
   assert.ok(folded < READERS * last)
   await Promise.all(readers)

@@ -1,4 +1,4 @@
-/** An erased actor leaves no byte in the data directory, and nobody waits for it afterwards. */
+/** An erased actor leaves no byte in the data directory, and no other actor keeps waiting for it. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setup } from 'xstate'
@@ -20,7 +20,7 @@ function directory(t: TestContext): string {
   return path
 }
 
-test('key, states, events, attributes, children and dead letters are gone; others in the same commits stay', async t => {
+test('erases key, states, events, attributes, children and dead letters; other actors stay', async t => {
   const path = directory(t)
   await using runtime = (await createRuntime({ actors: [person], path, logger })) as EmbeddedRuntime
   const [erased, bob] = [runtime.actor(person, 'secret-key'), runtime.actor(person, 'bob')]
@@ -63,7 +63,7 @@ const host = defineActor({
 
 for (const isAtRest of [false, true])
   slowTest(
-    `an actor that waits for the erased one is told${isAtRest ? ', also when no runtime ran' : ''}`,
+    `the erased actor's invoker gets an error${isAtRest ? ', also after an offline erase' : ''}`,
     async t => {
       const options = { actors: [person, host], path: directory(t), logger }
       {

@@ -1,4 +1,4 @@
-/** Event time where not all goes well: what cannot move, a runtime that ends, no room, a child's own time. */
+/** Edge cases of event time: missing versions, a stopping runtime, a full inbox, the time of children. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -22,7 +22,7 @@ const resting = setup({ types: { events: {} as { type: 'GO' } } }).createMachine
 })
 const nap = (version: string) => defineActor({ machine: resting, version, create: () => undefined })
 
-/** Never rests: its last timer does not come. */
+/** Always has a timer pending, so `finish()` never completes. */
 const pulse = defineActor({
   version: '1',
   create: () => undefined,
@@ -34,7 +34,7 @@ const pulse = defineActor({
   }),
 })
 
-/** Its attempts are left to whoever has the token: two of them. */
+/** An actor whose activity is completed externally by token, with two attempts. */
 function elsewhereActor(tokens: string[], policy: ActivityOptions) {
   const errand = activity(
     async ({ token, elsewhere }) => {
@@ -84,7 +84,7 @@ suite('event time', () => {
   })
   afterEach(() => rmSync(path, { recursive: true, force: true }))
 
-  test('an actor whose version is not here keeps its timer, and holds up nobody', async () => {
+  test('an actor whose version is missing keeps its timer and does not block others', async () => {
     const before = await begin(nap('1'))
     for (const key of ['a', 'b', 'c'])
       await before.replay(nap('1'), key, { type: 'GO' }, { id: '1', at: 1000 })
@@ -103,7 +103,7 @@ suite('event time', () => {
     await after.stop()
   })
 
-  test('whoever waits is told when the runtime ends', async () => {
+  test('pending and later calls are rejected when the runtime stops', async () => {
     const runtime = await begin(pulse)
     await runtime.replay(pulse, 'p', { type: 'GO' }, { id: '1', at: 1000 })
     const finished = runtime.finish()
@@ -117,14 +117,14 @@ suite('event time', () => {
     await assert.rejects(runtime.finish(), { code: 'Unavailable' })
   })
 
-  test('an event without a time that can be one is refused', async () => {
+  test('an event with an invalid time is refused', async () => {
     const runtime = await begin(pulse)
     const given = runtime.replay(pulse, 'p', { type: 'GO' }, { at: Number.NaN })
     await assert.rejects(given, { code: 'InvalidEvent', message: /expected milliseconds since 1970 as 'at'/ })
     await runtime.stop()
   })
 
-  test('timers that find no room in the inbox fire a little later', async () => {
+  test('timers that do not fit into the inbox fire later', async () => {
     const actor = nap('1')
     const runtime = await begin(actor, { inboxCommandsMax: 2, journalFullRetryMs: 1 })
     const keys = Array.from({ length: 12 }, (_, n) => `k${n}`)
@@ -138,7 +138,7 @@ suite('event time', () => {
     ['silence', { heartbeatMs: 250 }, /no heartbeat in time/],
     ['slowness', { attemptMs: 250 }, /no result in time/],
   ] as const)
-    test(`${what} of what is worked on elsewhere fails it in real time, also after a restart`, async () => {
+    test(`${what} of an external worker fails its attempt in real time, after a restart too`, async () => {
       const tokens: string[] = []
       const actor = elsewhereActor(tokens, policy)
       const first = await begin(actor)
@@ -146,7 +146,7 @@ suite('event time', () => {
       await until(() => tokens[0])
       await first.stop()
       const runtime = await begin(actor)
-      // Whatever comes after waits for it.
+      // This later event waits until the activity has ended.
       await runtime.replay(actor, 'e', { type: 'GO' }, { id: '2', at: 2000 })
       const { context } = (await runtime.actor(actor, 'e').getSnapshot())!
       assert.match(context.failed, message)
@@ -154,7 +154,7 @@ suite('event time', () => {
       await runtime.stop()
     })
 
-  /** Notes what it sees, a child's end after a second among it, with its time. */
+  /** A parent that records each event with its time, including the end of its child after one second. */
   function parentOfOne() {
     const child = setup({}).createMachine({
       id: 'child',
@@ -191,7 +191,7 @@ suite('event time', () => {
     return parent
   }
 
-  test("what follows a child's end follows it in time too", async () => {
+  test('steps after the end of a child continue from the time of that end', async () => {
     const parent = parentOfOne()
     const runtime = await begin(parent)
     const sent = [
@@ -205,12 +205,12 @@ suite('event time', () => {
     await runtime.stop()
   })
 
-  test('a child that is not born yet when the process ends is waited for by the next', async () => {
+  test('a child whose start is pending at a crash is awaited after the restart', async () => {
     const parent = parentOfOne()
     const killed = new EventTimeEmbedded({
       actors: [parent],
       clock: new SystemClock(),
-      // One step a commit: the child's birth is left for the next.
+      // One step per commit, so the child's start stays pending.
       limits: { ...defaults, batchCommandsMax: 1 },
       logger,
       mintId: () => 'go',

@@ -47,7 +47,7 @@ test('a lease lasts while heartbeats come, also through a crash; then the next a
   assert.deepEqual(await outputs(), ['sent'])
 })
 
-test('a released attempt is not counted, a repeated release does nothing, and `once` is not repeated after a lost lease', async t => {
+test('releasing a lease costs no attempt and is idempotent; a lost lease ends a `once` task', async t => {
   const job = queuedJob({ queue: 'mail', once: true })
   const { rt, api, poll } = world(t, { actors: [job], queues: 'elsewhere' })
   const outputs = await startJobs(rt, job, 1)
@@ -72,7 +72,7 @@ test('without a worker an activity waits, is logged once, and ends at its overal
   assert.deepEqual(await outputs(), ['Timeout', 'Timeout'])
 })
 
-test('a runtime works its own queue while no worker is connected', async t => {
+test('a runtime runs the tasks of a queue itself while no worker is connected', async t => {
   const job = queuedJob({ queue: 'mail' })
   const { rt, poll } = world(t, { actors: [job] })
   assert.deepEqual(await (await startJobs(rt, job, 1))(), ['runtime'])
@@ -84,7 +84,7 @@ test('a runtime works its own queue while no worker is connected', async t => {
   assert.deepEqual(await outputs(), ['runtime'])
 })
 
-test("a queue's concurrency counts leases from before a crash; ended and quarantined actors are passed over", async t => {
+test('a queue counts leases across a crash, and skips ended and quarantined actors', async t => {
   const job = queuedJob({ queue: 'mail' })
   const { rt, api, poll } = world(t, { actors: [job], queues: { mail: { concurrency: 2, elsewhere: true } } })
   await startJobs(rt, job, 5)
@@ -99,7 +99,7 @@ test("a queue's concurrency counts leases from before a crash; ended and quarant
   assert.deepEqual(await inputs(), [3])
 })
 
-test('activities with one key share a concurrency, and a crash costs an attempt only of those that ran', async t => {
+test('activities with one limitKey share a limit; a crash costs only running ones an attempt', async t => {
   const run: Work = ({ attempt }) => new Promise(resolve => rt.clock.after(100, () => resolve(attempt)))
   const jobs = ['a', 'b'].map(type => queuedJob({ concurrency: 3, limitKey: 'gpu', queue: type }, run, type))
   const { rt } = world(t, { actors: jobs })
@@ -113,7 +113,7 @@ test('activities with one key share a concurrency, and a crash costs an attempt 
   assert.deepEqual((await Promise.all(outputs.map(of => of()))).flat().sort(), [1, 1, 1, 1, 1, 2, 2, 2])
 })
 
-test('a rate covers retries, and a backlog beyond the bound in memory is done in full', async t => {
+test('a rate limit covers retries, and a backlog beyond queueOffersMax is completed', async t => {
   const times: number[] = []
   const job = queuedJob({ perSecond: 5 }, async ({ attempt }) => {
     times.push(rt.clock.now())

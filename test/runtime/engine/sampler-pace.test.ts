@@ -11,7 +11,7 @@ import { CommitMaker, T0 } from '../../support/journal-commits.js'
 
 const SECONDS = 60
 
-/** How many actors a host takes in a minute of one commit a second. */
+/** How many actors a host samples in a minute with one commit per second. */
 function taken(hosts: number): number {
   const clock = new VirtualClock(T0, new SystemClock())
   const journal = new MemoryJournal()
@@ -41,7 +41,7 @@ function taken(hosts: number): number {
   return reads
 }
 
-test('hosts of one process take no more actors together than one alone', () => {
+test('the hosts of one process together sample no more actors than a single host may', () => {
   const alone = taken(1)
   const [four, many] = [taken(4), taken(16)]
   assert.ok(alone > SECONDS / 4 && alone <= SECONDS, String(alone))

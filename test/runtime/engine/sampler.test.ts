@@ -37,13 +37,13 @@ async function running(t: TestContext, verify: RuntimeOptions['verify']) {
   return { runtime, said, counted }
 }
 
-test('who differs is named with its entry, once, and counted; who does not is not', async t => {
+test('an actor whose replay differs is logged once with its entry and counted; others are not', async t => {
   const { runtime, said, counted } = await running(t, undefined)
   const [honest, fickle] = [runtime.actor(dice, 'honest'), runtime.actor(dice, 'fickle')]
   for (let n = 0; n < 30; n++) await honest.send({ type: 'PASS' })
   await until(async () => (await counted('perdure_verified_entries_total')) > 0 || undefined)
   assert.deepEqual(said, [])
-  // Who is sampled of those that commit while a sample runs is left to chance: it rolls until it is.
+  // Which of the committing actors is sampled is random, so keep sending until this one is.
   let rolls = 0
   await until(async () => {
     await fickle.send({ type: 'ROLL' })
@@ -57,12 +57,12 @@ test('who differs is named with its entry, once, and counted; who does not is no
     said.map(({ actor }) => actor),
     ['dice/fickle'],
   )
-  // Its first entry is its birth, its last was told after that.
+  // The first entry is the actor's start, and the last was sent after the difference was found.
   const { seq = 0 } = said[0]!
   assert.ok(seq >= 2 && seq <= rolls + 1, `entry ${seq} of ${rolls + 2}`)
 })
 
-test('told to, it lets that actor rest and no other', async t => {
+test('with `quarantine: true`, only the actor that differs is quarantined', async t => {
   const { runtime, said } = await running(t, { quarantine: true })
   const [honest, fickle] = [runtime.actor(dice, 'honest'), runtime.actor(dice, 'fickle')]
   await honest.send({ type: 'PASS' })
@@ -77,7 +77,7 @@ test('told to, it lets that actor rest and no other', async t => {
   assert.equal(said.length, 1)
 })
 
-test('off, nothing is made again', async t => {
+test('with `verify: false`, nothing is replayed', async t => {
   const { runtime, said, counted } = await running(t, false)
   const fickle = runtime.actor(dice, 'fickle')
   for (let n = 0; n < 20; n++) await fickle.send({ type: 'ROLL' })

@@ -1,4 +1,6 @@
-/** The loop where the journal gives trouble: nobody is left waiting, and nothing ends that need not. */
+/**
+ * The shard host with a failing journal: every sender gets a reply, and the host keeps running where it can.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -43,7 +45,7 @@ suite('a shard host', () => {
   })
   afterEach(() => rmSync(path, { recursive: true, force: true }))
 
-  test('that cannot settle for want of room goes on, and loses nothing', async () => {
+  test('that has no disk space to materialize keeps running and loses nothing', async () => {
     const bounds = { ...limits, settleAfterMs: 0 }
     let id = 0
     const runtime = new EmbeddedRuntime({
@@ -70,7 +72,7 @@ suite('a shard host', () => {
         assert.ok(error instanceof PerdureError && error.code === 'Unavailable' && error.retryable)
         assert.match(error.message, new RegExp(`^note/k${n}: the commit failed: no room`))
       }
-      // A pause, in which it settles.
+      // A pause lets the journal materialize.
       await new Promise(resolve => setTimeout(resolve, 2))
     }
     assert.ok(warnings.includes('no disk space to update the tables of the journal'))
@@ -83,7 +85,7 @@ suite('a shard host', () => {
     await roomy.stop()
   })
 
-  test('answers the last command it steps with care, also one that sends many others', async () => {
+  test('answers the last command of poison detection, even if it sends many messages', async () => {
     const spread = defineActor({
       version: '1',
       create: () => undefined,
@@ -99,7 +101,7 @@ suite('a shard host', () => {
       }),
     })
     await (await createRuntime({ actors: [spread, note], path, logger })).stop()
-    // What a killed holder leaves behind.
+    // The file that a killed process leaves behind.
     writeFileSync(join(path, 'holder.json'), '{}')
     const runtime = await createRuntime({
       actors: [spread, note],
@@ -107,7 +109,7 @@ suite('a shard host', () => {
       logger,
       limits: { batchCommandsMax: 2 },
     })
-    // Both are taken in at once, and are all that is stepped with care.
+    // Both are admitted together, and are the only commands under poison detection.
     await Promise.all([
       runtime.actor(note, 'other').send({ type: 'WRITE', text: 'first' }),
       runtime.actor(spread, 's').ask({ type: 'GO' }),
@@ -117,7 +119,7 @@ suite('a shard host', () => {
   })
 
   for (const wasKilled of [false, true])
-    test(`that has no room loses nothing of what it is brought once${wasKilled ? ', with care' : ''}`, async () => {
+    test(`with a full journal loses no stream command${wasKilled ? ' after a kill' : ''}`, async () => {
       const bounds = { ...limits, batchCommandsMax: 4, journalFullRetryMs: 1, soloCommandsMax: 2 }
       const journal = new MemoryJournal()
       const settled: string[] = []
@@ -132,7 +134,7 @@ suite('a shard host', () => {
         journal,
         log: {
           append: async commit => {
-            // The room comes and goes.
+            // Two of every three appends fail.
             if (appends++ % 3 !== 2) throw new SetupError('JournalFull', 'no room')
             await journal.append(commit)
           },
@@ -169,7 +171,7 @@ suite('a shard host', () => {
       assert.equal(journal.taken()[0]?.sequence, 20)
     })
 
-  test('that cannot read an old entry answers a repeated command all the same', async () => {
+  test('that cannot read an old entry still answers a repeated command', async () => {
     const before = await createRuntime({ actors: [note], path, logger })
     for (const text of ['one', 'two', 'three'])
       await before.actor(note, 'n').send({ type: 'WRITE', text }, { id: text })
@@ -187,9 +189,9 @@ suite('a shard host', () => {
     await runtime.stop()
   })
 
-  test('that steps with care after a kill answers everyone who sends one id at once', async () => {
+  test('answers all concurrent senders of one command id during poison detection', async () => {
     await (await createRuntime({ actors: [note], path, logger })).stop()
-    // What a killed holder leaves behind.
+    // The file that a killed process leaves behind.
     writeFileSync(join(path, 'holder.json'), '{}')
     const runtime = await createRuntime({ actors: [note], path, logger })
     const n = runtime.actor(note, 'n')

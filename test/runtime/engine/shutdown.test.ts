@@ -1,4 +1,4 @@
-/** A host that ends in order while activities run. */
+/** Orderly shutdown of a host while activities run. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -26,9 +26,9 @@ function ordersAt(rt: Parameters<typeof entriesAt>[0], address: string): string[
   )
 }
 
-suite('a host that leaves', () => {
+suite('a host that hands over its shard', () => {
   for (const once of [true, false])
-    test(`commits what runs as away; when that is gone ${once ? 'its outcome is unknown' : 'it is made again'}`, async () => {
+    test(`detaches attempts; a lost one ${once ? 'has an unknown outcome' : 'is retried'}`, async () => {
       const attempts: number[] = []
       let ends = false
       const worker = workerOf(
@@ -48,7 +48,7 @@ suite('a host that leaves', () => {
       const { invocations } = rt.engine.shard.journal.read('worker/w')!.record
       assert.deepEqual(invocations[0]?.tasks[0]?.away, HERE)
       ends = true
-      // Nobody else runs anything for a shard that is not shared.
+      // The shard is not in a cluster, so the restart treats detached attempts as lost.
       await rt.crash()
       await rt.advance(0)
       const snapshot = await handle.getSnapshot()
@@ -62,7 +62,7 @@ suite('a host that leaves', () => {
       assertRefolds(rt)
     })
 
-  test('and could not say in time what goes on tells whoever comes that nothing does', async () => {
+  test('aborts its attempts and reports them as lost if it cannot commit in time', async () => {
     const actors = ['worker/a', 'worker/b', 'worker/c']
     const starts = actors.map((target): Command => ({ kind: 'start', commandId: target, target, input: {} }))
     const journal = new MemoryJournal()
@@ -72,7 +72,7 @@ suite('a host that leaves', () => {
     const aborted: unknown[] = []
     const host = new ShardHost({
       journal,
-      // What is on its way then may land or not, as far as anybody here knows.
+      // Once stuck, the host cannot know whether the commit in flight will become durable.
       log: { append: commit => (isStuck ? new Promise(() => {}) : journal.append(commit)) },
       inbox,
       bindings: new Bindings([
@@ -82,7 +82,7 @@ suite('a host that leaves', () => {
         }),
       ]),
       clock: new SystemClock(),
-      // One flies, one is stepped, one waits.
+      // One command is in flight, one is stepped, and one waits.
       limits: { ...limits, batchCommandsMax: 1 },
       logger: { warn: () => {}, error: () => {} },
       followers: new Followers(error => assert.fail(String(error))),
@@ -102,7 +102,7 @@ suite('a host that leaves', () => {
     )
   })
 
-  test('does not say so of what has ended, and ends', async () => {
+  test('does not detach attempts that have ended, and stops', async () => {
     const worker = workerOf(() => Promise.resolve('done'))
     await using rt = await engineWorld([worker])
     await rt.actor(worker, 'w').start({})
@@ -127,11 +127,11 @@ function startsOf(t: TestContext, worker: Worker, stopMsMax: number) {
 
 const when = (is: () => boolean) => until(() => is() || undefined)
 
-/** Ends by its signal, as most do. */
+/** Waits until the signal is aborted, like a typical activity. */
 const untilTold = (signal: AbortSignal) => sleep(60_000, undefined, { signal })
 
 suite('a runtime that stops', () => {
-  test('tells what runs first, and takes what it answers then', async t => {
+  test('first aborts running activities, and commits the results they then return', async t => {
     const worker = workerOf(async ({ signal }) => {
       await untilTold(signal).catch(() => {})
       return String(signal.reason)
@@ -146,10 +146,10 @@ suite('a runtime that stops', () => {
   })
 
   for (const [how, stopMsMax, run] of [
-    ['throws when it is told', 30_000, untilTold],
-    ['does not heed it', 50, () => new Promise(() => {})],
+    ['throws on abort', 30_000, untilTold],
+    ['ignores its signal', 50, () => new Promise(() => {})],
   ] as const)
-    test(`uses up no attempt of what ${how}, and hands on how far it was`, async t => {
+    test(`keeps attempt number and heartbeat of an activity that ${how}`, async t => {
       const attempts: unknown[] = []
       const worker = workerOf(
         async ({ signal, attempt, heartbeat, lastHeartbeat }) => {
@@ -181,7 +181,7 @@ suite('a runtime that stops', () => {
       assert.ok(!commands.slice(0, -1).includes('result'), 'nothing failed')
     })
 
-  test('does not run again what runs once, whether or not it ends in time', async t => {
+  test('does not repeat a `once` activity that did not end in time', async t => {
     let calls = 0
     const run = () => {
       calls++
@@ -198,7 +198,7 @@ suite('a runtime that stops', () => {
     assert.deepEqual([context.error?.code, calls], ['OutcomeUnknown', 1])
   })
 
-  test('counts an error that no attempt may follow', async t => {
+  test('records a non-retryable error that is thrown during the stop', async t => {
     const worker = workerOf(
       async ({ signal }) => {
         await untilTold(signal).catch(() => {})
@@ -214,7 +214,7 @@ suite('a runtime that stops', () => {
     assert.equal((await second.actor(worker, 'w').getSnapshot())?.context.error?.code, 'DECLINED')
   })
 
-  test('uses up none of those that wait for a place; a death after it counts as ever', async t => {
+  test('costs queued activities no attempt, while a later crash still costs one', async t => {
     const attempts: string[] = []
     const worker = workerOf(
       ({ input, attempt }) => {

@@ -18,7 +18,7 @@ const lamp = (version: string, states: readonly string[], previous: ReturnType<t
 const older = lamp('1', ['off', 'on'])
 const current = lamp('2', ['off', 'dimmed'], [older as never])[behaviour]
 
-test('a state of any version may be waited for, until it is seen that the actor runs one without it', () => {
+test("`until` may name a state of any version, but fails once the actor's version lacks it", () => {
   for (const until of ['on', 'dimmed', 'done']) assertKnownState('lamp/a', until, current)
   assert.throws(() => assertKnownState('lamp/a', 'dim', current), {
     code: 'InvalidEvent',

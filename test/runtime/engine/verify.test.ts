@@ -67,7 +67,7 @@ async function perform(rt: VirtualTimeRuntime, deed: Deed): Promise<void> {
     case 'send': {
       const { id, delayMs } = deed
       const options = { ...(id === undefined ? {} : { id }), ...(delayMs === undefined ? {} : { delayMs }) }
-      // Refusals are part of it: a broken step, an id used before.
+      // Errors are expected here, such as a failed step or a reused id.
       await rt.actor(rich, deed.key).send(deed.event, options).catch(allowed)
       return
     }
@@ -91,7 +91,7 @@ function allowed(error: { code?: string }): void {
   assert.ok(['IdConflict', 'StepFailed', 'NotFound'].includes(error.code ?? ''), String(error))
 }
 
-test('a machine that answers from outside its state is caught, with actor and entry', async () => {
+test('a machine that depends on outside state is reported, with actor and entry', async () => {
   let outside = 0
   const machine = setup({
     types: { context: {} as { n: number }, events: {} as { type: 'GO' } },
@@ -113,7 +113,7 @@ test('a machine that answers from outside its state is caught, with actor and en
   )
 })
 
-test('what limits decide is no difference: neither how many ids were remembered, nor how much was allowed', async () => {
+test('different limits at replay cause no difference: neither the id window nor size limits', async () => {
   const machine = setup({
     types: {
       context: {} as { said: string },
@@ -127,7 +127,7 @@ test('what limits decide is no difference: neither how many ids were remembered,
   const chatty = defineActor({ machine, version: '1', create: () => undefined })
   await using rt = await engineWorld([chatty], { digestEvery: 1, recentCommandsMax: 2 })
   const handle = rt.actor(chatty, 'c')
-  // Each id is forgotten by the time it comes again, and its command is another one then.
+  // Each id has left the window before it is reused, so it counts as a new command.
   const ids = ['a', 'b', 'c', 'a', 'b', 'c', 'd']
   for (const [n, id] of ids.entries()) await handle.send({ type: 'SAY', text: `${n}` }, { id })
   await handle.send({ type: 'HUSH' })
@@ -148,7 +148,7 @@ test('what limits decide is no difference: neither how many ids were remembered,
   }
 })
 
-test('how much of the effects was compared is told: without digests none, and a changed one goes unseen', async () => {
+test('reports how many effects were compared; without digests a changed effect is missed', async () => {
   const machineAsking = (times: number) =>
     setup({
       types: { events: {} as { type: 'PAY' } },
@@ -181,7 +181,7 @@ test('how much of the effects was compared is told: without digests none, and a 
   }
 })
 
-test('of short lives too a sample of entries carries digests', async () => {
+test('a sample of entries carries digests, even for short-lived actors', async () => {
   const brief = setup({ types: { events: {} as { type: 'GO' } } }).createMachine({
     id: 'brief',
     initial: 'on',
@@ -196,7 +196,7 @@ test('of short lives too a sample of entries carries digests', async () => {
   assert.ok(digests > 60 && digests < 140, `${digests} of ${entries}`)
 })
 
-test('whatever is done to actors, and wherever they crash, their entries make them again', async () => {
+test('replay reproduces every actor after any sequence of commands and crashes', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(deeds, { minLength: 5, maxLength: 40 }),
@@ -217,7 +217,7 @@ test('whatever is done to actors, and wherever they crash, their entries make th
   )
 })
 
-/** Nothing is owed any more, numbers have no gap, and every state can be seen again. */
+/** Asserts that no work is pending, seqs have no gaps, and a past state can be read. */
 async function assertSettled(rt: VirtualTimeRuntime, key: string): Promise<void> {
   const handle = rt.actor(rich, key)
   const record = rt.engine.shard.journal.read(handle.id)?.record
@@ -239,7 +239,7 @@ async function assertSettled(rt: VirtualTimeRuntime, key: string): Promise<void>
   assert.equal((await handle.getSnapshot({ atSeq: halfway }))?.seq, halfway)
 }
 
-test('a history that is gone and a record that is damaged are differences of those actors, not the end', async t => {
+test('a missing history or damaged record is reported for its actor, and verify continues', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-verify-'))
   t.after(() => rmSync(path, { recursive: true, force: true }))
   const machine = setup({ types: { events: {} as { type: 'GO' } } }).createMachine({

@@ -4,7 +4,7 @@ import { MemoryJournal } from '../../../journal/index.js'
 import { copyDigest } from '../../../runtime/member/copy-digest.js'
 import { CommitMaker } from '../../support/journal-commits.js'
 
-/** Commits of two entries each. */
+/** A journal whose commits have two entries each. */
 async function journalOf(commits: number, change: (n: number) => string = () => 'SAME') {
   const journal = new MemoryJournal()
   const maker = new CommitMaker()
@@ -18,18 +18,18 @@ async function journalOf(commits: number, change: (n: number) => string = () => 
   return journal
 }
 
-suite('the digest of a stretch of a copy', () => {
-  test('is the same of two copies, one of which has got further', async () => {
+suite('the digest of a range of a journal copy', () => {
+  test('is equal for two copies, even if one is further ahead', async () => {
     const [owner, standby] = [await journalOf(10), await journalOf(6)]
     const stretch = { after: 4, to: standby.position }
     const [one, other] = [copyDigest(owner, stretch), copyDigest(standby, stretch)]
     assert.deepEqual([one.entries, one.digest], [8, other.digest])
-    // Actors that went on meanwhile are compared by their entries alone.
+    // Actors that changed after the range are compared only by their entries.
     assert.deepEqual(one.records, {})
     assert.deepEqual(Object.keys(other.records).sort(), ['order/0', 'order/1', 'order/2', 'order/all'])
   })
 
-  test('is another when an entry is, and only then', async () => {
+  test('differs exactly when an entry in the range differs', async () => {
     const plain = await journalOf(6)
     const odd = await journalOf(6, n => (n === 3 ? 'ODD' : 'SAME'))
     const digests = (after: number, to: number) =>
@@ -42,7 +42,7 @@ suite('the digest of a stretch of a copy', () => {
     assert.equal(behind, alsoAlike)
   })
 
-  test('says so of a record that is another, though its entries are not', async () => {
+  test('detects a differing record even if the entries are equal', async () => {
     const [one, other] = [await journalOf(6), await journalOf(6)]
     const spoilt: Parameters<typeof copyDigest>[0] = {
       commits: after => other.commits(after),

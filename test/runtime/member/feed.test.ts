@@ -1,4 +1,4 @@
-/** What an owner pushes to those who follow an actor, beside what its history says. */
+/** The states that an owner pushes to the followers of an actor, live and from its history. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { defineActor } from '../../../runtime/index.js'
@@ -11,7 +11,7 @@ import { engineWorld } from '../../support/engine-world.js'
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const ADDRESS = 'counter/c'
 
-/** A feed of the counter, and what it told: seqs, and `nobody`. */
+/** A feed of the counter, and the messages it sent: seqs, or `nobody` if the actor does not exist. */
 function feedOf(rt: VirtualTimeRuntime, request: Omit<FeedRequest, 'address'>, readAheadEntriesMax = 64) {
   const { service } = rt.engine
   const told: (number | string)[] = []
@@ -25,13 +25,13 @@ function feedOf(rt: VirtualTimeRuntime, request: Omit<FeedRequest, 'address'>, r
   const ended = feed.run().finally(() => {
     isOver = true
   })
-  // The runtime ends with the test.
+  // The feed rejects when the runtime stops at the end of the test.
   ended.catch(() => {})
   return { feed, told, ended, isOver: () => isOver }
 }
 
 suite('a feed of an actor', () => {
-  test('tells that there is none, its birth, and each state after it', async () => {
+  test('reports that the actor does not exist, then its start and each later state', async () => {
     await using rt = await engineWorld([counter])
     const { feed, told, ended } = feedOf(rt, {})
     const c = rt.actor(counter, 'c')
@@ -43,14 +43,14 @@ suite('a feed of an actor', () => {
     assert.deepEqual(told, ['nobody', 1, 2, 3, 4], 'nothing once it has ended')
   })
 
-  test('begins with the present state, or after one that is known, whatever has been since', async () => {
+  test('begins with the current state, or with all states after a given seq', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     for (let n = 0; n < 5; n++) await c.send({ type: 'ADD', n: 1 })
     const fromNow = feedOf(rt, {})
     const fromThree = feedOf(rt, { after: 3 })
     const fromLast = feedOf(rt, { after: 6 })
-    // While the history is read for the one.
+    // These commits happen while `fromThree` is still reading the history.
     await Promise.all([c.send({ type: 'ADD', n: 1 }), c.send({ type: 'ADD', n: 1 })])
     await c.send({ type: 'ADD', n: 1 })
     while (fromThree.told.length < 6) await new Promise(setImmediate)
@@ -59,7 +59,7 @@ suite('a feed of an actor', () => {
     assert.deepEqual(fromLast.told, [7, 8, 9])
   })
 
-  test('ends after so many states, and after so much time', async () => {
+  test('ends after readAheadEntriesMax states or after changesWaitMs', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     for (let n = 0; n < 9; n++) await c.send({ type: 'ADD', n: 1 })
@@ -74,14 +74,14 @@ suite('a feed of an actor', () => {
     assert.deepEqual(quiet.told, [10])
   })
 
-  test('ends with the runtime, and says so', async () => {
+  test('rejects when the runtime stops', async () => {
     const rt = await engineWorld([counter])
     const { ended } = feedOf(rt, {})
     await rt.stop()
     await assert.rejects(ended, /stopped/)
   })
 
-  test('shows states only to those who cannot read them', async () => {
+  test('sends only the encoded state if isBare is set, otherwise the decoded view too', async () => {
     await using rt = await engineWorld([counter])
     await rt.actor(counter, 'c').send({ type: 'ADD', n: 7 })
     const views = [true, false].map(isBare => {

@@ -22,7 +22,7 @@ const load = (n: number): Load => ({
 })
 
 suite('the load of all shards a member owns', () => {
-  test('is that of all together; the oldest that is not settled is the oldest of all', () => {
+  test('is the sum over the shards, except unsettledMs, which is the maximum', () => {
     const all = new MemberLoad().of(
       new Map([
         ['0 1', load(1)],
@@ -35,7 +35,7 @@ suite('the load of all shards a member owns', () => {
     )
   })
 
-  test('counts on after a shard has gone, and when it comes back', () => {
+  test('keeps its counters when a shard moves away and when it returns', () => {
     const member = new MemberLoad()
     const hits = (loads: [string, Load][]) => member.of(new Map(loads)).cacheHits
     assert.equal(
@@ -47,7 +47,7 @@ suite('the load of all shards a member owns', () => {
     )
     assert.equal(hits([['0 1', load(1)]]), 30)
     assert.equal(hits([['0 1', load(3)]]), 50)
-    // Its host is another: it counts from nothing.
+    // The shard returns with a new epoch, and its new host counts from zero.
     assert.equal(
       hits([
         ['0 1', load(3)],

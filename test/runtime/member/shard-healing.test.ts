@@ -5,7 +5,7 @@ import { MemoryJournal } from '../../../journal/index.js'
 import { ShardHealing } from '../../../runtime/member/shard-healing.js'
 import { CommitMaker } from '../../support/journal-commits.js'
 
-/** A member whose journal is as long as the log, and how often it was set aside. */
+/** A member whose journal is as long as the log, and the positions at which the journal was set aside. */
 async function healingWith(survey: () => Promise<void>) {
   const journal = new MemoryJournal()
   await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
@@ -36,7 +36,7 @@ const otherState = () =>
     'b',
   )
 
-test('a journal that could not be mended while the servers were away is mended once they are back', async () => {
+test('a repair that failed while the servers were down succeeds once they are back', async () => {
   let isAway = true
   const { healing, aside } = await healingWith(async () => {
     if (isAway) throw new UnavailableError('no answer')
@@ -46,7 +46,7 @@ test('a journal that could not be mended while the servers were away is mended o
   isAway = false
   await healing.heal(0, otherState())
   assert.deepEqual(aside, [1])
-  // Read anew, and the same again: no second copy is given up for it.
+  // The same mismatch after rereading the log: the journal is not set aside a second time.
   await assert.rejects(healing.heal(0, otherState()), LogMismatchError)
   assert.deepEqual(aside, [1])
 })

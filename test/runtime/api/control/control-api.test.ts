@@ -40,7 +40,7 @@ function apiTo(path: string, limits: Partial<Limits> = {}): ControlApi {
   return controlApi({ path, clock: new SystemClock(), limits: limitsWith(limits) })
 }
 
-/** A running runtime: its own api, and the same through its socket. */
+/** A running runtime with its API, both direct and through the control socket. */
 async function twoWays() {
   const at = place()
   const runtime = (await createRuntime({ actors: [counter, family], path: at.path })) as EmbeddedRuntime
@@ -57,7 +57,7 @@ async function twoWays() {
   }
 }
 
-/** Equal, be bytes a Buffer here and an array there. */
+/** Deep equality that treats a Buffer and a Uint8Array alike. */
 function same(found: unknown, expected: unknown, message?: string): void {
   assert.deepEqual(structuredClone(found), structuredClone(expected), message)
 }
@@ -72,8 +72,8 @@ async function failure(call: () => unknown): Promise<PerdureError> {
   return assert.fail(`${call} was to fail`)
 }
 
-suite('through the control socket', () => {
-  test('what is read is what the runtime itself answers', async () => {
+suite('the API through the control socket', () => {
+  test('reads return the same as direct calls', async () => {
     await using w = await twoWays()
     const [address, event] = ['counter/a', { type: 'ADD', n: 2 }]
     await w.direct.tell({ address, event, id: 'one' })
@@ -83,7 +83,7 @@ suite('through the control socket', () => {
     await assert.rejects(w.direct.tell({ address, event: { type: 'BREAK', why: 'so' } }))
     const reads: ((api: Api) => Promise<unknown>)[] = [
       api => api.describe(),
-      // What is settled between two looks moves bytes about.
+      // Materializing between the two calls changes the byte count.
       async api => ({ ...(await api.stats()), live: undefined, bytes: undefined }),
       api => api.get({ address }),
       api => api.get({ address, atSeq: 1 }),
@@ -110,7 +110,7 @@ suite('through the control socket', () => {
     assert.ok((await w.remote.get({ address }))?.state instanceof Uint8Array)
   })
 
-  test('commands do what they do directly, and their ids are one', async () => {
+  test('commands act like direct ones and share their command ids', async () => {
     await using w = await twoWays()
     const ask = {
       address: 'counter/a',
@@ -145,7 +145,7 @@ suite('through the control socket', () => {
     )
   })
 
-  test('letters are redriven and dropped, and the journal is backed up', async () => {
+  test('dead letters are listed and dropped, and the journal is backed up', async () => {
     await using w = await twoWays()
     for (const why of ['one', 'two'])
       await assert.rejects(w.remote.tell({ address: 'counter/a', event: { type: 'BREAK', why } }))
@@ -159,7 +159,7 @@ suite('through the control socket', () => {
     assert.ok(existsSync(join(to, 'journal.db')))
   })
 
-  test('what is followed comes in order, until the signal', async () => {
+  test('streams deliver events and states in order until aborted', async () => {
     await using w = await twoWays()
     const address = 'counter/a'
     const ending = new AbortController()
@@ -194,7 +194,7 @@ suite('through the control socket', () => {
     same(seen, await Promise.all([2, 3].map(atSeq => w.direct.get({ address, atSeq }))))
   })
 
-  test('an error is what it is directly, field by field', async () => {
+  test('errors equal those of direct calls, field by field', async () => {
     await using w = await twoWays()
     const address = 'counter/a'
     await w.direct.tell({ address, event: { type: 'ADD', n: 1 }, id: 'taken' })
@@ -212,7 +212,7 @@ suite('through the control socket', () => {
     ]
     const facts = ({ code, message, retryable, actorId, details }: PerdureError) => ({
       code,
-      // A failure says in which entry it was, and the second is in another.
+      // The error names its entry, which differs between the two calls.
       message: message.replace(/entry \d+/, 'entry'),
       retryable,
       actorId,
@@ -234,7 +234,7 @@ suite('through the control socket', () => {
   })
 })
 
-test('what a directory refuses is refused by the same error through the socket', async () => {
+test('an unusable backup directory gives the same error through the socket', async () => {
   await using w = await twoWays()
   const file = join(w.path, 'file')
   writeFileSync(file, '')
@@ -254,7 +254,7 @@ test('what a directory refuses is refused by the same error through the socket',
   }
 })
 
-/** Something on the socket that is no runtime. */
+/** A fake server that listens on the control socket. */
 async function impostor(path: string, server: Server) {
   const sockets = new Set<Socket>()
   server.on('connection', socket => {
@@ -273,8 +273,8 @@ async function impostor(path: string, server: Server) {
 const answering = (answer: RequestListener) => createServer(answer)
 const silent = () => createNetServer(() => {})
 
-suite('a runtime that does not answer', () => {
-  test('is not there: said with what to do, and that it is worth trying again', async () => {
+suite('a control socket without a working runtime', () => {
+  test('no socket: a retryable error that says what to do', async () => {
     using at = place()
     const api = apiTo(at.path)
     const error = await failure(() => api.describe())
@@ -284,7 +284,7 @@ suite('a runtime that does not answer', () => {
     assert.equal((await failure(() => apiTo(join(at.path, 'not', 'there')).stats())).code, 'Unavailable')
   })
 
-  test('has been told the trace that a command belongs to', async () => {
+  test('the request carries the trace context of its command', async () => {
     using at = place()
     const heard: unknown[] = []
     await using _ = await impostor(
@@ -299,7 +299,7 @@ suite('a runtime that does not answer', () => {
     assert.deepEqual(heard, [['/actors/a/b/tell?commandId=%C3%BC', trace]])
   })
 
-  test('goes away in the middle: said that it may be asked again with the id', async () => {
+  test('a connection lost before the reply: the error says to retry with the same id', async () => {
     using at = place()
     await using _ = await impostor(
       at.path,
@@ -310,7 +310,7 @@ suite('a runtime that does not answer', () => {
     assert.match(error.message, /went away.*same id/)
   })
 
-  test('goes away in the middle of its answer, or of a stream', async () => {
+  test('a connection lost in the middle of a reply or stream is reported', async () => {
     using at = place()
     await using _ = await impostor(
       at.path,
@@ -326,7 +326,7 @@ suite('a runtime that does not answer', () => {
     for (const call of [stream, () => api.stats()]) assert.match((await failure(call)).message, /went away/)
   })
 
-  test('says nothing: given up after its time, as one that may be asked again', async () => {
+  test('no reply: the request times out with a retryable error', async () => {
     using at = place()
     await using _ = await impostor(at.path, silent())
     const api = apiTo(at.path, { remoteReplyMsMax: 30, askTimeoutMs: 1 })
@@ -344,7 +344,7 @@ suite('a runtime that does not answer', () => {
     }
   })
 
-  test('is something else: said so, and not to be tried again', async () => {
+  test('a reply that is not from a runtime: a non-retryable error', async () => {
     for (const [status, body] of [
       [200, '<html>'],
       [200, '7'],
@@ -364,7 +364,7 @@ suite('a runtime that does not answer', () => {
     }
   })
 
-  test('is asked no more at once than may be, and gives no more than may be', async () => {
+  test('concurrent requests, streams and the size of a reply are limited', async () => {
     using at = place()
     await using _ = await impostor(at.path, silent())
     const api = apiTo(at.path, { remoteConnectionsMax: 1, remoteRequestsMax: 1, remoteStreamsMax: 1 })

@@ -47,7 +47,7 @@ async function open(
   return { control, warnings }
 }
 
-/** What a program with nothing but HTTP hears there. */
+/** The body of a plain HTTP GET on the control socket. */
 function heard(path: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const asked = get({ socketPath: findControl(path), path: '/', agent: false }, async answer => {
@@ -64,7 +64,7 @@ function heard(path: string): Promise<string> {
 const modeOf = (path: string) => (lstatSync(path).mode & 0o777).toString(8)
 
 suite('the control socket', () => {
-  test('answers in the data directory, for its owner alone, and leaves nothing behind', async () => {
+  test('is in the data directory, accessible only to its owner, and removed on close', async () => {
     const path = directory()
     const umask = process.umask(0)
     try {
@@ -81,7 +81,7 @@ suite('the control socket', () => {
     }
   })
 
-  test('takes the place of what a killed process left, socket, nest and pointer', async () => {
+  test('replaces the socket, staging directory and pointer file of a killed process', async () => {
     const path = directory()
     const dead = createServer().listen(join(path, 'dead.sock'))
     await new Promise(resolve => dead.once('listening', resolve))
@@ -97,14 +97,14 @@ suite('the control socket', () => {
     await control.close()
   })
 
-  test('stands elsewhere when its path would be too long, and is found, again after a kill', async () => {
+  test('moves to the temp directory if its path is too long, and is found after a kill', async () => {
     const path = directory(join('d'.repeat(60), 'd'.repeat(60)))
     const first = await open(path)
     const elsewhere = readFileSync(join(path, 'control'), 'utf8').trim()
     assert.ok(elsewhere.startsWith(tmpdir()) && elsewhere.length < 104, elsewhere)
     assert.deepEqual([modeOf(elsewhere), modeOf(dirname(elsewhere))], ['600', '700'])
     assert.equal(await heard(path), 'here')
-    // Another start over what is left, as after a kill.
+    // A second start finds the files of the first, as after a kill.
     const second = await open(path, (_, answer) => void answer.end('again'))
     assert.equal(await heard(path), 'again')
     await first.control.close()
@@ -114,7 +114,7 @@ suite('the control socket', () => {
     assert.equal(findControl(path), undefined)
   })
 
-  test('that can stand nowhere is warned of once, saying what does not work, and harms nothing', async () => {
+  test('that cannot be created logs one warning that names the consequences', async () => {
     const path = directory(join('d'.repeat(60), 'd'.repeat(60)))
     const { control } = await open(path)
     const outpost = dirname(readFileSync(join(path, 'control'), 'utf8').trim())
@@ -129,7 +129,7 @@ suite('the control socket', () => {
     await refused.control.close()
   })
 
-  test('lets go of whoever connects and asks for nothing, and not of who waits for an answer', async () => {
+  test('closes idle connections, but not those that wait for a reply', async () => {
     const path = directory()
     const asked = gate()
     const idleIsOver = gate()
@@ -149,7 +149,7 @@ suite('the control socket', () => {
     await control.close()
   })
 
-  test('retired takes nobody new and answers who is there; closed ends streams within its bound', async () => {
+  test('retire() refuses only new connections; close() ends streams within its limit', async () => {
     const path = directory()
     const finishing: (() => void)[] = []
     const arrived = gate()

@@ -19,7 +19,7 @@ async function all(chunks: AsyncIterable<Uint8Array>, charsMax = 1_000_000) {
   return events
 }
 
-test('events are read as they were sent, however the stream is cut, as another reader reads them', async () => {
+test('events parse as with eventsource-parser, however the stream is split', async () => {
   const line = fc.string({ unit: 'grapheme' }).map(text => text.replace(/[\r\n\u2028\u2029\0]/g, '_'))
   const event = fc.record({
     id: fc.option(fc.nat()),
@@ -54,14 +54,14 @@ test('events are read as they were sent, however the stream is cut, as another r
   )
 })
 
-test('an event that is never ended is given up at its bound', async () => {
+test('an unterminated event is rejected at the size limit', async () => {
   async function* endless() {
     for (;;) yield Buffer.from('data: more and more')
   }
   await assert.rejects(all(endless(), 1_000), { code: 'InvalidEvent', message: /1000/ })
 })
 
-test('an event has its own id, or none', async () => {
+test('an event does not inherit the id of the previous event', async () => {
   const ids = []
   for await (const { id } of serverEvents(cut('id: 2.1\ndata: a\n\ndata: b\n\n', [5]), 100)) ids.push(id)
   assert.deepEqual(ids, ['2.1', undefined])

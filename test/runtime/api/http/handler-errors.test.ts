@@ -9,7 +9,7 @@ import { codeOf, HttpWorld, parcel, strict } from '../../../support/http-world.j
 const P = '/actors/parcel/p-1'
 const S = '/actors/strict/s'
 
-suite('what the HTTP door refuses', () => {
+suite('errors of the HTTP handler', () => {
   test('each failure has its status and its code, and names the actor', async () => {
     await using world = await HttpWorld.open()
     await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
@@ -69,7 +69,7 @@ suite('what the HTTP door refuses', () => {
     assert.match(String((nowhere.body.error as { message: unknown }).message), /GET \/actors\/:type\/:key/)
   })
 
-  test('a time-out is 504, and names the id to ask again with', async () => {
+  test('a timeout is 504 and names the command id to retry with', async () => {
     await using world = await HttpWorld.open()
     await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
     const body = { type: 'PICK' }
@@ -85,9 +85,9 @@ suite('what the HTTP door refuses', () => {
     assert.deepEqual([retryable, details], [true, { timeoutMs: 500, commandId: 'w' }])
   })
 
-  test('a full inbox is 503 with when to come again; so is a runtime that has stopped', async () => {
+  test('a full inbox is 503 with Retry-After; a stopped runtime is 503 too', async () => {
     await using full = await HttpWorld.open({ inboxCommandsMax: 1, batchCommandsMax: 1 })
-    // A disk that takes its time: one command is being committed, the next is stepped, one waits, and there is no more room.
+    // A blocked disk: one command is being committed, the next is stepped, and a third fills the inbox.
     const { journal, inbox } = full.rt.engine.shard
     const [commit, disk] = [journal.append.bind(journal), gate()]
     using _ = { [Symbol.dispose]: disk.open }
@@ -123,7 +123,7 @@ suite('what the HTTP door refuses', () => {
     assert.deepEqual([late.status, codeOf(late)], [503, 'Unavailable'])
   })
 
-  test('a caller who goes away in the middle of a body is nobody’s failure', async () => {
+  test('a client that disconnects in the middle of a body is not logged as an error', async () => {
     await using world = await HttpWorld.open()
     const logged: unknown[] = []
     world.rt.engine.handlerDeps.logger.error = (facts: object) => logged.push(facts)
@@ -140,7 +140,7 @@ suite('what the HTTP door refuses', () => {
     assert.deepEqual(logged, [])
   })
 
-  test('a body of which more is sent than is read is answered, and its connection ended', async () => {
+  test('a body far over the limit gets 413, and its connection is closed', async () => {
     await using world = await HttpWorld.open({ requestBytesMax: 1_000 })
     const { hostname, port } = new URL(world.url)
     const socket = connect(Number(port), hostname)
@@ -155,7 +155,7 @@ suite('what the HTTP door refuses', () => {
     assert.match(heard, /^HTTP\/1\.1 413 .*connection: close.*at most 1000 are allowed/is)
   })
 
-  test('methods, media types and bodies that are not taken', async () => {
+  test('unsupported methods, media types and bodies are refused', async () => {
     await using world = await HttpWorld.open({ requestBytesMax: 1_000 })
     const wrong = await world.ask(`${P}/tell`)
     assert.deepEqual([wrong.status, wrong.headers.get('allow')], [405, 'POST, OPTIONS'])
@@ -176,7 +176,7 @@ suite('what the HTTP door refuses', () => {
     assert.equal((await raw('{"type":"ADD","n":1}', 'application/json; charset=utf-8')).status, 200)
     const large = await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', text: 'x'.repeat(1_000) } })
     assert.deepEqual([large.status, codeOf(large)], [413, 'InvalidEvent'])
-    // The count is what was applied: nothing of what was refused.
+    // Only the valid request was applied.
     const { body } = await world.ask('/actors/strict/s')
     assert.equal((body.actor as { context: { n: unknown } }).context.n, 1)
   })
@@ -193,14 +193,14 @@ suite('what the HTTP door refuses', () => {
     assert.equal(stream.headers.get('content-type'), 'text/event-stream; charset=utf-8')
   })
 
-  test('keys of every kind keep their names, dots and slashes among them', async () => {
+  test('keys with special characters work, including dots and slashes', async () => {
     await using world = await HttpWorld.open()
     for (const key of ['a/b', 'ä ö', '%', 'a?b#c', 'x.y']) {
       const path = `/actors/strict/${encodeURIComponent(key)}/ask`
       const { body } = await world.ask(path, { body: { type: 'ADD', n: 1 } })
       assert.equal((body.snapshot as { context: { n: unknown } }).context.n, 1)
     }
-    // What URL parsers would take for a way up is a key like any other to whoever sends it as it is.
+    // URL parsers treat this as `..`. Sent unnormalized, it is an ordinary key.
     const status = await new Promise(resolve => {
       const { hostname, port } = new URL(world.url)
       request({ hostname, port, path: '/actors/strict/%2E%2E' }, response => {

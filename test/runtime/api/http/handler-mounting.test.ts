@@ -5,7 +5,7 @@ import { ask, codeOf, HttpWorld } from '../../../support/http-world.js'
 
 const P = '/actors/parcel/p-1'
 
-suite('the HTTP door, mounted', () => {
+suite('the HTTP handler mounted in another server', () => {
   test('under a prefix of fastify, behind its authentication', async () => {
     await using world = await HttpWorld.open()
     const app = Fastify()
@@ -14,7 +14,7 @@ suite('the HTTP door, mounted', () => {
         if (request.headers.authorization !== 'Bearer x')
           return reply.code(401).send({ error: 'who are you?' })
       })
-      // The body is the handler's to read.
+      // Leave the body unread for the handler.
       scope.removeAllContentTypeParsers()
       scope.addContentTypeParser('*', (_request, _payload, done) => done(null))
       scope.all('/perdure*', (request, reply) => {
@@ -37,7 +37,7 @@ suite('the HTTP door, mounted', () => {
     }
   })
 
-  test('where the router takes the prefix off, and has read the body already', async () => {
+  test('behind a router that strips the prefix and has already read the body', async () => {
     await using world = await HttpWorld.open({}, handler => async (request, response) => {
       request.url = request.url!.replace(/^\/api/, '')
       const chunks: Uint8Array[] = []

@@ -5,8 +5,8 @@ import { codeOf, HttpWorld, parcel, strict } from '../../../support/http-world.j
 
 const P = '/actors/parcel/p-1'
 
-suite('the HTTP door', () => {
-  test('starts an actor once, asks it, tells it, shows it, ends it', async () => {
+suite('the HTTP handler', () => {
+  test('starts an actor once, and serves ask, tell, get and terminate for it', async () => {
     await using world = await HttpWorld.open()
     const born = await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
     assert.equal(born.status, 201)
@@ -43,7 +43,7 @@ suite('the HTTP door', () => {
     assert.equal((now.body.actor as { status: unknown }).status, 'stopped')
   })
 
-  test('a start and an ask wait until a state fits, judged from the command on', async () => {
+  test('start and ask with `until` return the first matching state from the command on', async () => {
     await using world = await HttpWorld.open()
     const birth = { body: { input: { to: 'Ann' } }, headers: { 'idempotency-key': 'birth' } }
     await world.ask(`${P}/start`, birth)
@@ -56,7 +56,7 @@ suite('the HTTP door', () => {
     await world.rt.actor(parcel, 'p-1').waitFor(s => s.context.grams.includes(1))
     await world.rt.advance(1_000)
     assert.equal(((await waiting).body.snapshot as { value: unknown }).value, 'arrived')
-    // Long after: the history says when it first was so.
+    // Repeated later, the ask finds the first matching state in the history.
     const later = await world.ask(`${P}/ask?until=sent`, approve)
     assert.deepEqual(
       [later.body.duplicate, (later.body.snapshot as { seq: unknown }).seq],
@@ -78,14 +78,14 @@ suite('the HTTP door', () => {
     assert.equal(odd.body.id, 'ä')
   })
 
-  test('gives birth on the way', async () => {
+  test('an ask with `start` creates the actor', async () => {
     await using world = await HttpWorld.open()
     const body = { event: { type: 'WEIGH', grams: 7 }, start: { input: { to: 'Cy' } } }
     const { body: asked } = await world.ask(`${P}/ask`, { body })
     assert.equal((asked.snapshot as { context: { to: unknown } }).context.to, 'Cy')
   })
 
-  test('lists and counts by what is asked, page by page, children left out', async () => {
+  test('lists and counts by filter, in pages, without children', async () => {
     await using world = await HttpWorld.open({ pageRowsMax: 4 })
     for (const key of ['a', 'b', 'c', 'd', 'e'])
       await world.ask(`/actors/parcel/${key}/start`, { body: { input: { to: key } } })
@@ -105,7 +105,7 @@ suite('the HTTP door', () => {
     assert.equal((await world.ask('/actors/count?idleMs=5001')).body.count, 0)
   })
 
-  test('children answer under their roots', async () => {
+  test('children are addressed through their root', async () => {
     await using world = await HttpWorld.open()
     await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
     await world.ask(`${P}/tell`, { body: { type: 'PICK' } })
@@ -122,7 +122,7 @@ suite('the HTTP door', () => {
     assert.equal((await world.ask(`${P}?child=nobody`)).status, 404)
   })
 
-  test('history comes in pages, to its end', async () => {
+  test('history can be paged to its end', async () => {
     await using world = await HttpWorld.open({ readAheadEntriesMax: 3 })
     for (let n = 0; n < 10; n++) await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', n } })
     const seqs: number[] = []
@@ -139,7 +139,7 @@ suite('the HTTP door', () => {
     )
   })
 
-  test('answers questions about the state', async () => {
+  test('runs selectors', async () => {
     await using world = await HttpWorld.open()
     await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
     assert.deepEqual((await world.ask(`${P}/select/by`)).body, { ok: true })
@@ -147,7 +147,7 @@ suite('the HTTP door', () => {
     assert.deepEqual((await world.ask(`${P}/select/by`)).body, { ok: true, value: 'eve' })
   })
 
-  test('says what runs, in what numbers', async () => {
+  test('describes its actor types and reports statistics', async () => {
     await using world = await HttpWorld.open()
     await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', n: 1 } })
     const { body } = await world.ask('/')
@@ -211,7 +211,7 @@ suite('the HTTP door', () => {
     assert.equal((await world.ask('/stats')).body.deadLetters, 1)
   })
 
-  test('says whether it is well, and whether it had better be asked', async () => {
+  test('reports health and readiness; a stopping runtime is healthy but not ready', async () => {
     await using world = await HttpWorld.open()
     for (const [path, status] of [
       ['/healthz', 'healthy'],

@@ -5,7 +5,7 @@ import { verbNames, verbOf } from '../../../../actors/contract.js'
 import { HttpWorld } from '../../../support/http-world.js'
 
 suite('the OpenAPI document', () => {
-  test('is valid, and describes every route that is open, with what runs here', async () => {
+  test('is valid, and describes every enabled route and the types of this runtime', async () => {
     await using world = await HttpWorld.open()
     const { body, headers } = await world.ask('/openapi.json')
     assert.equal(headers.get('content-type'), 'application/json; charset=utf-8')
@@ -21,7 +21,7 @@ suite('the OpenAPI document', () => {
     assert.match(text, /"enum":\["by","odd","fails"\]/)
   })
 
-  test('points at nothing that is not there', async () => {
+  test('has no dangling references', async () => {
     await using world = await HttpWorld.open()
     const { body } = await world.ask('/openapi.json')
     const refs = [...JSON.stringify(body).matchAll(/"\$ref":"#\/components\/(\w+)\/(\w+)"/g)]
@@ -30,7 +30,7 @@ suite('the OpenAPI document', () => {
     for (const [, kind, name] of refs) assert.ok(components[kind!]?.[name!] !== undefined, `${kind}/${name}`)
   })
 
-  test('names a field for each that an answer has', async () => {
+  test('has schemas that match the fields of actual replies', async () => {
     await using world = await HttpWorld.open()
     const { body } = await world.ask('/openapi.json')
     const { schemas } = body.components as {

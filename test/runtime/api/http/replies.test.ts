@@ -6,7 +6,7 @@ import { HttpWorld } from '../../../support/http-world.js'
 const P = '/actors/parcel/p-1'
 
 suite('bodies', () => {
-  test('say the same in JSON and msgpack, on every route', async () => {
+  test('have the same content in JSON and msgpack, on every route', async () => {
     await using world = await HttpWorld.open()
     await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
     await world.ask(`${P}/ask`, { body: { type: 'WEIGH', grams: 5 }, headers: { 'idempotency-key': 'k' } })
@@ -35,7 +35,7 @@ suite('bodies', () => {
     }
   })
 
-  test('in msgpack, values arrive and come back as they are', async () => {
+  test('in msgpack preserve values that JSON cannot represent', async () => {
     await using world = await HttpWorld.open()
     const input = { to: 'Ann', rich: { when: new Date(7), big: 9n, missing: undefined, set: new Set([1]) } }
     await world.ask(`${P}/start`, { body: { input }, packed: true })

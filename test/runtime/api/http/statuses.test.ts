@@ -1,4 +1,4 @@
-/** docs/errors.md lists every code there is, with its status, and none besides. */
+/** docs/errors.md lists every error code with its HTTP status, and no other codes. */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -25,15 +25,15 @@ function rowsOf(section: string): [string, string][] {
 const statusesIn = (section: string) =>
   Object.fromEntries(rowsOf(section).map(([code, status]) => [code, Number(status)]))
 
-test('every code of a request that was refused, with its status', () => {
+test('the docs list every request error code with its status', () => {
   assert.deepEqual(statusesIn(ofRequests), requestStatuses)
 })
 
-test('every code of a start that was refused, with its status', () => {
+test('the docs list every setup error code with its status', () => {
   assert.deepEqual(statusesIn(ofSetups), setupStatuses)
 })
 
-test('every code that the engine gives a machine', () => {
+test('the docs list every error code that the engine passes to a machine', () => {
   const sources = ['step', 'dispatch', 'commit', 'inbox'].flatMap(room => {
     const directory = join(root, 'runtime/engine', room)
     return readdirSync(directory).map(file => readFileSync(join(directory, file), 'utf8'))

@@ -22,7 +22,7 @@ async function weigh(world: HttpWorld, from: number, to: number): Promise<void> 
 const upTo = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, n) => from + n)
 
 suite('streams over HTTP', () => {
-  test('changes: all from the beginning, then as they come, each named by its seq', async () => {
+  test('changes: past states, then live ones, each with its seq as event id', async () => {
     await using world = await HttpWorld.open({ readAheadEntriesMax: 4 })
     await born(world)
     await weigh(world, 1, 9)
@@ -42,7 +42,7 @@ suite('streams over HTTP', () => {
     stream.close()
   })
 
-  test('a reader that was cut off goes on where it was, and misses nothing', async () => {
+  test('a reader that reconnects resumes after Last-Event-ID and misses nothing', async () => {
     await using world = await HttpWorld.open()
     await born(world)
     const seqs: number[] = []
@@ -61,7 +61,7 @@ suite('streams over HTTP', () => {
     assert.deepEqual(seqs, upTo(1, 61))
   })
 
-  test('a reader that saw what is not there is refused, so that its browser does not come again', async () => {
+  test('a seq beyond the history is refused, so that a browser stops reconnecting', async () => {
     await using world = await HttpWorld.open()
     await born(world)
     for (const asked of [
@@ -74,7 +74,7 @@ suite('streams over HTTP', () => {
     }
   })
 
-  test('from now on, when it does not say from where', async () => {
+  test('changes without `after` begin with the next state', async () => {
     await using world = await HttpWorld.open()
     await born(world)
     const stream = await world.events(`${P}/changes`)
@@ -84,7 +84,7 @@ suite('streams over HTTP', () => {
     stream.close()
   })
 
-  test('what it emits', async () => {
+  test('events: the events that the actor emits', async () => {
     await using world = await HttpWorld.open()
     await born(world)
     const stream = await world.events(`${P}/events`)
@@ -98,7 +98,7 @@ suite('streams over HTTP', () => {
     stream.close()
   })
 
-  test('in the form that loses nothing, with the encoded state', async () => {
+  test('the msgpack encoding is lossless and includes the encoded state', async () => {
     await using world = await HttpWorld.open()
     await born(world)
     const stream = await world.events(`${P}/changes?after=0&encoding=msgpack`)
@@ -109,7 +109,7 @@ suite('streams over HTTP', () => {
     stream.close()
   })
 
-  test('says that it lives while nothing happens, by the clock', async () => {
+  test('an idle stream sends keep-alive comments on a timer', async () => {
     await using world = await HttpWorld.open()
     await born(world)
     const stream = await world.events(`${P}/changes`)
@@ -120,7 +120,7 @@ suite('streams over HTTP', () => {
     stream.close()
   })
 
-  test('ends when the runtime stops, and says so', async () => {
+  test('a stream ends with a `failed` event when the runtime stops', async () => {
     await using world = await HttpWorld.open()
     await born(world)
     const streams = [await world.events(`${P}/changes`), await world.events(`${P}/events`)]
@@ -133,7 +133,7 @@ suite('streams over HTTP', () => {
     }
   })
 
-  test('nothing is held for a reader that has gone', async () => {
+  test('the subscription is released when the reader disconnects', async () => {
     await using world = await HttpWorld.open()
     await born(world)
     const { followers } = world.rt.engine.shard.host
@@ -154,7 +154,7 @@ suite('streams over HTTP', () => {
   })
 })
 
-/** A reader that has a connection and takes nothing from it, until told. */
+/** Opens a stream and does not read from it until it is resumed. */
 function stalled(world: HttpWorld, path: string): Promise<IncomingMessage> {
   const { hostname, port } = new URL(world.url)
   const outgoing = request({ hostname, port, path, headers: { accept: 'text/event-stream' } })
@@ -169,11 +169,11 @@ function stalled(world: HttpWorld, path: string): Promise<IncomingMessage> {
   return opened
 }
 
-suite('a reader that takes nothing', () => {
+suite('a stalled reader', () => {
   const BYTES = 50_000
   const COUNT = 300
 
-  /** An actor whose every state is large, and a reader of it that is stuck: of fifteen megabytes it has taken next to none. */
+  /** Creates 15 MB of large states, and a reader that has consumed almost none of them. */
   async function stuck(world: HttpWorld) {
     const sockets = new Set<Socket>()
     world.server.on('connection', socket => sockets.add(socket))
@@ -186,7 +186,7 @@ suite('a reader that takes nothing', () => {
     return { response, waiting }
   }
 
-  /** Reads what is left; answers whether the stream came to its end. */
+  /** Reads the rest and returns whether the response was complete. */
   async function rest(response: IncomingMessage): Promise<boolean> {
     const closed = new Promise<void>(resolve => response.once('close', resolve))
     response.on('error', () => {}).resume()
@@ -194,7 +194,7 @@ suite('a reader that takes nothing', () => {
     return response.complete
   }
 
-  slowTest('has nothing pile up for it, and gets it all once it reads', async () => {
+  slowTest('causes no unbounded buffering, and gets every state once it reads', async () => {
     await using world = await HttpWorld.open()
     const { response, waiting } = await stuck(world)
     assert.ok(waiting() < 10 * BYTES, `${waiting()} bytes wait`)
@@ -208,7 +208,7 @@ suite('a reader that takes nothing', () => {
     assert.deepEqual(ids, upTo(1, COUNT + 1))
   })
 
-  test('is given up after a while', async () => {
+  test('is disconnected after streamStallMsMax', async () => {
     await using world = await HttpWorld.open({ streamStallMsMax: 1_000 })
     const { response, waiting } = await stuck(world)
     await world.rt.advance(999)

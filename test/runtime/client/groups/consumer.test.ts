@@ -16,7 +16,7 @@ async function open() {
   return { runtime, group, reaches, [Symbol.asyncDispose]: () => runtime.stop() }
 }
 
-test('a retry waits as long as the error asks, over a crash, and other actors go on', async () => {
+test('a retry honours retryAfterMs across a crash, and does not block other actors', async () => {
   await using w = await open()
   const got: string[] = []
   w.group.consume(({ key, event, attempt }) => {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { limitsWith } from '../../../../actors/limits.js'
 import { PerActorLimiter, type Place } from '../../../../runtime/client/remote/per-actor-limiter.js'
 
-/** Commands of a client that remembers eight: four may be unanswered. */
+/** Submits `count` commands to an actor that remembers eight ids, so four may be unanswered. */
 function crowd(count: number) {
   const perActorLimiter = new PerActorLimiter(limitsWith({ recentCommandsMax: 8, remoteRequestsMax: 10 }))
   const places: Place[] = []
@@ -20,7 +20,7 @@ function crowd(count: number) {
   return { places, refused, enter, settled }
 }
 
-test('half as many commands to an actor as it remembers are on their way; the next comes with an answer', async () => {
+test('at most half of recentCommandsMax are in flight per actor; a reply admits the next', async () => {
   const { places, enter, settled } = crowd(6)
   await settled()
   assert.equal(places.length, 4)
@@ -32,7 +32,7 @@ test('half as many commands to an actor as it remembers are on their way; the ne
   assert.equal(places.length, 6, 'another actor has places of its own')
 })
 
-test('while a command is in doubt none that is newer is sent', async () => {
+test('no newer command is sent while a command with a lost reply is unresolved', async () => {
   const { places, settled } = crowd(10)
   await settled()
   for (const place of places.slice(0, 2)) place.doubt()
@@ -46,7 +46,7 @@ test('while a command is in doubt none that is newer is sent', async () => {
   assert.equal(places.length, 8)
 })
 
-test('more than may wait are refused', async () => {
+test('commands are refused when remoteRequestsMax are already waiting', async () => {
   const { places, refused, settled } = crowd(15)
   await settled()
   assert.deepEqual([places.length, refused.length], [4, 1])

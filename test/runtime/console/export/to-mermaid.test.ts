@@ -1,4 +1,4 @@
-/** The diagram shows each state and each transition, in text that breaks nothing. */
+/** The diagram shows every state and transition, with names escaped for Mermaid. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -15,7 +15,7 @@ import { runs } from '../../../support/effort.js'
 const drawn = (machine: Parameters<typeof graphView>[0]) =>
   toMermaid(defineActor({ machine, type: 'any', version: '1' }))
 
-/** How many states and arrows there are to draw. */
+/** The number of states and arrows that the diagram should have. */
 function sizeOf(state: GraphState): { states: number; arrows: number } {
   const below = state.children.map(sizeOf)
   return {
@@ -26,7 +26,7 @@ function sizeOf(state: GraphState): { states: number; arrows: number } {
   }
 }
 
-/** The same, counted in a diagram. Arrows from and to `[*]` are not transitions. */
+/** The number of states and arrows in a diagram. Arrows from and to `[*]` are not transitions. */
 function sizeOfText(text: string) {
   const lines = text.split('\n').map(line => line.trim())
   return {
@@ -102,7 +102,7 @@ suite('the diagram', () => {
     )
   })
 
-  test('keeps names apart that look alike, and writes any as text', () => {
+  test('gives similar names distinct ids, and escapes every name', () => {
     fc.assert(
       fc.property(
         fc.uniqueArray(fc.string({ minLength: 1, unit: anyCharacter }), { minLength: 1, maxLength: 4 }),
@@ -119,7 +119,7 @@ suite('the diagram', () => {
     )
   })
 
-  test('has nothing to draw of a store', () => {
+  test('of a store is refused', () => {
     assert.throws(() => toMermaid(riskProfileActor), { code: 'InvalidDefinition' })
   })
 })

@@ -1,4 +1,4 @@
-/** What is exported means the same machine: its states and its transitions, one for one. */
+/** The exported machine has the same states and transitions as the original. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -20,7 +20,7 @@ import { defineActor } from '../../../../runtime/index.js'
 import { randomStatechart } from '../../../contracts/logic-random-statechart.js'
 import { runs } from '../../../support/effort.js'
 
-/** Runs what was exported, as whoever pastes it would. */
+/** Evaluates the exported source and returns its machine. */
 function imported(text: string): AnyStateMachine {
   const [first, , ...rest] = text.split('\n')
   assert.equal(first, "import { createMachine } from 'xstate'")
@@ -32,7 +32,7 @@ function exported(machine: AnyStateMachine): AnyStateMachine {
   return imported(toStately(defineActor({ machine, type: 'any', version: '1' })))
 }
 
-/** All that a diagram could show of a machine: states, and where each event leads under how many conditions. */
+/** The structure of a machine: its states, and the targets, guards and action counts of its transitions. */
 function graphOf(machine: AnyStateMachine) {
   const states = (node: AnyStateNode): AnyStateNode[] => [
     node,
@@ -70,7 +70,7 @@ suite('the export for Stately Studio', () => {
       assert.deepEqual(graphOf(exported(machine)), graphOf(machine))
     })
 
-  test('keeps those of any statechart', () => {
+  test('keeps the states and transitions of random statecharts', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 1e6 }), fc.boolean(), (seed, parallel) => {
         const machine = randomStatechart(seed, parallel)
@@ -80,7 +80,7 @@ suite('the export for Stately Studio', () => {
     )
   })
 
-  test('keeps what is seldom written', () => {
+  test('keeps rarely used constructs', () => {
     const machine = setup({
       actors: { deed: fromPromise(async () => 1) },
       guards: { a: () => true, b: () => true },
@@ -122,7 +122,7 @@ suite('the export for Stately Studio', () => {
     assert.deepEqual(graphOf(exported(machine)), graphOf(machine))
   })
 
-  test('names what was written inline by what it does', () => {
+  test('gives inline guards and actions descriptive names', () => {
     const text = toStately(defineActor({ machine: orderMachine, version: '1' }))
     assert.match(text, /^export const orderMachine = createMachine\(\{/m)
     assert.match(text, /"guard": "isNew && isEarly"/)
@@ -130,7 +130,7 @@ suite('the export for Stately Studio', () => {
     assert.doesNotMatch(text, /=>|function/)
   })
 
-  test('has nothing to show of a store', () => {
+  test('refuses a store', () => {
     assert.throws(() => toStately(riskProfileActor), {
       code: 'InvalidDefinition',
       message: /'risk-profile' cannot be exported: expected a machine, found a store/,

@@ -18,14 +18,14 @@ function sessionOf(address: string): ActorInstance {
   return { record, state: undefined, binding: bindings.find('counter', '1', [], address), weight: 0 }
 }
 
-test('when every actor is busy, room for one more is made after a few looks', () => {
+test('when all cached actors are in use, an eviction examines only a few of them', () => {
   const [activeActorsMax, evictionLooksMax] = [2_000, 32]
   const asked = { ...limits, activeActorsMax, evictionLooksMax }
   const cache = new ActorCache(new MemoryJournal(), new Bindings([counter]), asked)
   const lives = Array.from({ length: activeActorsMax }, (_, key) => sessionOf(`counter/${key}`))
   for (const instance of lives) cache.put(instance, 0)
   for (let now = 1; now <= 20; now++) {
-    // All but the newcomers were used since.
+    // Mark all original actors as recently used.
     for (const { record } of lives) cache.get(record.address, now)
     const newcomer = sessionOf(`counter/new-${now}`)
     const placed = looksOf(() => cache.put(newcomer, now))
@@ -34,7 +34,7 @@ test('when every actor is busy, room for one more is made after a few looks', ()
   }
 })
 
-test('shards of one process share the bound, and one that has too much gives it back as it goes on', () => {
+test('shards of one process share the limit, and a cache above its share shrinks gradually', () => {
   const asked = { ...limits, activeActorsMax: 400 }
   let hosts = 1
   const cache = new ActorCache(new MemoryJournal(), new Bindings([counter]), asked, () => hosts)
@@ -56,7 +56,7 @@ test('shards of one process share the bound, and one that has too much gives it 
   assert.equal(cache.size, 400)
 })
 
-/** How many actors are given a place while `work` runs. */
+/** Counts calls of `Map.set` during `work`: one for each actor that is inserted or moved. */
 function looksOf(work: () => void): number {
   const { set } = Map.prototype
   let times = 0

@@ -1,4 +1,4 @@
-/** Attributes of actors, from their definition to the journal: in steps, and for those at rest. */
+/** How attributes get from a definition into the journal: at each step, and by backfill for idle actors. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -29,7 +29,7 @@ afterEach(() => rmSync(path, { recursive: true, force: true }))
 const start = (actors: AnyDefinition): Promise<Runtime> =>
   createRuntime({ actors: [actors], path, control: false })
 
-test('actors at rest are found by what a later definition says of them, also by another later', async () => {
+test('idle actors are backfilled when attributes are added, and again when they change', async () => {
   const before = await start(plain)
   for (let n = 0; n < ACTORS; n++) await before.actor(plain, `c-${n}`).start({ from: n })
   await before.actor(plain, 'odd').start({ from: 101 })
@@ -55,7 +55,7 @@ test('actors at rest are found by what a later definition says of them, also by 
   await second.stop()
 })
 
-test('what an actor is found by changes with its state, and a definition that throws fails that step alone', async () => {
+test('attributes follow the state, and an attributes function that throws fails that step', async () => {
   const runtime = await start(searched)
   const found = async (n: number) =>
     (await listed(runtime.list(searched, { where: { n } }))).map(({ key }) => key)

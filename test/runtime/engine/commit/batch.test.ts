@@ -58,9 +58,9 @@ const toClosed = defineActor({
   create: () => undefined,
 })
 
-suite('what actors send each other', () => {
+suite('a message between actors', () => {
   for (const batchCommandsMax of [1, 3, 512])
-    test(`arrives once and in order over crashes, in batches of ${batchCommandsMax}`, async () => {
+    test(`arrives once and in order across crashes, in batches of ${batchCommandsMax}`, async () => {
       await using rt = await engineWorld([writer, counter], { batchCommandsMax })
       const w = rt.actor(writer, 'w')
       for (let from = 0; from < 60; from += 20) {
@@ -76,7 +76,7 @@ suite('what actors send each other', () => {
       assertRefolds(rt)
     })
 
-  test('to one never born, or of a type nobody knows, is kept as a dead letter, and holds nobody up', async () => {
+  test('to a missing actor or unknown type becomes a dead letter and blocks no other', async () => {
     await using rt = await engineWorld([toClosed, closed, counter])
     await rt.actor(toClosed, 'l').send({ type: 'GO' })
     await rt.advance(0)
@@ -92,7 +92,7 @@ suite('what actors send each other', () => {
     assert.equal(await rt.actor(closed, 'nobody').getSnapshot(), undefined)
   })
 
-  test('under a reserved name fails the step that sends it', async () => {
+  test('with a reserved event type fails the step that sends it', async () => {
     await using rt = await engineWorld([writer, counter])
     await assert.rejects(rt.actor(writer, 'w').send({ type: 'RESERVED', key: 'c' }), {
       code: 'StepFailed',
@@ -103,7 +103,7 @@ suite('what actors send each other', () => {
   })
 })
 
-suite('actors that talk without end', () => {
+suite('actors that message each other endlessly', () => {
   const player = defineActor({
     machine: setup({
       types: {
@@ -160,7 +160,7 @@ suite('actors that talk without end', () => {
     version: '1',
   })
 
-  test('do not starve those from outside, nor activities, nor timers', async () => {
+  test('do not starve external commands, activities or timers', async () => {
     await using rt = await engineWorld([player, counter, worker], { batchCommandsMax: 16 })
     const serve = { type: 'BALL', to: 'b', back: 'a' } as const
     for (let pair = 0; pair < 20; pair++) await rt.actor(player, 'a').send(serve)
@@ -179,7 +179,7 @@ suite('actors that talk without end', () => {
     assertRefolds(rt)
   })
 
-  test('leave those from outside their share of the steps, however many come', async () => {
+  test('leave external commands a fair share of the steps, however many arrive', async () => {
     await using rt = await engineWorld([player, counter])
     await rt.actor(player, 'a').send({ type: 'BALL', to: 'b', back: 'a' })
     const { journal } = rt.engine.shard
@@ -193,12 +193,13 @@ suite('actors that talk without end', () => {
     assert.ok(steps < 30 * comers, `${steps} steps until ${comers} commands from outside were taken`)
   })
 
-  // In batches as large as may be a slice departs alone whenever none flies: its own share of it is for those from outside.
+  // With the default batch size, a single slice is committed whenever no commit is in flight, so each slice
+  // must reserve a share for external commands.
   for (const { bounds, busyOnes } of [
     { bounds: { batchCommandsMax: 8 }, busyOnes: 20 },
     { bounds: {}, busyOnes: 300 },
   ])
-    test(`nor do they starve those from outside together with ${busyOnes} activities that never cease`, async () => {
+    test(`and ${busyOnes} endless activity loops do not starve external commands`, async () => {
       const busy = defineActor({
         machine: setup({ actors: { work: activity(async () => 'done') } }).createMachine({
           id: 'busy',
@@ -242,7 +243,7 @@ suite('custom actions', () => {
       create: () => undefined,
     })
 
-  test('run once, after the commit, and not again when the history is folded', async () => {
+  test('run once, after the commit, and not again on replay', async () => {
     const seen: number[] = []
     const probe = { position: () => 0 }
     const definition = acting(() => void seen.push(probe.position()))
@@ -266,7 +267,7 @@ suite('custom actions', () => {
     ],
     ['reject', () => Promise.reject(new Error('in an action'))],
   ] as const)
-    test(`that ${how} harm nobody`, async () => {
+    test(`that ${how} are logged and do not fail the step`, async () => {
       const definition = acting(act)
       const logger = listeningLogger()
       await using rt = await engineWorld([definition], {}, logger)
@@ -278,7 +279,7 @@ suite('custom actions', () => {
     })
 })
 
-suite('a message that would give birth', () => {
+suite('a message that would create its actor', () => {
   const door = defineActor({
     machine: setup({ types: { events: {} as { type: 'OPEN' } | { type: 'LOCK' } } }).createMachine({
       id: 'door',
@@ -290,7 +291,7 @@ suite('a message that would give birth', () => {
     unhandled: 'refuse',
   })
 
-  test('and is refused leaves nobody born', async () => {
+  test('creates none if it is refused', async () => {
     await using rt = await engineWorld([door])
     const d = rt.actor(door, 'd')
     await assert.rejects(d.send({ type: 'LOCK' }), { code: 'NotHandled' })
@@ -301,7 +302,7 @@ suite('a message that would give birth', () => {
   })
 })
 
-test('a machine may log what cannot be stored, as often as it likes', async () => {
+test('a machine may repeatedly log values that cannot be serialised', async () => {
   class Handle {}
   const talker = defineActor({
     machine: setup({
@@ -324,7 +325,7 @@ test('a machine may log what cannot be stored, as often as it likes', async () =
   assertRefolds(rt)
 })
 
-test('a record is bounded with all that its timers hold, and a batch in bytes', async () => {
+test('the size limit of a record includes its timers, and a batch is limited in bytes', async () => {
   const machine = setup({ types: { events: {} as { type: 'KEEP'; text: string } } }).createMachine({
     id: 'keeper',
     on: { KEEP: {} },
@@ -339,7 +340,7 @@ test('a record is bounded with all that its timers hold, and a batch in bytes', 
   assert.ok(error instanceof StepFailedError)
   assert.match(error.message, /keeper\/k-0: its record has \d+ bytes, at most 100000 are allowed/)
 
-  // No commit gathered much more than it may; what was kept is still there after a crash, and comes to pass.
+  // No commit is far over its limit. The delayed events survive a crash and fire, which frees the record.
   const sizes = [...rt.engine.shard.journal.commits(0)].map(commit => commit.entries.length)
   assert.ok(Math.max(...sizes) < 2 * keys.length, `${sizes}`)
   await rt.crash()
@@ -348,7 +349,7 @@ test('a record is bounded with all that its timers hold, and a batch in bytes', 
   assertRefolds(rt)
 })
 
-test('a command to a child that comes with a wait for a state that it has not is refused before its step', async () => {
+test('a command to a child is refused before its step if `until` names an unknown state', async () => {
   const child = setup({ types: { events: {} as { type: 'GO' } } }).createMachine({
     id: 'child',
     initial: 'off',

@@ -1,4 +1,4 @@
-/** Shards of one member whose commits wait for each other. */
+/** Group commit across the shards of one member. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { limits } from '../../../../actors/limits.js'
@@ -15,10 +15,10 @@ import { counterMachine } from '../../../support/engine-counter.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
-/** A shard whose commits land when the test says so. */
+/** A shard whose commits complete only when the test calls `land`. */
 class Shard {
   readonly host: ShardHost
-  /** Messages that each commit carried. */
+  /** The number of messages in each commit. */
   readonly carried: number[] = []
   readonly #inbox = new MemoryInbox(limits)
   #land: (() => void) | undefined
@@ -69,12 +69,12 @@ class Shard {
   }
 }
 
-/** Until all that can go on without anything landing has done so. */
+/** Runs the event loop until only commits in flight block progress. */
 async function turns(): Promise<void> {
   for (let turn = 0; turn < 20; turn++) await new Promise(resolve => setImmediate(resolve))
 }
 
-/** A few commands more in each of so many turns. */
+/** Sends `count` commands in each of `times` turns of the event loop. */
 async function sending(shard: Shard, count: number, times: number): Promise<void> {
   for (let turn = 0; turn < times; turn++) {
     shard.send(count)
@@ -82,7 +82,7 @@ async function sending(shard: Shard, count: number, times: number): Promise<void
   }
 }
 
-/** Two shards that are busy: the first commit of each has landed, and that of `a` which left after it has not. */
+/** Two busy shards: the first commit of each has completed, and the second commit of `a` is in flight. */
 async function busy() {
   const clock = new VirtualClock(0, new SystemClock())
   const commitScheduler = new CommitScheduler(clock, limits)
@@ -98,7 +98,7 @@ async function busy() {
 }
 
 suite('commits of a member with busy shards', () => {
-  test('wait for those that left before, and gather meanwhile', async () => {
+  test('wait for the previous group, and their batches grow meanwhile', async () => {
     const { a, b } = await busy()
     b.send(3)
     await turns()
@@ -116,7 +116,7 @@ suite('commits of a member with busy shards', () => {
     )
   })
 
-  test('take turns where there are many', async () => {
+  test('are sent in groups of at most departTogetherMax', async () => {
     const { clock, commitScheduler, a, b } = await busy()
     const bounds = limits.departTogetherMax
     const others = Array.from({ length: bounds }, () => new Shard(clock, commitScheduler))
@@ -136,7 +136,7 @@ suite('commits of a member with busy shards', () => {
     )
   })
 
-  test('depart at once where the last carried next to nothing', async () => {
+  test('are sent at once if the previous commit of the shard was very small', async () => {
     const { clock, commitScheduler, b } = await busy()
     const c = new Shard(clock, commitScheduler)
     for (let n = 0; n < 3; n++) {
@@ -148,7 +148,7 @@ suite('commits of a member with busy shards', () => {
     assert.deepEqual(b.carried, [10])
   })
 
-  test('wait for what is being stepped, and not for ever', async () => {
+  test('wait for growing batches, but at most departGatherMsMax', async () => {
     const { clock, a, b } = await busy()
     void a.land()
     await sending(a, 20, 6)
@@ -158,14 +158,14 @@ suite('commits of a member with busy shards', () => {
     assert.deepEqual(b.carried, [10, 5])
   })
 
-  test('wait for no trickle', async () => {
+  test('do not wait for batches that grow slowly', async () => {
     const { a, b } = await busy()
     void a.land()
     await sending(a, 1, 16)
     assert.deepEqual(b.carried, [10, 5])
   })
 
-  test('go without one that does not land', async () => {
+  test('stop waiting for a stuck commit after departWaitMsMax', async () => {
     const { clock, b } = await busy()
     clock.ring(limits.departWaitMsMax - 1)
     await turns()
@@ -175,7 +175,7 @@ suite('commits of a member with busy shards', () => {
     assert.deepEqual(b.carried, [10, 5])
   })
 
-  test('wait for nobody once the shard is stopped', async () => {
+  test('do not wait once their shard is stopping', async () => {
     const { b } = await busy()
     const stopped = b.host.stop(1_000)
     await turns()
@@ -185,7 +185,7 @@ suite('commits of a member with busy shards', () => {
     assert.equal(b.host.read('counter/c')?.record.seq, 16)
   })
 
-  test('are awaited no more where the shard was killed', async () => {
+  test('do not wait for a shard that was killed', async () => {
     const { a, b } = await busy()
     a.host.kill()
     await a.land()

@@ -1,4 +1,4 @@
-/** `keep` bounds the history of a living actor, and everything that reads the history agrees on where it begins. */
+/** `keep` limits the history of an active actor, and all readers agree on where the history begins. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '../../../../actors/limits.js'
@@ -39,7 +39,7 @@ test('only the newest entries stay, and readers continue from there', async () =
   assert.deepEqual([entries, differences], [20, []])
 })
 
-test('entries of an idle actor go when they are old, except the newest', async () => {
+test('entries of an idle actor are removed when they are old, except the newest', async () => {
   const person = personWith({ keep: { entries: 2, ms: HOUR_MS } })
   await using rt = await engineWorld([person])
   const firstSeq = async () => (await rt.engine.api.history({ address }))[0]?.seq
@@ -52,7 +52,7 @@ test('entries of an idle actor go when they are old, except the newest', async (
   assert.deepEqual(firstSeqs, [1, 5, 7])
 })
 
-test('a keep that says nothing, or keeps no entry, is refused', () => {
+test('an empty or invalid `keep` is refused', () => {
   for (const keep of [{}, { entries: 0 }, { ms: -1 }, { days: 3 }, 5, null])
     assert.throws(() => personWith({ keep: keep as never }), { code: 'InvalidDefinition', message: /keep/ })
 })

@@ -1,4 +1,4 @@
-/** Histories whose births do not say their version, as the first releases wrote them. */
+/** Histories whose start entries name no version, as the first releases wrote them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, emit, setup } from 'xstate'
@@ -44,7 +44,7 @@ const second = defineActor({
   create: () => undefined,
 })
 
-test('an old birth is folded again with the version of its record, by whoever folds', async () => {
+test('every reader replays a start entry without a version with the version of the record', async () => {
   const journal = new MemoryJournal()
   const before = runtimeOn(withoutVersions(journal), [first])
   const old = before.actor(first, 'c')
@@ -87,7 +87,7 @@ function runtimeOn(journal: Journal, actors: readonly AnyDefinition[]): Embedded
   })
 }
 
-/** A journal that writes births down as the first releases did. */
+/** A journal that stores start commands without their version, as the first releases did. */
 function withoutVersions(inner: Journal): Journal {
   return new Proxy(inner, {
     get(target, name) {

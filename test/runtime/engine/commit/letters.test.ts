@@ -1,4 +1,4 @@
-/** Dead letters redriven and dropped: through the spine, once, and as they were meant. */
+/** Dead letters are redriven or dropped through the engine's loop, once, with their original command. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, sendTo, setup } from 'xstate'
@@ -14,7 +14,7 @@ import {
   entriesAt,
 } from '../../../support/engine-world.js'
 
-/** Whether the world's code is mended yet. What a bug is: it fails until somebody deploys. */
+/** Simulates a bug: `work` throws until this is set, as if a fix had been deployed. */
 let mended = false
 const work = () => {
   if (!mended) throw new RangeError('boom')
@@ -77,7 +77,7 @@ const sender = defineActor({
   }),
 })
 
-/** Waits for an answer, and for a child, and goes on without them when they fail. */
+/** Waits for an ask or for a child, and continues without it if it fails. */
 const dependent = defineActor({
   type: 'dependent',
   machine: setup({
@@ -122,8 +122,8 @@ const only = (rt: VirtualTimeRuntime) => {
   return letters[0]!.id
 }
 
-suite('a dead letter redriven', () => {
-  test('is stepped again, and gone for good: a second retry finds none', async () => {
+suite('a redriven dead letter', () => {
+  test('is stepped again and removed: a second redrive does not find it', async () => {
     await using rt = await world()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
@@ -136,7 +136,7 @@ suite('a dead letter redriven', () => {
     assert.deepEqual(deadLetters(rt), [])
     await assert.rejects(settle(rt, { type: 'redrive', letter }), LetterNotFoundError)
     await assert.rejects(settle(rt, { type: 'drop', letter }), LetterNotFoundError)
-    // Whoever sends it once more under its id hears what came of it in the end.
+    // Repeating the original command id now reports the successful redrive.
     assert.equal((await one.send({ type: 'GO' }, { id: 'go' })).duplicate, true)
     assert.equal((await one.getSnapshot())?.context.n, 1)
     assert.deepEqual(
@@ -153,7 +153,7 @@ suite('a dead letter redriven', () => {
     assert.equal((await one.getSnapshot())?.context.n, 1)
   })
 
-  test('that fails again leaves a new letter, which says what it was', async () => {
+  test('that fails again becomes a new letter, which refers to the old one', async () => {
     await using rt = await world()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
@@ -169,7 +169,7 @@ suite('a dead letter redriven', () => {
     assertRefolds(rt)
   })
 
-  test('two at once: one is done, the other finds it gone', async () => {
+  test('is applied only once when redriven twice concurrently', async () => {
     await using rt = await world()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
@@ -181,7 +181,7 @@ suite('a dead letter redriven', () => {
     assert.equal((await one.getSnapshot())?.context.n, 1)
   })
 
-  test('a timer rings, however late', async () => {
+  test('of a timer fires the timer, however late', async () => {
     await using rt = await world()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
@@ -196,7 +196,7 @@ suite('a dead letter redriven', () => {
     assertRefolds(rt)
   })
 
-  test('that nothing waits for any more is taken away, and says it did nothing', async () => {
+  test('that its actor no longer waits for is removed and reported as not handled', async () => {
     await using rt = await world()
     const one = rt.actor(fragile, 'a')
     await one.start(undefined)
@@ -213,9 +213,9 @@ suite('a dead letter redriven', () => {
 
 for (const [event, about] of [
   ['ASK', 'an ask'],
-  ['BEAR', "a child's birth"],
+  ['BEAR', "a child's start"],
 ] as const)
-  test(`the letter of ${about} whose asker went on without it does nothing when redriven`, async () => {
+  test(`redriving ${about} does nothing once the invoking actor has stopped waiting`, async () => {
     await using rt = await world()
     const one = rt.actor(dependent, 'd')
     await one.start(undefined)
@@ -234,8 +234,8 @@ for (const [event, about] of [
     assertRefolds(rt)
   })
 
-suite('the letter of an actor that was never born', () => {
-  test('gives birth when it is redriven', async () => {
+suite('the dead letter of an actor whose creation failed', () => {
+  test('creates the actor when it is redriven', async () => {
     await using rt = await world()
     await assert.rejects(rt.actor(late, 'x').start(7), StepFailedError)
     const letter = only(rt)
@@ -247,7 +247,7 @@ suite('the letter of an actor that was never born', () => {
     assertRefolds(rt)
   })
 
-  test('is the message that would have given birth, and is applied after it', async () => {
+  test('holds the message that would have created it, which a redrive then applies', async () => {
     await using rt = await world()
     await rt.actor(sender, 's').start(undefined)
     await rt.actor(sender, 's').send({ type: 'TELL' })
@@ -277,7 +277,7 @@ suite('the letter of an actor that was never born', () => {
   })
 })
 
-test('a letter that is refused stays where it is', async () => {
+test('a dead letter stays when its redrive is refused', async () => {
   await using rt = await world()
   const { journal } = rt.engine.shard
   const command = {
@@ -299,7 +299,7 @@ test('a letter that is refused stays where it is', async () => {
   const letter = only(rt)
   await assert.rejects(settle(rt, { type: 'redrive', letter }), NotBornError)
   assert.equal(only(rt), letter)
-  // Nor is it another actor's to settle.
+  // An order addressed to another actor cannot drop it either.
   const order = { type: 'drop', letter } as const
   const settled = new Promise(settle => {
     rt.engine.shard.inbox.offer({

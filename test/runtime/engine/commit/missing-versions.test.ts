@@ -28,7 +28,7 @@ const machine = setup({ types: { events: {} as { type: 'GO' } }, actors: { child
 const version = (name: string, previous: AnyDefinition[] = []) =>
   defineActor({ machine, version: name, previous, create: () => undefined })
 
-test('what was pending for an actor waits through a runtime without its version', async t => {
+test('a pending command survives a runtime that lacks the version of its actor', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-held-'))
   t.after(() => rmSync(path, { recursive: true, force: true }))
   const warnings: string[] = []
@@ -37,7 +37,7 @@ test('what was pending for an actor waits through a runtime without its version'
   const killed = new EmbeddedRuntime({
     actors: [first],
     clock: new SystemClock(),
-    // One step a commit: the child's birth is left for the next.
+    // One step per commit, so the child's start stays pending.
     limits: { ...limits, batchCommandsMax: 1 },
     logger,
     mintId: () => 'go',

@@ -1,4 +1,7 @@
-/** Stepping after a kill: many as one, where one commit cannot hold all that was marked; a few one by one. */
+/**
+ * Poison detection after a kill: many commands are stepped together, in several commits if necessary; a few
+ * are stepped one by one.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { Command, OperatorOrder } from '../../../../actors/command.js'
@@ -19,10 +22,10 @@ import { counterMachine } from '../../../support/engine-counter.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const bindings = new Bindings([counter])
-/** What comes from outside is not the matter here. */
+/** Command sources without any external command. */
 const nothing = { take: () => undefined } as unknown as CommandSources
 
-/** Commits, one after another, on what the ones before made. */
+/** Simulates a sequence of commits, each on the state that the previous ones left. */
 class Commits {
   readonly sizes: { published: number; pending: number; marked: number }[] = []
   readonly applied: string[] = []
@@ -69,9 +72,9 @@ const adds = (count: number): Command[] =>
     event: { type: 'ADD', n: 1 },
   }))
 
-suite('stepping with care', () => {
+suite('poison detection', () => {
   for (const bound of [{ commitMessagesMax: 10 }, { commitBytesMax: 1 }])
-    test(`goes no further in one commit than it may hold (${Object.keys(bound)}), in order, each once`, () => {
+    test(`respects ${Object.keys(bound)} and steps each command once, in order`, () => {
       const bounds = { ...limits, soloCommandsMax: 1, ...bound }
       const commits = new Commits(adds(35), bounds)
       const careful = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
@@ -90,7 +93,7 @@ suite('stepping with care', () => {
       )
     })
 
-  test('takes in no more bytes than may be pending, and what is left in its turn', () => {
+  test('admits at most pendingBytesMax and leaves the other commands in the inbox', () => {
     const bounds = { ...limits, pendingBytesMax: 20_000 }
     const commits = new Commits([], bounds)
     const waiting = adds(30).map(command => {
@@ -108,7 +111,7 @@ suite('stepping with care', () => {
     )
   })
 
-  test('that dies between two commits finds the rest suspect, and gives none of it up', () => {
+  test('after a crash between two commits treats the rest as suspects and abandons none', () => {
     const bounds = { ...limits, soloCommandsMax: 1, commitMessagesMax: 10 }
     const commits = new Commits(adds(35), bounds)
     const first = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
@@ -122,7 +125,7 @@ suite('stepping with care', () => {
     assert.equal(new Set(commits.applied).size, 36)
   })
 
-  test('a few are stepped one by one, each marked before it begins, and each answered', () => {
+  test('steps a few commands one by one, marking each first and answering each', () => {
     const bounds = { ...limits, soloCommandsMax: 3 }
     const commits = new Commits([], bounds)
     const answered: string[] = []
@@ -149,7 +152,7 @@ suite('stepping with care', () => {
   })
 
   for (const soloCommandsMax of [1, 64])
-    test(`an inbox is never read a second time, whoever goes on (${soloCommandsMax} one by one at most)`, () => {
+    test(`never moves the inbox offset back (soloCommandsMax ${soloCommandsMax})`, () => {
       const bounds = { ...limits, soloCommandsMax, commitMessagesMax: 10 }
       const commits = new Commits([], bounds)
       const waiting = adds(35).map((command, n) => {
@@ -173,7 +176,7 @@ suite('stepping with care', () => {
     })
 
   for (const soloCommandsMax of [1, 64])
-    test(`what was refused at the door is refused at once, and stepped by nobody (${soloCommandsMax} one by one at most)`, () => {
+    test(`rejects invalid commands at once, without a step (soloCommandsMax ${soloCommandsMax})`, () => {
       const bounds = { ...limits, soloCommandsMax }
       const commits = new Commits([], bounds)
       const refusal = new InvalidEventError('counter/c', 'an event that it knows', 'ADD')
@@ -199,13 +202,14 @@ suite('stepping with care', () => {
         [3],
       )
       commits.take(batch)
-      // The process dies of the one that is left; whoever goes on has the commands alone.
+      // The remaining command kills the process. The next one has only the pending commands, not their
+      // deliveries.
       const next = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
       while (commits.pending.length > 0) commits.take(next.next(commits.deps, nothing).batch)
       assert.deepEqual(commits.applied, ['add-1.start', 'add-1'])
     })
 
-  test('what nobody waits for and nobody takes is kept, though its process died after it was taken in', () => {
+  test('makes an undeliverable no-reply command a dead letter, also after a crash', () => {
     const commits = new Commits([], limits)
     const waiting = adds(2).map((command, n) => {
       const target = 'nobody/knows'
@@ -225,7 +229,7 @@ suite('stepping with care', () => {
     assert.deepEqual(letters, ['add-0'], 'who waited for the other asks again')
   })
 
-  test('a commit that failed is made again, and whoever waits is answered once', () => {
+  test('repeats a failed commit and answers each sender once', () => {
     const bounds = { ...limits, soloCommandsMax: 3 }
     const commits = new Commits([], bounds)
     const waiting = adds(2).map(command => ({ command, delivery: { command, bytes: 1, settle: () => {} } }))
@@ -252,7 +256,7 @@ suite('stepping with care', () => {
     assert.deepEqual([careful.waiting, commits.pending], [[], []])
   })
 
-  test('what an actor held back is stepped one by one after its release', () => {
+  test('steps the commands held in quarantine one by one after the release', () => {
     const [first, ...more] = adds(3)
     const order = (order: OperatorOrder): Command => ({
       kind: 'operator',
@@ -282,7 +286,7 @@ suite('stepping with care', () => {
     ])
   })
 
-  test('gives a command up after two deaths alone, and not one that died once with it', () => {
+  test('abandons a command after two solo crashes, but not the command pending behind it', () => {
     const commits = new Commits(adds(2), limits)
     commits.take(
       new PoisonDetector(true, commits.pending, limits, new MemoryJournal()).next(commits.deps, nothing)
@@ -312,7 +316,7 @@ suite('stepping with care', () => {
   })
 })
 
-suite('a command that was given up for an actor that was never born', () => {
+suite('a poison command for an actor that was never created', () => {
   const poisoned: Command = { ...adds(1)[0]!, attempts: limits.poisonAttemptsMax }
   const giveUp = async (journal: MemoryJournal, bounds = limits) => {
     const careful = new PoisonDetector(true, [poisoned], bounds, journal)
@@ -339,7 +343,7 @@ suite('a command that was given up for an actor that was never born', () => {
     return answer.ok ? 'applied' : answer.error.code
   }
 
-  test('is known when it comes again, here and to whoever goes on, and others are not taken for it', async () => {
+  test('is refused when resent, also after a restart; other commands are not', async () => {
     const journal = new MemoryJournal()
     const poisonLetters = await giveUp(journal)
     for (const known of [poisonLetters, new PoisonLetters(journal, limits)]) {
@@ -349,7 +353,7 @@ suite('a command that was given up for an actor that was never born', () => {
     }
   })
 
-  test('is nothing special any more once its letter is settled', async () => {
+  test('is accepted again once its dead letter is dropped', async () => {
     const journal = new MemoryJournal()
     const poisonLetters = await giveUp(journal)
     assert.equal(sentAgain(journal, poisonLetters), 'StepFailed')
@@ -368,7 +372,7 @@ suite('a command that was given up for an actor that was never born', () => {
     assert.equal(sentAgain(journal, poisonLetters), 'applied')
   })
 
-  test('among more letters than are read is looked for after a kill alone', async () => {
+  test('is looked up only after a kill if there are more than lettersReadMax letters', async () => {
     const journal = new MemoryJournal()
     const few = { ...limits, lettersReadMax: 0 }
     await giveUp(journal, few)

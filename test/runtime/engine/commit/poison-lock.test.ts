@@ -1,4 +1,4 @@
-/** Shards of one process that step with care. */
+/** Poison detection in several shards of one process. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { Command } from '../../../../actors/command.js'
@@ -15,7 +15,7 @@ import { counterMachine } from '../../../support/engine-counter.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
-/** A journal with commands that an earlier process left, each begun that often. */
+/** A journal with two pending commands from an earlier process, each marked with `attempts`. */
 async function left(attempts: number | undefined): Promise<MemoryJournal> {
   const journal = new MemoryJournal()
   const pending = [1, 2].map((n): Command => {
@@ -27,7 +27,7 @@ async function left(attempts: number | undefined): Promise<MemoryJournal> {
   return journal
 }
 
-/** Two shards of one process; answers in which order they committed. */
+/** Runs two shards in one process and returns the order of their commits, such as `aabb`. */
 async function together(marks: readonly (number | undefined)[], bounds: Limits = limits): Promise<string> {
   const poisonLock = new PoisonLock()
   let commits = ''
@@ -65,8 +65,8 @@ async function together(marks: readonly (number | undefined)[], bounds: Limits =
   return commits
 }
 
-suite('shards that step with care in one process', () => {
-  test('do so one after another once one of them has suspects', async () => {
+suite('shards that run poison detection in one process', () => {
+  test('take turns once any of them has suspects', async () => {
     for (const marks of [
       [1, 1],
       [undefined, 1],
@@ -74,11 +74,11 @@ suite('shards that step with care in one process', () => {
       assert.match(await together(marks), /^(a+b+|b+a+)$/, JSON.stringify(marks))
   })
 
-  test('need not wait for each other before', async () => {
+  test('run concurrently while none has suspects', async () => {
     assert.match(await together([undefined, undefined]), /ab+a|ba+b/)
   })
 
-  test('that end let the others go on', () => {
+  test('wake the waiting shards when they finish', () => {
     const poisonLock = new PoisonLock()
     const [one, other] = [{}, {}]
     let woken = 0

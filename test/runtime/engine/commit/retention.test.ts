@@ -1,4 +1,4 @@
-/** Finished actors are kept as long as their definition says, and not forever when it says so. */
+/** Finished actors are removed after the `retainMs` of their definition, and kept if it has none. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -16,7 +16,7 @@ const machine = setup({ types: { events: {} as { type: 'END' } } }).createMachin
   states: { open: { on: { END: 'closed' } }, closed: { type: 'final' } },
 })
 
-test('a finished actor is forgotten after its time, an unfinished one never', async () => {
+test('a finished actor is removed after retainMs, an active actor never', async () => {
   const task = defineActor({ machine, version: '1', retainMs: 3_600_000 })
   const kept = defineActor({ machine, type: 'kept', version: '1' })
   await using runtime = await createTestRuntime({ actors: [task, kept] })

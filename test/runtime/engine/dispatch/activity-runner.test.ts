@@ -8,7 +8,7 @@ import { assertRefolds, engineWorld, gate, historyOf } from '../../../support/en
 const hang = () => new Promise<never>(() => {})
 
 suite('retries', () => {
-  test('are entries: attempts and waits go on over crashes', async () => {
+  test('are journaled: attempt numbers and backoff survive crashes', async () => {
     const worker = workerOf(
       async ({ attempt }) => {
         if (attempt < 6) throw new Error(`no ${attempt}`)
@@ -42,7 +42,7 @@ suite('retries', () => {
     assertRefolds(rt)
   })
 
-  test('a crash while an attempt runs counts as one; the key stays, another invocation has another', async () => {
+  test('a crash costs an attempt; the idempotency key is stable and differs between actors', async () => {
     const worker = workerOf(({ attempt }) => (attempt < 4 ? hang() : Promise.resolve(attempt)))
     await using rt = await engineWorld([worker])
     const w = rt.actor(worker, 'w')
@@ -61,7 +61,7 @@ suite('retries', () => {
     assertRefolds(rt)
   })
 
-  test('crashes use attempts up, too', async () => {
+  test('are exhausted by crashes too', async () => {
     const worker = workerOf(hang, { retry: { attempts: 3 } })
     for (const batchCommandsMax of [512, 1]) {
       await using rt = await engineWorld([worker], { batchCommandsMax })
@@ -77,8 +77,8 @@ suite('retries', () => {
   })
 })
 
-suite('an invocation that is left', () => {
-  test('is told by its signal, and what it answers later is dropped', async () => {
+suite('an invocation whose state is exited', () => {
+  test('has its signal aborted, and its late result is dropped', async () => {
     const answers = [gate<string>(), gate<string>()]
     const signals: AbortSignal[] = []
     let calls = 0
@@ -105,7 +105,7 @@ suite('an invocation that is left', () => {
     assert.notEqual(first, second)
   })
 
-  test('is begun anew when its state is re-entered, and not when it is only looked at', async () => {
+  test('restarts when its state is re-entered, but not on other events', async () => {
     const worker = workerOf(hang)
     await using rt = await engineWorld([worker])
     const w = rt.actor(worker, 'w')
@@ -125,8 +125,8 @@ suite('an invocation that is left', () => {
   })
 })
 
-suite('once', () => {
-  test('a crash while it runs ends it with an unknown outcome; it is never called again', async () => {
+suite('an activity with `once`', () => {
+  test('fails with OutcomeUnknown after a crash while it runs, and is not called again', async () => {
     for (const batchCommandsMax of [512, 1]) {
       let called = 0
       const worker = workerOf(
@@ -150,7 +150,7 @@ suite('once', () => {
     }
   })
 
-  test('its beginning is durable before it begins', async () => {
+  test('is called only after its start is durable', async () => {
     let begun: unknown
     const probe = { position: () => 0 }
     const worker = workerOf(
@@ -172,12 +172,12 @@ suite('once', () => {
     assert.equal(begun, history[1]?.position)
   })
 
-  test('a crash before its beginning is durable runs it, once', async () => {
+  test('runs once after a crash that came before its start was durable', async () => {
     const worker = workerOf(async () => 'ran', { once: true })
     await using rt = await engineWorld([worker], { batchCommandsMax: 1 })
     const w = rt.actor(worker, 'w')
     await w.start({})
-    // The birth is durable; the order to begin is not.
+    // The actor's start is durable; the order to start the attempt is not.
     assert.equal((await historyOf(w)).length, 1)
     await rt.crash()
     await rt.advance(0)
@@ -185,7 +185,7 @@ suite('once', () => {
     assert.equal(rt.calls('work').length, 1)
   })
 
-  test('one that fails is not tried again', async () => {
+  test('is not retried after an error', async () => {
     const worker = workerOf(
       async () => {
         throw new Error('half done')
@@ -201,9 +201,9 @@ suite('once', () => {
   })
 })
 
-suite('more than can run at once', () => {
+suite('more activities than activitiesRunningMax', () => {
   for (const dispatchQueueMax of [1, 3, 100])
-    test(`all of it gets done, ${dispatchQueueMax} in the queue`, async () => {
+    test(`all complete, with a dispatch queue of ${dispatchQueueMax}`, async () => {
       let [running, most] = [0, 0]
       const worker = workerOf(async () => {
         most = Math.max(most, ++running)
@@ -224,7 +224,7 @@ suite('more than can run at once', () => {
       assert.equal(rt.calls('work').length, 30, 'each once')
     })
 
-  test('behind actors that owe work and cannot go on', async () => {
+  test('are not blocked by actors that wait for a retry', async () => {
     let broken = true
     const worker = workerOf(
       async ({ input }) => {
@@ -245,7 +245,7 @@ suite('more than can run at once', () => {
     for (const name of names) assert.equal((await rt.actor(worker, name).getSnapshot())?.value, 'done', name)
   })
 
-  test('those that are left while they wait make room for the rest', async () => {
+  test('make room for the rest when they are cancelled', async () => {
     const worker = workerOf(({ input }) => (input === 'hang' ? hang() : Promise.resolve('done')))
     await using rt = await engineWorld([worker], { activitiesRunningMax: 1, dispatchQueueMax: 2 })
     const hanging = ['a', 'b', 'c'].map(key => rt.actor(worker, key))
@@ -258,7 +258,7 @@ suite('more than can run at once', () => {
   })
 })
 
-test('an activity that ends while a commit of its actor is on its way is not begun again', async () => {
+test('an activity that ends while a commit of its actor is in flight is not started again', async () => {
   for (const once of [false, true]) {
     const answer = gate<string>()
     const machine = setup({
@@ -289,7 +289,7 @@ test('an activity that ends while a commit of its actor is on its way is not beg
   }
 })
 
-test('a stop lets what runs end, and does not wait for what was left meanwhile', async () => {
+test('a stop waits for running activities, but not for those cancelled meanwhile', async () => {
   const answer = gate<string>()
   const machine = setup({
     actors: { one: activity<unknown>(() => answer.opened), other: activity<unknown>(hang) },

@@ -5,7 +5,7 @@ import { assertRefolds, engineWorld, gate, historyOf } from '../../../support/en
 
 type Worker = ReturnType<typeof workerOf>
 
-/** Starts one worker, lets `ms` pass, and answers what the machine saw and how often it was tried. */
+/** Starts one worker, advances time by `ms`, and returns its outcome, activity calls and history. */
 async function outcomeOf(worker: Worker, ms = 3600_000, arg: unknown = undefined) {
   await using rt = await engineWorld([worker])
   const w = rt.actor(worker, 'w')
@@ -35,7 +35,7 @@ class BankError extends Error {
 }
 
 suite('an activity that throws', () => {
-  test('is tried again until its attempts are used up; the machine sees the last error, whole', async () => {
+  test('is retried until its attempts are used up; the machine gets the full last error', async () => {
     const worker = workerOf(
       async ({ attempt }) => {
         throw new BankError(`E${attempt}`)
@@ -61,7 +61,7 @@ suite('an activity that throws', () => {
   })
 
   for (const nonRetryable of ['BankError', 'BLOCKED'])
-    test(`is not tried again when ${nonRetryable} is not to be retried`, async () => {
+    test(`is not retried when ${nonRetryable} is listed in nonRetryable`, async () => {
       const worker = workerOf(
         async () => {
           throw new BankError('BLOCKED')
@@ -73,7 +73,7 @@ suite('an activity that throws', () => {
       assert.equal(calls.length, 1)
     })
 
-  test('before its first await, with something that is no error', async () => {
+  test('a non-error value synchronously fails with that value converted to an error', async () => {
     const thrown: [unknown, SeenError][] = [
       ['a string', { name: 'Error', message: 'a string' }],
       [undefined, { name: 'Error', message: 'undefined' }],
@@ -95,7 +95,7 @@ suite('an activity that throws', () => {
     }
   })
 
-  test('with a message longer than a payload may be: what is recorded has a bound', async () => {
+  test('an error larger than the payload limit has it truncated', async () => {
     const worker = workerOf(
       async () => {
         throw Object.assign(new Error('x'.repeat(2_000_000)), { details: 'y'.repeat(2_000_000), code: 'BIG' })
@@ -131,7 +131,7 @@ suite('an activity that hangs', () => {
     assert.match(first.outcome.error.message, /work: no result within 5000 ms/)
   })
 
-  test('is given up at the overall deadline, which no attempt outlives and none begins after', async () => {
+  test('fails at the overall deadline; no attempt runs or starts after it', async () => {
     const begun: number[] = []
     let now = () => 0
     const worker = workerOf(
@@ -158,7 +158,7 @@ suite('an activity that hangs', () => {
     assert.equal(begun.length, 3)
   })
 
-  test('whose process is down beyond the overall deadline is not begun again', async () => {
+  test('is not restarted if the process was down past the overall deadline', async () => {
     const worker = workerOf(hang, { overallMs: 10_000 })
     await using rt = await engineWorld([worker])
     const w = rt.actor(worker, 'w')
@@ -174,7 +174,7 @@ suite('an activity that hangs', () => {
     assert.equal(rt.calls('work').length, 1)
   })
 
-  test('and ignores its signal, answering in the end: nobody listens', async () => {
+  test('and ignores its signal has its late result dropped', async () => {
     const late = gate<string>()
     const worker = workerOf(() => late.opened, { attemptMs: 100, retry: { attempts: 1 } })
     await using rt = await engineWorld([worker])
@@ -189,17 +189,17 @@ suite('an activity that hangs', () => {
   })
 })
 
-suite('a result that cannot be kept', () => {
+suite('the result of an activity', () => {
   const bad: [string, unknown, RegExp][] = [
     ['a function', () => {}, /function/],
-    ['a function inside', { a: [{ b: () => {} }] }, /a\[0\]\.b|a.0.b/],
+    ['a nested function', { a: [{ b: () => {} }] }, /a\[0\]\.b|a.0.b/],
     ['a symbol', Symbol('s'), /symbol/],
-    ['an instance', new (class Tool {})(), /Tool/],
+    ['a class instance', new (class Tool {})(), /Tool/],
     ['a cycle', cycle(), /cycle/],
-    ['a stream of nothing', new WeakMap(), /WeakMap/],
+    ['a WeakMap', new WeakMap(), /WeakMap/],
   ]
   for (const [what, value, says] of bad)
-    test(`${what}: the machine is told, and nothing is tried again`, async () => {
+    test(`is ${what}: the machine gets an error, without a retry`, async () => {
       const { value: state, error, calls } = await outcomeOf(workerOf(async () => value))
       assert.equal(state, 'failed')
       assert.equal(error?.name, 'UnserialisableError')
@@ -207,7 +207,7 @@ suite('a result that cannot be kept', () => {
       assert.equal(calls.length, 1)
     })
 
-  test('one too large names both sizes and the actor', async () => {
+  test('is too large: the error names the actor, the size and the limit', async () => {
     const { value, error, calls } = await outcomeOf(workerOf(async () => 'x'.repeat(524_289)))
     assert.equal(value, 'failed')
     assert.deepEqual([error?.name, error?.code], ['TooLargeError', 'InvalidEvent'])
@@ -215,12 +215,12 @@ suite('a result that cannot be kept', () => {
     assert.equal(calls.length, 1)
   })
 
-  test('nothing at all is a result', async () => {
+  test('may be undefined', async () => {
     const { value, result } = await outcomeOf(workerOf(async () => undefined))
     assert.deepEqual([value, result], ['done', undefined])
   })
 
-  test('dates, maps and their kin come back as they went', async () => {
+  test('keeps dates, maps, sets, bigints and bytes intact', async () => {
     const result = {
       at: new Date(5),
       seen: new Map([['a', new Set([1n])]]),
@@ -232,7 +232,7 @@ suite('a result that cannot be kept', () => {
 })
 
 suite('a heartbeat', () => {
-  test('that stops fails the attempt; what it said last reaches the next, over a crash too', async () => {
+  test('that stops fails the attempt; the next gets its last details, also after a crash', async () => {
     const lasts: unknown[] = []
     const worker = workerOf(
       async ({ attempt, heartbeat, lastHeartbeat }) => {
@@ -258,7 +258,7 @@ suite('a heartbeat', () => {
     assertRefolds(rt)
   })
 
-  test('reaches the next attempt when the process dies meanwhile', async () => {
+  test('reaches the next attempt when the process crashes during the attempt', async () => {
     const lasts: unknown[] = []
     const worker = workerOf(async ({ attempt, heartbeat, lastHeartbeat }) => {
       lasts.push(lastHeartbeat)
@@ -276,12 +276,12 @@ suite('a heartbeat', () => {
     await rt.crash()
     await rt.advance(0)
     assert.equal((await w.getSnapshot())?.value, 'done')
-    // The first word is stored at once, the next with the last of five seconds.
+    // The first heartbeat is stored at once, later ones every five seconds.
     assert.deepEqual(lasts, [undefined, { attempt: 1, page: 1 }, { attempt: 2, page: 2 }])
     assertRefolds(rt)
   })
 
-  test('that goes on keeps the attempt alive', async () => {
+  test('that repeats in time keeps the attempt alive', async () => {
     let beat = () => {}
     const answer = gate<string>()
     const worker = workerOf(
@@ -304,7 +304,7 @@ suite('a heartbeat', () => {
     assert.equal((await w.getSnapshot())?.context.result, 'alive')
   })
 
-  test('larger than a payload is refused where it is said', async () => {
+  test('over the payload limit throws in the activity', async () => {
     const worker = workerOf(async ({ heartbeat }) => heartbeat('x'.repeat(600_000)), {
       retry: { attempts: 1 },
     })
@@ -314,7 +314,7 @@ suite('a heartbeat', () => {
 })
 
 suite('an activity’s input', () => {
-  test('is its own copy: what one attempt does to it, the next does not see, nor the journal', async () => {
+  test('is a copy: changes by one attempt reach neither the next attempt nor the journal', async () => {
     const seen: unknown[] = []
     const worker = workerOf(
       async ({ input, attempt }) => {
@@ -331,7 +331,7 @@ suite('an activity’s input', () => {
   })
 })
 
-test('what an activity says on the side is heard by who listens now, and kept nowhere', async () => {
+test('events that an activity emits reach current listeners and are not stored', async () => {
   const worker = workerOf(async ({ emit }) => {
     emit({ type: 'TOKEN' })
     return 'said'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Followers } from '../../../../runtime/engine/dispatch/followers.js'
 
-test('a listener that throws or rejects is reported, and the others hear', async () => {
+test('a listener that throws or rejects is reported, and the others are still called', async () => {
   const errors: string[] = []
   const followers = new Followers(error => errors.push((error as Error).message))
   const heard: string[] = []

@@ -17,7 +17,7 @@ function storing(before?: unknown) {
   return { stored, advance, heartbeat: new HeartbeatStore({ clock, limits, store }, before) }
 }
 
-test('the first word is stored at once, then the last of every five seconds', () => {
+test('the first heartbeat is stored at once, then the latest every five seconds', () => {
   const { stored, advance, heartbeat } = storing()
   for (let page = 1; page <= 12; page++) {
     heartbeat.tell({ page }, 10)
@@ -35,7 +35,7 @@ test('the first word is stored at once, then the last of every five seconds', ()
   assert.equal(stored.length, 4)
 })
 
-test('what takes ten times the bytes is stored ten times more rarely', () => {
+test('details ten times as large are stored a tenth as often', () => {
   const { stored, advance, heartbeat } = storing()
   for (let second = 0; second <= 100; second++) {
     heartbeat.tell({ second }, 10_000)
@@ -47,7 +47,7 @@ test('what takes ten times the bytes is stored ten times more rarely', () => {
   )
 })
 
-test('what is stored already is not stored again, be it by the attempt before', () => {
+test('unchanged details are not stored again, even if the previous attempt stored them', () => {
   const { stored, advance, heartbeat } = storing({ page: 7 })
   for (const page of [7, 7, 8, 8, 8]) {
     heartbeat.tell({ page }, 10)

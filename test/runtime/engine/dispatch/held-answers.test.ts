@@ -10,13 +10,13 @@ import type { ActorInstance } from '../../../../runtime/engine/step/actor-instan
 import { SystemClock } from '../../../../runtime/system-clock.js'
 import { VirtualClock } from '../../../../runtime/testing/virtual-clock.js'
 
-/** Commands to `job/j`, asked until `late`; its states have their seq as context. */
+/** Held replies for commands to `job/j`, which by default wait until the state `late`. */
 function world(bounds: Parameters<typeof limitsWith>[0] = {}) {
   const limits = limitsWith({ recentCommandsMax: 8, untilHeldMs: 100, ...bounds })
   const clock = new VirtualClock(0, new SystemClock())
   const followers = new Followers(error => assert.fail(String(error)))
   const held = new HeldAnswers({ followers, clock, limits })
-  /** What each was answered: value and seq. */
+  /** The state value and seq of each reply. */
   const answered: [value: unknown, seq: number][] = []
   const ask = (value: string, seq: number, until: string | null = 'late') => {
     const settle = (answer: Answer) => {
@@ -49,7 +49,7 @@ function instanceAt(value: string, seq: number): ActorInstance {
   return { record, state: undefined, binding } as unknown as ActorInstance
 }
 
-test('an answer goes at once when its state fits, or nothing is waited for', () => {
+test('a reply is sent at once if its state matches or the command has no `until`', () => {
   const { ask, answered } = world()
   ask('late', 1)
   ask('early', 2, null)
@@ -59,10 +59,10 @@ test('an answer goes at once when its state fits, or nothing is waited for', () 
   ])
 })
 
-test('it waits for the first state that fits, and is given once', () => {
+test('a held reply is sent once, with the first matching state', () => {
   const { ask, step, goTo, answered } = world()
   ask('early', 3)
-  // The rest of the commit that it was applied with is told after it, what came before it in there as well.
+  // The steps of the command's own commit are announced afterwards, including those before the command.
   step('late', 2)
   step('early', 3)
   step('later', 4)
@@ -73,7 +73,7 @@ test('it waits for the first state that fits, and is given once', () => {
   assert.deepEqual(answered, [['late', 5]])
 })
 
-test('at the end of its time, and of what may pass meanwhile, it is given as it is', () => {
+test('after untilHeldMs or too many later steps, the reply has the state after its command', () => {
   const { ask, step, goTo, answered } = world()
   ask('early', 1)
   goTo(99)
@@ -89,7 +89,7 @@ test('at the end of its time, and of what may pass meanwhile, it is given as it 
   ])
 })
 
-test('so it is when too many wait, too much, and when the shard ends', () => {
+test('replies are not held beyond the count and byte limits, or when the shard stops', () => {
   const many = world({ untilHeldMax: 2 })
   for (const seq of [1, 2, 3]) many.ask('early', seq)
   assert.deepEqual(many.answered, [['early', 3]])

@@ -9,7 +9,7 @@ import { assertRefolds, engineWorld } from '../../../support/engine-world.js'
 
 const hang = () => new Promise<never>(() => {})
 
-/** Ends the process once it has nothing else to do: virtual time passes for a host that is over only when that is idle. */
+/** Kills the host once it is idle, because virtual time advances for a killed host only if it was idle. */
 async function kill(rt: VirtualTimeRuntime): Promise<never> {
   const { host } = rt.engine.shard
   do await setImmediate()
@@ -18,7 +18,7 @@ async function kill(rt: VirtualTimeRuntime): Promise<never> {
   return hang()
 }
 
-/** Starts the process again for as long as activities end it, by `kill`. Answers how often that was. */
+/** Restarts the process until no activity calls `kill` any more. Returns the number of crashes. */
 async function deathsOf(rt: VirtualTimeRuntime): Promise<number> {
   for (let deaths = 0; deaths < 20; deaths++) {
     await rt.advance(30_000)
@@ -28,13 +28,13 @@ async function deathsOf(rt: VirtualTimeRuntime): Promise<number> {
   return assert.fail('it kills for ever')
 }
 
-suite('an activity that ends its process', () => {
+suite('an activity that crashes its process', () => {
   for (const [innocents, deathsMax] of [
     [0, 5],
     [5, 5],
     [40, 7],
   ] as const)
-    test(`is given up, and none of the ${innocents} that ran beside it`, async () => {
+    test(`fails as poisonous, while the ${innocents} that ran beside it continue`, async () => {
       let begun: string[] = []
       const worker = workerOf(
         ({ input }) => {
@@ -59,7 +59,7 @@ suite('an activity that ends its process', () => {
       assertRefolds(rt)
     })
 
-  test('is one item of a list: the others have their results', async () => {
+  test('as an item of each() fails alone: the other items have their results', async () => {
     const item = activity<number, number>(({ input }) => (input === 3 ? kill(rt) : Promise.resolve(input)))
     const list = defineActor({
       version: '1',
@@ -94,7 +94,7 @@ suite('an activity that ends its process', () => {
     assertRefolds(rt)
   })
 
-  test('is not what a suspect is taken for that outlives its turn, or a process that stops in order', async () => {
+  test('is not confused with a suspect that survives its trial before each crash', async () => {
     const worker = workerOf(hang, { attemptMs: 600_000 })
     await using rt = await engineWorld([worker])
     await rt.actor(worker, 'w').start({})
@@ -108,8 +108,8 @@ suite('an activity that ends its process', () => {
   })
 })
 
-suite('suspects', () => {
-  test('begin whatever became of those before them', async () => {
+suite('suspected activities', () => {
+  test('all start, even if earlier suspects are cancelled or terminated', async () => {
     const begun = new Set<string>()
     const worker = workerOf(
       ({ input }) => {
@@ -126,7 +126,7 @@ suite('suspects', () => {
     begun.clear()
     await rt.advance(0)
     assert.ok(begun.size < names.length, 'not all at once')
-    // Of those that wait and those that have begun some are left, some end, and some rest.
+    // Among waiting and running suspects, a third are cancelled, a third terminated, and a third left alone.
     for (const [n, name] of names.entries()) {
       if (n % 3 === 0) await rt.actor(worker, name).send({ type: 'LEAVE' })
       if (n % 3 === 1) await rt.actor(worker, name).terminate('no more')

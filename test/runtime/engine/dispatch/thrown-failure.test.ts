@@ -1,4 +1,7 @@
-/** What an activity's error says decides whether and when it is tried again, and reaches whoever must know. */
+/**
+ * An activity's error decides whether and when it is retried, and reaches the log, the history and the
+ * caller.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { inspect } from 'node:util'
@@ -7,7 +10,7 @@ import { activity, defineActor } from '../../../../runtime/index.js'
 import { workerOf } from '../../../support/engine-worker.js'
 import { assertRefolds, engineWorld, historyOf } from '../../../support/engine-world.js'
 
-/** As the `openai` package has it: a class of its own, and `Error` as the name. */
+/** Like the errors of the `openai` package: a subclass whose `name` is still `Error`. */
 class ApiError extends Error {
   readonly status = 429
 }
@@ -19,7 +22,7 @@ function refuse(): never {
   })
 }
 
-/** Starts one worker, lets an hour pass, and answers how often it was tried and when. */
+/** Starts one worker, advances an hour, and returns the time of each attempt. */
 async function triesOf(thrown: () => never, retry: object): Promise<number[]> {
   const tries: number[] = []
   let now = () => 0
@@ -40,15 +43,15 @@ async function triesOf(thrown: () => never, retry: object): Promise<number[]> {
 
 suite('an error', () => {
   for (const name of ['RateLimitError', 'ApiError', 'ECONNRESET'])
-    test(`is final when ${name} is not to be retried: its class, one it extends, or its cause's code`, async () => {
+    test(`is final if nonRetryable lists ${name}: its class, base class or cause's code`, async () => {
       assert.equal((await triesOf(refuse, { nonRetryable: [name] })).length, 1)
     })
 
-  test('is tried again when only others are named', async () => {
+  test('is retried if nonRetryable lists only other names', async () => {
     assert.equal((await triesOf(refuse, { nonRetryable: ['Object', 'Declined', 'TypeError'] })).length, 3)
   })
 
-  test('says how long the next attempt waits at the least', async () => {
+  test('sets the minimum wait before the next attempt with retryAfterMs', async () => {
     const [first = 0, second = 0, third = 0] = await triesOf(() => {
       throw Object.assign(new Error('slow down'), { retryAfterMs: 90_000 })
     }, {})
@@ -56,7 +59,7 @@ suite('an error', () => {
     assert.ok(third - second >= 90_000)
   })
 
-  test('is logged with its stack, actor, entry and attempt, once; the stack is in its entry and nowhere else', async () => {
+  test('is logged once with stack, actor, entry and attempt; only its entry has the stack', async () => {
     const worker = workerOf(async () => refuse(), { retry: { attempts: 2, initialMs: 1 } })
     const logged: object[] = []
     const warn = (facts: object) => void logged.push(facts)

@@ -20,7 +20,7 @@ type BellEvent =
   | { type: 'BREAK_LATER'; ms: number }
   | { type: 'BREAK' }
 
-/** Writes down what rang, and when by its own clock. */
+/** Records each RING event with the actor's time. */
 const bellMachine = setup({
   types: { context: {} as { rung: readonly string[] }, events: {} as BellEvent },
 }).createMachine({
@@ -75,7 +75,7 @@ async function bellWorld(limits = {}) {
 }
 
 suite('timers', () => {
-  test('of states fire on time, not before, one after the other', async () => {
+  test('of states fire in sequence, on time and not earlier', async () => {
     const { rt, b } = await bellWorld()
     await using _ = rt
     await rt.advance(999)
@@ -93,7 +93,7 @@ suite('timers', () => {
     )
   })
 
-  test('due at the same moment fire in the order they were set; those due before, before', async () => {
+  test('fire by due time, and in the order they were set when due together', async () => {
     const { rt, b, rung } = await bellWorld()
     await using _ = rt
     for (const [what, ms] of [
@@ -115,7 +115,7 @@ suite('timers', () => {
     assertRefolds(rt)
   })
 
-  test('go on over a crash', async () => {
+  test('survive a crash', async () => {
     const { rt, b, rung } = await bellWorld()
     await using _ = rt
     await b.send({ type: 'SET', ms: 5_000, what: 'a' })
@@ -127,7 +127,7 @@ suite('timers', () => {
     assert.deepEqual(await rung(), [['a', 5_000]])
   })
 
-  test('due while the process is down fire when it is back, in their order', async () => {
+  test('due while the process is down fire in order after the restart', async () => {
     const { rt, b, rung } = await bellWorld({ dueActorsPageMax: 2 })
     await using _ = rt
     await b.send({ type: 'SET', ms: 5_000, what: 'late' })
@@ -143,7 +143,7 @@ suite('timers', () => {
     assertRefolds(rt)
   })
 
-  test('reach another actor, which is born for it', async () => {
+  test('can target another actor, which is created when they fire', async () => {
     const { rt, b, rung } = await bellWorld()
     await using _ = rt
     await b.send({ type: 'TO', key: 'other', ms: 700 })
@@ -154,7 +154,7 @@ suite('timers', () => {
     assert.deepEqual(await rung('other'), [['sent', 700]])
   })
 
-  test('that were cancelled do not fire; with one id, the newest goes first', async () => {
+  test('do not fire once cancelled; of several with one id, the newest is cancelled', async () => {
     const { rt, b, rung } = await bellWorld()
     await using _ = rt
     await b.send({ type: 'SET', ms: 100, what: 'old' })
@@ -166,7 +166,7 @@ suite('timers', () => {
     assert.equal(await rt.actor(bell, 'other').getSnapshot(), undefined)
   })
 
-  test('on which the step throws do so once; the letter is kept and the actor lives', async () => {
+  test('whose step throws fire once and leave a dead letter; the actor stays active', async () => {
     const { rt, b, rung } = await bellWorld()
     await using _ = rt
     await b.send({ type: 'BREAK_LATER', ms: 100 })
@@ -183,7 +183,7 @@ suite('timers', () => {
     assertRefolds(rt)
   })
 
-  test('far away are reached in one leap, with all that is between', async () => {
+  test('all fire at their own time when the clock advances in one large jump', async () => {
     const { rt, b, rung } = await bellWorld()
     await using _ = rt
     for (let n = 1; n <= 20; n++) await b.send({ type: 'SET', ms: n * 50_000, what: `${n}` })
@@ -194,7 +194,7 @@ suite('timers', () => {
     )
   })
 
-  test('of many actors at once all fire, once', async () => {
+  test('of many actors that are due together each fire once', async () => {
     const { rt, rung } = await bellWorld({ dueActorsPageMax: 7, batchCommandsMax: 5 })
     await using _ = rt
     const keys = Array.from({ length: 40 }, (_, n) => `k-${n}`)
@@ -206,7 +206,7 @@ suite('timers', () => {
     }
   })
 
-  test('are bounded in number: one too many fails the step that sets it', async () => {
+  test('are limited in number: exceeding the limit fails the step', async () => {
     const { rt, b } = await bellWorld({ actorTimersMax: 3 })
     await using _ = rt
     await b.send({ type: 'SET', ms: 100, what: 'a' })

@@ -8,7 +8,7 @@ import { assertRefolds, deadLetters, engineWorld } from '../../../support/engine
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
-test('a full inbox says so at the door; what was taken is applied, and there is room again', async () => {
+test('a full inbox refuses with Overloaded, applies accepted commands, then accepts again', async () => {
   await using rt = await engineWorld([counter], { inboxCommandsMax: 10 })
   const c = rt.actor(counter, 'c')
   const sent = await Promise.allSettled(Array.from({ length: 25 }, () => c.send({ type: 'ADD', n: 1 })))
@@ -34,7 +34,7 @@ const shouter = setup({ types: { events: {} as { type: 'SHOUT'; times: number } 
   },
 })
 
-test('a step that sends more than may wait fails whole, and the actor lives', async () => {
+test('a step that sends more than pendingCommandsMax fails entirely; the actor stays active', async () => {
   const definition = defineActor({ machine: shouter, version: '1', create: () => undefined })
   await using rt = await engineWorld([definition, counter], { pendingCommandsMax: 10 })
   const s = rt.actor(definition, 's')
@@ -55,7 +55,7 @@ test('a step that sends more than may wait fails whole, and the actor lives', as
   assertRefolds(rt)
 })
 
-test('while actors have much to tell each other, those from outside wait: no step fails for want of room', async () => {
+test('external commands wait while many actor messages are pending, so no step overflows', async () => {
   const definition = defineActor({ machine: shouter, version: '1', create: () => undefined })
   await using rt = await engineWorld([definition, counter], { pendingCommandsMax: 100, batchCommandsMax: 8 })
   const s = rt.actor(definition, 's')
@@ -84,7 +84,7 @@ const heavy = setup({
   },
 })
 
-test('what actors sent is bounded in bytes as well: a step that sends more fails whole, and the actor lives', async () => {
+test('a step that sends more than pendingBytesMax fails entirely; the actor stays active', async () => {
   const definition = defineActor({ machine: heavy, version: '1', create: () => undefined })
   await using rt = await engineWorld([definition, counter], { pendingBytesMax: 10_000 })
   const h = rt.actor(definition, 'h')
@@ -105,7 +105,7 @@ test('what actors sent is bounded in bytes as well: a step that sends more fails
   assertRefolds(rt)
 })
 
-test('while actors have many bytes for each other, those from outside wait, and are told at the door', async () => {
+test('external commands wait while many bytes are pending, and a full inbox refuses them', async () => {
   const definition = defineActor({ machine: heavy, version: '1', create: () => undefined })
   await using rt = await engineWorld([definition, counter], {
     pendingBytesMax: 40_000,
@@ -120,13 +120,13 @@ test('while actors have many bytes for each other, those from outside wait, and 
   assert.equal(refused.length, 10)
   for (const error of refused) assert.ok(error instanceof OverloadedError)
   await rt.advance(0)
-  // Of what was taken nothing failed for want of room, and all that was sent arrived.
+  // No accepted command failed for lack of room, and every message arrived.
   assert.deepEqual(deadLetters(rt), [])
   for (let n = 0; n < 5; n++)
     assert.equal((await rt.actor(counter, `c-${n}`).getSnapshot())?.context.n, 20, `c-${n}`)
 })
 
-test('an inbox is bounded in bytes as well, and one command alone always has room', async () => {
+test('the inbox is also limited in bytes, but an empty inbox accepts a larger command', async () => {
   await using rt = await engineWorld([counter], { inboxBytesMax: 1_000 })
   const c = rt.actor(counter, 'c')
   const note = 'x'.repeat(400)

@@ -1,4 +1,4 @@
-/** Waits for what is worked on elsewhere, as lengths of real time: the actor's own stands still. */
+/** Deadlines of external workers run in real time, because the actor's own time stands still. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { Command } from '../../../../actors/command.js'
@@ -8,7 +8,7 @@ import { VirtualClock } from '../../../../runtime/testing/virtual-clock.js'
 import { workerOf } from '../../../support/engine-worker.js'
 import { engineWorld } from '../../../support/engine-world.js'
 
-/** An actor whose attempt was handed on, and a clock by which it is waited for. */
+/** An actor whose attempt was handed to an external worker, and a separate clock for its deadlines. */
 async function waiting(t: TestContext) {
   const worker = workerOf(async ({ elsewhere }) => elsewhere(), { heartbeatMs: 1_000, attemptMs: 5_000 })
   const rt = await engineWorld([worker])
@@ -31,7 +31,7 @@ async function waiting(t: TestContext) {
   return { actor, life, waits, said, pass }
 }
 
-test('silence since its last word, and its whole time, fail it', async t => {
+test('attemptMs counts from the start, and heartbeatMs from the last heartbeat', async t => {
   const { life, waits, said, pass } = await waiting(t)
   waits.note(life())
   for (let n = 0; n < 7; n++) {
@@ -45,7 +45,7 @@ test('silence since its last word, and its whole time, fail it', async t => {
   assert.equal(said[1], '7300: work: no heartbeat in time from the external worker')
 })
 
-test('nothing is waited for once the attempt is over, or nobody is there any more', async t => {
+test('deadlines are cancelled when the attempt ends or the waits are stopped', async t => {
   const { actor, life, waits, said, pass } = await waiting(t)
   waits.note(life())
   await actor.send({ type: 'LEAVE' })

@@ -1,7 +1,7 @@
 /**
- * Losses that are kept beside the records and counted when an actor is touched, against what an order to each actor
- * would have made of it at once: after any sequence of starts, walks, deaths and stops in order the same attempts, the
- * same ends.
+ * Compares lazy counting of lost attempts (marks in the commits, counted when an actor is next touched) with
+ * a model that sends each actor a `recover` order at once. After any sequence of starts, scans, crashes and
+ * orderly stops, both must give the same attempts and outcomes.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -52,11 +52,11 @@ const bindings = new Bindings([
 const ADDRESSES = ['hasty/1', 'hasty/2', 'patient/1', 'patient/2', 'patient/3', 'single/1', 'single/2']
 const limits = limitsWith({ dueActorsPageMax: 3, lossesMax: 3 })
 
-/** Actors and their shard, as far as counting is concerned. */
+/** A shard and its actors, reduced to what counting lost attempts needs. */
 class Shard {
   position = 0
   readonly instances = new Map<Address, ActorInstance>()
-  /** Results that counting made, in order. */
+  /** Commands that steps have sent, in order. */
   readonly #pending: Command[] = []
 
   constructor() {
@@ -81,12 +81,12 @@ class Shard {
     return application.entry.outcome
   }
 
-  /** What counting sent is stepped. */
+  /** Steps all pending commands. */
   settle(): void {
     for (let next = this.#pending.shift(); next !== undefined; next = this.#pending.shift()) this.apply(next)
   }
 
-  /** All that must be the same. */
+  /** The state that must be equal in both shards. */
   shown(): unknown {
     return ADDRESSES.map(address => {
       const { record } = this.instances.get(address)!
@@ -100,7 +100,7 @@ class Shard {
 
 type Touch = { readonly actor: number; readonly what: 'POKE' | 'AGAIN' | 'fails' | 'ends' | 'attempt' }
 
-/** A process of the one kind: marks, a walk, and orders only where they are needed. */
+/** The implementation under test: marks, a scan, and `recover` orders only where needed. */
 class LazyProcess {
   readonly #shard: Shard
   readonly lostAttempts: LostAttempts
@@ -145,7 +145,7 @@ class LazyProcess {
     })
   }
 
-  /** Steps an order of the walk's, or a command, and before it what the actor has to count. */
+  /** Steps a command or an order of the scan, preceded by the actor's `recover` order if it needs one. */
   take(command: Command): string {
     const order = this.lostAttempts.before(command, this.#shard.instances.get(command.target)!)
     if (order !== undefined) this.#shard.apply(order)
@@ -155,7 +155,7 @@ class LazyProcess {
     return outcome
   }
 
-  /** A turn; answers what the commit says of losses, if it does and becomes durable. */
+  /** Runs one turn of the scan. Returns the marks of its commit, if it has any and is not lost. */
   turn(isLost: boolean, ordered: (target: Address) => void): readonly Loss[] | undefined {
     this.#walk.advance(this.#orders.length === 0)
     for (const order of this.#orders.splice(0)) {
@@ -165,7 +165,7 @@ class LazyProcess {
     return this.commit(isLost)
   }
 
-  /** Ends in order; the same answer. */
+  /** Stops in an orderly way. Returns the marks of the last commit, if any. */
   leave(): readonly Loss[] | undefined {
     this.#walk.leave()
     this.lostAttempts.leave()
@@ -180,7 +180,7 @@ class LazyProcess {
   }
 }
 
-/** A process of the other kind: each actor that is reached, or touched, is ordered to count at once. */
+/** The model: each actor gets a `recover` order as soon as the scan reaches it or a command touches it. */
 class EagerProcess {
   readonly #shard: Shard
   readonly #until: number
@@ -204,7 +204,7 @@ class EagerProcess {
   }
 }
 
-/** The command a touch stands for, to an actor whose attempts are as given; undefined where there is none. */
+/** The command for a touch, given the actor's current attempts; undefined if none applies. */
 function commandOf({ actor, what }: Touch, pendingWork: ActorWork): Command | undefined {
   const target = ADDRESSES[actor]!
   if (what === 'POKE' || what === 'AGAIN')
@@ -239,8 +239,8 @@ const turn = fc.record({
 const process = fc.record({ turns: fc.array(turn, { maxLength: 12 }), isLeftInOrder: fc.boolean() })
 const processes = fc.array(process, { minLength: 1, maxLength: 7 })
 
-suite('losses kept beside the records', () => {
-  test('come to what an order to each actor makes of them, whenever processes die', () => {
+suite('lost attempts that are counted lazily', () => {
+  test('give the same result as an immediate order to each actor, whenever processes crash', () => {
     fc.assert(
       fc.property(processes, instances => {
         const [lazy, eager] = [new Shard(), new Shard()]
@@ -257,7 +257,7 @@ suite('losses kept beside the records', () => {
           }
           for (const { touch, isLost } of turns) {
             kept = one.turn(isLost, target => other.order(target)) ?? kept
-            // Each stop in order leaves one at the most that there was no room for, and says that it was one.
+            // Each orderly stop adds at most two marks: one beyond the limit, and one that records the stop.
             const stops = instances.filter(one => one.isLeftInOrder).length
             assert.ok(kept.length <= limits.lossesMax + 2 * stops, `${kept.length} losses are kept`)
             follow()
@@ -269,7 +269,8 @@ suite('losses kept beside the records', () => {
             kept = one.commit(false) ?? kept
             follow()
           }
-          // One that died before it could say that it begins anything has lost nothing.
+          // A process that crashed before it replaced the mark of an orderly stop began no attempt, so it
+          // lost none.
           const isIdle: boolean = isLeft && kept.some(({ until, to }) => to === '' && until === lazy.position)
           isLeft = isLeftInOrder || isIdle
           if (!isLeftInOrder) continue

@@ -37,8 +37,8 @@ function lossesOf(
   return new LostAttempts({ journal, limits, isLeftInOrder })
 }
 
-suite('losses', () => {
-  test('are counted before whatever touches an actor, those of earlier processes as far as they reached it', () => {
+suite('lost attempts', () => {
+  test('are counted before any command, including earlier marks that cover the actor', () => {
     const instance = born()
     const poke: Command = { kind: 'message', commandId: 'p', target, event: { type: 'POKE' } }
     const order = lossesOf(instance, [], { earlier: ['worker/a', 'worker/z'] }).before(poke, instance)
@@ -46,7 +46,7 @@ suite('losses', () => {
     assert.deepEqual(lossesOf(instance, []).before(poke, instance)?.order, { type: 'recover', until: 1 })
   })
 
-  test('are none of the attempt whose result an earlier process left to be stepped; the rest is counted after it', () => {
+  test('exclude an attempt whose result is pending; the others are counted after that result', () => {
     const instance = born()
     const left = resultOf(instance, 1)
     const lostAttempts = lossesOf(instance, [left])
@@ -62,7 +62,7 @@ suite('losses', () => {
     )
   })
 
-  test('let no attempt begin after one whose result is left to be stepped', () => {
+  test('do not restart an attempt whose result is pending', () => {
     const instance = born()
     const begins = (left: readonly Command[]) => {
       const lostAttempts = lossesOf(instance, left)
@@ -90,7 +90,7 @@ suite('losses', () => {
     assert.deepEqual(begins([poke]), [[2, 'ready']], 'no outcome')
   })
 
-  test('let attempts begin again only as far as is durable, with the attempt after', () => {
+  test('restart with the next attempt number, only up to the address that is durable', () => {
     const instance = born()
     const lostAttempts = lossesOf(instance, [])
     const attempts = () => lostAttempts.counted(instance).record.invocations.map(one => one.tasks[0]?.attempt)
@@ -107,7 +107,7 @@ suite('losses', () => {
     assert.deepEqual(attempts(), [2])
   })
 
-  test('are none where the owner before left in order, but for those that he left to be counted', () => {
+  test('do not arise from an orderly stop, but marks from before it still count', () => {
     const instance = born()
     const poke: Command = { kind: 'message', commandId: 'p', target, event: { type: 'POKE' } }
     assert.equal(lossesOf(instance, [], { isLeftInOrder: true }).before(poke, instance), undefined)
@@ -117,7 +117,7 @@ suite('losses', () => {
     assert.deepEqual(left.counted(instance).record.invocations, [], 'it counts before it begins')
   })
 
-  test('are left to be counted by whoever comes, when their process leaves before it has walked to the end', () => {
+  test('are marked for all actors when the process stops before its scan has finished', () => {
     const instance = born()
     const lostAttempts = lossesOf(instance, [])
     lostAttempts.reachAll()

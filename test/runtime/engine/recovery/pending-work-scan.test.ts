@@ -8,7 +8,7 @@ import { assertRefolds, engineWorld, historyOf } from '../../../support/engine-w
 
 const hang = () => new Promise<never>(() => {})
 
-/** A machine of which every piece of user code is counted. */
+/** A machine that records every call of its user code. */
 function counted() {
   const calls: string[] = []
   const note = <Value>(what: string, value: Value): Value => {
@@ -67,7 +67,7 @@ function counted() {
 }
 
 suite('recovery', () => {
-  test('runs no user code but the attempts it makes again, and reading runs none at all', async () => {
+  test('runs no user code except the repeated attempts, and reads run none', async () => {
     const { calls, definition } = counted()
     const counter = defineActor({
       machine: counterMachine,
@@ -99,7 +99,7 @@ suite('recovery', () => {
     assert.ok(calls.every(one => one === 'activity' || one === 'item'))
   })
 
-  test('finds everyone who owes work, page by page, whatever comes between', async () => {
+  test('finds all actors with pending work, page by page, while new actors start', async () => {
     let hanging = true
     const worker = workerOf(() => (hanging ? hang() : Promise.resolve('done')))
     await using rt = await engineWorld([worker], { dueActorsPageMax: 3, batchCommandsMax: 4 })
@@ -121,7 +121,7 @@ suite('recovery', () => {
     assertRefolds(rt)
   })
 
-  test('begins all that was lost again, and writes nothing of it until an actor is touched', async () => {
+  test('restarts all lost attempts, and writes no entry until an actor is touched', async () => {
     let hanging = true
     const worker = workerOf(() => (hanging ? hang() : Promise.resolve('done')))
     await using rt = await engineWorld([worker], { dueActorsPageMax: 7 })
@@ -152,7 +152,7 @@ suite('recovery', () => {
   })
 
   for (const lossesMax of [8, 2])
-    test(`makes no attempt twice and none too many, with room for ${lossesMax} losses`, async () => {
+    test(`repeats no attempt number and keeps to the attempt limit (lossesMax ${lossesMax})`, async () => {
       const worker = workerOf(hang, { retry: { attempts: 4 } })
       await using rt = await engineWorld([worker], { dueActorsPageMax: 5, lossesMax })
       const handles = Array.from({ length: 20 }, (_, n) => rt.actor(worker, `w-${n}`))
@@ -160,7 +160,7 @@ suite('recovery', () => {
       for (let crashes = 1; crashes <= 3; crashes++) {
         await rt.crash()
         if (crashes === 2) await rt.actor(worker, 'w-1').send({ type: 'POKE' })
-        // Those that were lost again begin in groups.
+        // Attempts that were lost repeatedly are suspects and start in groups.
         await rt.advance(20_000)
         assert.ok(rt.engine.shard.journal.losses().length <= lossesMax)
       }
@@ -179,7 +179,7 @@ suite('recovery', () => {
       assertRefolds(rt)
     })
 
-  test('counts an attempt only where it may have begun: who waited for a place lost none', async () => {
+  test('does not count attempts that were still waiting for a free slot', async () => {
     let hanging = true
     const worker = workerOf(() => (hanging ? hang() : Promise.resolve('done')), { retry: { attempts: 3 } })
     const places = { activitiesRunningMax: 2, dispatchQueueMax: 4, dueActorsPageMax: 2 }
@@ -197,7 +197,7 @@ suite('recovery', () => {
     assertRefolds(rt)
   })
 
-  test('ends what runs once, and lets it be, as the machine decides', async () => {
+  test('fails `once` activities with OutcomeUnknown and does not run them again', async () => {
     const worker = workerOf(hang, { once: true })
     await using rt = await engineWorld([worker], { dueActorsPageMax: 3 })
     const handles = Array.from({ length: 9 }, (_, n) => rt.actor(worker, `w-${n}`))
@@ -213,7 +213,7 @@ suite('recovery', () => {
     assertRefolds(rt)
   })
 
-  test('again and again loses nothing and does nothing twice that was done', async () => {
+  test('after repeated crashes loses no work and records each result once', async () => {
     const worker = workerOf(async () => 'done')
     await using rt = await engineWorld([worker], { batchCommandsMax: 2, dueActorsPageMax: 2 })
     const handles = Array.from({ length: 10 }, (_, n) => rt.actor(worker, `w-${n}`))
@@ -231,7 +231,7 @@ suite('recovery', () => {
     assertRefolds(rt)
   })
 
-  test('answers everyone who sends one id at the same moment after it', async () => {
+  test('is followed by a reply to every concurrent sender of one command id', async () => {
     const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')

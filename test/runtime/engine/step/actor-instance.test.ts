@@ -1,6 +1,6 @@
 /**
- * What a machine or a client changes in place: an actor is the same before and after a restart, and what was handed out
- * stays as it was.
+ * In-place mutation by a machine or a client: an actor is the same before and after a restart, and snapshots
+ * that were handed out do not change.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -73,7 +73,7 @@ const cartOf = (executor: 'compiled' | 'reference', unhandled: 'ignore' | 'refus
   defineActor({ machine: machine as AnyStateMachine as typeof machine, version: '1', executor, unhandled })
 
 for (const executor of ['compiled', 'reference'] as const)
-  test(`what is changed in place is the same before and after a restart, and made again of its entries, ${executor}`, async () => {
+  test(`in-place mutations give the same state live, restarted and replayed: ${executor}`, async () => {
     const cart = cartOf(executor)
     await using runtime = new VirtualTimeRuntime({ actors: [cart], isFrozen: false })
     const seen = new Map<string, { seq: number; context: Context }>()
@@ -93,7 +93,7 @@ for (const executor of ['compiled', 'reference'] as const)
     }
   })
 
-test('a refused event leaves nothing', async () => {
+test('a refused event leaves no mutation behind', async () => {
   const cart = cartOf('compiled', 'refuse')
   await using runtime = new VirtualTimeRuntime({ actors: [cart], isFrozen: false })
   const actor = runtime.actor(cart, 'c')
@@ -106,7 +106,7 @@ test('a refused event leaves nothing', async () => {
   )
 })
 
-test('states that were handed out stay as they were, and each listener has its events to itself', async () => {
+test('returned snapshots do not change, and each listener gets its own copy of an event', async () => {
   const cart = cartOf('compiled')
   await using runtime = new VirtualTimeRuntime({ actors: [cart], isFrozen: false })
   const actor = runtime.actor(cart, 'c')

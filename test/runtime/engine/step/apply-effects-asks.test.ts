@@ -40,7 +40,7 @@ const strict = defineActor({
   selectors: { n: s => s.context.n },
 })
 
-/** An actor that asks once, when it is born. */
+/** An actor that asks once, when it starts. */
 function askerOf(type: string, selector: string, options?: { timeoutMs?: number }) {
   const machine = setup({
     types: {
@@ -80,7 +80,7 @@ async function asked(type: string, selector: string, event: unknown, key: unknow
 }
 
 suite('a machine asks', () => {
-  test('an actor that is born for it, and hears what the selector says after the event', async () => {
+  test("an actor that the ask creates, and gets the selector's value after the event", async () => {
     const { value, answer } = await asked('counter', 'n', { type: 'ADD', n: 5 })
     assert.deepEqual([value, answer], ['answered', 105])
   })
@@ -92,15 +92,15 @@ suite('a machine asks', () => {
 
   const failing: [string, Parameters<typeof asked>, string, RegExp, letters: number][] = [
     [
-      'an actor never born',
+      'an actor never started',
       ['closed', 'n', { type: 'ADD', n: 1 }],
       'NotFound',
       /closed\/k was never started/,
       1,
     ],
-    ['a type nobody knows', ['ghost', 'n', { type: 'ADD' }], 'NotFound', /ghost/, 1],
+    ['an unknown type', ['ghost', 'n', { type: 'ADD' }], 'NotFound', /ghost/, 1],
     [
-      'with a selector nobody has',
+      'with an unknown selector',
       ['counter', 'm', { type: 'ADD', n: 1 }],
       'StepFailed',
       /no selector 'm'.*n, size, bad, fn/,
@@ -108,7 +108,7 @@ suite('a machine asks', () => {
     ],
     ['and the selector throws', ['counter', 'bad', { type: 'ADD', n: 1 }], 'StepFailed', /no selection/, 1],
     [
-      'and the selection cannot be kept',
+      'and the selection cannot be stored',
       ['counter', 'fn', { type: 'ADD', n: 1 }],
       'StepFailed',
       /function/,
@@ -141,7 +141,7 @@ suite('a machine asks', () => {
       assert.equal(result.target?.context.n ?? 100, 100)
     })
 
-  test('with what is no question', async () => {
+  test('with an invalid key or event: an error and no dead letter', async () => {
     for (const [key, event, says] of [
       [7, { type: 'ADD' }, /string key, found number/],
       ['', { type: 'ADD' }, /bad key.*empty/],
@@ -157,7 +157,7 @@ suite('a machine asks', () => {
   })
 })
 
-suite('asks that go round', () => {
+suite('circular asks', () => {
   type Dial = { type: 'DIAL'; way: readonly string[] } | { type: 'PING' }
   const machine = setup({
     types: {
@@ -206,7 +206,7 @@ suite('asks that go round', () => {
     assert.deepEqual((await a.getSnapshot())?.context, { heard: 2, way: ['a'], answers: 1 })
   })
 
-  test('so may several in a circle, over a crash, with batches of one', async () => {
+  test('several actors may ask in a cycle, across a crash and with batches of one', async () => {
     for (const batchCommandsMax of [512, 1]) {
       await using rt = await engineWorld([caller], { batchCommandsMax })
       const a = rt.actor(caller, 'a')
@@ -223,12 +223,12 @@ suite('asks that go round', () => {
   })
 })
 
-test('an ask whose deadline passes while the process is down fails with Timeout; the late answer is dropped', async () => {
+test('an ask whose deadline passes during downtime gets one result: Timeout or the answer', async () => {
   const asker = askerOf('counter', 'n', { timeoutMs: 5_000 })
   await using rt = await engineWorld([asker, counter], { batchCommandsMax: 1 })
   const a = rt.actor(asker, 'a')
   await a.start({ key: 'k', event: { type: 'ADD', n: 1 } })
-  // The question is committed, the answer is not.
+  // The ask is committed, its reply is not.
   assert.ok((await a.getSnapshot())?.matches('asking'))
   await crashFor(rt, 60_000)
   await rt.advance(0)

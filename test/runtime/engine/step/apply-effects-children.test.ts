@@ -22,7 +22,9 @@ type KidEvent =
 
 const answer = gate<string>()
 
-/** Writes down what it is told, tells its parent, works, ends, breaks. */
+/**
+ * A child that records TELL events and reports them to its parent. It can also run activities, end or throw.
+ */
 const kid = setup({
   types: {
     input: {} as { name: string },
@@ -149,7 +151,7 @@ for (const batchCommandsMax of [512, 1])
   suite(`an invoked machine, in batches of ${batchCommandsMax}`, () => {
     const world = () => engineWorld([parent], { batchCommandsMax })
 
-    test('talks with its parent, ends with an output, and has a history of its own', async () => {
+    test('exchanges messages with its parent, ends with an output, and has its own history', async () => {
       await using rt = await world()
       const { p, tell, kidStatus } = await raised(rt)
       await tell({ type: 'TELL', what: 'sit' })
@@ -173,7 +175,7 @@ for (const batchCommandsMax of [512, 1])
       assertRefolds(rt)
     })
 
-    test('is stopped when its state is left, with its timers and its work; entered again it is another', async () => {
+    test('stops with its timers and activities on state exit; re-entry starts a new instance', async () => {
       await using rt = await world()
       const { p, tell, kidStatus } = await raised(rt)
       await tell({ type: 'WAIT' })
@@ -194,7 +196,7 @@ for (const batchCommandsMax of [512, 1])
       assertRefolds(rt)
     })
 
-    test('whose step throws lives on, and its parent with it', async () => {
+    test('whose step throws stays active, and so does its parent', async () => {
       await using rt = await world()
       const { p, tell, kidStatus } = await raised(rt)
       await tell({ type: 'BREAK' })
@@ -205,7 +207,7 @@ for (const batchCommandsMax of [512, 1])
       assertRefolds(rt)
     })
 
-    test('that fails by an error nobody handles tells its parent', async () => {
+    test('that fails with an unhandled error reports it to its parent', async () => {
       await using rt = await world()
       const { p, tell, kidStatus } = await raised(rt)
       await tell({ type: 'FAIL' })
@@ -214,7 +216,7 @@ for (const batchCommandsMax of [512, 1])
       assertRefolds(rt)
     })
 
-    test('that cannot be born is an error to its parent', async () => {
+    test('that throws while it starts is an error in its parent', async () => {
       await using rt = await world()
       const { p } = await raised(rt, 'stillborn')
       const { value, context } = (await p.getSnapshot())!
@@ -223,7 +225,7 @@ for (const batchCommandsMax of [512, 1])
       assertRefolds(rt)
     })
 
-    test('ends when its root is terminated, and when its root ends', async () => {
+    test('stops when its root is terminated', async () => {
       await using rt = await world()
       const { p, kidStatus } = await raised(rt)
       await p.terminate('enough')
@@ -292,7 +294,7 @@ suite('children of children', () => {
   })
   const definition = defineActor({ machine: top, version: '1' })
 
-  test('live, are found after a crash, and hand their outputs up', async () => {
+  test('survive a crash and pass their outputs up', async () => {
     await using rt = await engineWorld([definition])
     const t = rt.actor(definition, 't')
     await t.start(undefined)
@@ -304,7 +306,7 @@ suite('children of children', () => {
     assertRefolds(rt)
   })
 
-  test('end with the root, all the way down', async () => {
+  test('stop at every level when the root is terminated', async () => {
     await using rt = await engineWorld([definition])
     const t = rt.actor(definition, 't')
     await t.start(undefined)
@@ -319,7 +321,7 @@ suite('children of children', () => {
   })
 })
 
-test('onSnapshot hears of each state of a child', async () => {
+test('onSnapshot receives each state of a child', async () => {
   const counting = setup({ types: { context: {} as { n: number } } }).createMachine({
     id: 'counting',
     context: { n: 0 },

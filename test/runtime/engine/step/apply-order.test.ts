@@ -12,11 +12,11 @@ const target = 'worker/w'
 const at: MemberSession = { member: 'a', life: '1@today' }
 
 for (const [what, once, format, expected] of [
-  ['is owed again as it was', false, 2, ['ready', 1, undefined]],
-  ['counts where a member does not read that yet', false, 1, ['ready', 2, undefined]],
-  ['has an unknown outcome when it runs once', true, 2, ['parked', 1, undefined]],
+  ['is repeated with the same number', false, 2, ['ready', 1, undefined]],
+  ['is counted while a member reads only format 1', false, 1, ['ready', 2, undefined]],
+  ['has an unknown outcome with `once`', true, 2, ['parked', 1, undefined]],
 ] as const)
-  test(`an attempt that an orderly stop cut off elsewhere ${what}`, () => {
+  test(`a detached attempt that an orderly stop aborted ${what}`, () => {
     const bindings = new Bindings([workerOf(() => new Promise(() => {}), { once })])
     let instance: ActorInstance | undefined
     const apply = (command: Command) => {

@@ -59,7 +59,7 @@ function fan(many: object) {
 const hang = () => new Promise<never>(() => {})
 
 suite('each', () => {
-  test('settles every item in the order of its input, failures among them', async () => {
+  test('settles every item, including failures, in input order', async () => {
     const tries = new Map<number, number>()
     const definition = fanOf(
       async ({ input }) => {
@@ -101,7 +101,7 @@ suite('each', () => {
     assertRefolds(rt)
   })
 
-  test('works on no more at once than it may', async () => {
+  test('runs at most `concurrency` items at once', async () => {
     let [running, most] = [0, 0]
     const definition = fanOf(
       async () => {
@@ -120,7 +120,7 @@ suite('each', () => {
     assert.equal(rt.calls('many').length, 20)
   })
 
-  test('of nothing is nothing, over a crash too', async () => {
+  test('gives an empty result for an empty input, also across a crash', async () => {
     const definition = fanOf(hang)
     for (const batchCommandsMax of [512, 1]) {
       await using rt = await engineWorld([definition], { batchCommandsMax })
@@ -133,7 +133,7 @@ suite('each', () => {
     }
   })
 
-  test('does not do again after a crash what is done', async () => {
+  test('does not repeat finished items after a crash', async () => {
     let hanging = true
     const definition = fanOf(({ input }) =>
       (input as number) % 2 === 1 && hanging ? hang() : Promise.resolve(input),
@@ -152,7 +152,7 @@ suite('each', () => {
     assertRefolds(rt)
   })
 
-  test('that is left aborts all it runs and begins no more', async () => {
+  test('aborts its running items on state exit, and starts no more', async () => {
     const signals: AbortSignal[] = []
     const definition = fanOf(
       ({ signal }) => {
@@ -173,7 +173,7 @@ suite('each', () => {
     )
   })
 
-  test('once each: what a crash interrupted is unknown, what was queued still runs, nothing runs twice', async () => {
+  test('with `once`: a crash makes running items unknown, queued items run, none runs twice', async () => {
     const calls: unknown[] = []
     const definition = fanOf(
       ({ input }) => {
@@ -195,7 +195,7 @@ suite('each', () => {
     assertRefolds(rt)
   })
 
-  test('of what is no array, or of too many, fails the step', async () => {
+  test('fails the step if its input is not an array or has too many items', async () => {
     const definition = fanOf(hang)
     await using rt = await engineWorld([definition], { eachItemsMax: 3 })
     await assert.rejects(rt.actor(definition, 'a').start('text'), {
@@ -210,7 +210,7 @@ suite('each', () => {
   })
 })
 
-test('each over asks: every answer and every refusal in its place, three at a time', async () => {
+test('each over asks returns answers and errors in input order, with concurrency 3', async () => {
   const counter = defineActor({
     machine: counterMachine,
     version: '1',

@@ -1,4 +1,4 @@
-/** Upgrades of machines, stores and workflows, and starts under an ended key. */
+/** Upgrades of machines, stores and workflows, and restarts under the key of an ended actor. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { createMachine, setup } from 'xstate'
@@ -9,13 +9,13 @@ import { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { assertRefolds, deadLetters, engineWorld, gate } from '../../../support/engine-world.js'
 import { HOUR, machineV2, orderV2 as order } from '../../../support/versioned-orders.js'
 
-/** As a runtime did before the deploy of version 2. */
+/** Starts an actor on version 1, as a runtime did before version 2 was deployed. */
 async function startOld(rt: VirtualTimeRuntime, target: string, input?: unknown): Promise<void> {
   await rt.engine.service.submit({ kind: 'start', commandId: 'start', target, input, version: '1' })
 }
 
 suite('upgrade', () => {
-  test('a deadline keeps its time in a renamed state, a new one starts, and a reset undoes it', async () => {
+  test('a timer keeps its due time in a renamed state, new timers start, reset undoes it', async () => {
     await using rt = await engineWorld([order])
     const o = rt.actor(order, 'o')
     await startOld(rt, 'order/o', { euros: 9 })
@@ -62,7 +62,7 @@ suite('upgrade', () => {
     assert.deepEqual([kept?.seq, kept?.version, deadLetters(rt)], [1, '1', []])
   })
 
-  test('new invocations start, finished ones do not, lost children stop, and impossible states are refused', async () => {
+  test('starts only new invocations, stops removed children, and refuses invalid states', async () => {
     const base = setup({
       types: { input: {} as string },
       actors: { mail: activity(async () => 1), audit: activity(async () => 2), watch: createMachine({}) },
@@ -122,7 +122,7 @@ suite('upgrade', () => {
     assertRefolds(rt)
   })
 
-  test('a workflow begins again once it only waits, with the events it has not received', async () => {
+  test('a workflow restarts once no activity runs, and keeps its unreceived events', async () => {
     const billed = gate()
     const common = { type: 'plan', types: { events: {} as { type: 'NOTE'; text: string } } }
     const v1 = workflow({
@@ -168,7 +168,7 @@ suite('upgrade', () => {
 })
 
 suite('reopen', () => {
-  test('a start after the end begins a new actor on the newest version, but a repeated start does not', async () => {
+  test('a start after the end creates a new actor on the newest version, unless a duplicate', async () => {
     await using rt = await engineWorld([order])
     const o = rt.actor(order, 'o')
     await startOld(rt, 'order/o', { euros: 9 })

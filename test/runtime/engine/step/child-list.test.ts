@@ -8,7 +8,7 @@ import { limitsFor, parent } from '../../../support/parent-machine.js'
 
 const childAt = (index: number): Child => ({ id: `c${index}`, src: 'child', epoch: index })
 
-test('few changes and many leave the same list, and the one it began with as it was', () => {
+test('few and many changes both give the right list, and leave the original array intact', () => {
   for (const count of [3, 50]) {
     const before = Array.from({ length: count }, (_, index) => childAt(index))
     const list = new ChildList(before)
@@ -24,7 +24,7 @@ test('few changes and many leave the same list, and the one it began with as it 
   }
 })
 
-/** What is written for so many children, started by one event and stopped by another. */
+/** The amounts committed when one event starts `children` children and another stops them. */
 async function written(children: number): Promise<readonly Committed[]> {
   await using rt = await engineWorld([parent], limitsFor(children))
   const committed = countCommitted(rt.engine.shard.journal)
@@ -43,7 +43,7 @@ async function written(children: number): Promise<readonly Committed[]> {
   return steps
 }
 
-test('what is written for children started and stopped together grows with their number', async () => {
+test('the writes for starting and stopping many children grow linearly with their number', async () => {
   const [few, many] = [await written(500), await written(2_000)]
   for (const [index, { records, bytes }] of many.entries()) {
     const one = few[index]!

@@ -1,10 +1,10 @@
-/** What one step may send in all: more than that is the failure of the step, and of nothing else. */
+/** The limit on all that one step sends and emits. Exceeding it fails only that step. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assertRefolds, engineWorld } from '../../../support/engine-world.js'
 import { talker } from '../../../support/talker.js'
 
-test('a step that sends and emits more than may leave with it fails, and leaves nothing', async () => {
+test('a step that sends or emits more than stepSendsBytesMax fails and has no effect', async () => {
   const world = await engineWorld([talker], { stepSendsBytesMax: 100_000 })
   const one = world.actor(talker, 'one')
   await one.start(undefined)

@@ -7,7 +7,7 @@ import { defineActor } from '../../../../runtime/index.js'
 import { workerOf } from '../../../support/engine-worker.js'
 import { assertRefolds, crashFor, engineWorld } from '../../../support/engine-world.js'
 
-/** Hands every attempt on; its tokens, and what each was told of the one before. */
+/** A worker that hands every attempt to an external party, and records its token and `lastHeartbeat`. */
 async function world(options: ActivityOptions = {}, limits: Partial<Limits> = {}) {
   const tokens: string[] = []
   const lasts: unknown[] = []
@@ -27,8 +27,8 @@ async function world(options: ActivityOptions = {}, limits: Partial<Limits> = {}
 
 const VOID = { name: 'AttemptOverError', code: 'NotFound' }
 
-suite('an attempt that is completed elsewhere', () => {
-  test('outlives the process, holds no place, and ends by its token, once', async () => {
+suite('an attempt that is completed externally', () => {
+  test('survives a crash, occupies no slot, and is completed once by its token', async () => {
     for (const once of [false, true]) {
       const { rt, w, api, tokens, aborted } = await world({ attemptMs: 1_000_000, once })
       assert.equal(rt.engine.shard.host.runner.running, 0)
@@ -48,7 +48,7 @@ suite('an attempt that is completed elsewhere', () => {
     }
   })
 
-  test('an error is tried again as the policy says, and the next attempt knows what the last one said', async () => {
+  test('is retried by its policy after an error; the next attempt gets the last heartbeat', async () => {
     const { rt, w, api, tokens, lasts } = await world({ retry: { attempts: 2, initialMs: 100 } })
     await api.beat({ token: tokens[0]!, details: { done: 40 } })
     await rt.crash()
@@ -65,7 +65,7 @@ suite('an attempt that is completed elsewhere', () => {
     await rt.stop()
   })
 
-  test('its error says what caused it, and how long the next attempt is to wait', async () => {
+  test('can fail with a cause and with retryAfterMs', async () => {
     const { rt, w, api, tokens } = await world({ retry: { attempts: 2, initialMs: 1 } })
     const error = { message: 'no', cause: { message: 'busy', code: 429 } }
     const badly = api.complete({ token: tokens[0]!, error: { message: 'no', retryAfterMs: Number.NaN } })
@@ -82,7 +82,7 @@ suite('an attempt that is completed elsewhere', () => {
     await rt.stop()
   })
 
-  test('is known for as long as other commands are, and void after that', async () => {
+  test('recognises a repeated completion only within the window of recent commands', async () => {
     const { rt, w, api, tokens } = await world({}, { recentCommandsMax: 2 })
     const told = { token: tokens[0]!, output: 1 }
     await api.complete(told)
@@ -93,7 +93,7 @@ suite('an attempt that is completed elsewhere', () => {
     await rt.stop()
   })
 
-  test('counts though the machine makes nothing of it, and is told as it was though it failed on it', async () => {
+  test('repeats the reply to a completion, also if the machine ignored it or threw on it', async () => {
     const tokens: string[] = []
     const actors = {
       work: activity(async ({ token, elsewhere }) => {
@@ -124,7 +124,7 @@ suite('an attempt that is completed elsewhere', () => {
     await rt.stop()
   })
 
-  test('silence and slowness fail it, in the actor’s time and over crashes', async () => {
+  test('fails after heartbeatMs or attemptMs, in the time of the actor and across crashes', async () => {
     const { rt, w, api, tokens, lasts } = await world({
       retry: { attempts: 2, initialMs: 1 },
       heartbeatMs: 1_000,
@@ -149,7 +149,7 @@ suite('an attempt that is completed elsewhere', () => {
     await rt.stop()
   })
 
-  test('what is no token, no result, or of nobody is refused', async () => {
+  test('refuses an invalid token or result, and the token of a terminated actor', async () => {
     const { rt, api, tokens } = await world()
     const [token = ''] = tokens
     await assert.rejects(api.complete({ token: 'nonsense' }), { code: 'InvalidEvent' })

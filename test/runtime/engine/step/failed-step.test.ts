@@ -79,7 +79,7 @@ const failures: Record<Exclude<Bad['type'], 'FINE' | 'AGAIN'>, RegExp> = {
 
 suite('a step that fails', () => {
   for (const [type, says] of Object.entries(failures))
-    test(`by ${type}: a typed error, the state as before, an entry, a dead letter, and the actor lives`, async () => {
+    test(`by ${type} gives a typed error, an entry and a dead letter, and keeps the state`, async () => {
       await using rt = await engineWorld([fragile])
       const f = rt.actor(fragile, 'f')
       const emitted: unknown[] = []
@@ -108,7 +108,7 @@ suite('a step that fails', () => {
       assertRefolds(rt)
     })
 
-  test('keeps the error’s name, code and where it was thrown in the history', async () => {
+  test('stores the name, code and stack of the error in the history', async () => {
     await using rt = await engineWorld([fragile])
     const f = rt.actor(fragile, 'f')
     await assert.rejects(f.send({ type: 'THROW_ASSIGN' }))
@@ -134,7 +134,7 @@ suite('a step that fails', () => {
   })
 })
 
-suite('a birth that fails', () => {
+suite('a start that fails', () => {
   const picky = setup({
     types: { input: {} as { how: string }, context: {} as { held: unknown }, events: {} as { type: 'PING' } },
   }).createMachine({
@@ -153,7 +153,7 @@ suite('a birth that fails', () => {
     ['function', /held is a function/],
     ['large', /its state has/],
   ] as const)
-    test(`by ${how} leaves nobody behind, and a better one may follow`, async () => {
+    test(`creates no actor, and a valid start may follow: ${how}`, async () => {
       const definition = defineActor({ machine: picky, version: '1' })
       await using rt = await engineWorld([definition])
       const p = rt.actor(definition, 'p')
@@ -171,7 +171,7 @@ suite('a birth that fails', () => {
       assertRefolds(rt)
     })
 
-  test('by what `create` throws or gives', async () => {
+  test('because `create` throws or returns a bad input creates no actor', async () => {
     for (const create of [
       () => {
         throw new Error('no such thing')

@@ -11,7 +11,7 @@ import { assertRefolds, crashFor, deadLetters, engineWorld } from '../../../supp
 const DAY = 86_400_000
 const undo = activity(async ({ input }: { input: string }) => `${input} undone`)
 
-/** Waits a day for GO, and undoes what it did when it is asked to end. */
+/** Waits for GO, and runs a compensation if it fails or is cancelled. */
 const shipment = workflow({
   type: 'shipment',
   version: '7',
@@ -120,7 +120,7 @@ const machineOrder = defineActor({
 })
 
 suite('an actor that another starts', () => {
-  test('has a key, a version and a history of its own, and tells its output, whatever crashes', async () => {
+  test('has its own key, version and history, and returns its output across crashes', async () => {
     const { runtime, parent, child } = await world()
     await crashFor(runtime, 1_000)
     assert.equal((await child.getSnapshot())?.version, '7')
@@ -133,7 +133,7 @@ suite('an actor that another starts', () => {
     await runtime.stop()
   })
 
-  test('throws its error where it is waited for, where it can be caught', async () => {
+  test('throws its error in the waiting workflow, which can catch it', async () => {
     const { runtime, parent, child } = await world()
     await child.send({ type: 'BREAK' })
     await runtime.advance(60_000)
@@ -142,7 +142,7 @@ suite('an actor that another starts', () => {
     await runtime.stop()
   })
 
-  test('is an error where its key is taken, and so is one that was terminated', async () => {
+  test('fails the invocation if its key is taken or it is terminated', async () => {
     const { runtime, parent, child } = await world()
     const other = runtime.actor(order, 'other')
     await runtime.actor(shipment, 'other-s').start({ to: 'Bonn' })
@@ -165,7 +165,7 @@ suite('an actor that another starts', () => {
     ['request', 'done', 'stopped'],
     ['abandon', 'done', 'active'],
   ] as const)
-    test(`is asked to end and cleans up, or lives on: '${cancel}'`, async () => {
+    test(`is cancelled and cleans up, or keeps running, according to cancel: '${cancel}'`, async () => {
       const { runtime, parent, child } = await world(cancel)
       await crashFor(runtime, 0)
       await parent.send({ type: 'STOP' })
@@ -180,7 +180,7 @@ suite('an actor that another starts', () => {
       await runtime.stop()
     })
 
-  test('is asked to end when whoever started it is terminated', async () => {
+  test('is cancelled when the actor that started it is terminated', async () => {
     const { runtime, parent, child } = await world()
     await parent.terminate('closed')
     await runtime.advance(60_000)
@@ -189,7 +189,7 @@ suite('an actor that another starts', () => {
     await runtime.stop()
   })
 
-  test('is invoked by machines, for each item too, and cancelled by the event that its definition names', async () => {
+  test('can be invoked by machines, also through each(), and is cancelled by cancelEvent', async () => {
     const { runtime } = await world()
     const machine = runtime.actor(machineOrder, 'm')
     await machine.start(undefined)
@@ -220,7 +220,7 @@ suite('an actor that another starts', () => {
     await again.runtime.stop()
   })
 
-  test('is started once all members read what it is to be told', () => {
+  test('is started only once all members can read the format of its start command', () => {
     const bindings = new Bindings([order, shipment])
     const deps = { now: 0, limits, bindings, sendsMax: 10, sendsBytesMax: 100_000 }
     const start = { kind: 'start', commandId: 'c', target: 'order/o', input: 'wait' } as const

@@ -14,7 +14,7 @@ import {
 
 type ToldEvent = { type: 'TOLD'; n: number }
 
-/** Writes down what it is told, has a timer, a child and works. */
+/** A `till` that records its events and has a timer, a child and an activity; and a `teller`. */
 function worldOf(work: (call: { attempt: number }) => Promise<string>, once = false) {
   const kid = setup({ types: { context: {} as { n: number }, events: {} as ToldEvent } }).createMachine({
     id: 'kid',
@@ -69,7 +69,7 @@ function worldOf(work: (call: { attempt: number }) => Promise<string>, once = fa
   return { till, teller: tellerOf() }
 }
 
-/** Tells the till, and asks it. */
+/** An actor that sends events and asks to the till. */
 function tellerOf() {
   return defineActor({
     machine: setup({
@@ -109,7 +109,7 @@ const WHY = { ...AT, reason: 'differs' }
 const never = () => new Promise<never>(() => {})
 
 suite('a quarantined actor', () => {
-  test('refuses who asks, keeps what nobody waits for, and goes on in order once it is released', async () => {
+  test('refuses waiting senders, holds other commands, and steps them in order on release', async () => {
     const { till, teller } = worldOf(never)
     await using rt = await engineWorld([till, teller])
     const { api } = rt.engine
@@ -160,7 +160,7 @@ suite('a quarantined actor', () => {
     assertRefolds(rt)
   })
 
-  test('its timers rest and fire once it is released; an order given twice is one', async () => {
+  test('fires its timers only after the release; repeated orders have no effect', async () => {
     const { till, teller } = worldOf(never)
     await using rt = await engineWorld([till, teller])
     const { api } = rt.engine
@@ -181,7 +181,7 @@ suite('a quarantined actor', () => {
   })
 
   for (const once of [false, true])
-    test(`a result that comes meanwhile is kept over a crash, and nothing runs again (once: ${once})`, async () => {
+    test(`holds a result across a crash and does not rerun the activity (once: ${once})`, async () => {
       const result = gate<string>()
       const { till, teller } = worldOf(() => result.opened, once)
       await using rt = await engineWorld([till, teller])
@@ -206,7 +206,7 @@ suite('a quarantined actor', () => {
       assertRefolds(rt)
     })
 
-  test('an attempt lost with its process is counted, and made again only after the release', async () => {
+  test('counts an attempt lost in a crash, and retries it only after the release', async () => {
     const { till, teller } = worldOf(({ attempt }) => (attempt === 1 ? never() : Promise.resolve('second')))
     await using rt = await engineWorld([till, teller])
     const { api } = rt.engine
@@ -226,7 +226,7 @@ suite('a quarantined actor', () => {
     assertRefolds(rt)
   })
 
-  test('rests with its children, and goes on with them', async () => {
+  test('is quarantined and released together with its children', async () => {
     const { till, teller } = worldOf(never)
     await using rt = await engineWorld([till, teller])
     const { api } = rt.engine
@@ -243,7 +243,7 @@ suite('a quarantined actor', () => {
     assertRefolds(rt)
   })
 
-  test('holds so many and no more: what comes then is a dead letter; ended, it keeps nothing', async () => {
+  test('makes dead letters beyond heldCommandsMax, and holds nothing once terminated', async () => {
     const { till, teller } = worldOf(never)
     await using rt = await engineWorld([till, teller], { heldCommandsMax: 2 })
     const { api } = rt.engine

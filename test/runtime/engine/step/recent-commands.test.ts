@@ -15,8 +15,8 @@ const counter = defineActor({
   create: () => ({ from: 0 }),
 })
 
-suite('the same id twice', () => {
-  test('is applied once, and answered as the first time, whatever came since and whatever crashed', async () => {
+suite('a repeated command id', () => {
+  test('is applied once and gets the original reply, despite later commands and crashes', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     const first = await c.ask({ type: 'ADD', n: 5 }, { id: 'five' })
@@ -34,7 +34,7 @@ suite('the same id twice', () => {
     assert.equal((await historyOf(c)).length, 22)
   })
 
-  test('at the same moment, too', async () => {
+  test('is applied once when sent concurrently', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     const answers = await Promise.all(
@@ -47,7 +47,7 @@ suite('the same id twice', () => {
     assert.equal(answers.filter(one => !one.duplicate).length, 1)
   })
 
-  test('says again that it was not handled', async () => {
+  test('reports again that the event was not handled', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
@@ -58,7 +58,7 @@ suite('the same id twice', () => {
     }
   })
 
-  test('fails again as it failed, without running again', async () => {
+  test('fails with the original error, without running the step again', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 })
@@ -76,7 +76,7 @@ suite('the same id twice', () => {
     assert.equal(deadLetters(rt).length, 1)
   })
 
-  test('for another payload is a conflict, and changes nothing', async () => {
+  test('with another payload is a conflict, and changes nothing', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     await c.start({ from: 0 }, { id: 'birth' })
@@ -99,14 +99,14 @@ suite('the same id twice', () => {
     assert.equal((await c.send({ type: 'ADD', n: 1 }, { id: 'x' })).duplicate, true)
   })
 
-  test('of another actor is another command', async () => {
+  test('sent to another actor is a separate command', async () => {
     await using rt = await engineWorld([counter])
     await rt.actor(counter, 'a').send({ type: 'ADD', n: 1 }, { id: 'x' })
     const { duplicate } = await rt.actor(counter, 'b').send({ type: 'ADD', n: 2 }, { id: 'x' })
     assert.equal(duplicate, false)
   })
 
-  test('key order and decoded forms do not make another payload', async () => {
+  test('is a duplicate even if the keys of its payload are in another order', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'c')
     await c.send({ type: 'ADD', n: 1 }, { id: 'x' })
@@ -114,7 +114,7 @@ suite('the same id twice', () => {
   })
 })
 
-suite('the window of ids', () => {
+suite('the window of recent command ids', () => {
   for (const max of [1, 2, 5])
     test(`remembers the last ${max} and no more`, async () => {
       await using rt = await engineWorld([counter], { recentCommandsMax: max })
@@ -139,7 +139,7 @@ suite('the window of ids', () => {
   })
 })
 
-test('what a message asks for has the hash that journals know, whether it was met before or not', () => {
+test('the hash of a message matches the stored format, on first and repeated use', () => {
   const of = (event: ActorEvent, delayMs?: number) =>
     commandHash({
       kind: 'message',

@@ -1,4 +1,4 @@
-/** A result that the actor's own code cannot take: somebody hears of it, and nobody waits for ever. */
+/** When an actor's code throws on a result, the error is reported and no caller waits forever. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
@@ -37,7 +37,7 @@ interface Seen {
   readonly cause?: { readonly code?: string }
 }
 
-/** `asking` until the answer is there, which `read` cannot take. */
+/** A machine that stays in `asking` until the result arrives, and passes it to `read`, which fails. */
 function readerOf(src: keyof typeof actors, read: (output: unknown) => unknown, onError?: object) {
   const machine = setup({
     types: { context: {} as { answer?: unknown; error?: Seen } },
@@ -95,7 +95,7 @@ suite('a result on which the step throws', () => {
       await rt.stop()
     })
 
-  test('because the state grows over its limit: the same, and what was too large is said', async () => {
+  test('because the state is too large also ends in onError, with the size in the message', async () => {
     const { rt, one } = await world(readerOf('activity', () => 'x'.repeat(30_000), toFailed))
     const { value, context } = (await one.getSnapshot())!
     assert.equal(value, 'failed')
@@ -106,12 +106,12 @@ suite('a result on which the step throws', () => {
   })
 
   const endings: Record<string, object | undefined> = {
-    'nobody handles the error': undefined,
+    'there is no onError': undefined,
     'its onError throws too': { actions: assign({ error: () => asJson('{') as Seen }) },
     'its onError makes the state too large': { actions: assign({ answer: 'x'.repeat(30_000) }) },
   }
   for (const [what, onError] of Object.entries(endings))
-    test(`where ${what} whoever waits is told StepFailed`, async () => {
+    test(`rejects waiting callers with StepFailed if ${what}`, async () => {
       const { rt, one, said } = await world(readerOf('activity', asJson, onError))
       for (const wait of [one.output(), one.waitFor('read')])
         await assert.rejects(wait, { code: 'StepFailed', actorId: 'reader/r', message: /JSON|its state/ })
@@ -122,7 +122,7 @@ suite('a result on which the step throws', () => {
     })
 })
 
-test('a workflow whose code is mistaken waits with its result until that is mended', async () => {
+test('a workflow with a bug keeps its result as a dead letter until the code is fixed', async () => {
   let isMended = false
   const careless = workflow({
     type: 'careless',
@@ -146,7 +146,7 @@ test('a workflow whose code is mistaken waits with its result until that is mend
   assert.equal(await one.output(), 'not { json')
 })
 
-test('an actor whose state has no room left for an error ends in it all the same', async () => {
+test('an actor whose state has no room for an error still ends with that error', async () => {
   const full = workflow({
     type: 'full',
     version: '1',

@@ -1,4 +1,4 @@
-/** Reset and fork: the state, and what becomes of work in progress, timers and children. */
+/** Reset and fork: the restored state, and the effect on running activities, timers and children. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type ActorRefFrom, assign, sendTo, setup } from 'xstate'
@@ -62,7 +62,7 @@ suite('reset', () => {
     assertRefolds(rt)
   })
 
-  test('work that is still in progress continues, later work is stopped, and finished items keep their results', async () => {
+  test('keeps running work and finished results, and aborts work begun after that entry', async () => {
     const slow = gate()
     const signals: AbortSignal[] = []
     const double = activity(async ({ input, signal }: { input: number; signal: AbortSignal }) => {
@@ -108,7 +108,7 @@ suite('reset', () => {
 })
 
 suite('fork', () => {
-  test('begins with the state of an entry, has its own history and timers, and takes no key in use', async () => {
+  test('starts from the state at an entry, has its own history and timers, needs a free key', async () => {
     await using rt = await engineWorld([order])
     const [o, copy] = [rt.actor(order, 'o'), rt.actor(order, 'copy')]
     await o.start({ euros: 9 })
@@ -132,7 +132,7 @@ suite('fork', () => {
     assertRefolds(rt)
   })
 
-  test("with rerun its children start again, and its references mean them, not the original's", async () => {
+  test('with rerun starts its own children, and its references point to those', async () => {
     const item = setup({ types: { input: {} as number, context: {} as { count: number } } }).createMachine({
       id: 'item',
       context: ({ input }) => ({ count: input }),

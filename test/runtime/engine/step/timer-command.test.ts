@@ -20,16 +20,16 @@ const parent = setup({
   initial: 'begins',
   states: {
     begins: { always: 'works' },
-    // Set before the child's, so that the child is gone when its own would fire.
+    // This timer is set before the child's, so the child is stopped before its own timer fires.
     works: { after: { 20: { target: 'works', reenter: true } }, invoke: { src: 'kid' } },
   },
 })
 
-test('a timer that was due with its child gone is not taken for one of the next child', async () => {
+test('a due timer of a stopped child does not fire in the child that replaces it', async () => {
   const definition = defineActor({ machine: parent, version: '1' })
   await using runtime = new VirtualTimeRuntime({ actors: [definition] })
   const handle = runtime.actor(definition, 'one')
-  // From the second on: a newborn's children begin first.
+  // Count from the second child on: in a new actor, the child's timer is set first.
   await handle.start(undefined)
   await runtime.advance(20)
   const { late } = (await handle.getSnapshot())!.context

@@ -27,7 +27,9 @@ async function runtimeIn(t: TestContext, metrics: boolean): Promise<EmbeddedRunt
   return runtime as EmbeddedRuntime
 }
 
-/** Three orders from beginning to end; on the way one of them is asked for what it cannot do. */
+/**
+ * Runs three orders to their end. One also gets a failing, an unhandled, a repeated and a misrouted message.
+ */
 async function trade(runtime: EmbeddedRuntime): Promise<void> {
   const handles = keys.map(key => runtime.actor(order, key))
   for (const handle of handles) await handle.start(undefined)
@@ -42,7 +44,7 @@ async function trade(runtime: EmbeddedRuntime): Promise<void> {
   await runtime.shard.host.whenIdle()
 }
 
-test('a scrape says what happened, what is, and how long it took', async t => {
+test('a scrape has the right counters, gauges and histograms', async t => {
   const runtime = await runtimeIn(t, true)
   await trade(runtime)
   const scrape = new Scrape(await runtime.metrics())
@@ -51,17 +53,17 @@ test('a scrape says what happened, what is, and how long it took', async t => {
   const commands = scrape.byLabels('perdure_commands_total', 'type', 'kind', 'outcome')
   assert.deepEqual(commands, {
     'order start applied': 3,
-    // An attempt that failed, one that did not, and the child's end.
+    // Per order: a failed attempt, a successful attempt, and the end of the child.
     'order result applied': 9,
-    // The second attempt's beginning, and the child's birth.
+    // Per order: the start of the second attempt, and the start of the child.
     'order operator applied': 6,
     'order timer applied': 3,
-    // SHIP to the order and to its child; GHOST.
+    // SHIP to each order and to its child, and one GHOST.
     'order message applied': 7,
     'order message unhandled': 1,
     'order message repeated': 1,
     'order message failed': 1,
-    // Born by the first message.
+    // The first message creates the ledger.
     'ledger start applied': 1,
     'ledger message applied': 3,
     '(unknown) message refused': 1,
@@ -112,7 +114,7 @@ test('a scrape says what happened, what is, and how long it took', async t => {
   assert.deepEqual(await register.getMetricsAsJSON(), [], 'the registry of the process is the user\u2019s')
 })
 
-test('what is on its way is seen while it is', async t => {
+test('gauges show running and waiting activities, and segments not yet materialized', async t => {
   let finish = () => {}
   const stuck = watchedOrder(
     () =>
@@ -153,7 +155,7 @@ test('what is on its way is seen while it is', async t => {
   while ((await age()) !== 0) await sleep(1)
 })
 
-test('a runtime that does not count says so', async t => {
+test('metrics() explains how to enable metrics when they are off', async t => {
   const runtime = await runtimeIn(t, false)
   await assert.rejects(runtime.metrics(), (error: unknown) => {
     assert.ok(error instanceof PerdureError)
@@ -164,7 +166,7 @@ test('a runtime that does not count says so', async t => {
   })
 })
 
-/** Where the metrics of a runtime are served by its handler. */
+/** Serves the handler of a new runtime and returns the URL of its metrics. */
 async function urlOf(t: TestContext, metrics: boolean): Promise<string> {
   const runtime = await runtimeIn(t, metrics)
   const server = createServer(runtime.handler).listen(0, '127.0.0.1')
@@ -191,7 +193,7 @@ test('the handler serves a scrape', async t => {
   assert.equal((await fetch(url, { method: 'POST' })).status, 405)
 })
 
-test('a handler of a runtime that does not count says so', async t => {
+test('the handler answers 503 and explains how to enable metrics when they are off', async t => {
   const response = await fetch(await urlOf(t, false))
   assert.equal(response.status, 503)
   const { error } = (await response.json()) as { error: { code: string; message: string } }

@@ -17,7 +17,7 @@ const tracestate = fc
   })
   .map(pairs => [...new Map(pairs)].map(([key, value]) => `${key}=${value}`).join(','))
 
-test('a context comes back as it went, tracestate and all', () => {
+test('a trace context survives parsing and formatting, including tracestate', () => {
   fc.assert(
     fc.property(traceparent, fc.option(tracestate, { nil: undefined }), (parent, state) => {
       const carried = state === undefined ? parent : `${parent} ${state}`
@@ -29,7 +29,7 @@ test('a context comes back as it went, tracestate and all', () => {
   )
 })
 
-test('what is no context is none', () => {
+test('an invalid trace context gives undefined', () => {
   const zero = '0'.repeat(32)
   const some = '4bf92f3577b34da6a3ce929d0e0e4736'
   for (const carried of [

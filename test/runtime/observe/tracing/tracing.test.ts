@@ -48,7 +48,7 @@ async function runtimeWith(
   return runtime
 }
 
-/** Each span's name below that of its parent, as far as the trace holds it: `send x > apply x > run y`. */
+/** The path of each span from its root, as in `send x > apply x > run y`. A missing parent is `?`. */
 function paths(spans: readonly ReadableSpan[]): string[] {
   const byId = new Map(spans.map(span => [span.spanContext().spanId, span]))
   const pathOf = (span: ReadableSpan): string => {
@@ -60,10 +60,10 @@ function paths(spans: readonly ReadableSpan[]): string[] {
   return spans.map(pathOf)
 }
 
-test('an order is one trace: what was sent, stepped, attempted, sent on, waited for, across a crash', async t => {
+test('the sends, steps, attempts and timers of an order form one trace, across a crash', async t => {
   const begun = gate()
   const order = watchedOrder(async attempt => {
-    // What the user's own instrumentation does: it takes the active span as its parent.
+    // Like a user's instrumentation, this takes the active span as its parent.
     tracer.startSpan(`bank ${attempt}`).end()
     if (attempt === 2) {
       begun.open()
@@ -93,7 +93,7 @@ test('an order is one trace: what was sent, stepped, attempted, sent on, waited 
       start,
       `${start} > run order/charge`,
       `${start} > run order/charge > bank 1`,
-      // Its failure, then the beginning of the next, which the crash cut short.
+      // The result of the failed attempt, then the second attempt, which the crash interrupts.
       paid,
       `${start} > apply order/$attempt`,
       `${start} > run order/charge`,
@@ -112,7 +112,7 @@ test('an order is one trace: what was sent, stepped, attempted, sent on, waited 
   assertSaid(runtime, spans)
 })
 
-/** What the spans say of attempts and entries is what was attempted and written down. */
+/** Asserts that the spans match the actual attempts and journal entries. */
 function assertSaid(runtime: EmbeddedRuntime, spans: readonly ReadableSpan[]): void {
   const runs = spans.filter(span => span.name === 'run order/charge')
   assert.deepEqual(
@@ -142,7 +142,7 @@ function assertSaid(runtime: EmbeddedRuntime, spans: readonly ReadableSpan[]): v
   assert.deepEqual(verifyJournal(runtime.shard.journal, runtime.bindings, limits).differences, [])
 }
 
-test('a failure is told where it happened, and a repetition is one', async t => {
+test('a failure sets the status of its spans, and a repeated command is marked as repeated', async t => {
   const order = watchedOrder(failFirst)
   const runtime = await runtimeWith(t, order, tracer)
   const handle = runtime.actor(order, 'o-1')
@@ -167,7 +167,7 @@ test('a failure is told where it happened, and a repetition is one', async t => 
   assert.deepEqual(new Set(roots.map(span => span.name.split(' ')[0])), new Set(['send']))
 })
 
-test('a context that comes with a command is gone on with; one that is none begins anew', async t => {
+test('the trace context of a command is continued; an invalid one starts a new trace', async t => {
   const order = watchedOrder(failFirst)
   const runtime = await runtimeWith(t, order, tracer)
   const traceId = '4bf92f3577b34da6a3ce929d0e0e4736'
@@ -188,7 +188,7 @@ test('a context that comes with a command is gone on with; one that is none begi
   assert.match(kept?.command.trace ?? '', new RegExp(`^00-${traceId}-[\\da-f]{16}-01 vendor=1$`))
 })
 
-test('without tracing no context is written down; without an SDK no span is made', async t => {
+test('without tracing no context is stored; without an SDK no span is created', async t => {
   for (const tracing of [false, trace.getTracer('no sdk is registered'), true]) {
     const order = watchedOrder(failFirst)
     const runtime = await runtimeWith(t, order, tracing)
@@ -221,7 +221,7 @@ test('without tracing no context is written down; without an SDK no span is made
   )
 })
 
-test('a step whose commit failed was none: its span ends as lost, and once it is durable it is told', async () => {
+test('a step whose commit fails ends its span as lost, and gets a new span when repeated', async () => {
   const order = watchedOrder(failFirst)
   const inner = new MemoryJournal()
   let failures = 0
@@ -254,7 +254,7 @@ test('a step whose commit failed was none: its span ends as lost, and once it is
   assert.ok(!paths(exporter.getFinishedSpans()).some(path => path.includes('?')))
 })
 
-test('a tracer that throws, wherever it does, harms nobody, and is said once', async t => {
+test('a tracer that throws in any method does not affect actors, and is logged once', async t => {
   const fault = () => {
     throw new Error('of the tracer')
   }
@@ -264,9 +264,9 @@ test('a tracer that throws, wherever it does, harms nobody, and is said once', a
       get: (target, name) => (names.includes(String(name)) ? fault : Reflect.get(target, name, target)),
     })
   const tracers: Record<string, Tracer> = {
-    'no span': { startSpan: fault, startActiveSpan: fault },
-    'no context': { startSpan: () => failing('spanContext'), startActiveSpan: fault },
-    'no facts, no end': {
+    'in startSpan': { startSpan: fault, startActiveSpan: fault },
+    'in spanContext': { startSpan: () => failing('spanContext'), startActiveSpan: fault },
+    'in the setters and in end': {
       startSpan: () => failing('setAttribute', 'setAttributes', 'setStatus', 'end'),
       startActiveSpan: fault,
     },
@@ -290,7 +290,7 @@ test('a tracer that throws, wherever it does, harms nobody, and is said once', a
     })
 })
 
-/** A journal that has no room for some commits. */
+/** A journal that refuses with JournalFull the commits that `isFull` selects. */
 function fullAt(inner: Journal, isFull: (commit: Commit) => boolean): Journal {
   return new Proxy(inner, {
     get(target, name) {
