@@ -5,7 +5,7 @@ import { addressOf } from '../../actors/address.js'
 import { attemptToken, readAttemptToken } from '../../actors/attempt-token.js'
 import { InvalidKeyError } from '../../actors/errors.js'
 
-test('a token is one token of a subject, and comes back as it went', () => {
+test('an attempt token is a single NATS subject token and round-trips', () => {
   fc.assert(
     fc.property(
       fc.string({ minLength: 1, maxLength: 20, unit: 'grapheme' }),
@@ -21,7 +21,7 @@ test('a token is one token of a subject, and comes back as it went', () => {
   )
 })
 
-test('what is none names no attempt', () => {
+test('a malformed attempt token is refused', () => {
   const token = { actor: 'order/o', incarnation: 1, id: 'charge', epoch: 1, task: 0, attempt: 1 }
   const text = attemptToken(token)
   const bad = ['', 'x', text.slice(0, -2), `${text}=`, Buffer.from('[1]').toString('base64url'), '%']

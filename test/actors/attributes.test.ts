@@ -4,7 +4,7 @@ import { storedAttributes, whereProblem } from '../../actors/attributes.js'
 
 const bounds = { attributesMax: 3, attributeCharsMax: 5 }
 
-test('attributes are kept as far as they are there, and refused by name where they are none', () => {
+test('null and undefined attributes are dropped; invalid ones are refused by name', () => {
   const on = new Date(0)
   assert.deepEqual(storedAttributes({ a: 'ann', b: undefined, c: null, d: 0, on }, bounds), {
     a: 'ann',
@@ -22,7 +22,7 @@ test('attributes are kept as far as they are there, and refused by name where th
     assert.throws(() => storedAttributes(said, bounds), message)
 })
 
-test('conditions from outside are judged before they are asked', () => {
+test('whereProblem accepts valid conditions and describes invalid ones', () => {
   for (const where of [{}, { a: 1 }, { a: { gt: 1, lte: 3 }, b: { in: ['x'] } }])
     assert.equal(whereProblem(where), undefined)
   for (const where of [null, [], 'a=1']) assert.match(whereProblem(where)!, /^an object/)

@@ -12,14 +12,14 @@ import { runs } from '../support/effort.js'
 const effort = { numRuns: runs(100) }
 
 describe('the codec', () => {
-  it('gives back every value it takes as it was', () => {
+  it('round-trips every supported value', () => {
     fc.assert(
       fc.property(anyValue, value => assert.deepStrictEqual(decode(encode(value)), value)),
       effort,
     )
   })
 
-  it('normalises to what decoding would give, into nothing shared, and once is enough', () => {
+  it('normalises to a copy that equals the decoded value, and is idempotent', () => {
     fc.assert(
       fc.property(anyValue, value => {
         const normal = normalise(value)
@@ -31,7 +31,7 @@ describe('the codec', () => {
     )
   })
 
-  it('takes bigints of so many digits, and refuses longer ones at once', () => {
+  it('accepts bigints up to the digit limit, and refuses longer ones', () => {
     const end = 10n ** BigInt(limits.bigintDigitsMax)
     for (const most of [end - 1n, 1n - end]) assert.equal(decode(encode(most)), most)
     for (const long of [end, -end, BigInt(`0x${'f'.repeat(330_000)}`)])
@@ -58,7 +58,7 @@ describe('the codec', () => {
     assert.equal(decode(packed(unsigned, 2n ** 64n - 1n)), 2n ** 64n - 1n)
   })
 
-  it('needs nothing but the bytes: any order, any copy', () => {
+  it('is stateless: copies of the bytes decode in any order', () => {
     fc.assert(
       fc.property(fc.array(anyValue, { maxLength: 5 }), values => {
         const encodings = values.map(value => Uint8Array.from(encode(value)))
@@ -68,14 +68,14 @@ describe('the codec', () => {
     )
   })
 
-  it('never changes what it is given', () => {
+  it('never mutates its input', () => {
     const value = Object.freeze({ when: new Date(0), list: Object.freeze([-0, new Map([[1, 2]])]) })
     encode(value)
     toJson(value)
     assert.deepStrictEqual(value, { when: new Date(0), list: [-0, new Map([[1, 2]])] })
   })
 
-  it('keeps apart what other codecs mix up', () => {
+  it('preserves undefined, -0, invalid dates, byte types and references', () => {
     assert.deepStrictEqual(Object.keys(decode(encode({ a: undefined })) as object), ['a'])
     assert.ok(Object.is(decode(encode(-0)), -0))
     assert.ok(Number.isNaN((decode(encode(new Date(Number.NaN))) as Date).getTime()))
@@ -85,7 +85,7 @@ describe('the codec', () => {
     assert.deepStrictEqual(decode(encode({ '\u0000': ['map', []] })), { '\u0000': ['map', []] })
   })
 
-  it('takes a key named __proto__ for a key', () => {
+  it('treats __proto__ as an ordinary key', () => {
     const value = JSON.parse('{"__proto__":{"polluted":true},"a":1}')
     for (const back of [decode(encode(value)), normalise(value), decode(encode(normalise(value)))]) {
       assert.deepStrictEqual(Object.keys(back as object), ['__proto__', 'a'])
@@ -93,7 +93,7 @@ describe('the codec', () => {
     }
   })
 
-  it('keeps what errors say: name, message, code, details, cause', () => {
+  it('preserves name, message, code, details and cause of errors', () => {
     class Declined extends Error {
       readonly code = 'E_DECLINED'
       readonly details = { on: new Date(0) }
@@ -120,7 +120,7 @@ describe('the codec', () => {
     ['a URL', { u: new URL('http://a') }, 'u', /an instance of URL/],
   ]
   for (const [what, value, path, message] of refused)
-    it(`refuses ${what}, saying where`, () => {
+    it(`refuses ${what} and reports its path`, () => {
       for (const write of [encode, normalise, toJson])
         assert.throws(
           () => write(value),
@@ -133,7 +133,7 @@ describe('the codec', () => {
         )
     })
 
-  it('refuses what cannot be stored, wherever it is', () => {
+  it('refuses an unserialisable value nested in any container', () => {
     const bad = fc.constantFrom(() => 1, Symbol('x'), new WeakSet(), Promise.resolve())
     const around = fc.constantFrom<((bad: unknown) => unknown)[]>(
       one => ({ a: [one] }),
@@ -151,7 +151,7 @@ describe('the codec', () => {
     )
   })
 
-  it('refuses a cycle and endless depth, saying which', () => {
+  it('refuses cycles and excessive depth, each with its own message', () => {
     const cart: { items: unknown[] } = { items: [] }
     cart.items.push({ cart })
     assert.throws(() => encode({ cart }), /a part of itself/)
@@ -163,7 +163,7 @@ describe('the codec', () => {
     const deepest = nested(limits.payloadDepthMax + 1)
     assert.deepStrictEqual(decode(encodePayload(deepest)), deepest)
     assert.throws(() => encodePayload([deepest]), /nested deeper than 500 levels/)
-    // What was taken can be written down with something around it, and that is bounded too.
+    // An accepted payload can still be encoded inside a wrapper; that has a depth limit too.
     encode({ entry: [deepest] })
     assert.throws(() => encode(nested(10_000)), /nested deeper than/)
     const shared = { a: 1 }
@@ -171,8 +171,8 @@ describe('the codec', () => {
   })
 })
 
-describe('an error as it is stored', () => {
-  it('is made of whatever was thrown', () => {
+describe('toErrorValue', () => {
+  it('converts any thrown value', () => {
     assert.deepStrictEqual(toErrorValue(new TypeError('no')), { name: 'TypeError', message: 'no' })
     assert.deepStrictEqual(toErrorValue(Object.assign(new Error('no'), { code: 7, details: [1] })), {
       name: 'Error',
@@ -190,7 +190,7 @@ describe('an error as it is stored', () => {
     )
   })
 
-  it('is made even when reading it throws', () => {
+  it('converts a value that throws when it is read', () => {
     const hostile = new Proxy(
       {},
       {
@@ -203,7 +203,7 @@ describe('an error as it is stored', () => {
     assert.equal(toErrorValue(Object.create(null)).name, 'Error')
   })
 
-  it('is stored as it is', () => {
+  it('always returns a value that can be encoded', () => {
     fc.assert(
       fc.property(fc.anything(), thrown => void encode(toErrorValue(thrown))),
       effort,
@@ -211,8 +211,8 @@ describe('an error as it is stored', () => {
   })
 })
 
-describe('JSON for people', () => {
-  it('is plain JSON for plain data, keys in their order', () => {
+describe('toJson', () => {
+  it('gives plain JSON for plain data, and keeps the order of keys', () => {
     fc.assert(
       fc.property(fc.json(), text => {
         const value = JSON.parse(text)
@@ -224,7 +224,7 @@ describe('JSON for people', () => {
     assert.equal(toJson({ b: 1, a: [true, null, 'x'] }), '{"b":1,"a":[true,null,"x"]}')
   })
 
-  it('shows what JSON would drop or change', () => {
+  it('tags values that JSON would drop or change', () => {
     assert.equal(toJson({ a: undefined }), '{"a":{"$undefined":true}}')
     assert.equal(
       toJson([-0, Number.NaN, -Infinity]),
@@ -241,7 +241,7 @@ describe('JSON for people', () => {
     assert.match(toJson(new Error('no')), /"message":"no"/)
   })
 
-  it('tells any two values apart that the codec tells apart', () => {
+  it('distinguishes any two values that the codec distinguishes', () => {
     fc.assert(
       fc.property(anyValue, anyValue, (a, b) => {
         if (toJson(a) === toJson(b)) assert.deepStrictEqual(normalise(a), normalise(b))

@@ -31,7 +31,7 @@ describe('a digest', () => {
     )
   })
 
-  it('tells values apart that differ in type or order only', () => {
+  it('distinguishes values that differ only in type or order', () => {
     const values = [
       undefined,
       null,
@@ -80,7 +80,7 @@ describe('a digest', () => {
     assert.equal(new Set(values.map(digest)).size, values.length)
   })
 
-  it('refuses what cannot be stored', () => {
+  it('refuses unserialisable values', () => {
     assert.throws(() => digest({ a: () => 1 }), /a function/)
     assert.throws(() => digest([new (class Cart {})()]), /class/)
   })

@@ -1,4 +1,4 @@
-/** Whatever is thrown becomes plain data that says what happened, whole where it can be and bounded always. */
+/** Any thrown value becomes plain data that describes it: complete where possible, and always bounded in size. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { encode, toErrorValue, toTracedError } from '../../actors/codec.js'
@@ -10,7 +10,7 @@ const coded = (message: string, code: string, cause?: unknown) =>
   Object.assign(new Error(message, cause === undefined ? undefined : { cause }), { code })
 
 suite('an error as data', () => {
-  test('keeps its causes, what it gathers, and the code of each', () => {
+  test('keeps its causes, its aggregated errors, and the code of each', () => {
     const refused = new AggregateError([coded('v4 refused', 'ECONNREFUSED'), new TypeError('v6 off')], '')
     const thrown = new Error('query failed', { cause: coded('fetch failed', 'UND', refused) })
     assert.deepEqual(toErrorValue(thrown), {
@@ -32,7 +32,7 @@ suite('an error as data', () => {
     })
   })
 
-  test('comes back as an error that says the same, and in one line', () => {
+  test('is restored as an equivalent error, and can be summarised in one line', () => {
     const value = toErrorValue(new Error('a', { cause: new AggregateError([coded('b', 'B')], 'several') }))
     const error = errorOf(value)
     assert.ok(error.cause instanceof AggregateError)
@@ -41,7 +41,7 @@ suite('an error as data', () => {
     assert.equal(explained(toErrorValue(new Error('why: b', { cause: new Error('b') }))), 'why: b')
   })
 
-  test('has no stack but where one is asked for: with that of its cause', () => {
+  test('has a stack only on request, which then includes the stack of its cause', () => {
     function deepDown(): never {
       throw new RangeError('first')
     }
@@ -77,18 +77,18 @@ suite('an error as data', () => {
   const { proxy, revoke } = Proxy.revocable({}, {})
   revoke()
   const hostile: Record<string, [thrown: unknown, message: RegExp]> = {
-    'causes itself': [around, /^around$/],
+    'has a cycle of causes': [around, /^around$/],
     'has thousands of causes': [deep, /^deep$/],
-    'gathers thousands': [wide, /^error 0; error 1; .*more errors, left out/s],
-    'holds more than may be stored': [full, /^xxx/],
-    'throws when it is looked at': [guarded, /^guarded$/],
+    'aggregates thousands of errors': [wide, /^error 0; error 1; .*more errors, left out/s],
+    'exceeds the size limit': [full, /^xxx/],
+    'has a getter that throws': [guarded, /^guarded$/],
     'is a proxy that was revoked': [proxy, /./],
     'is data': [{ status: 500 }, /^\{"status":500\}$/],
     'is a symbol': [Symbol('s'), /^Symbol\(s\)$/],
-    'is nothing': [undefined, /^undefined$/],
+    'is undefined': [undefined, /^undefined$/],
   }
   for (const [what, [thrown, message]] of Object.entries(hostile))
-    test(`is bounded and readable though it ${what}`, () => {
+    test(`is bounded and readable when the thrown value ${what}`, () => {
       const value = toTracedError(thrown)
       assert.match(value.message, message)
       assert.ok(encode(value).length <= limits.errorBytesMax * 1.5, `${encode(value).length} bytes`)

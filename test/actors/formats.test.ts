@@ -1,4 +1,4 @@
-/** What a step writes that not every member reads: only where it may, and a replay decides the same. */
+/** A step uses a newer format only if all members read it, and a replay makes the same decision. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Command } from '../../actors/command.js'
@@ -16,7 +16,7 @@ import { counterMachine } from '../support/engine-counter.js'
 
 const target = 'counter/a'
 
-/** A counter that also emits, at each `ADD`, the newest format it may use; with `BREAK` it fails after it asked. */
+/** A counter that also emits the newest format it may use, except on `NOTE`. On `BREAK` it fails after calling `mayUse`. */
 function announcing(): Bindings {
   const counter = defineActor({ machine: counterMachine, version: '1' })
   const { logic, ...rest } = counter[behaviour]
@@ -33,7 +33,7 @@ function announcing(): Bindings {
   return new Bindings([{ ...counter, [behaviour]: changed } as Definition])
 }
 
-/** Its methods as properties, so that a copy has them too. */
+/** A copy of the logic with bound methods as own properties, so that they survive a spread. */
 function bound<Logic extends object>(logic: Logic): Logic {
   const copy: Record<string, unknown> = {}
   for (let from: object = logic; from !== Object.prototype; from = Object.getPrototypeOf(from))
@@ -97,13 +97,13 @@ for (const [format, said] of [
     assertReplays(failed)
   })
 
-test('an entry whose step used nothing new says nothing of a format', () => {
+test('the entry of a step that used no newer format has no format field', () => {
   const applied = step(born, message('NOTE'), 3)
   assert.ok(!('format' in applied.entry))
   assertReplays(applied)
 })
 
-test('the schema of journals came with a format that is known', () => {
+test('the current journal schema is mapped to a known format', () => {
   const format = schemaFormats[schemaVersion]
   assert.ok(
     format !== undefined && format <= CURRENT_FORMAT,

@@ -1,6 +1,4 @@
-/**
- * An event for a child is for that child: not for another that has its id by the time the event arrives.
- */
+/** An event for a child goes to that instance only, not to another child that has the same id when the event arrives. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ActorRefFrom, type AnyActorRef, assign, sendParent, sendTo, setup, stopChild } from 'xstate'
@@ -97,7 +95,7 @@ const machine = setup({
 })
 
 for (const executor of ['compiled', 'reference'] as const)
-  test(`whoever has the id later hears nothing of it, over a crash too, ${executor}`, async () => {
+  test(`a later child with the same id does not get the event, also after a crash: ${executor}`, async () => {
     const parent = defineActor({ machine, version: '1', executor })
     await using runtime = await engineWorld([parent])
     const p = runtime.actor(parent, 'p')
@@ -133,7 +131,7 @@ for (const executor of ['compiled', 'reference'] as const)
     assertRefolds(runtime)
   })
 
-/** Actors stepped one command after the other, as members that read `format` would. */
+/** Applies commands one at a time, as a cluster whose members read `format` would. */
 class Steps {
   format = FIRST_FORMAT
   readonly #instances = new Map<string, ActorInstance>()
@@ -167,7 +165,7 @@ class Steps {
   }
 }
 
-test('a reference that was stored before children had their own goes on to mean whoever has the id', () => {
+test('a child reference stored in the first format still addresses any child with its id', () => {
   const steps = new Steps()
   steps.take({ kind: 'start', commandId: 's', target: 'parent/p', input: undefined })
   steps.send('INTRODUCE')

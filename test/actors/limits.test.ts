@@ -1,4 +1,4 @@
-/** Limits may be replaced, and only by what bounds something. */
+/** Limits can be overridden, but only with valid, finite values. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { mkdtemp, readdir, rm } from 'node:fs/promises'
@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { documentedLimits, limits, limitsWith } from '../../actors/limits.js'
 import { createRuntime } from '../../runtime/index.js'
 
-test('given limits replace the defaults, the rest stays', () => {
+test('given limits override their defaults and leave the others unchanged', () => {
   assert.deepEqual(limitsWith(), limits)
   assert.deepEqual(limitsWith({ batchCommandsMax: 7, idleMsMax: 0 }), {
     ...limits,
@@ -17,7 +17,7 @@ test('given limits replace the defaults, the rest stays', () => {
   })
 })
 
-test('what bounds nothing is refused by name', () => {
+test('an invalid or unknown limit is refused, and the error names it', () => {
   for (const value of [0, -1, Number.NaN, Number.POSITIVE_INFINITY, '5' as unknown as number])
     assert.throws(() => limitsWith({ batchCommandsMax: value }), {
       code: 'InvalidDefinition',
@@ -29,7 +29,7 @@ test('what bounds nothing is refused by name', () => {
   })
 })
 
-test('a member refuses what would have it give up commands that kill nobody', async t => {
+test('a member refuses a poisonAttemptsMax so low that it would drop harmless commands', async t => {
   const path = await mkdtemp(join(tmpdir(), 'perdure-limits-'))
   t.after(() => rm(path, { recursive: true }))
   const refused = createRuntime({
@@ -46,7 +46,7 @@ test('a member refuses what would have it give up commands that kill nobody', as
   assert.deepEqual(await readdir(path), [], 'nothing was begun')
 })
 
-test('the page on limits names those there are, with their defaults', () => {
+test('docs/limits.md lists exactly the documented limits, with their defaults', () => {
   const page = readFileSync('docs/limits.md', 'utf8')
   const rows = [...page.matchAll(/^\| `(\w+)` \| ([\d.,]+)(?: (\w+))? \|/gm)]
   assert.ok(rows.length > 30)

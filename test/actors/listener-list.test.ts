@@ -6,7 +6,7 @@ import { runs } from '../support/effort.js'
 
 const moves = fc.array(fc.record({ adds: fc.boolean(), which: fc.nat() }), { maxLength: 60 })
 
-test('whoever came and has not gone is told, whatever the order they go in, and twice gone is gone once', () => {
+test('holds exactly the listeners not yet removed, in any order; removing twice is harmless', () => {
   fc.assert(
     fc.property(moves, given => {
       const listenerList = new ListenerList<number>()

@@ -1,6 +1,6 @@
 /**
- * Timers that a parent and its children set in one go, and that are due at one moment, fire in the order in which XState
- * sets them.
+ * Timers that a parent and its children set in response to one event, and that are due at the same time, fire in the order
+ * in which XState sets them.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -43,7 +43,7 @@ const family = setup({
 })
 
 for (const executor of ['compiled', 'reference'] as const)
-  test(`a child's timers take their place among its parent's: ${executor}`, async () => {
+  test(`a child's timers fire in XState's order among those of its parent: ${executor}`, async () => {
     const definition = defineActor({ machine: family, version: '1', executor })
     await using runtime = new VirtualTimeRuntime({ actors: [definition] })
     const handle = runtime.actor(definition, 'one')
@@ -60,7 +60,7 @@ for (const executor of ['compiled', 'reference'] as const)
     }
   })
 
-test('what was set off within a step comes before what the step did after it', () => {
+test("the timers of a child sort before those of the parent's later effects", () => {
   const ordered = [[3], [4], [4, -1, 0], [4, 0], [4, 1, 0], [4, 1, 2], [4, 2], [5]]
   const shuffled = ordered.toSorted((a, b) => a.at(-1)! - b.at(-1)!)
   assert.deepEqual(shuffled.toSorted(comparePlaces), ordered)

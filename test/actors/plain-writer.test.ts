@@ -5,7 +5,7 @@ import { unpack } from 'msgpackr'
 import { decode, encode, encodedLength, normalise, plainWriter, takePayload } from '../../actors/codec.js'
 import { anyCharacter } from '../support/any-value.js'
 
-/** As JSON has it, and undefined; -0 is special. */
+/** JSON values and undefined, without -0, which is not plain. */
 const plain = fc.letrec(tie => ({
   value: fc.oneof(
     { maxDepth: 5 },
@@ -41,13 +41,13 @@ function isUsual(key: string): boolean {
 const levels = 100
 
 suite('plain values', () => {
-  test('are written so that msgpackr reads them, one after another', () => {
+  test('are written in sequence in a form that msgpackr reads', () => {
     fc.assert(
       fc.property(fc.array(plain, { maxLength: 10 }), values => {
         const writer = plainWriter()
         for (const value of values) {
           const start = writer.length
-          // An object without a prototype is none of them.
+          // An object without a prototype is not plain.
           const known = unprototyped(value)
           assert.ok(writer.write(known, levels, true))
           assert.deepEqual(unpack(writer.since(start)), known)
@@ -56,7 +56,7 @@ suite('plain values', () => {
     )
   })
 
-  test('of every length of head come back, and are as long as is said', () => {
+  test('round-trip at every MessagePack header size, with the reported length', () => {
     const lengths = [0, 15, 16, 31, 32, 40, 41, 255, 256, 65_535, 65_536]
     for (const length of lengths) {
       const list = Array.from({ length }, (_, index) => index)
@@ -69,7 +69,7 @@ suite('plain values', () => {
     }
   })
 
-  test('leave nothing behind when something in them is not plain', () => {
+  test('leave no bytes in the writer when a nested value is not plain', () => {
     const writer = plainWriter()
     assert.ok(writer.write('before', levels, true))
     const before = writer.since(0)
@@ -88,7 +88,7 @@ suite('plain values', () => {
   })
 })
 
-test('a payload that reads itself while it is taken is taken whole', () => {
+test('a payload is encoded correctly when one of its getters calls encode', () => {
   const self = {
     first: 'x'.repeat(50),
     get inner() {
@@ -101,7 +101,7 @@ test('a payload that reads itself while it is taken is taken whole', () => {
   assert.deepEqual(normalise({ ...self }), { first: self.first, inner: length, last: 'z' })
 })
 
-/** fast-check's dictionaries may be without a prototype. */
+/** A deep copy with ordinary prototypes: fast-check's dictionaries may have none. */
 function unprototyped(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(unprototyped)
   if (typeof value !== 'object' || value === null) return value

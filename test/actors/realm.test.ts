@@ -21,7 +21,7 @@ const values = {
   'several errors': 'new AggregateError([new Error("one")], "all")',
 }
 
-suite('a value of another realm is stored as the same value made here', () => {
+suite('a value from another realm is stored like the same value from this realm', () => {
   for (const [what, code] of Object.entries(values))
     test(what, () => {
       const here: unknown = new Function(`return ${code}`)()
@@ -34,7 +34,7 @@ suite('a value of another realm is stored as the same value made here', () => {
     })
 
   for (const code of ['new (class Order {})()', 'new (class Index extends Map {})()', 'new WeakMap()'])
-    test(`${code} is refused as it is here`, () => {
+    test(`${code} is refused, as in this realm`, () => {
       assert.throws(() => encode(runInNewContext(code)), UnserialisableError)
     })
 })

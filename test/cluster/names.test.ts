@@ -1,4 +1,4 @@
-/** What everything is called in NATS. */
+/** Names of NATS streams, buckets and subjects. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -30,7 +30,7 @@ test('the name of the cluster is the prefix of everything', () => {
   assert.equal(namesOf().commit(1, 63), 'perdure.j.1.63.commit')
 })
 
-test('a child is spoken to, and heard, under its root', () => {
+test('commands, events and requests of a child use the subjects of its root', () => {
   const names = namesOf()
   const child = childAddress(addressOf('order', 'ö 1'), 'pay')
   assert.equal(names.command(child), 'perdure.cmd.order.%C3%B6%201')
@@ -38,7 +38,7 @@ test('a child is spoken to, and heard, under its root', () => {
   assert.equal(names.request('ask', child), 'perdure.ask.order.%C3%B6%201')
 })
 
-test('an event of any type is one token', () => {
+test('any event type becomes a single subject token', () => {
   const names = namesOf()
   fc.assert(
     fc.property(fc.string({ unit: 'grapheme', maxLength: 400 }), type => {
@@ -51,7 +51,7 @@ test('an event of any type is one token', () => {
   assert.notEqual(long('1'), long('2'))
 })
 
-test('a subject of the log is taken apart, any other is none', () => {
+test('journalSubject parses subjects of the log and rejects all others', () => {
   const names = namesOf()
   assert.deepEqual(journalSubject(names.commit(3, 12)), { incarnation: 3, shard: 12, kind: 'commit' })
   assert.deepEqual(journalSubject(names.sent(3, 12, 7)), { incarnation: 3, shard: 12, kind: 'send' })
@@ -59,7 +59,7 @@ test('a subject of the log is taken apart, any other is none', () => {
     assert.equal(journalSubject(subject), undefined)
 })
 
-test('a name that cannot be one is refused', () => {
+test('an invalid cluster name is refused', () => {
   for (const name of ['', 'Shop', 'a.b', 'a b', '1a', 'a'.repeat(33)])
     assert.throws(
       () => namesOf(name),

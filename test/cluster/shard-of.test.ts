@@ -4,7 +4,7 @@ import { addressOf, childAddress } from '../../actors/address.js'
 import { shardOf } from '../../cluster/shard-of.js'
 
 suite('the shard of an address', () => {
-  test('is what nats-server 2.15.1 says it is', () => {
+  test('equals the partition that nats-server 2.15.1 computes', () => {
     const said = [
       ['order', 'o-1', 42],
       ['order', 'o-2', 23],
@@ -15,7 +15,7 @@ suite('the shard of an address', () => {
     for (const [type, key, shard] of said) assert.equal(shardOf(addressOf(type, key), 64), shard)
   })
 
-  test('is that of the root for all below it', () => {
+  test('is that of the root for all its descendants', () => {
     const root = addressOf('order', 'o-1')
     assert.equal(shardOf(childAddress(childAddress(root, 'pay'), 'x'), 64), shardOf(root, 64))
   })

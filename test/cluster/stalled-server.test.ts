@@ -4,7 +4,7 @@ import { StalledServer } from '../../cluster/stalled-server.js'
 
 const TERM_MS = 100
 
-/** When it goes elsewhere, asked every millisecond. */
+/** The times at which the client switches servers, when `leave` is called every millisecond. */
 function leavings(untilMs: number, heardAt: (now: number) => number): number[] {
   const left: number[] = []
   const connection = { goElsewhere: () => void left.push(now) }
@@ -14,19 +14,19 @@ function leavings(untilMs: number, heardAt: (now: number) => number): number[] {
   return left
 }
 
-test('a server that gets nothing done is left after a term, and each one after it is given longer, up to a bound', () => {
+test('a stalled server is left after one term; each further server gets longer, up to a limit', () => {
   assert.deepEqual(
     leavings(2_000, () => Number.NEGATIVE_INFINITY),
     [100, 300, 700, 1_100, 1_500, 1_900],
   )
 })
 
-test('one that gets something done is stayed with, and from then on one term is enough', () => {
+test('a server that makes progress is kept, and progress resets the wait to one term', () => {
   assert.deepEqual(
     leavings(2_000, now => Math.min(now, 1_000)),
     [1_100, 1_300, 1_700],
   )
-  // The second server gets something done once, in time.
+  // The second server completes work once, in time.
   assert.deepEqual(
     leavings(700, now => (now < 250 ? Number.NEGATIVE_INFINITY : 250)),
     [100, 350, 550],

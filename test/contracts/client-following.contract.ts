@@ -1,6 +1,4 @@
-/**
- * What a client does, wherever the runtime is: waits, and what it follows.
- */
+/** Client contract for local and remote runtimes: waits, changes and subscriptions. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
@@ -30,15 +28,15 @@ const journey = defineActor({
 })
 
 export function clientFollowingContract(name: string, world: WorldMaker): void {
-  suite(`${name}: an ask until`, () => asksContract(world))
-  suite(`${name}: a state by its name`, () => namesContract(world))
+  suite(`${name}: an ask with until`, () => asksContract(world))
+  suite(`${name}: waiting for a named state`, () => namesContract(world))
   suite(`${name}: a wait`, () => waitsContract(world))
   suite(`${name}: changes`, () => changesContract(world))
   suite(`${name}: a listener`, () => listenersContract(world))
 }
 
 function asksContract(world: WorldMaker): void {
-  test('waits for the first state that fits, at or after its own', async () => {
+  test('waits for the first matching state, at or after its own step', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const asked = c.ask(add(1), { until: s => s.context.n >= 5 })
@@ -48,7 +46,7 @@ function asksContract(world: WorldMaker): void {
     assert.equal((await c.ask(add(1), { until: s => s.context.n >= 5 })).snapshot.context.n, 8)
   })
 
-  test('again with its id is judged over the history since, and never over what was before', async () => {
+  test('repeated with its id searches the history from its own step on, not before', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(100))
@@ -60,7 +58,7 @@ function asksContract(world: WorldMaker): void {
     assert.deepEqual([snapshot.context.n, snapshot.seq, duplicate], [7, 8, true])
   })
 
-  test('that takes too long says which id to ask again with, and that works', async () => {
+  test('that times out reports its command id, and a retry with that id works', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     let id = ''
@@ -77,7 +75,7 @@ function asksContract(world: WorldMaker): void {
     assert.deepEqual([again.duplicate, again.snapshot.context.n], [true, 2])
   })
 
-  test('ends by its signal, with the signal’s reason', async () => {
+  test('is aborted by its signal, with the signal’s reason', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const reason = new Error('no more')
@@ -89,7 +87,7 @@ function asksContract(world: WorldMaker): void {
     await asked
   })
 
-  test('waits on over a crash', async () => {
+  test('keeps waiting across a crash', async () => {
     const gates: (() => void)[] = []
     const slow = workerOf(() => new Promise(resolve => gates.push(() => resolve('done'))))
     await using w = await world([slow], { stopMsMax: 10 })
@@ -102,7 +100,7 @@ function asksContract(world: WorldMaker): void {
     assert.equal((await asked).snapshot.context.result, 'done')
   })
 
-  test('whose condition throws ends with that', async () => {
+  test('whose predicate throws rejects with that error', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const mistake = new TypeError('in the condition')
@@ -115,7 +113,7 @@ function asksContract(world: WorldMaker): void {
 }
 
 function namesContract(world: WorldMaker): void {
-  test('a path, a tag or the end is what a start, an ask and a wait wait for', async () => {
+  test('start, ask and waitFor accept a state path, a tag or done', async () => {
     await using w = await world([journey])
     const j = w.client.actor(journey, 'j')
     const started = j.start(undefined, { until: 'out.near' })
@@ -132,7 +130,7 @@ function namesContract(world: WorldMaker): void {
     assert.equal((await j.waitFor('home')).seq, 3)
   })
 
-  test('one that was passed long ago is found by the command’s id, in the history since', async () => {
+  test('a repeated command id finds a past state in the history since that command', async () => {
     await using w = await world([journey])
     const j = w.client.actor(journey, 'j')
     await j.start(undefined, { id: 'birth' })
@@ -143,7 +141,7 @@ function namesContract(world: WorldMaker): void {
     assert.deepEqual([again.duplicate, again.snapshot.seq, again.snapshot.value], [true, 2, { out: 'near' }])
   })
 
-  test('a text that can fit no state is refused before anything is sent', async () => {
+  test('a name that can match no state is refused before anything is sent', async () => {
     await using w = await world([journey])
     const j = w.client.actor(journey, 'j')
     const refused = { code: 'InvalidEvent', message: /'#'/ }
@@ -154,7 +152,7 @@ function namesContract(world: WorldMaker): void {
     assert.equal(await j.getSnapshot(), undefined)
   })
 
-  test('more wait for it than an actor remembers commands, and what brings it comes through', async () => {
+  test('more waiting asks than recentCommandsMax do not block the awaited event', async () => {
     const slow = workerOf(() => new Promise(() => {}))
     const recentCommandsMax = 8
     await using w = await world([slow], { stopMsMax: 10, recentCommandsMax })
@@ -167,7 +165,7 @@ function namesContract(world: WorldMaker): void {
     for (const { snapshot } of await Promise.all(asked)) assert.equal(snapshot.value, 'left')
   })
 
-  test('one that does not come in time says which id to ask again with', async () => {
+  test('a timeout reports the command id to retry with', async () => {
     await using w = await world([journey])
     const j = w.client.actor(journey, 'j')
     await assert.rejects(j.start(undefined, { id: 'birth', until: 'home', timeoutMs: 300 }), error => {
@@ -180,7 +178,7 @@ function namesContract(world: WorldMaker): void {
 }
 
 function waitsContract(world: WorldMaker): void {
-  test('finds a state that is there already, and one that comes, born or not', async () => {
+  test('finds the current state or a future one, even before the actor exists', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const coming = c.waitFor(s => s.context.n === 2)
@@ -191,7 +189,7 @@ function waitsContract(world: WorldMaker): void {
     assert.equal((await c.waitFor(s => s.context.n === 3)).seq, 4)
   })
 
-  test('skips no state, however many come', async () => {
+  test('skips no state under load', async () => {
     await using w = await world([counter], { batchCommandsMax: 16 })
     const c = w.client.actor(counter, 'c')
     await c.start({ from: 0 })
@@ -217,7 +215,7 @@ function waitsContract(world: WorldMaker): void {
     await assert.rejects(c.output({ timeoutMs: 10 }), expected)
   })
 
-  test('for an output has it once it is done', async () => {
+  test('for the output resolves once the actor is done', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const coming = c.output()
@@ -242,7 +240,7 @@ async function seqs(changes: Changes, until: number, between = async () => {}): 
 }
 
 function changesContract(world: WorldMaker): void {
-  test('come from the beginning, past and present, none missing under load, to readers fast and slow', async () => {
+  test('include past and live states without gaps, under load, for fast and slow readers', async () => {
     await using w = await world([counter], { batchCommandsMax: 8, readAheadEntriesMax: 16 })
     const c = w.client.actor(counter, 'c')
     for (let n = 0; n < 20; n++) await c.send(add(1))
@@ -256,7 +254,7 @@ function changesContract(world: WorldMaker): void {
     assert.deepEqual(await Promise.all(readers), [upTo(1, 121), upTo(1, 121), upTo(16, 121)])
   })
 
-  test('from now on means from the call, whenever the first is asked for', async () => {
+  test('start at the call by default, not at the first read', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
@@ -266,7 +264,7 @@ function changesContract(world: WorldMaker): void {
     assert.deepEqual(await seqs(changes, 4), [3, 4])
   })
 
-  test('leave out what its activities say of how far they are', async () => {
+  test('omit the entries of activity heartbeats', async () => {
     let beat = (_: unknown) => {}
     const slow = workerOf(({ heartbeat }) => {
       beat = heartbeat
@@ -289,7 +287,7 @@ function changesContract(world: WorldMaker): void {
     assert.deepEqual(await seqs(worker.changes({ afterSeq: 2 }), 4), [4])
   })
 
-  test('of one not born yet begin with its birth', async () => {
+  test('of an actor that does not exist yet begin with its first state', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const reading = seqs(c.changes(), 2)
@@ -297,7 +295,7 @@ function changesContract(world: WorldMaker): void {
     assert.deepEqual(await reading, [1, 2])
   })
 
-  test('after an entry that is not there yet are refused: the history may be another', async () => {
+  test('after a seq beyond the history are refused: it may be another history', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
@@ -310,7 +308,7 @@ function changesContract(world: WorldMaker): void {
     assert.deepEqual(await reading, [3])
   })
 
-  test('go on over crashes, none missed, none doubled', async () => {
+  test('continue across crashes without gaps or duplicates', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const reading = seqs(c.changes({ afterSeq: 0 }), 13)
@@ -321,7 +319,7 @@ function changesContract(world: WorldMaker): void {
     assert.deepEqual(await reading, upTo(1, 13))
   })
 
-  test('carry each state as it was', async () => {
+  test('carry the state as of each entry', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     for (let n = 1; n <= 4; n++) await c.send(add(n))
@@ -333,7 +331,7 @@ function changesContract(world: WorldMaker): void {
     assert.deepEqual(sums, [1, 3, 6, 10])
   })
 
-  test('end by the signal, while they wait, while they are read, and before they begin', async () => {
+  test('end on abort: while waiting, while being read, and before the first read', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
@@ -353,7 +351,7 @@ function changesContract(world: WorldMaker): void {
 }
 
 function listenersContract(world: WorldMaker): void {
-  test('hears of states as they come, until it does not want to', async () => {
+  test('receives each new state until it unsubscribes', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const seen: number[] = []
@@ -376,7 +374,7 @@ function listenersContract(world: WorldMaker): void {
     )
   })
 
-  test('hears of each state once, over crashes', async () => {
+  test('receives each state once across crashes', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const seen: number[] = []
@@ -391,7 +389,7 @@ function listenersContract(world: WorldMaker): void {
     assert.deepEqual(seen, upTo(1, 7))
   })
 
-  test('hears of events it emits, over a crash, until it does not want to', async () => {
+  test('receives emitted events, also after a crash, until it unsubscribes', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
@@ -400,7 +398,7 @@ function listenersContract(world: WorldMaker): void {
     await c.send(add(2))
     while (heard.length < 1) await new Promise(setImmediate)
     await w.crash()
-    // What is emitted before the listener is back is not heard by one elsewhere.
+    // A remote listener misses events that are emitted before it has resubscribed.
     while (heard.length < 2) await c.send(add(3))
     subscription.unsubscribe()
     await c.send(add(4))

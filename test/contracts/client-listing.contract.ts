@@ -1,6 +1,4 @@
-/**
- * What a client does, wherever the runtime is: lists of actors.
- */
+/** Client contract for local and remote runtimes: lists of actors. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
@@ -33,7 +31,7 @@ export function clientListingContract(name: string, world: WorldMaker): void {
 }
 
 function listsContract(world: WorldMaker): void {
-  test('is in order of keys, page by page, of one type, roots alone', async () => {
+  test('pages through the root actors of one type in key order', async () => {
     await using w = await world([counter, deep], { pageRowsMax: 3 })
     const keys = ['b', 'a', 'd', 'c', 'f', 'e', 'g']
     for (const key of keys) await w.client.actor(counter, key).send(add(1))
@@ -48,7 +46,7 @@ function listsContract(world: WorldMaker): void {
       assert.deepEqual([row.id, row.value, row.seq], ['deep/x', { a: 'b' }, 1])
   })
 
-  test('gives keys as they were given, to find the actors by', async () => {
+  test('returns the original keys, which address the actors', async () => {
     await using w = await world([counter])
     const keys = ['b.11', 'ü/%', 'x%2Ey']
     for (const key of keys) await w.client.actor(counter, key).send(add(1))
@@ -61,7 +59,7 @@ function listsContract(world: WorldMaker): void {
     assert.deepEqual(found.sort(), keys.sort())
   })
 
-  test('is by state, by tag, by status, by how long nothing has happened', async () => {
+  test('filters by state, tag, status and idle time', async () => {
     await using w = await world([counter, deep])
     for (const key of ['a', 'b', 'c']) await w.client.actor(counter, key).send(add(1))
     await w.client.actor(counter, 'b').send({ type: 'STOP' })
@@ -88,7 +86,7 @@ function searchContract(world: WorldMaker): void {
     attributes: ({ context: { n } }) => ({ n, size: n > 2 ? 'big' : 'small', on: new Date(n) }),
   })
 
-  test('is by attributes and by version, page by page, and counts the same', async () => {
+  test('filters by attributes and version across pages, and agrees with count', async () => {
     await using w = await world([priced], { pageRowsMax: 2 })
     for (let n = 0; n < 7; n++) await w.client.actor(priced, `k${n}`).send(add(n))
     const found = async (query: Query<{ n: number; size: string; on: Date }>) => {
@@ -108,7 +106,7 @@ function searchContract(world: WorldMaker): void {
       assert.deepEqual(attributes, { n: 4, size: 'big', on: new Date(4) })
     // @ts-expect-error there is no such attribute
     w.client.list(priced, { where: { sise: 'big' } })
-    // @ts-expect-error it has none
+    // @ts-expect-error counter has no attributes
     w.client.list(counter, { where: { n: 1 } })
   })
 }

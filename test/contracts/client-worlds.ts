@@ -1,6 +1,4 @@
-/**
- * What a client is held against: a runtime in this process, and one behind its control socket.
- */
+/** Environments for the client contracts: a runtime in this process, and a runtime behind its control socket. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -13,24 +11,24 @@ import { createRuntime } from '../support/runtime-here.js'
 export interface ClientWorld extends AsyncDisposable {
   readonly client: Client
   /**
-   * Whether commands are durable before there is anybody to apply them: sent to a runtime that is gone they are not
-   * refused, but end in a Timeout that says under which id to ask again.
+   * Whether commands are stored even when no runtime is up. Commands sent to a stopped runtime are then not refused, but end
+   * in a Timeout that holds the command id to retry with.
    */
   readonly storesCommands?: boolean
-  /** The runtime goes away and is there again, on the same journal. */
+  /** Restarts the runtime on the same journal. */
   crash(): Promise<void>
-  /** It goes away for good. */
+  /** Stops the runtime permanently. */
   stop(): Promise<void>
 }
 
-/** @param isLeaving whether the runtime goes for good: then its client does not wait long for it */
+/** @param isLeaving whether the test stops the runtime permanently: the client then waits only briefly for it */
 export type WorldMaker = (
   actors: readonly AnyDefinition[],
   limits?: Partial<Limits>,
   isLeaving?: boolean,
 ) => Promise<ClientWorld>
 
-/** Its engine dies and recovers within the process, as after a kill. */
+/** `crash` restarts the engine within the process, as after a kill. */
 export const localWorld: WorldMaker = async (actors, limits = {}) => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-client-'))
   const runtime = await createRuntime({ actors, path, limits, control: false })
@@ -45,7 +43,7 @@ export const localWorld: WorldMaker = async (actors, limits = {}) => {
   }
 }
 
-/** It is stopped and started again; the client sees its socket go and come. */
+/** `crash` stops the runtime and starts another; the client loses its socket and reconnects. */
 export const remoteWorld: WorldMaker = async (actors, given = {}, isLeaving = false) => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-client-'))
   const patience = isLeaving ? { remoteAwayMsMax: 200 } : patient

@@ -1,6 +1,4 @@
-/**
- * What a client does, wherever the runtime is: calls and their answers.
- */
+/** Client contract for local and remote runtimes: calls and their answers. */
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { suite, test } from 'node:test'
@@ -91,7 +89,7 @@ export function clientContract(name: string, world: WorldMaker): void {
 }
 
 function startsContract(world: WorldMaker): void {
-  test('start gives birth once; the second finds the actor; its id again has the first answer', async () => {
+  test('start creates once; a second finds the actor; a repeated id gets the first answer', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const first = await c.start({ from: 5 }, { id: 'birth' })
@@ -108,7 +106,7 @@ function startsContract(world: WorldMaker): void {
     assert.equal((await historyOf(c)).length, 2)
   })
 
-  test('a first send gives birth, with its own input or what the definition says', async () => {
+  test("a first event creates the actor, from its start input or the definition's create", async () => {
     await using w = await world([counter])
     const [a, b] = [w.client.actor(counter, 'a'), w.client.actor(counter, 'b/ü %')]
     assert.equal((await a.ask(add(1), { start: { from: 10 } })).snapshot.context.n, 11)
@@ -118,7 +116,7 @@ function startsContract(world: WorldMaker): void {
     assert.equal((await b.getSnapshot())?.context.n, 1)
   })
 
-  test('the same id is applied once, whatever characters it has', async () => {
+  test('a command id is applied once, whatever characters it has', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     for (const id of ['plain', ' with spaces ', 'größe-✓', '100%25', 'a\nb', '"quoted", and more']) {
@@ -130,7 +128,7 @@ function startsContract(world: WorldMaker): void {
     await assert.rejects(c.send(add(2), { id: 'größe-✓' }), { code: 'IdConflict', message: /größe-✓/ })
   })
 
-  test('calls are applied in their order, whether or not they are waited for, and whatever is read between them', async () => {
+  test('calls are applied in order, even when not awaited and mixed with reads', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const following = c.subscribe(() => {})
@@ -155,7 +153,7 @@ function startsContract(world: WorldMaker): void {
     following.unsubscribe()
   })
 
-  test('a delayed event comes when its time has come', async () => {
+  test('a delayed event is applied after its delay', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const { id } = await c.send(add(1), { delayMs: 30 })
@@ -175,7 +173,7 @@ function startsContract(world: WorldMaker): void {
     assert.equal((await c.ask(add(2))).snapshot.context.n, 4)
   })
 
-  test('one AbortSignal ends hundreds of calls, and Node warns of none', async () => {
+  test('many calls share one AbortSignal without leaked listeners or warnings', async () => {
     const warnings: Error[] = []
     const hear = (warning: Error) => void warnings.push(warning)
     process.on('warning', hear)
@@ -199,7 +197,7 @@ function startsContract(world: WorldMaker): void {
 }
 
 function readsContract(world: WorldMaker): void {
-  test('a snapshot says where in the life it stands, can be asked, and written as JSON', async () => {
+  test('a snapshot has seq, version and query methods, and serialises to JSON', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     assert.equal(await c.getSnapshot(), undefined)
@@ -214,7 +212,7 @@ function readsContract(world: WorldMaker): void {
     )
   })
 
-  test('every state there was is shown by its number', async () => {
+  test('getSnapshot returns every past state by its seq', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     for (let n = 1; n <= 12; n++) await c.send(add(n))
@@ -232,7 +230,7 @@ function readsContract(world: WorldMaker): void {
     assert.equal(await w.client.actor(counter, 'nobody').getSnapshot({ atSeq: 14 }), undefined)
   })
 
-  test('the history comes whole or after a number, page by page', async () => {
+  test('the history is read in pages, whole or after a seq', async () => {
     await using w = await world([counter], { pageRowsMax: 4, readAheadEntriesMax: 3 })
     const c = w.client.actor(counter, 'c')
     for (let n = 1; n <= 11; n++) await c.send(add(n), { id: `id-${n}` })
@@ -246,7 +244,7 @@ function readsContract(world: WorldMaker): void {
     assert.deepEqual(rest, ['id-9', 'id-10', 'id-11'])
   })
 
-  test('a selector answers from the state and the time', async () => {
+  test('a selector computes its result from the state and the time', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     await assert.rejects(c.select('n'), { code: 'NotFound', actorId: 'counter/c' })
@@ -259,7 +257,7 @@ function readsContract(world: WorldMaker): void {
     await assert.rejects(c.select('none' as 'n'), { code: 'InvalidEvent', message: /n, at, bad.*'none'/ })
   })
 
-  test('what a client does to a snapshot does not reach the actor', async () => {
+  test('mutating a snapshot does not affect the actor', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     const { snapshot } = await c.ask({ type: 'NOTE', text: 'mine' })
@@ -269,7 +267,7 @@ function readsContract(world: WorldMaker): void {
 }
 
 function valuesContract(world: WorldMaker): void {
-  test('values come and go as they are: dates, maps, sets, bytes, bigints, undefined, errors', async () => {
+  test('values round-trip: dates, maps, sets, bytes, bigints, undefined, -0, NaN', async () => {
     await using w = await world([keeper])
     const k = w.client.actor(keeper, 'k')
     const value = {
@@ -299,25 +297,25 @@ function valuesContract(world: WorldMaker): void {
 
 function errorsContract(world: WorldMaker): void {
   const refusals: readonly [string, object, (client: Client) => Promise<unknown> | unknown][] = [
-    ['a type it was not given', { code: 'NotFound' }, client => client.actor(keeper, 'k')],
-    ['a key that is none', { code: 'InvalidEvent' }, client => client.actor(counter, '')],
+    ['an unknown actor type', { code: 'NotFound' }, client => client.actor(keeper, 'k')],
+    ['an empty key', { code: 'InvalidEvent' }, client => client.actor(counter, '')],
     [
-      'an event that is none',
+      'an event without a type',
       { code: 'InvalidEvent', actorId: 'counter/c', message: /'type'/ },
       client => client.actor(counter, 'c').send({} as CounterEvent),
     ],
     [
-      'an event of the engine’s own',
+      'a reserved event type',
       { code: 'InvalidEvent', message: /reserved/ },
       client => client.actor(counter, 'c').send({ type: 'xstate.init' } as unknown as CounterEvent),
     ],
     [
-      'an actor that was never started and cannot be',
+      'an unstarted actor whose definition has no create',
       { code: 'NotFound', actorId: 'strict/s', retryable: false },
       client => client.actor(strict, 's').send({ type: 'A' }),
     ],
     [
-      'an event its state does not take',
+      'an event that the state does not handle',
       { code: 'NotHandled', actorId: 'strict/t', details: { event: 'A', value: 'on' } },
       async client => {
         await client.actor(strict, 't').start(undefined)
@@ -336,12 +334,12 @@ function errorsContract(world: WorldMaker): void {
       client => client.actor(counter, 'c').send({ type: 'BREAK', why: 'because' }),
     ],
     [
-      'too much',
+      'an oversized event',
       { code: 'InvalidEvent', message: /600\d\d\d bytes/ },
       client => client.actor(counter, 'c').send({ type: 'NOTE', text: 'x'.repeat(600_000) }),
     ],
     [
-      'a wait that is none',
+      'a negative timeout',
       { code: 'InvalidEvent' },
       client => client.actor(counter, 'c').ask(add(1), { timeoutMs: -1 }),
     ],
@@ -368,7 +366,7 @@ function errorsContract(world: WorldMaker): void {
 function vainWaitsContract(world: WorldMaker): void {
   const patience = { timeoutMs: 60_000 }
 
-  test('a wait for a state that does not exist is refused before anything is sent, with the states there are', async () => {
+  test('a wait for an unknown state is refused before sending, listing the valid states', async () => {
     await using w = await world([errand, counter])
     const one = w.client.actor(errand, 'one')
     const calls = (until: string) => [
@@ -383,7 +381,7 @@ function vainWaitsContract(world: WorldMaker): void {
     assert.equal(await one.getSnapshot(), undefined)
   })
 
-  test('a wait ends when its actor has ended otherwise, and says how', async () => {
+  test('a wait fails when its actor ends in another state, and names that state', async () => {
     await using w = await world([errand])
     const one = w.client.actor(errand, 'one')
     await one.start(undefined)
@@ -400,7 +398,7 @@ function vainWaitsContract(world: WorldMaker): void {
     await assert.rejects(one.ask({ type: 'PAY' }, { until: 'paid', ...patience }), ended)
   })
 
-  test('whoever waits for an actor that ended in an error is told that error', async () => {
+  test('a wait for an actor that ended in an error fails with that error as cause', async () => {
     await using w = await world([payment])
     const one = w.client.actor(payment, 'one')
     await one.start(undefined)
@@ -412,7 +410,7 @@ function vainWaitsContract(world: WorldMaker): void {
         })
   })
 
-  test('whoever waits for what a timer would have led to is told what its step threw', async () => {
+  test('a wait fails with the error of a timer step that throws', async () => {
     await using w = await world([alarm])
     const one = w.client.actor(alarm, 'one')
     await one.start(undefined)
@@ -432,7 +430,7 @@ function vainWaitsContract(world: WorldMaker): void {
 }
 
 function endsContract(world: WorldMaker): void {
-  test('terminate ends an actor where it is; nothing is handled after; twice is once', async () => {
+  test('terminate stops an actor in its state, is idempotent, and ends event handling', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
@@ -450,7 +448,7 @@ function endsContract(world: WorldMaker): void {
     await assert.rejects(c.output(), { code: 'StepFailed', message: /stopped/ })
   })
 
-  test('once the runtime is gone, who waits is told, and who comes is refused: Unavailable', async () => {
+  test('after the runtime stops, pending waits and new calls fail with retryable errors', async () => {
     await using w = await world([counter], { askTimeoutMs: 20_000 }, true)
     const c = w.client.actor(counter, 'c')
     await c.send(add(1))
@@ -489,7 +487,7 @@ function endsContract(world: WorldMaker): void {
         return true
       })
     const onCommand = w.storesCommands === true ? 'Timeout' : 'Unavailable'
-    // In turn: when what is followed has to be given up, all who wait for anything are told so.
+    // One group after the other: when the client gives up a subscription, it fails all pending calls with that error.
     await Promise.all(commands.map(failsWith(onCommand)))
     await Promise.all(reads.map(failsWith('Unavailable')))
   })

@@ -63,7 +63,7 @@ class World {
     return fetch(`http://127.0.0.1:${(this.http.address() as AddressInfo).port}${path}`, init)
   }
 
-  /** The dead letter with that text in its error, once the group has given up so many events. */
+  /** The dead letter with `text` in its error, once the group has dead-lettered `count` events. */
   async letter(count: number, text: string): Promise<DeadLetterView> {
     await until(async () => (await this.group.status()).deadLettered === count || undefined)
     const { deadLetters } = (await (await this.fetch('/dead-letters')).json()) as {
@@ -141,7 +141,7 @@ function delivery(w: World): void {
     assert.equal(keys.size, 6)
   })
 
-  test('consumers share a backlog: each event once, those of an actor in order and one at a time', async () => {
+  test('consumers share a backlog: each event once, those of an actor serially and in order', async () => {
     const got = new Map(numbers(22).map(n => [`shared-${n}`, [] as number[]]))
     for (const half of [0, 50])
       await Promise.all([...got.keys()].map(key => publish(w.client, key, ...numbers(50).map(n => half + n))))
@@ -164,7 +164,7 @@ function delivery(w: World): void {
       )
   })
 
-  test('a name stands for one choice of events, until the group is removed', async () => {
+  test('a group name is bound to one event filter until the group is removed', async () => {
     await assert.rejects(w.client.consumerGroup('readers', newsroom), { code: 'IdConflict' })
     const consumer = (await w.readers(w.runtime)).consume(() => {})
     await w.group.remove()
@@ -175,7 +175,7 @@ function delivery(w: World): void {
 }
 
 function failures(w: World): void {
-  test('a failing event is retried before later ones, becomes a dead letter, and can be retried from there', async () => {
+  test('a failing event is retried before later ones, is dead-lettered, and can be redriven', async () => {
     const got: string[] = []
     let isFixed = false
     w.group.consume(
@@ -244,7 +244,7 @@ function restarts(w: World): void {
     await w.letter(1, 'no longer stored')
   })
 
-  test('a stop lets the running handler finish; a consumer elsewhere continues after the restart', async () => {
+  test('a stop lets the running handler finish; a remote consumer continues after the restart', async () => {
     await publish(w.client, 'stopping', 1, 2)
     const got: string[] = []
     let finish = () => {}

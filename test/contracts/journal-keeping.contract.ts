@@ -1,4 +1,4 @@
-/** What every journal keeps of the past, and what it lets go. Part of the journal contract. */
+/** Part of the journal contract: which past data a journal retains, and which it removes. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import type { Journal } from '../../actors/journal.js'
@@ -6,7 +6,7 @@ import { type Applied, CommitMaker, prune, remove, T0 } from '../support/journal
 import type { JournalKind } from './journal.contract.js'
 
 export function keepingContract(name: string, kind: JournalKind): void {
-  describe(`${name}: what it keeps`, () => {
+  describe(`${name}: retention`, () => {
     let journal: Journal
     let maker: CommitMaker
     const commit = (applied: readonly Applied[]) => journal.append(maker.make(applied))
@@ -21,7 +21,7 @@ export function keepingContract(name: string, kind: JournalKind): void {
     })
 
     for (const settled of [false, true])
-      it(`keeps the first persisted snapshot of each ten thousand entries${settled ? ', settled often' : ''}`, async () => {
+      it(`keeps the first snapshot per 10,000 entries${settled ? ', materialized often' : ''}`, async () => {
         const lives = new CommitMaker()
         const seqs = Array.from({ length: 31 }, (_, index) => 1 + index * 1_000)
         for (const seq of seqs) {
@@ -36,7 +36,7 @@ export function keepingContract(name: string, kind: JournalKind): void {
           })
           if (seq === 15_001 || settled) journal.materialize()
         }
-        // A compaction waits until everything is settled.
+        // A compaction waits until everything is materialized.
         await journal.compact()
         const seqAt = (seq: number) => journal.recordAt('order/1', seq)?.seq
         assert.deepEqual([29_500, 29_000, 25_000, 20_000, 19_999, 9_999].map(seqAt), [
@@ -71,7 +71,7 @@ export function keepingContract(name: string, kind: JournalKind): void {
       assert.equal(journal.read('order/1')?.record.seq, 10)
     })
 
-    it('forgets an actor and all below it, and nobody else', async () => {
+    it('removes an actor and its descendants, and no others', async () => {
       const family = ['order/1', 'order/1/pay', 'order/1/pay/retry']
       const others = ['order/10', 'order/2', 'orders/1', 'order/1%2Fpay']
       for (let round = 0; round < 2; round++)
@@ -90,7 +90,7 @@ export function keepingContract(name: string, kind: JournalKind): void {
       for (const address of others) assert.equal(journal.entries(address, 0, 10).length, 2)
       assert.equal(journal.position, 14)
 
-      // The key may be used again; what comes then is another actor's.
+      // The key can be reused; later entries belong to a new actor.
       const reborn = new CommitMaker(14)
       await journal.append(reborn.make([{ address: 'order/1' }]))
       assert.deepEqual(
@@ -100,7 +100,7 @@ export function keepingContract(name: string, kind: JournalKind): void {
       assert.equal(journal.read('order/1')?.record.seq, 1)
     })
 
-    it('names the roots of a type that have ended, oldest first', async () => {
+    it('lists the ended roots of a type, oldest first', async () => {
       const end = (address: string, at: number, status: 'done' | 'error' | 'stopped' | 'active') => ({
         address,
         at,

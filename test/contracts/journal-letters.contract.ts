@@ -1,4 +1,4 @@
-/** What every journal must do with dead letters, and with counts of actors. Part of journal.contract.ts. */
+/** Part of the journal contract: dead letters, and counts of actors. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import type { DeadLetter } from '../../actors/commit.js'
@@ -8,7 +8,7 @@ import type { JournalKind } from './journal.contract.js'
 
 export function lettersContract(name: string, kind: JournalKind): void {
   for (const settled of [false, true])
-    describe(`${name}: dead letters, ${settled ? 'settled' : 'not settled yet'}`, () => {
+    describe(`${name}: dead letters, ${settled ? 'materialized' : 'not materialized yet'}`, () => {
       let journal: Journal
       let maker: CommitMaker
       const commit = async (applied: readonly Applied[], extras?: CommitExtras) => {
@@ -26,10 +26,10 @@ export function lettersContract(name: string, kind: JournalKind): void {
         kind.dispose()
       })
 
-      it('are kept in order, each under a name of its own, whatever their positions', async () => {
+      it('are kept in order with unique ids, even at the same position', async () => {
         const letters = ['a', 'b', 'c', 'd'].map(id => letter(id))
         await commit([{ address: 'order/1' }], { deadLetters: letters.slice(0, 2) })
-        // A commit of nothing but a letter: at the same position as the ones before.
+        // A commit with only a dead letter does not advance the position.
         await commit([], { deadLetters: letters.slice(2, 3) })
         await commit([{ address: 'order/1' }], { deadLetters: letters.slice(3) })
         const kept = journal.deadLetters(undefined, 10)
@@ -46,13 +46,13 @@ export function lettersContract(name: string, kind: JournalKind): void {
         assert.deepStrictEqual(journal.deadLetters(ids[3], 2), [])
       })
 
-      it('are not there under a name that is none', async () => {
+      it('are not found under an unknown or malformed id', async () => {
         await commit([{ address: 'order/1' }], { deadLetters: [letter('a')] })
         for (const id of ['', '1', 'x', '000000000001-0009', '1-0', "'; --"])
           assert.equal(journal.deadLetter(id), undefined)
       })
 
-      it('are gone once settled, with the commit that says so, and their names are not used again', async () => {
+      it('are removed by the commit that settles them, and their ids are not reused', async () => {
         await commit([{ address: 'order/1' }], { deadLetters: [letter('a'), letter('b'), letter('c')] })
         const [a, b, c] = idsOf()
         await commit([], { settledLetters: [{ id: b!, how: 'dropped', reason: 'no use' }] })
@@ -75,7 +75,7 @@ export function lettersContract(name: string, kind: JournalKind): void {
         )
       })
 
-      it('cannot be settled twice, nor when there are none: the commit is refused and nothing is written', async () => {
+      it('cannot be settled twice or when unknown: the whole commit is refused', async () => {
         await commit([{ address: 'order/1' }], { deadLetters: [letter('a')] })
         const [id] = idsOf()
         const materialize = (...ids: string[]) =>
@@ -87,7 +87,7 @@ export function lettersContract(name: string, kind: JournalKind): void {
         await assert.rejects(materialize(id!), /not there/)
       })
 
-      it('are forgotten with their actor and those below it, no others', async () => {
+      it('are removed with their actor and its descendants, and no others', async () => {
         const targets = ['order/1', 'order/1/pay', 'order/10', 'order/2']
         await commit(
           targets.map(address => ({ address })),

@@ -1,4 +1,4 @@
-/** How all actors that owe work are read from a journal, and what was lost with processes. Part of the journal contract. */
+/** Part of the journal contract: the scan of actors with pending work, and the marks of attempts lost in a crash. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import type { Journal } from '../../actors/journal.js'
@@ -7,7 +7,7 @@ import { pendingWorkAddresses, pendingWorkPages } from '../support/pending-work-
 import type { JournalKind } from './journal.contract.js'
 
 export function pendingWorkContract(name: string, kind: JournalKind): void {
-  describe(`${name}: who owes work`, () => {
+  describe(`${name}: pending work`, () => {
     let journal: Journal
     let maker: CommitMaker
     const commit = (applied: readonly Applied[]) => journal.append(maker.make(applied))
@@ -26,7 +26,7 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
     })
 
     for (const settles of [true, false])
-      it(`is read in address order, in pages, as last committed${settles ? ', settled' : ''}`, async () => {
+      it(`is read in pages by address, as last committed${settles ? ', materialized' : ''}`, async () => {
         await commit(['c', 'a', 'b', 'd'].map(key => owes(key, key !== 'b')))
         if (settles) journal.materialize()
         const pages = pendingWorkPages(journal, 2).map(page => page.map(({ record }) => record.address))
@@ -38,7 +38,7 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
           assert.deepEqual(stored, journal.read(stored.record.address))
       })
 
-    it('is found whatever is settled when: in rows, in none, and in rows that newer commits hide', async () => {
+    it('is found in tables, in unmaterialized commits, and where commits override rows', async () => {
       const numbers = Array.from({ length: 60 }, (_, n) => String(n).padStart(2, '0'))
       await commit(numbers.filter((_, n) => n % 3 !== 0).map(key => owes(key)))
       journal.materialize()
@@ -55,7 +55,7 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
       }
     })
 
-    it('is read on while more is committed and settled: who is not touched is found once, as it is', async () => {
+    it('is scanned during commits and materialization: untouched actors are found once', async () => {
       const numbers = Array.from({ length: 40 }, (_, n) => String(n).padStart(2, '0'))
       await commit(numbers.slice(0, 20).map(key => owes(key)))
       journal.materialize()
@@ -67,7 +67,7 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
         if (page.length === 0) break
         found.push(...page)
         for (const stored of page) assert.deepEqual(stored, journal.read(stored.record.address))
-        // Behind where it has come to, before it, and somebody new.
+        // Touch actors behind the cursor and ahead of it, and add a new actor.
         await commit([owes('00', false), owes('39', false), owes('38'), { address: `x/${turn}` }])
         if (turn % 2 === 0) journal.materialize()
       }
@@ -77,7 +77,7 @@ export function pendingWorkContract(name: string, kind: JournalKind): void {
       assert.ok(!addresses.includes('order/39'), 'who owes nothing by then is not found')
     })
 
-    it('keeps what was lost until a commit says it anew', async () => {
+    it('keeps the marks of lost attempts until a commit replaces them', async () => {
       const losses = [
         { until: 3, to: 'order/9' },
         { until: 3, to: 'order/a%20b' },

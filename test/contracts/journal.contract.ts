@@ -1,4 +1,4 @@
-/** What every journal must do, whatever it is made of. Run by one file for each implementation. */
+/** The contract of every journal implementation. Each implementation has a test file that runs it. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import type { Attributes, Where } from '../../actors/attributes.js'
@@ -15,7 +15,7 @@ import { pendingWorkContract } from './journal-pending-work.contract.js'
 /** Journals under test; each call of `open` gives an empty one. */
 export interface JournalKind {
   open(): Journal
-  /** Removes what the last one left. */
+  /** Removes the files of the journal that was opened last. */
   dispose(): void
 }
 
@@ -50,7 +50,7 @@ export function journalContract(name: string, kind: JournalKind): void {
       assert.deepEqual([...journal.commits(0)], [])
     })
 
-    it('refuses a commit that does not begin where the last one ended, and is as it was', async () => {
+    it('refuses a commit that does not begin where the last one ended, and stays unchanged', async () => {
       await commit([{ address: 'order/1' }])
       const gap = new CommitMaker(7).make([{ address: 'order/2' }])
       await assert.rejects(journal.append(gap), /position 8: expected 2/)
@@ -67,12 +67,12 @@ export function journalContract(name: string, kind: JournalKind): void {
     })
 
     for (const settled of [false, true])
-      describe(settled ? 'settled' : 'not settled yet', () => {
+      describe(settled ? 'materialized' : 'not materialized yet', () => {
         const materialize = () => {
           if (settled) journal.materialize()
         }
 
-        it('gives back records and entries exactly as they went', async () => {
+        it('round-trips records and entries', async () => {
           const rich: Applied = {
             address: 'order/r%20x/pay',
             event: {
@@ -110,7 +110,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.equal(Object.getPrototypeOf(journal.read(rich.address)!.record.state), Uint8Array.prototype)
         })
 
-        it('keeps every kind of command', async () => {
+        it('stores every kind of command', async () => {
           const token = { actor: 'order/1', incarnation: 1, id: 'i', epoch: 1, task: 0, attempt: 2 }
           const of = { commandId: 'c', target: 'order/1' }
           const commands: Command[] = [
@@ -172,7 +172,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.deepEqual(journal.entries('order/1', 60, 5), [])
         })
 
-        it('ends a page of history with the entry that reaches the bytes asked for', async () => {
+        it('ends a page of history with the entry that reaches the byte limit', async () => {
           const event = { type: 'GO', text: 'x'.repeat(10_000) }
           for (let round = 0; round < 12; round++) {
             await commit([{ address: 'order/1', event }, { address: 'order/2' }])
@@ -189,7 +189,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.equal(seqs(0).length, 12)
         })
 
-        it('says who is due, earliest first, each kind by itself', async () => {
+        it('lists due actors, earliest first, separately for timers and retries', async () => {
           await commit([
             { address: 'order/3', index: { timerDueAt: T0 + 30, retryDueAt: T0 + 1 } },
             { address: 'order/1', index: { timerDueAt: T0 + 10 } },
@@ -272,7 +272,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.equal(journal.list({ type: 'stock', limit: 1 })[0]?.value, undefined)
         })
 
-        it('keeps what is held back for a quarantined actor, and finds it among all', async () => {
+        it('stores the held commands of a quarantined actor, and filters by quarantine', async () => {
           const held: Command[] = [
             { kind: 'message', commandId: 'm', target: 'order/2', event: { type: 'A', on: new Date(T0) } },
           ]
@@ -296,7 +296,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.equal(journal.read('order/2')?.record.quarantine, undefined)
         })
 
-        it('finds those whose activities are to be tried again', async () => {
+        it('finds actors with activities that wait for a retry', async () => {
           await commit([{ address: 'order/1', index: { retrying: true } }, { address: 'order/2' }])
           materialize()
           const keys = (retrying: boolean) => {
@@ -311,7 +311,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.deepEqual(keys(true), [])
         })
 
-        it('finds by attributes: with their like, in a range, among several', async () => {
+        it('finds by attributes: by equality, by range, and by a list of values', async () => {
           const day = new Date(T0)
           const of = (key: string, attributes: Attributes) => ({
             address: `order/${key}`,
@@ -364,7 +364,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.equal(keys({ customer: 'bob' }), '1')
         })
 
-        it('lists in shares what it lists at once, whatever is committed meanwhile', async () => {
+        it('lists the same actors in slices, despite commits between the slices', async () => {
           const addresses = Array.from({ length: 700 }, (_, at) => `order/${1_000 + at}`)
           await commit(addresses.map(address => ({ address })))
           materialize()
@@ -385,7 +385,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.equal(atOnce(journal.counting({ type: 'order' })), 700)
         })
 
-        it('lists and counts roots alone where that is asked', async () => {
+        it('lists and counts only roots on request', async () => {
           const children = ['order/1/pay', 'order/1/pay/card', 'order/a%2Fb/c%2Fd']
           const roots = ['order/1', 'order/10', 'order/a%2Fb', 'stock/1']
           await commit([...children, ...roots].map(address => ({ address })))
@@ -404,7 +404,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           )
         })
 
-        it('finds the newest record at or before a seq: the last one and two persisted snapshots', async () => {
+        it('finds the newest record up to a seq, among the last one and two snapshots', async () => {
           for (let seq = 1; seq <= 7; seq++) {
             await commit([{ address: 'order/1', persistSnapshot: seq <= 6 && seq % 2 === 0 }])
             if (seq === 5) materialize()
@@ -419,7 +419,7 @@ export function journalContract(name: string, kind: JournalKind): void {
           assert.equal(journal.recordAt('order/2', 9), undefined)
         })
 
-        it('gives back commits in order, as appended', async () => {
+        it('returns commits in order, as appended', async () => {
           const made: Commit[] = []
           for (let at = 0; at < 4; at++) {
             const position = maker.position + 1
@@ -447,7 +447,7 @@ export function journalContract(name: string, kind: JournalKind): void {
         })
       })
 
-    it('records the first fingerprint of a version and answers it ever after', () => {
+    it('records the first fingerprint of a version and returns it from then on', () => {
       assert.equal(journal.fingerprint('order', '1', 'aaa'), 'aaa')
       assert.equal(journal.fingerprint('order', '1', 'bbb'), 'aaa')
       assert.equal(journal.fingerprint('order', '2', 'bbb'), 'bbb')

@@ -1,6 +1,6 @@
 /**
- * Our steps against XState itself: the same machine, run by `createActor` and by us, over random walks.
- * Machines here have no parallel states: there XState's own outcome depends on an order it does not persist.
+ * Compares our steps with XState itself: the same machine, run by `createActor` and by our logic, over random walks. Those
+ * machines have no parallel states, where XState's outcome depends on an order that it does not persist.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -24,7 +24,7 @@ function seen({ value, context, status, output }: AnyMachineSnapshot, emitted: r
   return { state: digest([value, context, status, output]), emitted, acted: ran.splice(0) }
 }
 
-/** The walk as XState runs it; 'failed' where it goes wrong. */
+/** The walk as XState runs it; 'failed' for a step that ends in an error. */
 function byXState(machine: AnyStateMachine, walk: readonly string[]): Report[] {
   ran.length = 0
   let emitted: string[] = []
@@ -74,7 +74,7 @@ function byUs(machine: AnyStateMachine, walk: readonly string[]): Report[] {
 const walks = fc.array(fc.constantFrom(...eventTypes), { maxLength: 20 })
 
 underEither(logicOf => {
-  test('random statecharts take the same way as under createActor', () => {
+  test('random statecharts behave as under createActor', () => {
     let moved = 0
     fc.assert(
       fc.property(fc.integer(), walks, (seed, walk) => {
@@ -97,7 +97,7 @@ underEither(logicOf => {
       mayThrow: true,
     })
 
-  test('random parallel statecharts go on alike after a restart, or fail alike', () => {
+  test('random parallel statecharts behave the same after a restore, failures included', () => {
     let compared = 0
     fc.assert(
       fc.property(fc.integer(), walks, (seed, walk) => {

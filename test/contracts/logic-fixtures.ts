@@ -1,6 +1,4 @@
-/**
- * Machines and stores that between them use every construct a step can meet.
- */
+/** Machines and stores that together use every construct that can occur in a step. */
 import { createStore } from '@xstate/store'
 import {
   type AnyActorRef,
@@ -33,7 +31,7 @@ const due = (type: string): Stimulus => ({ type: 'timer', id: type, event: { typ
 
 const kid = setup({}).createMachine({ id: 'kid', initial: 'a', states: { a: {} } })
 
-/** Two regions whose eventless transitions fire together: order of active nodes decides. */
+/** Two regions whose eventless transitions fire together: the order of active nodes decides the result. */
 const simultaneous = setup({
   types: { context: {} as { log: string[]; n: number }, events: {} as { type: 'A' | 'B' | 'C' | 'BACK' } },
 })
@@ -188,7 +186,7 @@ const children = setup({
       ],
       on: { AGAIN: { target: 'working', reenter: true }, FLASH: 'flash' },
     },
-    // Its invocation never lives: the state is left at once.
+    // Its invocation never starts: the state is left at once.
     flash: { invoke: { src: 'kid', id: 'brief' }, entry: sendTo('brief', { type: 'HI' }), always: 'idle' },
   },
 })

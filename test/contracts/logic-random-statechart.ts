@@ -1,6 +1,6 @@
 /**
- * Statecharts drawn from a seed: nested, with guards, entry and exit actions, eventless and raised
- * transitions, history and final states; parallel ones if wanted.
+ * Statecharts generated from a seed: nested, with guards, entry and exit actions, eventless and raised transitions, history
+ * and final states, and optionally parallel states.
  */
 import { type AnyStateMachine, assign, createMachine, emit, raise } from 'xstate'
 import { randomBits } from '../../machines/random.js'
@@ -12,7 +12,7 @@ interface Context {
   readonly log: readonly string[]
 }
 
-/** What custom actions were run, in order; whoever compares empties it. */
+/** The custom actions that ran, in order. The test that reads it must clear it. */
 export const ran: string[] = []
 
 export function randomStatechart(seed: number, parallel: boolean): AnyStateMachine {
@@ -73,7 +73,7 @@ class Drawing {
     }
   }
 
-  /** Transitions, once all ids are known. */
+  /** Adds transitions, once all ids are known. */
   #connect(config: Record<string, unknown>): void {
     config.on = Object.fromEntries(
       eventTypes

@@ -1,6 +1,6 @@
 /**
- * What every ActorLogic must hold, whatever it is made of: steps are pure, states are never changed in place,
- * and a state that was written down and read back goes on exactly as the live one.
+ * The contract of every ActorLogic: steps are pure, states are never mutated, and a state that was encoded and decoded
+ * behaves exactly like the original.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,9 +14,9 @@ export interface LogicUnderTest {
   readonly name: string
   readonly logic: ActorLogic
   readonly input: unknown
-  /** Stimuli that make it move; walks are drawn from them. */
+  /** Stimuli from which the random walks are generated. */
   readonly stimuli: readonly Stimulus[]
-  /** A machine may fail on purpose: such a step ends a walk instead of the test. */
+  /** Whether steps may throw on purpose. Such a step is skipped instead of failing the test. */
   readonly mayThrow?: boolean
 }
 
@@ -24,7 +24,7 @@ export function contextAt(seq: number): StepContext {
   return { self: 'thing/one', parent: 'thing', seq, at: 1_700_000_000_000 + seq * 1000, seed: seq * 7919 }
 }
 
-/** Effects as data: a custom action counts by its name. */
+/** Effects as plain data: a custom action is compared by its name. */
 function plainEffects(effects: readonly Effect[]): unknown {
   return effects.map(effect => (effect.type === 'act' ? { type: 'act', name: effect.name } : effect))
 }
@@ -55,7 +55,7 @@ export function logicContract({ name, logic, input, stimuli, mayThrow }: LogicUn
     assert.equal(fingerprint(logic, one), fingerprint(logic, two))
   })
 
-  test(`${name}: a step is pure, leaves its state as it was, and a restored state takes it alike`, () => {
+  test(`${name}: a step is pure, mutates nothing, and is the same on a restored state`, () => {
     fc.assert(
       fc.property(walks, walk => {
         let live = logic.initial(input, contextAt(1)).state
@@ -104,7 +104,7 @@ export function logicContract({ name, logic, input, stimuli, mayThrow }: LogicUn
     )
   })
 
-  test(`${name}: a state that is not active takes nothing, and nobody outside may speak for the engine`, () => {
+  test(`${name}: an ended actor handles nothing, and reserved event types are ignored`, () => {
     const { state } = logic.initial(input, contextAt(1))
     for (const type of ['xstate.init', 'xstate.stop', 'xstate.done.actor.x', 'xstate.after.1.x', '$start']) {
       const step = logic.step(state, { type: 'event', event: { type } }, contextAt(2))

@@ -1,4 +1,4 @@
-/** What programs with workflows rely on, wherever their actors live. */
+/** The contract of workflows, for every kind of runtime and client. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { activity, starts, workflow } from '../../runtime/index.js'
@@ -9,7 +9,7 @@ import type { WorldMaker } from './client-worlds.js'
 const patience = { timeoutMs: PATIENCE_MS }
 const WAIT_MS = 20
 
-/** Calls of activities, by the key of the workflow. */
+/** Recorded calls of activities, each with the key of its workflow. */
 type Calls = [what: string, key: string][]
 
 function definitions(calls: Calls) {
@@ -79,7 +79,7 @@ function definitions(calls: Calls) {
 
 export function workflowContract(name: string, makeWorld: WorldMaker): void {
   suite(`workflows: ${name}`, () => {
-    test('one is asked, pays in parts and gives its output', async () => {
+    test('a workflow receives an event, pays in parts and returns its output', async () => {
       const { deal } = definitions([])
       await using world = await makeWorld([deal])
       const actor = world.client.actor(deal, 'd')
@@ -92,7 +92,7 @@ export function workflowContract(name: string, makeWorld: WorldMaker): void {
       assert.deepEqual(await output, { status: 'done', receipts: ['d paid 1', 'd paid 2'], by: 'ann' })
     })
 
-    test('one undoes what it did, when it fails or is cancelled in the middle of a payment', async () => {
+    test('a workflow compensates when it fails or is cancelled during a payment', async () => {
       const calls: Calls = []
       const { deal } = definitions(calls)
       await using world = await makeWorld([deal])
@@ -111,7 +111,7 @@ export function workflowContract(name: string, makeWorld: WorldMaker): void {
       )
     })
 
-    test('one starts others, which live where their keys belong, and are stopped with it', async () => {
+    test('a workflow starts linked workflows by key, and stops those it abandons', async () => {
       const { deal, buyer } = definitions([])
       await using world = await makeWorld([deal, buyer])
       const keys = ['a', 'b', 'c', 'd', 'e', 'f']

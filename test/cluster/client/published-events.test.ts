@@ -15,14 +15,14 @@ function heard(...sources: (string | undefined)[]): boolean[] {
 const at = (sequence: number, incarnation = 1) =>
   `P_JOURNAL ${sequence} p.j.*.*.event.*.*.* p.event.{{wildcard(3)}} p.j.${incarnation}.4.event.t.k.SAID x`
 
-test('what a server copies again from the log is heard once', () => {
+test('an event that the server copies from the log again is delivered once', () => {
   assert.deepEqual(heard(at(3), at(5), at(3), at(5), at(6)), [true, true, false, false, true])
 })
 
-test('a log that was made anew begins anew, and the one before is over', () => {
+test('a recreated log restarts the sequence, and events of the old log are dropped', () => {
   assert.deepEqual(heard(at(30), at(2, 2), at(31), at(3, 2)), [true, true, false, true])
 })
 
-test('what says nothing of where it was copied from is heard', () => {
+test('an event without a readable source header is always delivered', () => {
   assert.deepEqual(heard(undefined, 'elsewhere', undefined), [true, true, true])
 })

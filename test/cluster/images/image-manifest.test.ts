@@ -1,4 +1,4 @@
-/** What says which images there are: read back as written, and nothing else is taken for one. */
+/** Image manifests round-trip, and nothing else is accepted as a manifest. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -33,7 +33,7 @@ const manifest: fc.Arbitrary<ImageManifest> = fc.record(
   PLAIN,
 )
 
-test('a manifest is read as it was written, with its place', () => {
+test('a manifest is read as it was written, with its stream sequence', () => {
   fc.assert(
     fc.property(manifest, count, (written, sequence) => {
       const read = readManifest(Buffer.from(JSON.stringify(written)), sequence)
@@ -42,7 +42,7 @@ test('a manifest is read as it was written, with its place', () => {
   )
 })
 
-test('what lacks a part, or has another in its place, is none', () => {
+test('a manifest with a missing or mistyped field is rejected', () => {
   fc.assert(
     fc.property(
       manifest,
@@ -58,7 +58,7 @@ test('what lacks a part, or has another in its place, is none', () => {
     assert.equal(readManifest(Buffer.from(text), 1), undefined)
 })
 
-test('an id says which manifest its image was begun after', () => {
+test('an image id holds the sequence of the manifest that preceded the image', () => {
   fc.assert(
     fc.property(count, word, (before, unique) => assert.equal(followedBy(imageId(before, unique)), before)),
   )

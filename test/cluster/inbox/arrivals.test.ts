@@ -14,7 +14,7 @@ function delivery(number: number): Delivery {
   }
 }
 
-/** Those that may be taken, up to so many. */
+/** Removes up to `max` deliveries that are ready. */
 function take(arrivals: Arrivals, max: number): Delivery[] {
   const taken: Delivery[] = []
   for (let next = arrivals.shift(); next !== undefined; next = arrivals.shift()) {
@@ -24,9 +24,9 @@ function take(arrivals: Arrivals, max: number): Delivery[] {
   return taken
 }
 
-suite('what has arrived', () => {
-  test('is taken in the order in which it came, however long each check takes', async () => {
-    // Each is checked at once, or when its turn among the slow ones comes.
+suite('Arrivals', () => {
+  test('yields deliveries in order of arrival, however long each check takes', async () => {
+    // undefined: the check is synchronous. A number: its rank in the order in which the asynchronous checks finish.
     const plan = fc.array(fc.oneof(fc.constant(undefined), fc.nat(100)), { minLength: 1, maxLength: 60 })
     await fc.assert(
       fc.asyncProperty(plan, fc.integer({ min: 1, max: 7 }), async (waits, max) => {
@@ -65,7 +65,7 @@ suite('what has arrived', () => {
     )
   })
 
-  test('carries what the door said against it, or why the door could say nothing', async () => {
+  test('attaches the refusal of a check, or the error that the check threw', async () => {
     const arrivals = new Arrivals(() => {})
     const refusal = new InvalidEventError('order/o-1', 'a', 'b')
     arrivals.push(delivery(0), refusal)
@@ -78,7 +78,7 @@ suite('what has arrived', () => {
     assert.match(third?.refusal?.message ?? '', /schema broke/)
   })
 
-  test('is dropped at the end, with all that comes later', () => {
+  test('drops deliveries that are pushed after end()', () => {
     const arrivals = new Arrivals(() => assert.fail('nothing comes any more'))
     arrivals.end()
     arrivals.push(delivery(0), undefined)

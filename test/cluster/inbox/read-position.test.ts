@@ -10,7 +10,7 @@ const message = {
 }
 const hash = hashOf({ ...message, messageId: 'order/o-1/c-1' })
 
-test('a place that is asked for late is the same as one that is asked for at once', () => {
+test('a lazily computed hash equals the hash computed from the message', () => {
   const place = new ReadPosition('commands', message)
   assert.equal(place.hash, hash)
   assert.equal(place.hash, hash)
@@ -18,7 +18,7 @@ test('a place that is asked for late is the same as one that is asked for at onc
   assert.deepEqual(place.fixed(3), { inbox: 'commands', sequence: 7, hash, index: 3 })
 })
 
-test('a place that is fixed does not change with the bytes of its message', () => {
+test('a fixed position does not change when the bytes of its message are overwritten', () => {
   const body = Buffer.from(message.body)
   const place = new ReadPosition('sends', { ...message, body })
   const fixed = place.fixed()

@@ -1,4 +1,4 @@
-/** Commits put together from messages, every link of their chain looked at. */
+/** Commits are assembled from log messages, and every link of their chain is checked. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -7,7 +7,7 @@ import { CommitAssembly, type ReadCommit } from '../../../cluster/log/commit-ass
 import type { StoredLogMessage } from '../../../cluster/log/log-message.js'
 import { commitsOf, form } from '../../support/cluster-log.js'
 
-/** Messages of commits with so many chunks each, with messages of other shards between; 0: a claim. */
+/** Messages of commits with the given numbers of chunks (0: a claim). `gaps` are sequences used by other shards. */
 function messagesOf(chunkCounts: readonly number[], gaps: readonly number[]): StoredLogMessage[] {
   const next = commitsOf('order/o-1')
   const messages: StoredLogMessage[] = []
@@ -46,7 +46,7 @@ function readAll(into: CommitAssembly, messages: readonly StoredLogMessage[]): R
 const chunkCounts = fc.array(fc.integer({ min: 0, max: 4 }), { minLength: 2, maxLength: 8 })
 const gaps = fc.array(fc.integer({ min: 0, max: 5 }), { maxLength: 8 })
 
-test('what was cut in chunks comes out whole, and from any commit on the rest', () => {
+test('chunked commits are reassembled, and reading can start after any commit', () => {
   fc.assert(
     fc.property(chunkCounts, gaps, fc.nat(), (counts, between, pick) => {
       const messages = messagesOf(counts, between)
@@ -70,7 +70,7 @@ test('what was cut in chunks comes out whole, and from any commit on the rest', 
   )
 })
 
-test('a message left out is found, whichever it was', () => {
+test('a missing message is detected, wherever it was', () => {
   fc.assert(
     fc.property(chunkCounts, gaps, fc.nat(), (counts, between, pick) => {
       const messages = messagesOf(counts, between)
@@ -82,7 +82,7 @@ test('a message left out is found, whichever it was', () => {
   )
 })
 
-test('a new life of the log begins anew, an older one is refused', () => {
+test('a newer incarnation of the log starts a new chain; an older one is refused', () => {
   const [first, second] = messagesOf([0, 0], [])
   const reborn = { ...second!, incarnation: 2, subject: 'perdure.j.2.3.commit', follows: 0 }
   const into = assembly()
@@ -93,7 +93,7 @@ test('a new life of the log begins anew, an older one is refused', () => {
   )
 })
 
-test('a log that was purged up to a commit is read from there when that is asked for, and then without a gap', () => {
+test('startAnywhere() reads a purged log from its first remaining commit, and still detects gaps', () => {
   fc.assert(
     fc.property(chunkCounts, gaps, fc.nat(7), (counts, gaps, nth) => {
       const first = nth % counts.length

@@ -1,4 +1,4 @@
-/** Rendezvous: even, stable, and the same whoever computes it. */
+/** Rendezvous hashing: balanced, stable, and the same on every member. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -10,7 +10,7 @@ const idsArb = (minLength: number): fc.Arbitrary<string[]> =>
   fc.uniqueArray(idArb, { minLength, maxLength: 9 })
 const named = (ids: readonly string[]): Candidate[] => ids.map(id => ({ id }))
 
-test('each shard has an owner, and a standby that is another, as far as there are members', () => {
+test('each shard has an owner and a different standby, if there are enough members', () => {
   fc.assert(
     fc.property(idsArb(0), ids => {
       for (const { owner, standby } of assign(named(ids), 64)) {
@@ -23,7 +23,7 @@ test('each shard has an owner, and a standby that is another, as far as there ar
   )
 })
 
-test('the order in which members are named does not matter', () => {
+test('the order of the members does not matter', () => {
   fc.assert(
     fc.property(
       idsArb(1).chain(ids => fc.tuple(fc.constant(ids), fc.shuffledSubarray(ids, { minLength: ids.length }))),
@@ -32,7 +32,7 @@ test('the order in which members are named does not matter', () => {
   )
 })
 
-test('one that joins only takes, and one that leaves hands each shard to its standby', () => {
+test('a joining member only gains shards; those of a leaving member go to their standbys', () => {
   fc.assert(
     fc.property(idsArb(2), ids => {
       const [joined, ...others] = ids as [string, ...string[]]
@@ -45,7 +45,7 @@ test('one that joins only takes, and one that leaves hands each shard to its sta
   )
 })
 
-test('no member has six standard deviations more or fewer shards than its share', () => {
+test("each member's shard count is within six standard deviations of its weighted share", () => {
   const weightArb = fc.constantFrom(1, 1, 2, 3)
   fc.assert(
     fc.property(
@@ -69,7 +69,7 @@ test('no member has six standard deviations more or fewer shards than its share'
   )
 })
 
-test('a member of no weight is given nothing', () => {
+test('a member with weight 0 gets no shards', () => {
   const seats = assign([{ id: 'a' }, { id: 'b', weight: 0 }], 64)
   assert.ok(
     seats.every(shardAssignment => shardAssignment.owner === 'a' && shardAssignment.standby === undefined),

@@ -1,4 +1,4 @@
-/** A lease holds by both clocks, from before the write that renewed it, and not over a loss. */
+/** A lease must be fresh by both clocks, counted from before the write that renewed it, and does not survive a loss. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
@@ -10,23 +10,23 @@ const at = (steadyMs: number, wallMs = steadyMs): Instant => ({
   wallMs: 1_700_000_000_000 + wallMs,
 })
 
-test('it was never renewed: it does not hold', () => {
+test('a lease that was never renewed is not fresh', () => {
   assert.equal(new LeaseCell().isFresh(TERM_MS, 0), false)
 })
 
-test('it holds for less than the term, by either clock', () => {
+test('a lease expires when either clock reaches the end of its term', () => {
   const cell = new LeaseCell()
   cell.renewed(at(1_000))
   assert.equal(cell.isFresh(TERM_MS, 0, at(3_999)), true)
   assert.equal(cell.isFresh(TERM_MS, 0, at(4_000)), false)
   // The machine slept: its steady clock stood still.
   assert.equal(cell.isFresh(TERM_MS, 0, at(1_010, 60_000)), false)
-  // The wall clock was set back: the steady one goes on.
+  // The wall clock was set back: the steady clock still advances.
   assert.equal(cell.isFresh(TERM_MS, 0, at(3_999, -60_000)), true)
   assert.equal(cell.isFresh(TERM_MS, 0, at(4_000, -60_000)), false)
 })
 
-test('after a loss it holds only for one who knows of it', () => {
+test('after a loss a lease is fresh only once renewed, and for callers that know of the loss', () => {
   const cell = new LeaseCell()
   cell.renewed(at(1_000))
   cell.lost()

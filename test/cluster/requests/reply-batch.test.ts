@@ -15,8 +15,8 @@ function unpacked(bytes: Uint8Array): { token: string; body: number[] }[] {
   return taken
 }
 
-suite('a bundle of answers', () => {
-  test('gives each as it was, in order, and is as long as it says', () => {
+suite('a reply batch', () => {
+  test('round-trips its replies in order, and has the predicted length', () => {
     fc.assert(
       fc.property(fc.array(answer, { maxLength: 30 }), answers => {
         const bytes = packReplies(answers)
@@ -33,7 +33,7 @@ suite('a bundle of answers', () => {
     )
   })
 
-  test('that is cut off gives what is whole', () => {
+  test('that is truncated yields only its complete replies', () => {
     fc.assert(
       fc.property(fc.array(answer, { minLength: 1, maxLength: 5 }), fc.nat(), (answers, at) => {
         const bytes = packReplies(answers)
@@ -46,7 +46,7 @@ suite('a bundle of answers', () => {
     )
   })
 
-  test('may be anything, and never throws', () => {
+  test('of arbitrary bytes is read without throwing', () => {
     fc.assert(
       fc.property(fc.uint8Array(), bytes => {
         unpacked(bytes)

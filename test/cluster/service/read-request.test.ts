@@ -1,4 +1,4 @@
-/** Public requests as they are read from a message, whoever wrote it. */
+/** Parsing of public requests from messages that any NATS client may have written. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from '../../../actors/codec.js'
@@ -26,7 +26,7 @@ function refused(...args: Parameters<typeof read>): string {
   return assert.fail('it is refused')
 }
 
-test('an ask is the command that a tell would be, and what is waited for', () => {
+test('an ask is parsed into a command and its wait options', () => {
   const asked = read(
     'ask',
     'order.o%2F1',
@@ -50,7 +50,7 @@ test('an ask is the command that a tell would be, and what is waited for', () =>
   assert.deepEqual(packed.command.input, new Date(0))
 })
 
-test('options are headers, and only those of the verb', () => {
+test('options come from headers, and those of other verbs are ignored', () => {
   const headers = { 'Perdure-After': '3', 'Perdure-Limit': '2', 'Perdure-At-Seq': '1', 'Perdure-Until': 'x' }
   assert.deepEqual(read('history', 'order.o-1', headers), {
     verb: 'history',
@@ -66,7 +66,7 @@ test('options are headers, and only those of the verb', () => {
   })
 })
 
-test('what cannot be meant is refused by name', () => {
+test('an invalid request is refused, and the error names the problem', () => {
   assert.match(refused('get', 'order.o-1', { 'Perdure-After': '1.5' }), /perdure-after .* found '1\.5'/)
   assert.match(refused('history', 'order.o-1', { 'Perdure-Limit': '0' }), /from 1 .* found '0'/)
   assert.match(refused('ask', 'order.o-1', { 'Perdure-Timeout': '1e99' }, { type: 'A' }), /perdure-timeout/)

@@ -29,7 +29,7 @@ const applied: AppliedCommand = {
 }
 
 suite('an answer on the wire', () => {
-  test('tells all that came of a command', () => {
+  test('round-trips every field of an applied command', () => {
     const answer: Answer = { ok: true, applied }
     assert.deepStrictEqual(readAnswer(answerBytes(answer)), answer)
     const durability = 'replicated' as const
@@ -47,7 +47,7 @@ suite('an answer on the wire', () => {
     assert.deepStrictEqual(readAnswer(answerBytes(ended)), ended)
   })
 
-  test('shows a snapshot as data, whatever its logic gives besides', () => {
+  test('carries only the data of a snapshot, not its methods', () => {
     const snapshot = Object.assign(Object.create({ matches: () => true }), applied.snapshot, {
       can: () => true,
     })
@@ -57,7 +57,7 @@ suite('an answer on the wire', () => {
     })
   })
 
-  test('tells of a letter, and of an error as it was', () => {
+  test('round-trips a dead letter receipt and an error', () => {
     const letter: Answer = { ok: true, letter: { commandId: 'c1', position: 3, handled: false } }
     assert.deepStrictEqual(readAnswer(answerBytes(letter)), letter)
     const error = new TimeoutError('order/o-1', 'the answer', 5, 'c1')
@@ -76,7 +76,7 @@ suite('an answer on the wire', () => {
     )
   })
 
-  test('that cannot be written down is told as that', () => {
+  test('that cannot be encoded becomes an Unavailable error that says why', () => {
     const snapshot = { ...applied.snapshot, context: { call: () => 1 } }
     const read = readAnswer(answerBytes({ ok: true, applied: { ...applied, snapshot } }))
     assert.ok(!read.ok)
@@ -84,7 +84,7 @@ suite('an answer on the wire', () => {
     assert.match(read.error.message, /context\.call is a function/)
   })
 
-  test('that is none ends as one', () => {
+  test('that is malformed is read as an Unavailable error', () => {
     fc.assert(
       fc.property(fc.oneof(fc.uint8Array(), fc.jsonValue().map(encode)), bytes => {
         const read = readAnswer(bytes)

@@ -27,8 +27,8 @@ function itemOf(command: Command) {
   return batchedCommand(rootOf(command.target), commandMessage(command, names, { replyTo }))
 }
 
-suite('a parcel of commands', () => {
-  test('reads as the commands it was packed of, each with where its answer goes', () => {
+suite('a command batch', () => {
+  test('round-trips its commands, each with its reply subject', () => {
     fc.assert(
       fc.property(fc.array(anyPublicCommand(), { minLength: 1, maxLength: 5 }), commands => {
         const items = commands.map(itemOf)
@@ -58,7 +58,7 @@ suite('a parcel of commands', () => {
     )
   })
 
-  test('that is cut off, empty or anything else is none, and reading it never throws', () => {
+  test('is rejected if empty or cut within a command, and reading never throws', () => {
     const event = (index: number): Command => ({
       kind: 'message',
       commandId: `${index}`,
@@ -81,7 +81,7 @@ suite('a parcel of commands', () => {
     )
   })
 
-  test('has a key that lies in its shard, and a subject that no command has', () => {
+  test('has a key that hashes to its shard, and a subject that no command has', () => {
     for (const shards of [1, 4, 64])
       for (let shard = 0; shard < shards; shard++)
         assert.equal(shardOf(commandBatchAddress('order', shard, shards), shards), shard)

@@ -14,7 +14,7 @@ import { runs } from '../../support/effort.js'
 const names = namesOf()
 const deps = { name: 'perdure', identity: 'stream-1', limits }
 
-/** As the stream keeps it: its subject rewritten by the partition. */
+/** The message as the stream stores it, with its subject rewritten by the partition mapping. */
 function stored({ subject, headers, body }: WireMessage, more: Partial<StoredMessage> = {}): StoredMessage {
   const kept = subject.replace(/^perdure\.cmd\./, 'perdure.shard.7.')
   return {
@@ -26,7 +26,7 @@ function stored({ subject, headers, body }: WireMessage, more: Partial<StoredMes
   }
 }
 
-/** What someone else may publish. */
+/** Reads a message as a third-party client might publish it. */
 function published(
   body: string | Uint8Array,
   headers: Readonly<Record<string, string>> = {},
@@ -46,13 +46,13 @@ function published(
 function assertRefused({ command, refusal }: ReadCommand, expected: RegExp): void {
   assert.equal(refusal?.code, 'InvalidEvent')
   assert.match(refusal.message, expected)
-  // Whatever was refused can be kept as a dead letter, and no actor takes it.
+  // A refused command can be stored as a dead letter, and no actor handles its event.
   encode(command)
   assert.equal(command.kind === 'message' && command.event.type, '$unreadable')
 }
 
 suite('a command on the wire', () => {
-  test('is read back as it was, whatever it holds', () => {
+  test('round-trips with any payload', () => {
     fc.assert(
       fc.property(anyPublicCommand(), command => {
         assert.deepStrictEqual(readCommand(stored(commandMessage(command, names)), deps), { command })
@@ -61,7 +61,7 @@ suite('a command on the wire', () => {
     )
   })
 
-  test('is read back from JSON too, where JSON can carry it', () => {
+  test('round-trips as JSON too, for JSON payloads', () => {
     const json = fc.jsonValue({ maxDepth: 3 }).map(value => JSON.parse(JSON.stringify(value)) as unknown)
     fc.assert(
       fc.property(anyPublicCommand(json), command => {
@@ -74,7 +74,7 @@ suite('a command on the wire', () => {
     )
   })
 
-  test('says where its answer goes, and is known to JetStream by actor and id', () => {
+  test('carries its reply subject, and a Nats-Msg-Id made of actor and command id', () => {
     const command: Command = {
       kind: 'message',
       commandId: 'a/b #1',
@@ -88,7 +88,7 @@ suite('a command on the wire', () => {
     assert.deepStrictEqual(readCommand(stored(message), deps), { command, replyTo: 'perdure.r.client.1' })
   })
 
-  test('says which state its answer waits for, in any script, and how much of a state it wants', () => {
+  test('carries the awaited state, also in non-ASCII text, and the isBare flag', () => {
     const command: Command = { kind: 'start', commandId: 's', target: 'order/o-1', input: 1 }
     const wish = { replyTo: 'perdure.r.client.1', until: '#prêt à 100%', isBare: true }
     assert.deepStrictEqual(readCommand(stored(commandMessage(command, names, wish)), deps), {
@@ -97,7 +97,7 @@ suite('a command on the wire', () => {
     })
   })
 
-  test('of a kind that only comes from inside, or with an id that has no UTF-8 form, is not sent', () => {
+  test('is not sent if its kind is internal or its id has no UTF-8 form', () => {
     const timer: Command = { kind: 'timer', commandId: '1', target: 'order/o-1', timer: 3 }
     assert.throws(() => commandMessage(timer, names), { code: 'InvalidEvent', message: /kind 'timer'/ })
     const odd: Command = { kind: 'start', commandId: '\ud800', target: 'order/o-1', input: 1 }
@@ -105,7 +105,7 @@ suite('a command on the wire', () => {
   })
 })
 
-/** Bodies of no sense, and sound ones with a few bytes changed. */
+/** Random bodies, and valid ones with a few bytes changed. */
 const anyBytes = fc.oneof(
   fc.uint8Array({ maxLength: 200 }),
   fc.uint8Array({ maxLength: 40 }).map(rest => Uint8Array.from([0xc1, ...rest])),
@@ -150,7 +150,7 @@ const refusals: readonly [what: string, read: () => ReadCommand, expected: RegEx
   ],
   ['no UTF-8', () => published(Uint8Array.of(0x22, 0xff, 0x22)), /expected a body of application\/json/],
   [
-    'an unknown content',
+    'an unknown content type',
     () => published('a', { 'content-type': 'text/xml' }),
     /content-type .* found 'text\/xml'/,
   ],
@@ -163,46 +163,50 @@ const refusals: readonly [what: string, read: () => ReadCommand, expected: RegEx
     () => published('{"type":"$start","inputs":1}'),
     /'input' and 'event' .* found 'inputs'/,
   ],
-  ['an end without reason', () => published('{"type":"$terminate"}'), /a text as the 'reason'/],
+  ['a terminate without reason', () => published('{"type":"$terminate"}'), /a text as the 'reason'/],
   [
     'a delayed start',
     () => published('{"type":"$start"}', { 'Perdure-Delay': '5' }),
     /no delay with '\$start'/,
   ],
   [
-    'an odd delay',
+    'a non-numeric delay',
     () => published('{"type":"A"}', { 'Perdure-Delay': 'soon' }),
     /Perdure-Delay between 0 .*'soon'/,
   ],
-  ['a delay below nothing', () => published('{"type":"A"}', { 'Perdure-Delay': '-1' }), /found '-1'/],
+  ['a negative delay', () => published('{"type":"A"}', { 'Perdure-Delay': '-1' }), /found '-1'/],
   [
-    'an answer to elsewhere',
+    'a foreign reply subject',
     () => published('{"type":"A"}', { 'Perdure-Reply': '$JS.API.x' }),
     /perdure\.r\./,
   ],
-  ['an answer to all', () => published('{"type":"A"}', { 'Perdure-Reply': 'perdure.r.a.*' }), /perdure\.r\./],
+  [
+    'a wildcard reply subject',
+    () => published('{"type":"A"}', { 'Perdure-Reply': 'perdure.r.a.*' }),
+    /perdure\.r\./,
+  ],
   ['a long id', () => published('{"type":"A"}', { 'Perdure-Command-Id': 'x'.repeat(300) }), /300 characters/],
   ['an id badly encoded', () => published('{"type":"A"}', { 'Perdure-Command-Id': '50%' }), /found '50%'/],
-  ['an odd child', () => published('{"type":"A"}', { 'Perdure-Child': 'a//b' }), /bad Perdure-Child/],
+  ['a malformed child', () => published('{"type":"A"}', { 'Perdure-Child': 'a//b' }), /bad Perdure-Child/],
   [
-    'a started child',
+    'a start of a child',
     () => published('{"type":"$start"}', { 'Perdure-Child': 'a' }),
     /started by its parent/,
   ],
   ['an unencoded key', () => published('{"type":"A"}', {}, 'order.ann@x'), /bad key: .* found 'ann@x'/],
-  ['two forms of a key', () => published('{"type":"A"}', {}, 'order.%41'), /bad key: .* found '%41'/],
-  ['a key in lower case', () => published('{"type":"A"}', {}, 'order.%c3%bc'), /bad key/],
+  ['an over-encoded key', () => published('{"type":"A"}', {}, 'order.%41'), /bad key: .* found '%41'/],
+  ['lower-case escapes in a key', () => published('{"type":"A"}', {}, 'order.%c3%bc'), /bad key/],
   [
-    'too much',
+    'an oversized body',
     () => published(JSON.stringify({ type: 'A', x: 'x'.repeat(600_000) })),
     /600012 bytes|bytes, at most/,
   ],
   ['too deep', () => published(`{"type":"A","x":${'['.repeat(9_000)}${']'.repeat(9_000)}}`), /nested deeper/],
-  ['an odd start', () => published('{"type":"A"}', { 'Perdure-Start': '{' }), /a Perdure-Start that is/],
+  ['a malformed start', () => published('{"type":"A"}', { 'Perdure-Start': '{' }), /a Perdure-Start that is/],
 ]
 
-suite('a command that anybody published', () => {
-  test('needs a body alone: its id is that of its message, or of its place in the stream', () => {
+suite('a command from a third-party publisher', () => {
+  test('needs only a body: its id defaults to the Nats-Msg-Id, then to its stream position', () => {
     const event = { type: 'APPROVE', by: 'ann' }
     const body = JSON.stringify(event)
     const of = (commandId: string) => ({
@@ -215,7 +219,7 @@ suite('a command that anybody published', () => {
     assert.deepStrictEqual(published(body, both), of('c1'))
   })
 
-  test('may bring a start in its body or in a header', () => {
+  test('may carry a start input in its body or in a header', () => {
     const command = {
       kind: 'message',
       commandId: 'stream-1.12',
@@ -239,21 +243,21 @@ suite('a command that anybody published', () => {
   })
 
   for (const [what, read, expected] of refusals)
-    test(`is refused with ${what}, and said why`, () => assertRefused(read(), expected))
+    test(`is refused with a reason: ${what}`, () => assertRefused(read(), expected))
 
-  test('is told of its refusal where it asked to be', () => {
+  test('keeps its reply subject when it is refused', () => {
     const { replyTo } = published('[]', { 'Perdure-Reply': 'perdure.r.client.1' })
     assert.equal(replyTo, 'perdure.r.client.1')
   })
 
-  test('never throws at its reader, whatever its bytes are', () => {
+  test('is read without throwing, whatever its bytes are', () => {
     const subject = fc.oneof(fc.constant('order.o-1'), fc.string({ maxLength: 20 }))
     fc.assert(
       fc.property(anyBytes, anyHeaders, anyContent, subject, (body, given, contentType, address) => {
         const { command, refusal } = published(body, { ...given, 'content-type': contentType }, address)
         encode(command)
         if (refusal !== undefined) assert.match(refusal.message, /expected .*found|at most/s)
-        // Nothing of it stays behind with the reader.
+        // The reader keeps no state from that message.
         const next = published(encode({ type: 'A', list: [100, 64, 127] }), {
           'content-type': 'application/msgpack',
         })

@@ -16,8 +16,8 @@ const result: Command = {
   outcome: { status: 'done', output: new Map([['a', undefined]]) },
 }
 
-suite('the commands of another shard', () => {
-  test('are read back in order, of whatever kind', () => {
+suite('commands sent by another shard', () => {
+  test('round-trip in order, whatever their kind', () => {
     fc.assert(
       fc.property(fc.array(anyPublicCommand(), { maxLength: 5 }), commands => {
         const sent = [...commands, result]
@@ -27,7 +27,7 @@ suite('the commands of another shard', () => {
     )
   })
 
-  test('that are none are said to be none', () => {
+  test('that are malformed are reported with what was found', () => {
     assert.deepStrictEqual(readSentCommands(encode([])), { found: 'no list' })
     assert.deepStrictEqual(readSentCommands(encode([result, { kind: 'message' }])), {
       found: 'a list whose item 1 is no command',

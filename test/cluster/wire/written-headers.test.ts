@@ -5,7 +5,7 @@ import { namesOf } from '../../../cluster/names.js'
 import { commandMessage } from '../../../cluster/wire/command-message.js'
 import { WrittenHeaders } from '../../../cluster/wire/written-headers.js'
 
-test('a command with every header reads as the client of NATS would have written it', () => {
+test('the headers of a command are encoded exactly as the NATS client encodes them', () => {
   const { headers: fields } = commandMessage(
     {
       kind: 'message',

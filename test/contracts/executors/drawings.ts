@@ -1,5 +1,6 @@
 /**
- * Statecharts as fast-check draws and shrinks them: plain data, in which numbers choose, modulo what there is.
+ * Arbitraries for statecharts, as plain data that fast-check can shrink. Numbers select an option, modulo the number of
+ * options.
  */
 import fc from 'fast-check'
 

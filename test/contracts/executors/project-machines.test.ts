@@ -1,6 +1,6 @@
 /**
- * The machines of this project under both executors side by side: each takes random walks of the events it
- * listens for, ends of what it invokes, and its own timers.
+ * Runs the machines of this project under both executors side by side, in random walks over their events, the results of
+ * their invocations, and their timers.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -28,7 +28,7 @@ import { executorsOf, SideBySide } from './side-by-side.js'
 interface Subject {
   readonly machine: unknown
   readonly input?: unknown
-  /** What can happen next; left out: any event it listens for, any end of a child. */
+  /** The possible next stimuli. Default: any event that the machine listens for, and any result of a child. */
   moves?(snapshot: AnyMachineSnapshot): Stimulus[]
 }
 
@@ -58,7 +58,7 @@ const subjects: Readonly<Record<string, Subject>> = {
   reminder: { machine: reminderDefinition(10).machine, input: { key: 'k' } },
   'counter of the engine': { machine: counterMachine, input: { n: 1 } },
   'rich actor': { machine: rich.machine },
-  'its pal': { machine: pal.machine },
+  'partner of the rich actor': { machine: pal.machine },
 }
 
 function anything(machine: AnyStateMachine) {
@@ -108,7 +108,7 @@ function walk({ input, ...subject }: Subject, choices: readonly number[]): numbe
 }
 
 for (const [name, subject] of Object.entries(subjects))
-  test(`${name}: compiled, and as the reference, step by step`, () => {
+  test(`${name}: compiles, and matches the reference executor at every step`, () => {
     assert.deepEqual(chosenLogic(subject.machine as AnyStateMachine).executor, { kind: 'compiled' })
     let taken = 0
     const choices = fc.array(fc.nat({ max: 10_000 }), { minLength: 1, maxLength: 30 })

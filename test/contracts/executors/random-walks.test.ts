@@ -1,7 +1,7 @@
 /**
- * Random walks over random statecharts, both executors side by side. A few while working, a few hundred in all;
- * as many as wanted with `PERDURE_WALKS=50000 node --test dist/test/contracts/executors/random-walks.test.js`, from a seed
- * with `PERDURE_WALKS_SEED`.
+ * Random walks over random statecharts, both executors side by side. The number of walks scales with the test effort.
+ * Override it with `PERDURE_WALKS=50000 node --test dist/test/contracts/executors/random-walks.test.js`, and the seed with
+ * `PERDURE_WALKS_SEED`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ import { newTally, walk } from './random-walks.js'
 const numRuns = Number(process.env.PERDURE_WALKS ?? runs(500))
 const seed = Number(process.env.PERDURE_WALKS_SEED ?? 1)
 
-test(`${numRuns} walks over random statecharts: compiled and reference take the same way`, t => {
+test(`${numRuns} walks over random statecharts: compiled and reference agree`, t => {
   const tally = newTally()
   fc.assert(
     fc.property(statecharts, chart => walk(chart, tally)),

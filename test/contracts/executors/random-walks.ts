@@ -9,17 +9,17 @@ import type { Statechart } from './drawings.js'
 import { executorsOf, SideBySide } from './side-by-side.js'
 import { events, machineOf } from './statecharts.js'
 
-/** What the walks came to, so that a suite can say that they went anywhere. */
+/** Statistics of the walks, so that a test can assert that they were not trivial. */
 export interface Tally {
   walks: number
   steps: number
-  /** Steps that made another state. */
+  /** Steps that changed the snapshot. */
   moves: number
-  /** Machines left to the reference executor: nothing to compare, so others are drawn instead. */
+  /** Machines that fell back to the reference executor. There is nothing to compare, so others are generated instead. */
   uncompiled: number
-  /** Steps, or births, that failed in both alike. */
+  /** Steps, including initial ones, that failed identically under both executors. */
   failures: number
-  /** Of those, for XState having reached an illegal configuration. */
+  /** Failures caused by XState reaching an illegal configuration. */
   illegal: number
   ended: number
   effects: number

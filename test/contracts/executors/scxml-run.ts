@@ -1,6 +1,4 @@
-/**
- * A fixture run: converted, lived through under both executors, its states compared with what it expects.
- */
+/** Runs an SCXML fixture: converts it, runs it under both executors, and compares its states with the expected ones. */
 import { machineFromScxml } from '../../support/scxml/convert.js'
 import type { Fixture } from '../../support/scxml/fixtures.js'
 import { stateId } from '../../support/scxml/names.js'
@@ -8,7 +6,7 @@ import { NotConvertible } from '../../support/scxml/not-convertible.js'
 import { executorsOf } from './side-by-side.js'
 import { World } from './world.js'
 
-/** How a fixture ended. `differs`: it did not do as SCXML expects, in both executors alike. */
+/** How a fixture ended. `differs`: both executors agree with each other, but not with what SCXML expects. */
 export type Outcome =
   | { readonly kind: 'passed' }
   | { readonly kind: 'differs'; readonly how: string }

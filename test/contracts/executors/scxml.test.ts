@@ -1,6 +1,6 @@
 /**
- * The SCXML fixtures, each lived through under both executors side by side and through the durable codec after
- * every step: `runFixture` throws where the executors differ.
+ * Runs each SCXML fixture under both executors side by side, encoding and decoding the state after every step. `runFixture`
+ * throws where the executors differ.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,7 +19,7 @@ function named(kind: Outcome['kind']): string[] {
   return [...outcomes].filter(([, outcome]) => outcome.kind === kind).map(([name]) => name)
 }
 
-test('SCXML: all 169 fixtures that XState enables do as SCXML expects', t => {
+test('SCXML: all 169 fixtures that XState enables pass', t => {
   const passed = named('passed').filter(name => enabledInXState.has(name))
   assert.equal(enabledInXState.size, 169)
   assert.deepEqual(
@@ -32,6 +32,6 @@ test('SCXML: all 169 fixtures that XState enables do as SCXML expects', t => {
   )
 })
 
-test('SCXML: whatever else XState does otherwise is known, with its reason', () => {
+test('SCXML: every other deviation of XState is listed with its reason', () => {
   assert.deepEqual(named('differs').sort(), [...differences.keys()].sort())
 })

@@ -1,7 +1,6 @@
 /**
- * Both executors of a machine, step by step: whatever one answers, the other must have answered too. Each step
- * is taken by a living actor of either, and by one of either that was restored before it from what the *other*
- * executor stored. Everything that can be seen is compared.
+ * Runs a machine under both executors and compares everything observable after each step. Each executor takes the step
+ * twice: with an actor that stays in memory, and with one restored from the state that the *other* executor encoded.
  */
 import assert from 'node:assert/strict'
 import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate'
@@ -9,7 +8,7 @@ import type { Effect } from '../../../actors/effect.js'
 import type { ActorLogic, Step, StepContext, Stimulus } from '../../../actors/logic.js'
 import { machineLogic, referenceLogic } from '../../../machines/index.js'
 
-/** What user code of the machines under test did; emptied after each step of each executor. */
+/** Calls recorded by user code of the machines under test; cleared for each step of each executor. */
 export const heard: unknown[] = []
 
 interface Outcome {
@@ -46,7 +45,7 @@ export class SideBySide {
   readonly #self: string
   readonly #parent: string
   #seq = 1
-  /** What the last step failed with; nothing was changed by it then. */
+  /** The error of the last step, if it failed; the state is then unchanged. */
   failed: string | undefined
   effects: readonly Effect[] = []
 
@@ -73,7 +72,7 @@ export class SideBySide {
     return logic.snapshot(state) as AnyMachineSnapshot
   }
 
-  /** Ids of its living children. */
+  /** Ids of the running children. */
   get children(): readonly string[] {
     return Object.keys(this.snapshot.children)
   }
@@ -101,7 +100,7 @@ export class SideBySide {
   }
 }
 
-/** Has both of a pair take a step; both move on if it did not fail. */
+/** Steps both actors of a pair and compares the outcomes. Their states advance unless the step failed. */
 function compare(pair: Pair, step: (lane: Lane) => Step<unknown>): Pick<SideBySide, 'failed' | 'effects'> {
   const { name, compiled, reference } = pair
   const [found, expected] = [outcomeOf(compiled, step), outcomeOf(reference, step)]
@@ -128,13 +127,14 @@ function outcomeOf(lane: Lane, take: (lane: Lane) => Step<unknown>): Outcome {
     return { step, seen: { ...seenOf(logic, step.state), effects, handled, unchanged, heard: [...heard] } }
   } catch (error) {
     const { name, message } = error as Error
-    // Entering without end: one plans before it acts, the other acts before it finds out. Nothing comes of either.
+    // On an endless entry loop one executor fails while planning, the other after running actions, so the recorded calls
+    // differ. The step is discarded in both.
     const before = error instanceof RangeError ? [] : heard
     return { failed: `${name}: ${message} after ${JSON.stringify(before)}` }
   }
 }
 
-/** All there is to see of a state. */
+/** Everything observable about a state. */
 function seenOf(logic: ActorLogic, state: unknown): object {
   const snapshot = logic.snapshot(state) as AnyMachineSnapshot
   const { value, context, status, output, error, tags, historyValue, children } = snapshot

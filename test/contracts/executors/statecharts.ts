@@ -1,6 +1,6 @@
 /**
- * Machines from drawings. Between them they use every construct the compiler knows, and user code that notes
- * how it was called.
+ * Builds machines from the data of drawings.ts. Together they use every construct that the compiler knows, with user code
+ * that records how it was called.
  */
 import {
   type AnyStateMachine,
@@ -42,12 +42,12 @@ interface Given {
 
 const kid = setup({}).createMachine({ id: 'kid', initial: 'a', states: { a: {} } })
 
-/** Notes that user code was called, with what. */
+/** Records a call of user code and its arguments. */
 function hear(word: string, { context, event }: Given, params?: unknown): void {
   heard.push([word, context.n, context.log.join(), event.type, params])
 }
 
-/** The same, for an expression. */
+/** Records a call like `hear`, and returns `value`. */
 function told<Value>(word: string, given: Given, value: Value): Value {
   hear(word, given)
   return value
@@ -114,7 +114,7 @@ class Builder {
 
   #state(drawing: StateDrawing, id: string, parent: 'compound' | 'parallel' | undefined): object {
     const { kind, n, states } = drawing
-    // Not the first: that is where a parent may start.
+    // Never the first child, which may be the parent's initial state.
     if (parent !== undefined && states.length === 0 && !id.endsWith('0')) {
       if (kind % 6 === 1) return this.#history(drawing, id, parent)
       if (kind % 6 === 2 && parent === 'compound') return this.#final(drawing, id)
@@ -211,7 +211,7 @@ class Builder {
 
   #transition(drawing: TransitionDrawing, id: string): object {
     const { targets, near, reenter, guard } = drawing
-    // A sibling, a child or itself more often than chance would have it.
+    // `near` makes a sibling, a child or the state itself a more likely target.
     const close = this.#ids.filter(each => each.startsWith(id.slice(0, -1)))
     const named = targets.map(n =>
       near && close.length > 0 ? `#${close[n % close.length]}` : this.#target(n),
@@ -296,7 +296,7 @@ class Builder {
     }
   }
 
-  /** Actions that change what the machine holds: children, context. */
+  /** Actions that change the machine's children or context. */
   #stateAction({ kind, n, of }: ActionDrawing, id: string, child: string): unknown {
     switch (kind) {
       case 11:

@@ -1,6 +1,6 @@
 /**
- * A world of actors without an engine: what their effects ask for happens at once, time passes when told to.
- * Each actor runs under both executors side by side.
+ * Runs actors without an engine: effects are carried out at once, and time passes only in `advance`. Each actor runs under
+ * both executors side by side.
  */
 import { childAddress, parentOf } from '../../../actors/address.js'
 import type { Effect } from '../../../actors/effect.js'
@@ -35,13 +35,13 @@ export class World {
     this.root = this.#bear(ROOT, '', executors, undefined)
   }
 
-  /** Has an event from outside taken, with all that follows from it. */
+  /** Sends an event to the root and processes everything that results from it. */
   send(type: string): void {
     this.#tell(ROOT, { type: 'event', event: { type } })
     this.#drain()
   }
 
-  /** Lets time pass: what was sent arrives, each timer fires when it is due. */
+  /** Advances time: delivers queued messages, and fires each timer when it is due. */
   advance(ms: number): void {
     this.#drain()
     const until = this.#now + ms
@@ -76,11 +76,11 @@ export class World {
   }
 
   #drain(): void {
-    // Machines that never settle are no use to anybody here.
+    // Bounded, because some machines send messages forever.
     for (let steps = 0; this.#queue.length > 0 && steps < 1_000; steps++) this.#queue.shift()!()
   }
 
-  /** Carries out what the actor's last step wants done. */
+  /** Carries out the effects of the actor's last step, and reports its end to its parent. */
   #follow(actor: Actor): void {
     if (actor.both.failed !== undefined) throw new Error(actor.both.failed)
     for (const effect of actor.both.effects) this.#carryOut(actor, effect)

@@ -1,6 +1,6 @@
 /**
- * Random machines with children: invoked again when their state is entered again, spawned again under an id, sent to by
- * id and by references that were kept, at once and later. A seed makes one machine.
+ * Random machines with children. Children are invoked again on re-entry, respawned under the same id, and sent events by id
+ * and by stored reference, with and without a delay. A seed determines the machine.
  */
 import {
   type AnyActorRef,
@@ -19,7 +19,7 @@ import type { Random } from '../../simulation/random.js'
 export const outside = ['A', 'B', 'C', 'D'] as const
 
 interface Context {
-  /** Children born so far: each is known by its number. */
+  /** Children created so far; each child is identified by its number. */
   readonly births: number
   readonly log: readonly string[]
   readonly refs: readonly AnyActorRef[]
@@ -35,7 +35,7 @@ interface Given {
   }
 }
 
-/** Delays that often fall due at one moment. */
+/** Chosen so that timers are often due at the same time. */
 const delays = [10, 10, 20, 20, 30, 50] as const
 const LOG_MAX = 60
 
@@ -44,7 +44,7 @@ type Actions = readonly unknown[]
 const say = (what: string) =>
   sendParent(({ context }: { context: { n: number } }) => ({ type: 'SAID', by: context.n, what })) as never
 
-/** A child that tells its parent of whatever it hears and of its timers, and may end. */
+/** A child that reports received events and fired timers to its parent, and may end. */
 function kidOf(random: Random, name: string): AnyStateMachine {
   const answers = random.chance(0.7)
   return setup({ types: { context: {} as { n: number }, input: {} as number } }).createMachine({
@@ -79,17 +79,17 @@ function kidOf(random: Random, name: string): AnyStateMachine {
 export function familyOf(random: Random): AnyStateMachine {
   const kids = { one: kidOf(random, 'one'), two: kidOf(random, 'two') }
   const states = Array.from({ length: random.between(2, 4) }, (_, index) => `s${index}`)
-  /** Now or later. One timer an id at a time: of several XState forgets which it has to cancel. */
+  /** Sends with or without a delay. At most one timer per id: with several, XState loses track of which to cancel. */
   const sending = (to: unknown): Actions => {
     const event = { type: random.pick(['P', 'P', 'P', 'END', 'AGAIN', 'INTRODUCE']) }
     const send = (options: object) => sendTo(to as never, event as never, options as never)
-    // A child that is ended and begun again takes its time, so that no family goes round for ever in a moment.
+    // END is always delayed, so that ending and restarting a child cannot loop forever at one instant.
     if (event.type !== 'END' && random.chance(0.4)) return [send({})]
     const id = random.pick(['x', 'y', undefined])
     return [...(id === undefined ? [] : [cancel(id)]), send({ delay: random.pick(delays), id })]
   }
 
-  /** At most one message goes out at once: what several set off XState takes depth first, a queue in turn. */
+  /** At most one undelayed message: XState processes the consequences of several depth first, a queue breadth first. */
   function actions(invoked: string | undefined): Actions {
     const kind = random.between(0, 9)
     if (kind < 3 && invoked !== undefined) return sending(invoked)
@@ -133,7 +133,7 @@ export function familyOf(random: Random): AnyStateMachine {
       const isLeft = random.chance(0.7)
       return {
         ...(isLeft && { target: random.pick(states), reenter: random.chance(0.7) }),
-        // What the state invoked is gone before the actions of a transition that leaves it.
+        // A state's invoked child is stopped before the actions of a transition that leaves the state.
         ...(random.chance(0.6) && { actions: actions(isLeft ? undefined : invoked) }),
       }
     }

@@ -1,4 +1,4 @@
-/** The walks as a program: `--seeds 1000 --from 1`. Says which seeds differ, and how. */
+/** Runs the walks as a program: `--seeds 1000 --from 1`. Prints which seeds differ, and how. */
 import { inspect, parseArgs } from 'node:util'
 import { walk } from './walks.js'
 

@@ -1,6 +1,4 @@
-/**
- * Some of the walks of `npm run soak`; from a seed with `PERDURE_WALKS_SEED`, as many as `PERDURE_WALKS` says.
- */
+/** A sample of the walks of `npm run soak`. `PERDURE_WALKS_SEED` sets the first seed, `PERDURE_WALKS` their number. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runs } from '../../support/effort.js'
@@ -9,7 +7,7 @@ import { walk } from './walks.js'
 const count = Number(process.env.PERDURE_WALKS ?? runs(100))
 const seed = Number(process.env.PERDURE_WALKS_SEED ?? 1)
 
-test(`${count} families of parents and children go the way they go under XState itself, from seed ${seed} on`, async t => {
+test(`${count} machines with children behave as under XState, from seed ${seed}`, async t => {
   const { differences, ...counts } = await walk(seed, count)
   t.diagnostic(`seed ${seed}: ${JSON.stringify(counts)}`)
   assert.deepEqual(differences.slice(0, 2), [])

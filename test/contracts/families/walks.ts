@@ -1,6 +1,6 @@
 /**
- * Walks of random machines with their children, under Perdure's engine and under XState itself: after each event, and
- * whatever comes due, all that can be seen of them must be the same.
+ * Walks of random machines with children, under Perdure's engine and under XState itself. After each event and the timers
+ * that become due, the observable state must be the same.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { type AnyActor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
@@ -12,7 +12,7 @@ import { Random } from '../../simulation/random.js'
 import { familyOf, outside } from './machines.js'
 
 const STEPS = 14
-/** Walks in one runtime, which take their steps together: a commit and a sync serve them all, and a seed goes the same way alone. */
+/** Walks per runtime. They step together to share commits and fsyncs; a seed behaves the same when it runs alone. */
 const TOGETHER = 100
 const blockOf = (seed: number) => Math.floor(seed / TOGETHER)
 
@@ -24,17 +24,17 @@ export interface Difference {
   readonly expected: unknown
 }
 
-/** What the walks came to, so that a suite can say that they went anywhere. */
+/** Differences found, and statistics with which a test can assert that the walks were not trivial. */
 export interface Walked {
   readonly differences: readonly Difference[]
-  /** Children born, and what they said to their parents. */
+  /** Children created, and (`said`) their messages to their parents. */
   readonly births: number
   readonly said: number
-  /** Events that reached nobody, for the child they were meant for was gone. */
+  /** Events that were dropped because their target child had stopped. */
   readonly unheard: number
 }
 
-/** XState's timers, fired in the order of their time. */
+/** A virtual clock for XState that fires timers in order of due time. */
 class SteadyClock {
   #now = 0
   #last = 0
@@ -70,7 +70,7 @@ interface Walk {
   readonly actor: AnyActor
 }
 
-/** A family under XState itself. */
+/** Starts the machine of a seed under XState itself. */
 function begin(seed: number, counts: { unheard: number }): Walk {
   const random = new Random(seed)
   const machine = familyOf(random)
@@ -111,7 +111,7 @@ function seenOf(snapshot: AnyMachineSnapshot, childOf: (id: string) => AnyMachin
   }
 }
 
-/** Walks the families of `count` seeds from `from` on. */
+/** Walks the machines of `count` seeds, starting at `from`. */
 export async function walk(from: number, count: number): Promise<Walked> {
   const differences: Difference[] = []
   const counts = { births: 0, said: 0, unheard: 0 }
