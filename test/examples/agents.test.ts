@@ -5,7 +5,7 @@ import { createTestRuntime } from 'perdure/testing'
 import { callsTools, modelAt, says, startModelServer } from '../../examples/agents/model-server.js'
 import { refunds } from '../../examples/agents/refunds.js'
 
-test('refunds: a person approves a large one', async () => {
+test('refunds: a large refund waits for approval', async () => {
   const find = callsTools(['findOrder', { id: 'o-1' }])
   const small = callsTools(['refund', { id: 'o-1', amount: 20 }])
   const large = callsTools(['refund', { id: 'o-1', amount: 80 }])

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { until } from '../support/until.js'
 import { createService } from './fastify.js'
 
-/** Longer than a charge and the second before an order is shipped take on the busiest machine. */
+/** Longer than a charge plus the one-second shipping delay take, even on a very busy machine. */
 const PATIENCE_MS = 60_000
 
 interface Reply {
@@ -14,7 +14,7 @@ interface Reply {
   readonly body: Readonly<Record<string, unknown>>
 }
 
-/** The service on a free port, with a data directory of its own; both are gone afterwards. */
+/** Runs the service on a free port with a temporary data directory, and removes both afterwards. */
 async function withService(use: (url: string) => Promise<void>): Promise<void> {
   const path = await mkdtemp(join(tmpdir(), 'perdure-fastify-'))
   const app = await createService(path, PATIENCE_MS)
@@ -67,7 +67,7 @@ test('an order is started once, approved once, and found again', async () => {
   })
 })
 
-test('what is not there is 404', async () => {
+test('an unknown order is a 404', async () => {
   await withService(async url => {
     assert.equal((await read(await fetch(`${url}/orders/none`))).status, 404)
     assert.equal((await post(`${url}/orders/none/approve`, { by: 'ann' })).status, 404)

@@ -15,7 +15,7 @@ const statusOf = {
   Unavailable: 503,
 } satisfies Record<PerdureError['code'], number>
 
-/** The service with the runtime inside it; closing the one stops the other. `settleMs`: how long an approval waits. */
+/** The service with an embedded runtime; closing it stops the runtime. `settleMs`: how long an approval request waits. */
 export async function createService(path: string, settleMs = 5_000): Promise<FastifyInstance> {
   const runtime = await createRuntime({ actors: [order, profile], path })
   const app = Fastify()
@@ -52,7 +52,7 @@ export async function createService(path: string, settleMs = 5_000): Promise<Fas
   return app
 }
 
-/** A client that may retry says so with a key of its own: the command's id. */
+/** The client's Idempotency-Key header, if any, becomes the command id, which makes its retries safe. */
 function idOf(req: { headers: Record<string, string | string[] | undefined> }): { id?: string } {
   const key = req.headers['idempotency-key']
   return typeof key === 'string' ? { id: key } : {}

@@ -1,6 +1,6 @@
 /**
- * A payment gateway in memory, as a user might have one for development: charges once a key, however often
- * it is asked, and keeps a ledger. It can be made slow, and a card can be one that is declined.
+ * An in-memory payment gateway, as a user might write for development. It charges once per idempotency key and keeps a
+ * ledger. Charges can be held back, and one amount is always declined.
  */
 export interface Ledger {
   readonly charges: readonly { key: string; amount: number; receiptId: string }[]
@@ -29,12 +29,12 @@ export const gateway = {
     return { receiptId: charge.receiptId }
   },
 
-  /** Refunding what was never charged, or was refunded before, changes nothing. */
+  /** Refunding a key that was never charged, or is already refunded, changes nothing. */
   async refund(key: string): Promise<void> {
     if (charges.has(key)) refunds.add(key)
   },
 
-  /** What happened to one order's money. */
+  /** The charges and refunds of one order. */
   ledger(orderId: string): Ledger {
     const mine = (key: string) => key.startsWith(`${orderId}:`)
     return {
@@ -43,7 +43,7 @@ export const gateway = {
     }
   },
 
-  /** Lets charges wait until the answer is called. */
+  /** Blocks charges until the returned function is called. */
   hold(): () => void {
     const { promise, resolve } = deferred()
     open = promise

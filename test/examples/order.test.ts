@@ -6,7 +6,7 @@ import { order, profile } from './order.js'
 
 const start = () => createTestRuntime({ actors: [order, profile], now: '2026-01-01T00:00:00Z' })
 
-/** An order of a customer whose profile was asked so many times before: each time adds 0.1 to the risk. */
+/** Places an order after `asked` earlier scorings of its customer, each of which adds 0.1 to the risk. */
 async function place(rt: TestRuntime, orderId: string, { asked = 0, amount = 10 } = {}) {
   const customer = `customer-of-${orderId}`
   for (let n = 0; n < asked; n += 1) await rt.actor(profile, customer).ask({ type: 'SCORE', amount: 1 })
@@ -15,7 +15,7 @@ async function place(rt: TestRuntime, orderId: string, { asked = 0, amount = 10 
   return placed
 }
 
-test('an order nobody doubts is charged once and shipped', async () => {
+test('a low-risk order is charged once and shipped', async () => {
   await using rt = await start()
   const o = await place(rt, 'o-plain')
   await o.waitFor(s => s.matches('shipping'))
@@ -27,7 +27,7 @@ test('an order nobody doubts is charged once and shipped', async () => {
   assert.deepEqual(gateway.ledger('o-plain').refunds, [])
 })
 
-test('a doubtful order tells its risk, waits for approval, and is charged after it', async () => {
+test('a doubtful order emits its risk, waits for approval, and is then charged', async () => {
   await using rt = await start()
   const risks: number[] = []
   rt.actor(order, 'o-doubt').on('DECIDED', ({ risk }) => risks.push(risk))
@@ -42,14 +42,14 @@ test('a doubtful order tells its risk, waits for approval, and is charged after 
   assert.equal(gateway.ledger('o-doubt').charges.length, 1)
 })
 
-test('an order too risky is rejected and never charged', async () => {
+test('a high-risk order is rejected and never charged', async () => {
   await using rt = await start()
   const o = await place(rt, 'o-risk', { asked: 10 })
   await o.waitFor(s => s.matches('rejected'))
   assert.deepEqual(rt.calls('charge'), [])
 })
 
-test('cancelled while the charge is in flight: the charge is known, and refunded', async () => {
+test('cancelled while the charge is in flight: the charge completes and is refunded', async () => {
   await using rt = await start()
   const release = gateway.hold()
   const o = await place(rt, 'o-cancel')

@@ -1,5 +1,5 @@
-// Typing mistakes a user makes. It compiles only because every line below an expected error has one;
-// it is never run.
+// Type errors that a user might make. This file compiles only if every line marked as an expected error has one. It is never
+// run.
 import { createRuntime, asks, activity, starts, workflow } from 'perdure'
 import { order, profile } from './order.js'
 import { setup } from 'xstate'

@@ -1,4 +1,4 @@
-/** Each example of `examples/workflows`, with its process gone at every turn. */
+/** Runs each example of `examples/workflows`, with frequent crashes. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { createTestRuntime, type TestRuntimeOptions } from 'perdure/testing'
@@ -28,7 +28,7 @@ async function opened(
 ) {
   const runtime = await createTestRuntime({ actors, activities })
   return Object.assign(runtime, {
-    /** Lets time pass in steps, with a crash at each: what runs has ended by then. */
+    /** Advances time in steps, with a crash before each. Running activities have finished by then. */
     async pass(ms: number, steps = 4) {
       await runtime.advance(0)
       for (let step = 0; step < steps; step++) {

@@ -1,4 +1,4 @@
-/** A journal's backup and its restore: whole or not at all, whatever is in the way. */
+/** Backup and restore of a journal: each succeeds completely or leaves nothing behind. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -23,7 +23,7 @@ beforeEach(() => {
 })
 afterEach(() => remove())
 
-/** A journal of forty commits, half of them in rows, with a letter and a command pending. */
+/** A journal of forty commits, half of them materialized, with dead letters and a pending command. */
 async function journalIn(path: string) {
   const journal = openForTest(path)
   const maker = new CommitMaker()
@@ -42,7 +42,7 @@ async function journalIn(path: string) {
   return { journal, maker }
 }
 
-/** All that can be asked of a journal. */
+/** The results of the journal's read methods, for comparison. */
 function everything(path: string) {
   const journal = openJournal({ path, readOnly: true })
   const { position } = journal
@@ -62,7 +62,7 @@ function everything(path: string) {
 
 describe('a backup', () => {
   for (const held of [true, false])
-    it(`of a journal ${held ? 'that a process has' : 'at rest'} restores to the same`, async () => {
+    it(`of ${held ? 'an open' : 'a closed'} journal restores to the same contents`, async () => {
       const { journal } = await journalIn(at('data'))
       if (!held) journal.close()
       const from = held ? journal : openJournal({ path: at('data'), readOnly: true })
@@ -76,7 +76,7 @@ describe('a backup', () => {
       assert.deepEqual(everything(at('backup')), was)
     })
 
-  slowTest('is of one commit, whatever comes meanwhile, and the original goes on', async () => {
+  slowTest('is consistent as of one commit while the journal keeps appending', async () => {
     const { journal, maker } = await journalIn(at('data'))
     const backup = journal.backup(at('backup'))
     let isDone = false
@@ -97,7 +97,7 @@ describe('a backup', () => {
     assert.deepEqual(everything(at('restored')).commits, commits)
   })
 
-  it('restored is a journal like any other, and its start is no recovery from a kill', async () => {
+  it('restores to a writable journal that does not count as killed', async () => {
     const { journal, maker } = await journalIn(at('data'))
     await journal.backup(at('backup'))
     journal.close()
@@ -118,7 +118,7 @@ describe('a backup', () => {
     assert.equal(everything(at('restored')).position, 0)
   })
 
-  slowTest('may be made again while one is made, elsewhere; not in the same place', async () => {
+  slowTest('may run concurrently with another, but not into the same directory', async () => {
     const { journal } = await journalIn(at('data'))
     const made = await Promise.allSettled([
       journal.backup(at('one')),
@@ -133,7 +133,7 @@ describe('a backup', () => {
     for (const name of ['one', 'two']) assert.equal(everything(at(name)).chain, 40)
   })
 
-  it('of a damaged journal is refused, and nothing is left', async () => {
+  it('of a damaged journal is refused, and leaves no files', async () => {
     const { journal } = await journalIn(at('data'))
     journal.close()
     flipEvery(join(at('data'), 'journal.db'), Buffer.from('17 17 17 17 17'))
@@ -143,7 +143,7 @@ describe('a backup', () => {
     assert.deepEqual(readdirSync(root), ['data'])
   })
 
-  slowTest('that is cancelled leaves nothing, and the journal as it was', async () => {
+  slowTest('that is cancelled leaves no files, and the journal stays usable', async () => {
     const { journal, maker } = await journalIn(at('data'))
     const late = new AbortController()
     const cancelled = journal.backup(at('backup'), { signal: late.signal })
@@ -156,7 +156,7 @@ describe('a backup', () => {
     journal.close()
   })
 
-  slowTest('without room is refused, and nothing is left', async context => {
+  slowTest('without disk space is refused, and leaves no files', async context => {
     mkdirSync(at('disk'))
     try {
       execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=200k', 'tmpfs', at('disk')], { stdio: 'ignore' })
@@ -187,7 +187,7 @@ describe('a backup', () => {
     assert.equal(everything(join(at('new'), 'below')).chain, 40)
   })
 
-  it('is not to be had of a journal in memory', async () => {
+  it('of an in-memory journal is refused', async () => {
     await assert.rejects(new MemoryJournal().backup(at('backup')), refusal('JournalMissing', /in memory/))
   })
 })
@@ -201,7 +201,7 @@ describe('a restore', () => {
   })
   const restore = () => restoreJournal(at('backup'), at('restored'))
 
-  it('refuses a backup of which one byte is not as it was, wherever', async () => {
+  it('refuses a backup with a flipped byte, wherever it is', async () => {
     const file = join(at('backup'), 'journal.db')
     const { length } = readFileSync(file)
     for (const offset of [100, Math.floor(length / 3), length - 1]) {
@@ -224,7 +224,7 @@ describe('a restore', () => {
     assert.deepEqual(readdirSync(root), ['backup'])
   })
 
-  it('refuses a directory that has anything in it, or that a runtime has', async () => {
+  it('refuses a directory that is not empty, or that a runtime holds', async () => {
     mkdirSync(at('restored'))
     writeFileSync(join(at('restored'), 'mine'), '')
     await assert.rejects(restore(), refusal('DirectoryNotEmpty', /mine/))
@@ -234,14 +234,14 @@ describe('a restore', () => {
     await assert.rejects(restoreJournal(at('backup'), at('running')), refusal('DirectoryNotEmpty', /running/))
   })
 
-  slowTest('into an empty directory takes its place; a second one is refused', async () => {
+  slowTest('into an empty directory succeeds; a second restore is refused', async () => {
     mkdirSync(at('restored'))
     await restore()
     await assert.rejects(restore(), refusal('DirectoryNotEmpty', /restored/))
     assert.equal(everything(at('restored')).chain, 40)
   })
 
-  slowTest('says what stands in the way of one that was killed', async () => {
+  slowTest('names the leftover directory of a killed restore', async () => {
     mkdirSync(at('restored.unfinished'))
     await assert.rejects(restore(), refusal('DirectoryNotEmpty', /restored\.unfinished/))
   })

@@ -1,4 +1,4 @@
-/** Issue by issue, what a bad disk does to a journal: recovered as designed or refused, never silently shorter. */
+/** Each kind of disk damage to a journal is either recovered from or refused; commits are never lost silently. */
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ import {
 } from '../support/journal-files.js'
 import { refusal } from '../support/journal-refusal.js'
 
-/** States that can be found again in a file. */
+/** A state whose bytes can be searched for in a file. */
 const stateOf = (seq: number) => Buffer.from(`<state of order/1 at seq ${seq}>`)
 
 describe('a damaged journal', () => {
@@ -58,7 +58,7 @@ describe('a damaged journal', () => {
   }
 
   describe('with a flipped byte in a record', () => {
-    it('gives the newer persisted snapshot, says what is missing, and reports', async () => {
+    it('returns the newer persisted snapshot as stale, and reports the damage', async () => {
       await makeJournal()
       flipEvery(journalFile(), stateOf(10))
       const damages: Damage[] = []
@@ -71,7 +71,7 @@ describe('a damaged journal', () => {
         damages.map(({ what, address, seq }) => ({ what, address, seq })),
         [{ what: 'record', address: 'order/1', seq: 10 }],
       )
-      // What is to be folded onto it is there.
+      // The entries to fold onto the snapshot are still there.
       assert.deepEqual(
         journal.entries('order/1', 8, 10).map(entry => entry.seq),
         [9, 10],
@@ -79,7 +79,7 @@ describe('a damaged journal', () => {
       journal.close()
     })
 
-    it('gives the older snapshot when the newer is damaged too', async () => {
+    it('returns the older snapshot when the newer is damaged too', async () => {
       await makeJournal()
       flipEvery(journalFile(), stateOf(10))
       flipEvery(journalFile(), stateOf(8))
@@ -96,7 +96,7 @@ describe('a damaged journal', () => {
       journal.close()
     })
 
-    it('refuses to answer for an actor of which nothing is whole, by name, and only for that one', async () => {
+    it('throws, naming the actor, when no copy of its record is intact; others still read', async () => {
       await makeJournal()
       const more = openForTest(path)
       await more.append(new CommitMaker(10).make([{ address: 'order/2' }]))
@@ -108,7 +108,7 @@ describe('a damaged journal', () => {
       journal.close()
     })
 
-    it('reports a damaged persisted snapshot that is asked for, and skips it', async () => {
+    it('reports a damaged persisted snapshot when it is read, and skips it', async () => {
       await makeJournal()
       flipEvery(journalFile(), stateOf(8))
       const damages: Damage[] = []
@@ -124,11 +124,11 @@ describe('a damaged journal', () => {
     })
   })
 
-  describe('with commits that say only what changed of a state', () => {
+  describe('with commits that hold states as patches', () => {
     const large = (seq: number) =>
       new Uint8Array(Buffer.concat([stateOf(seq), Buffer.alloc(50_000, 'the same all through')]))
 
-    /** As a crash leaves it: entries 1 to 5 in rows, a persisted snapshot at 3, and the commit of 6 made against the row. */
+    /** The files after a crash: entries 1 to 5 materialized, a persisted snapshot at 3, and commit 6 as a patch of the row. */
     async function makePatched(): Promise<void> {
       const limits = { unsettledSegmentsMax: 5, walBytesMax: 1 }
       const journal = openForTest(path, { limits })
@@ -143,7 +143,7 @@ describe('a damaged journal', () => {
       journal.close()
     }
 
-    it('puts it together again, for who writes and for who reads beside it, and in rows', async () => {
+    it('rebuilds the state for the writer, for a concurrent reader, and in the tables', async () => {
       await makePatched()
       const journal = openForTest(copy)
       const read = (one: typeof journal) => Buffer.from(one.read('order/1')!.record.state)
@@ -157,12 +157,12 @@ describe('a damaged journal', () => {
       journal.close()
     })
 
-    it('puts it together again where a crash left rows of a part of what was being settled', async () => {
+    it('rebuilds the state after a crash in the middle of a materialization', async () => {
       const limits = { unsettledSegmentsMax: 4, settleSliceEntriesMax: 1 }
       const journal = openForTest(path, { limits })
       const maker = new CommitMaker()
       const addresses = ['order/1', 'order/2']
-      // At 5 the first four begin to be settled, one actor a commit; at 9 the next four.
+      // Commit 5 starts materializing the first four, one actor per commit; commit 9 starts on the next four.
       const step = (touched: readonly string[], seq: number) =>
         journal.append(maker.make(touched.map(address => ({ address, record: { state: large(seq) } }))))
       for (let seq = 1; seq <= 8; seq++) await step(addresses, seq)
@@ -176,7 +176,7 @@ describe('a damaged journal', () => {
       opened.close()
     })
 
-    it('shows the records of the commits that are walked', async () => {
+    it('yields whole states when its commits are iterated', async () => {
       const journal = openForTest(path)
       const maker = new CommitMaker()
       for (let seq = 1; seq <= 3; seq++)
@@ -188,7 +188,7 @@ describe('a damaged journal', () => {
       journal.close()
     })
 
-    it('gives the persisted snapshot when the row it was made against is damaged, settled or not', async () => {
+    it('returns the snapshot when the base row of a patch is damaged, materialized or not', async () => {
       await makePatched()
       flipEvery(join(copy, 'journal.db'), stateOf(5))
       const damages: Damage[] = []
@@ -227,7 +227,7 @@ describe('a damaged journal', () => {
       journal.close()
     })
 
-    it('is refused at opening when the commit is not settled yet', async () => {
+    it('is refused on opening when the commit is not materialized yet', async () => {
       const journal = openForTest(path, { limits: { walBytesMax: 1 } })
       const maker = new CommitMaker()
       for (let seq = 1; seq <= 5; seq++)
@@ -250,7 +250,7 @@ describe('a damaged journal', () => {
     })
   })
 
-  it('is refused with the lost range wherever its write-ahead log is cut, until the loss is accepted', async () => {
+  it('is refused with the lost range wherever its WAL is cut, until the loss is accepted', async () => {
     const journal = openForTest(path)
     const maker = new CommitMaker()
     for (let at = 1; at <= 12; at++) {
@@ -284,7 +284,7 @@ describe('a damaged journal', () => {
       assert.equal(accepted.verifyChain(), accepted.position)
       await accepted.append(new CommitMaker(accepted.position).make([{ address: 'order/after' }]))
       accepted.close()
-      // Said once: from here on it is as whole as any.
+      // The loss has to be accepted only once.
       openForTest(torn).close()
     }
   })
@@ -295,7 +295,7 @@ describe('a damaged journal', () => {
     assert.throws(() => openForTest(path), refusal('JournalTruncated', /10/, { from: 1, to: 10 }))
   })
 
-  it('is refused when another journal stands in its place', async () => {
+  it('is refused when its database was replaced by that of another journal', async () => {
     await makeJournal()
     const other = openForTest(copy)
     const maker = new CommitMaker()
@@ -305,7 +305,7 @@ describe('a damaged journal', () => {
     assert.throws(() => openForTest(path), refusal('JournalTruncated', /not the one/))
   })
 
-  it('is refused without its high-water mark, and has one again once that is accepted', async () => {
+  it('is refused without its high-water mark, and gets a new one with acceptLoss', async () => {
     await makeJournal()
     rmSync(join(path, 'high-water'))
     assert.throws(() => openForTest(path), refusal('JournalTruncated', /missing/))
@@ -323,7 +323,7 @@ describe('a damaged journal', () => {
     assert.throws(() => openForTest(path), refusal('JournalTruncated', /damaged/))
   })
 
-  it('is refused when the file is no journal at all', async () => {
+  it('is refused when the file is not a database', async () => {
     await makeJournal()
     const size = statSync(journalFile()).size
     writeFileSync(journalFile(), Buffer.alloc(size, 'x'))

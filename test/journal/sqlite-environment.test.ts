@@ -1,4 +1,4 @@
-/** What the machine may do to a journal: no room, no permission, somebody else who has it. */
+/** A journal in a bad environment: a full disk, an unwritable directory, a directory that is already held. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs'
@@ -10,7 +10,7 @@ import { openForTest, temporaryDirectory, writers } from '../support/journal-fil
 import { refusal } from '../support/journal-refusal.js'
 import { pendingWorkAddresses } from '../support/pending-work-pages.js'
 
-/** Fills a commit to some tens of kilobytes. */
+/** Makes a commit about 40 KB large. */
 const filler = { type: 'FILL', text: 'x'.repeat(40_000) }
 
 let path = ''
@@ -28,7 +28,7 @@ afterEach(() => {
   remove()
 })
 
-it('a directory that is made for a journal, or a backup, is its owner’s alone; one that is there stays as it is', async () => {
+it('a new journal or backup directory has mode 0700; an existing one keeps its mode', async () => {
   const modeOf = (directory: string) => statSync(directory).mode & 0o777
   const made = join(path, 'above/made')
   const journal = openForTest(made)
@@ -42,8 +42,8 @@ it('a directory that is made for a journal, or a backup, is its owner’s alone;
 })
 
 for (const { name, ownThread } of writers)
-  describe(`a journal without room, ${name}`, () => {
-    it('refuses the commit at its own limit, keeps what it has, and goes on when given more', async () => {
+  describe(`a journal without space, ${name}`, () => {
+    it('refuses a commit beyond bytesMax, keeps its data, and continues with a higher limit', async () => {
       const journal = openForTest(path, { ownThread, bytesMax: 600_000 })
       const maker = new CommitMaker()
       const made = Array.from({ length: 40 }, () => maker.make([{ address: 'order/1', event: filler }]))
@@ -70,7 +70,7 @@ for (const { name, ownThread } of writers)
       roomy.close()
     })
 
-    it('refuses the commit on a full disk, and takes the same one once there is room', async context => {
+    it('refuses a commit on a full disk, and accepts it once there is space', async context => {
       const disk = mountOrSkip(context, ['-t', 'tmpfs', '-o', 'size=3m', 'tmpfs'])
       if (disk === undefined) return
       const journal = openForTest(join(disk, 'data'), { ownThread })
@@ -103,8 +103,8 @@ for (const { name, ownThread } of writers)
   })
 
 for (const { name, ownThread } of writers)
-  describe(`a write-ahead log that the disk has no room to empty, ${name}`, () => {
-    it('refuses no commit that is durable', async context => {
+  describe(`a write-ahead log without disk space for a checkpoint, ${name}`, () => {
+    it('never reports a durable commit as refused', async context => {
       const disk = mountOrSkip(context, ['-t', 'tmpfs', '-o', 'size=3m', 'tmpfs'])
       if (disk === undefined) return
       writeFileSync(join(disk, 'ballast'), Buffer.alloc(1_500_000))
@@ -133,13 +133,13 @@ for (const { name, ownThread } of writers)
   })
 
 describe('a directory that cannot be written to', () => {
-  it('is refused when a file stands in its way', () => {
+  it('is refused when a file is in its path', () => {
     writeFileSync(join(path, 'file'), '')
     assert.throws(() => openForTest(join(path, 'file')), refusal('DirectoryUnwritable', /file/))
     assert.throws(() => openForTest(join(path, 'file', 'below')), refusal('DirectoryUnwritable', /below/))
   })
 
-  it('is refused on a read-only disk, with a journal in it or none', context => {
+  it('is refused on a read-only disk, with or without a journal in it', context => {
     const disk = mountOrSkip(context, ['-t', 'tmpfs', '-o', 'size=3m', 'tmpfs'])
     if (disk === undefined) return
     openForTest(join(disk, 'data')).close()
@@ -159,7 +159,7 @@ for (const { name, ownThread } of writers)
       openForTest(path, { ownThread }).close()
     })
 
-    it('may be read beside its writer, which sees each commit once it is durable', async () => {
+    it('can be opened by a reader, which sees each commit once it is durable', async () => {
       const journal = openForTest(path, { ownThread })
       const maker = new CommitMaker()
       await journal.append(maker.make([{ address: 'order/1' }]))
@@ -183,7 +183,7 @@ for (const { name, ownThread } of writers)
       alone.close()
     })
 
-    it('cannot be read where there is none', () => {
+    it('cannot be opened by a reader if it does not exist', () => {
       assert.throws(
         () => openJournal({ path: join(path, 'none'), readOnly: true }),
         refusal('JournalMissing', /none/),
@@ -191,7 +191,7 @@ for (const { name, ownThread } of writers)
     })
   })
 
-/** A file system of its own, removed with the test; undefined, and the test skipped, where that is not allowed. */
+/** Mounts a file system for this test. Where mounting is not allowed, skips the test and returns undefined. */
 function mountOrSkip(context: TestContext, how: readonly string[]): string | undefined {
   const disk = join(path, 'disk')
   mkdirSync(disk)

@@ -16,12 +16,12 @@ const writers = [
   { name: 'written by another thread', writer: () => ({ sharedThread: lastingThread() }) },
 ]
 
-// In a short run writer-thread.test.ts stands for the other thread.
+// In a short run only writer-thread.test.ts covers the separate writer thread.
 for (const { name, writer } of writers.slice(0, isFull ? undefined : 1)) {
   journalContract(`SqliteJournal, ${name}`, { open: () => open(writer()), dispose })
 
-  // Every commit settles a share of the one before, so that each question meets all stages at once.
-  journalContract(`SqliteJournal, ${name}, settling all the time`, {
+  // Every commit materializes a slice of the previous one, so each query sees data in all stages at once.
+  journalContract(`SqliteJournal, ${name}, materializing constantly`, {
     open: () =>
       open({ ...writer(), limits: { unsettledSegmentsMax: 2, settleSliceEntriesMax: 1, walBytesMax: 1 } }),
     dispose,

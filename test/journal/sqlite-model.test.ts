@@ -1,6 +1,6 @@
 /**
- * Random lives of a journal, against the one in memory as the model: whatever is committed, settled, closed,
- * crashed and opened again, both give the same answers.
+ * Random operations on a SQLite journal, with the in-memory journal as the model. After any commits, materializations,
+ * closes, crashes and reopenings, both give the same answers.
  */
 
 import assert from 'node:assert/strict'
@@ -31,7 +31,7 @@ type Step =
       readonly kind: 'commit'
       readonly applied: readonly Applied[]
       readonly dead: boolean
-      /** Which of the letters there are this commit settles. */
+      /** The index of the existing dead letter that this commit settles. */
       readonly settles: number | undefined
       readonly pending: boolean
     }
@@ -65,7 +65,7 @@ const applied: fc.Arbitrary<Applied> = fc
   })
   .map(({ status, size, edit, ...rest }) => ({ ...rest, record: { status, state: edited(size, edit) } }))
 
-/** Bytes that are the same for a size but in one place: what a commit may say of them is only what changed. */
+/** Bytes that are the same for a given size except for one edit, so that a commit can store them as a patch. */
 function edited(size: number, edit: { readonly at: number; readonly with: Uint8Array }): Uint8Array {
   const same = Buffer.alloc(size, Array.from({ length: 500 }, (_, part) => `part ${part * size} `).join(''))
   return new Uint8Array(Buffer.concat([same.subarray(0, edit.at), edit.with, same.subarray(edit.at)]))
@@ -104,7 +104,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 
 describe('a SQLite journal and the model in memory', () => {
   for (const hasThread of [false, true])
-    it(`answer alike, through settling, pruning, closing and crashes, written by ${hasThread ? 'another' : 'this'} thread`, async () => {
+    it(`agree after random operations, written by ${hasThread ? 'another' : 'this'} thread`, async () => {
       const writer = hasThread ? { sharedThread: lastingThread() } : {}
       await fc.assert(
         fc.asyncProperty(
@@ -115,7 +115,7 @@ describe('a SQLite journal and the model in memory', () => {
             const directory = temporaryDirectory()
             try {
               const limits = { unsettledSegmentsMax, settleSliceEntriesMax: 2, walBytesMax: 100_000 }
-              // A copy made while a thread writes is not what a crash leaves: that one is killed elsewhere.
+              // Copying files while a thread writes does not simulate a crash. Other tests kill such a writer.
               const lived = hasThread ? steps.filter(step => step.kind !== 'crash') : steps
               await live(directory.path, lived, { ...writer, limits }, isCopy)
             } finally {
@@ -128,7 +128,7 @@ describe('a SQLite journal and the model in memory', () => {
     })
 })
 
-/** @param isCopy of a cluster's log: it is given what stands there, with large states as what changed of its own. */
+/** @param isCopy whether the journal is a copy of a cluster's log: it gets packed commits, with large states as patches */
 async function live(
   path: string,
   steps: readonly Step[],

@@ -1,6 +1,4 @@
-/**
- * activity, asks, each and ref: what they tell the runtime, and how they run where there is none.
- */
+/** activity, asks, each and ref: what they declare to the runtime, and how they run without a runtime. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createActor, fromPromise, fromTransition, setup, toPromise } from 'xstate'
@@ -74,7 +72,7 @@ test('an activity carries its policy, completed from the defaults', () => {
   assert.equal(activityOf(activity(async () => 1, { retry: { initialMs: 120_000 } })).policy.maxMs, 120_000)
 })
 
-test('an activity is called with all a call has', async () => {
+test('an activity receives every field of its call', async () => {
   const { run } = activityOf(
     activity(
       async ({
@@ -207,7 +205,7 @@ test('under plain createActor an activity runs once', async () => {
   assert.equal(aborted, false)
 })
 
-test('asks says whom and what it asks', async () => {
+test('asks declares its actor type and selector', async () => {
   const profile = defineActor({
     machine: setup({}).createMachine({ id: 'profile' }),
     selectors: { risk: () => 0.5 },
@@ -233,7 +231,7 @@ test('asks says whom and what it asks', async () => {
   await assert.rejects(toPromise(actor.start()), /asks\('other', 'n'\) needs a Perdure runtime/)
 })
 
-test('each says what it repeats and how many at once', () => {
+test('each declares its source and its concurrency', () => {
   const work = activity(async ({ input }: { input: number }) => input, { once: true })
   const source = sourceOf(each(work, { concurrency: 2 }))
   assert.ok(source.kind === 'each' && source.of.kind === 'activity')
@@ -251,7 +249,7 @@ test('each says what it repeats and how many at once', () => {
   assert.throws(() => each(fromTransition((n: number) => n, 0) as never), /found other logic/)
 })
 
-test('under plain createActor each settles all items, in order, so many at once', async () => {
+test('under plain createActor each settles all items in order, with limited concurrency', async () => {
   let running = 0
   let most = 0
   const work = activity(async ({ input, idempotencyKey }: { input: number; idempotencyKey: string }) => {
@@ -272,7 +270,7 @@ test('under plain createActor each settles all items, in order, so many at once'
   assert.deepEqual(await toPromise(createActor(each(work), { input: [] }).start()), [])
 })
 
-test('ref names an actor that need not be born', () => {
+test('ref addresses an actor that need not exist', () => {
   const there = ref<{ type: 'X' }>('order', 'a/b') as unknown as Reference
   assert.ok(there instanceof Reference)
   assert.equal(there.address, 'order/a%2Fb')

@@ -1,6 +1,4 @@
-/**
- * What is refused when a machine is defined: each with its own message, naming machine and state.
- */
+/** Checks when a machine is defined: each refusal has its own message, which names the machine and the state. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fromStore } from '@xstate/store'
@@ -62,7 +60,7 @@ const refused: readonly [what: string, machine: AnyStateMachine, message: string
     "state 'm.a' exit: runs the action 'nothing'",
   ],
   [
-    'a missing action on the way in',
+    'a missing action of an initial transition',
     machineOf({ initial: { target: 'a', actions: 'nothing' }, states: { a: {} } }),
     "state 'm' initial: runs the action 'nothing'",
   ],
@@ -100,7 +98,7 @@ const refused: readonly [what: string, machine: AnyStateMachine, message: string
     "waits for the delay 'later'",
   ],
   [
-    'a delay that is none',
+    'a delay that is a string',
     stateOf({ after: { later: 'b' } }, { delays: { later: '5s' } }),
     "waits for the delay 'later', which is string: expected milliseconds or a function",
   ],
@@ -231,7 +229,7 @@ const refused: readonly [what: string, machine: AnyStateMachine, message: string
     "never settles: 'm.a' → 'm.a'",
   ],
   [
-    'a round of always',
+    'a cycle of always',
     machineOf({
       initial: 'a',
       states: { a: { always: 'b' }, b: { initial: 'c', states: { c: { always: '#m.a' } } } },
@@ -291,7 +289,7 @@ for (const [what, machine, message] of refused)
     assert.ok(found.includes(message), found)
   })
 
-test('all problems are told at once', () => {
+test('all problems are reported at once', () => {
   const error = refusal(stateOf({ entry: 'one', exit: 'two' }))
   assert.match(error.message, /machine 'm' has 2 problems:\n- .*'one'.*\n- .*'two'/)
   assert.equal((error.details.problems as unknown[]).length, 2)
@@ -314,7 +312,7 @@ const fine: readonly [what: string, machine: AnyStateMachine][] = [
     machineOf({ initial: 'a', states: { a: { always: 'b' }, b: { always: 'c' }, c: {} } }),
   ],
   [
-    'an always into the end',
+    'an always into a final state',
     machineOf({
       initial: 'a',
       always: { guard: () => true, target: '.z' },
@@ -356,6 +354,6 @@ const fine: readonly [what: string, machine: AnyStateMachine][] = [
 ]
 
 for (const [what, machine] of fine)
-  test(`${what} is fine`, () => {
+  test(`${what} is accepted`, () => {
     defineActor({ machine })
   })

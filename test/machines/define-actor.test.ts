@@ -21,7 +21,7 @@ function behaviourOf(definition: AnyDefinition): Behaviour {
   return definition[behaviour]
 }
 
-test('a definition takes its type from the machine and carries a whole behaviour', () => {
+test('a definition takes its type from the machine, and has a complete default behaviour', () => {
   const definition = defineActor({ machine, version: '2', selectors: { n: snapshot => snapshot.context.n } })
   assert.deepEqual([definition.type, definition.version, definition.machine], ['counter', '2', machine])
   const carried = behaviourOf(definition)
@@ -44,7 +44,7 @@ test('a definition takes its type from the machine and carries a whole behaviour
   assert.equal(carried.checkEvent({ type: 'GO' }), undefined)
 })
 
-test('a definition keeps what it is told', () => {
+test('a definition keeps its options', () => {
   const older = defineActor({ machine, version: '1' })
   const carried = behaviourOf(
     defineActor({
@@ -65,7 +65,7 @@ test('a definition keeps what it is told', () => {
   ])
 })
 
-test('without a version the fingerprint is it, and structure alone makes it', () => {
+test('the version defaults to the fingerprint, which depends on structure only', () => {
   const build = (extra: object = {}, by = 1) =>
     defineActor({
       machine: createMachine({
@@ -90,7 +90,7 @@ test('without a version the fingerprint is it, and structure alone makes it', ()
   assert.equal(new Set([plain.version, ...others]).size, 5)
 })
 
-test('a child machine and a policy are part of the structure', () => {
+test('a child machine is part of the structure', () => {
   const versionWith = (child: object) =>
     defineActor({
       machine: setup({ actors: { child: createMachine({ id: 'child', ...child }) } }).createMachine({
@@ -101,7 +101,7 @@ test('a child machine and a policy are part of the structure', () => {
   assert.notEqual(versionWith({}), versionWith({ initial: 'a', states: { a: {} } }))
 })
 
-test('schemas say at the door what is wrong', async () => {
+test('schemas report what is wrong with an input or an event', async () => {
   const positive: StandardSchemaV1<number> = {
     '~standard': {
       version: 1,
@@ -176,8 +176,12 @@ test("a store's version is its structure: event types and static context", () =>
 const older = defineActor({ machine, version: '1' })
 const refused: readonly [what: string, definition: object, message: RegExp][] = [
   ['neither machine nor store', { type: 't' }, /definition 't': expected either a machine or a store/],
-  ['both', { type: 't', machine, store: { context: {}, on: {} } }, /expected either a machine or a store/],
-  ['a machine that is none', { type: 't', machine: { config: {} } }, /machine: expected what createMachine/],
+  [
+    'both machine and store',
+    { type: 't', machine, store: { context: {}, on: {} } },
+    /expected either a machine or a store/,
+  ],
+  ['an invalid machine', { type: 't', machine: { config: {} } }, /machine: expected what createMachine/],
   ['a machine that is a name', { machine: 'order' }, /machine: expected what .* found 'order'/],
   [
     'a machine without a name',
@@ -185,7 +189,7 @@ const refused: readonly [what: string, definition: object, message: RegExp][] = 
     /type: expected a name: give the machine an id, or the definition a type/,
   ],
   [
-    'a type that is no token',
+    'a type that is too long',
     { machine, type: 'x'.repeat(300) },
     /type: bad type: expected at most 256 encoded bytes, found 300/,
   ],
@@ -219,11 +223,7 @@ const refused: readonly [what: string, definition: object, message: RegExp][] = 
     { machine, selectors: { n: 1 } },
     /selectors\.n: expected a function, found 1/,
   ],
-  [
-    'a schema that is none',
-    { machine, schemas: { input: {} } },
-    /schemas 'input': expected a Standard Schema/,
-  ],
+  ['an invalid schema', { machine, schemas: { input: {} } }, /schemas 'input': expected a Standard Schema/],
   [
     'an unknown policy',
     { machine, unhandled: 'throw' },
@@ -240,7 +240,7 @@ const refused: readonly [what: string, definition: object, message: RegExp][] = 
     /snapshotEvery: expected an integer of at least 1, found 0/,
   ],
   ['retainMs below zero', { machine, retainMs: -1 }, /retainMs: expected an integer of at least 0, found -1/],
-  ['a store that is none', { type: 's', store: {} }, /store 's': expected createStore\(…\), or a config/],
+  ['an invalid store', { type: 's', store: {} }, /store 's': expected createStore\(…\), or a config/],
   [
     'createStoreLogic',
     { type: 's', store: createStoreLogic({ context: { n: 0 }, on: {} }) },

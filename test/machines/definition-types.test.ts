@@ -1,6 +1,4 @@
-/**
- * What the compiler says about definitions: this file is proof by being compiled. Nothing in the functions runs.
- */
+/** Type tests for definitions: they pass if this file compiles. The code in the functions never runs. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
@@ -133,7 +131,7 @@ function mistakes(): void {
         },
       },
       z: { invoke: { src: 'ledger', id: 'l', input: { owner: 'me' } } },
-      // @ts-expect-error the question's event is not one of the asked
+      // @ts-expect-error not an event of the asked actor
       wrongQuestion: { invoke: { src: 'n', input: { key: 'k', event: { type: 'NOPE' } } } },
       // @ts-expect-error not the activity's input
       wrongInput: { invoke: { src: 'charge', input: { amount: 'no' } } },
@@ -147,7 +145,7 @@ function mistakes(): void {
   })
 }
 
-test('definitions of different kinds stand in one list', () => {
+test('definitions of different kinds fit in one list', () => {
   assert.equal(typeof mistakes, 'function')
   assert.deepEqual(
     all.map(({ type }) => type),

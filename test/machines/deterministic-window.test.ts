@@ -6,7 +6,7 @@ import { randomBits } from '../../machines/random.js'
 const context = { at: 1_700_000_000_000, seed: 42 }
 const inside = <Result>(task: () => Result) => runDeterministically(context, task)
 
-test('the clock says the time of the command, and dates are dates', () => {
+test('the clock returns the time of the command, and Date otherwise works as usual', () => {
   assert.equal(
     inside(() => Date.now()),
     context.at,
@@ -39,7 +39,7 @@ test('the clock says the time of the command, and dates are dates', () => {
   })
 })
 
-test('randomness comes from the seed: the same again, another for another seed', () => {
+test('random values depend only on the seed', () => {
   const draw = () => {
     const bytes = crypto.getRandomValues(new Uint8Array(10))
     return JSON.stringify([Math.random(), Math.random(), crypto.randomUUID(), [...bytes]])
@@ -50,7 +50,7 @@ test('randomness comes from the seed: the same again, another for another seed',
   assert.match(uuid, /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/)
 })
 
-test('getRandomValues takes what the platform takes', () => {
+test('getRandomValues accepts and refuses the same arrays as the platform', () => {
   inside(() => {
     const words = new Uint32Array(4)
     assert.equal(crypto.getRandomValues(words), words)
@@ -79,7 +79,7 @@ test('every seed, zero too, starts a generator that does not get stuck', () => {
   }
 })
 
-test('outside, all is as it was: after a return, after a throw, after windows in windows', () => {
+test('the globals are restored after a return, a throw, and nested windows', () => {
   const globals = () => [Date, Math.random, performance.now, crypto.randomUUID, crypto.getRandomValues]
   const before = globals()
   inside(() => {})
@@ -104,7 +104,7 @@ test('outside, all is as it was: after a return, after a throw, after windows in
   assert.ok(Math.abs(Date.now() - context.at) > 1000)
 })
 
-test('a clock somebody else put in place comes back', () => {
+test('a Date.now that other code has replaced is restored', () => {
   const real = Date.now
   Date.now = () => 77
   try {
@@ -118,7 +118,7 @@ test('a clock somebody else put in place comes back', () => {
   }
 })
 
-test('what a step kept of its clock and chance answers for real once the step is over', () => {
+test('clock and random functions captured in a step return real values after the step', () => {
   const kept = inside(() => ({
     NowDate: Date,
     now: Date.now,

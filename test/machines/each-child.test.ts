@@ -1,6 +1,4 @@
-/**
- * `each` of machines and workflows: a child for every item, so many at once, and all their results.
- */
+/** `each` of machines and workflows: one child per item, limited concurrency, and all their results. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, createActor, type OutputFrom, setup, toPromise } from 'xstate'
@@ -20,7 +18,7 @@ const charge = activity(
   { retry: { attempts: 1 } },
 )
 
-/** Charges, waits a little, and answers. */
+/** Charges, waits a second, and outputs the amount paid. */
 const payment = setup({
   types: { input: {} as Item, context: {} as Item & { paid: number }, output: {} as { paid: number } },
   actors: { charge },
@@ -80,7 +78,7 @@ const items = [
 ]
 const paid = (cents: number) => ({ status: 'fulfilled', value: { paid: cents } })
 
-test('each item is a child, two at once, and results and failures stand in their order over crashes', async () => {
+test('runs a child per item, two at once, and keeps outcomes in order across crashes', async () => {
   await using rt = await engineWorld([batch])
   const living = () =>
     items.flatMap((_, index) => {
@@ -104,7 +102,7 @@ test('each item is a child, two at once, and results and failures stand in their
   assertRefolds(rt)
 })
 
-test('whoever leaves the state stops all of them, and an empty list is done at once', async () => {
+test('leaving the state stops all children, and an empty list is done at once', async () => {
   await using rt = await engineWorld([batch])
   const handle = rt.actor(batch, 'one')
   await handle.start(items)
@@ -118,7 +116,7 @@ test('whoever leaves the state stops all of them, and an empty list is done at o
   assert.deepEqual((await none.getSnapshot())!.context.results, [])
 })
 
-test('a workflow takes each of a definition, a machine or a workflow, as a step', async () => {
+test('a workflow can call each() of a machine definition or of a workflow as a step', async () => {
   const double = workflow({
     type: 'double',
     version: '1',
@@ -148,7 +146,7 @@ test('a workflow takes each of a definition, a machine or a workflow, as a step'
   assert.deepEqual(await handle.output(), { first: paid(1), results: [2, 'two', 6] })
 })
 
-test('under plain createActor it does the same', async () => {
+test('each of a machine also works under plain createActor', async () => {
   const quick = setup({ types: { input: {} as number, output: {} as number } }).createMachine({
     id: 'quick',
     context: ({ input }) => ({ n: input }),
@@ -163,7 +161,7 @@ test('under plain createActor it does the same', async () => {
   )
 })
 
-test('a store never ends, and so has no result', () => {
+test('each of a store is refused, since a store never ends', () => {
   const store = defineActor({ type: 'ledger', store: { context: {}, on: {} }, version: '1' })
   assert.throws(() => each(store), /the store 'ledger' never ends/)
 })

@@ -21,7 +21,7 @@ const child = createMachine({
   states: { a: { after: { 5: 'b' } }, b: {} },
 })
 
-/** With the fingerprint that the first release gave a machine that invokes it: journals hold it. */
+/** Sources, keyed by the fingerprint that the first release gave a machine that invokes them. Journals store these. */
 const released = {
   e38a041f82413d2efc8209c5afaea45a: activity(nothing),
   f790e2a483bd20325752039de0e36616: activity(nothing, allOptions),
@@ -46,11 +46,11 @@ test('a machine has the fingerprint that the first release gave it, whatever the
   assert.deepEqual(now, Object.keys(released))
   const plain = invoking(each(fromPromise(nothing)) as never)
   assert.equal(plain[behaviour].fingerprint, 'bb5ec7489b7c79c50aaefab21d31f65f')
-  // With the text of functions, in which there is none of the user's.
+  // This hash includes the source text of functions, none of which is user code here.
   assert.equal(invoking(activity(nothing))[behaviour].sources, '1a79d32b1034c54db0b809c33cfb0f27')
 })
 
-test('an option that came after the first release counts where it is set', () => {
+test('an option added after the first release changes the fingerprint only when it is set', () => {
   const structure = (options: object) => fingerprint(activityStructure(options))
   assert.equal(structure({ newer: undefined, retry: { newest: undefined } }), structure({}))
   assert.notEqual(structure({ newer: 1 }), structure({}))

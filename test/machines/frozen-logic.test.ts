@@ -1,6 +1,4 @@
-/**
- * Under a test runtime whatever changes an actor's state in place fails, with the place.
- */
+/** Under a test runtime, code that mutates an actor's state fails, and the error gives its source location. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
@@ -48,7 +46,7 @@ const machine = setup({
 })
 
 for (const executor of ['compiled', 'reference'] as const)
-  test(`a guard and an assign that change state or event in place fail, ${executor}`, async () => {
+  test(`a guard or an assign that mutates state or event fails, ${executor}`, async () => {
     const cart = defineActor({ machine, version: '1', executor })
     await using runtime = await createTestRuntime({ actors: [cart] })
     const actor = runtime.actor(cart, 'c')
@@ -64,12 +62,12 @@ for (const executor of ['compiled', 'reference'] as const)
       }
     const { snapshot } = await actor.ask({ type: 'READ', change: '', given: [] })
     assert.deepEqual(snapshot.context.items, [{ n: 1 }, { n: 2 }])
-    // What is handed out is whoever's it was handed to.
+    // A returned snapshot belongs to the caller, who may mutate it.
     snapshot.context.items.push({ n: 9 })
     snapshot.context.at.setFullYear(1999)
   })
 
-test('the line that changes it is named', async () => {
+test('the error names the line of the mutation', async () => {
   const machine = setup({ types: { context: {} as { n: number } } }).createMachine({
     id: 'cart',
     context: { n: 0 },

@@ -5,14 +5,14 @@ import { behaviour } from '../../actors/definition.js'
 import { defineActor, machineLogic, referenceLogic } from '../../machines/index.js'
 import { contextAt } from '../contracts/logic.contract.js'
 
-/** What XState may come to have one day: a guard and an action of its own that nobody here has heard of. */
+/** Simulate a future XState: a built-in guard and a built-in action that the compiler does not know. */
 const strangeGuard = Object.assign(() => true, { check: () => true })
 const strangeAction = Object.assign(() => {}, { type: 'xstate.new', resolve: () => [] })
 
 const executorOf = (machine: unknown, given: object = {}) =>
   defineActor({ machine, type: 't', version: '1', ...given } as never)[behaviour].executor
 
-test('a definition says what executes it: compiled, unless it asks for the reference', () => {
+test('a definition reports its executor: compiled, unless it asks for the reference', () => {
   const machine = createMachine({ id: 'm' })
   assert.deepEqual(executorOf(machine), { kind: 'compiled' })
   assert.deepEqual(executorOf(machine, { executor: 'reference' }), {
@@ -46,12 +46,12 @@ const unknown = {
 }
 
 for (const [reason, config] of Object.entries(unknown))
-  test(`left to the reference: ${reason}`, () => {
+  test(`falls back to the reference executor: ${reason}`, () => {
     const machine = createMachine({ id: 'm', ...config } as never)
     assert.deepEqual(executorOf(machine), { kind: 'reference', reason })
   })
 
-test('named parts of an unknown kind count as well', () => {
+test('named guards and actions of an unknown kind also cause the fallback', () => {
   const machine = setup({ guards: { odd: strangeGuard } }).createMachine({ id: 'm' })
   assert.deepEqual(executorOf(machine), {
     kind: 'reference',
@@ -64,7 +64,7 @@ test('named parts of an unknown kind count as well', () => {
   })
 })
 
-test('what is left to the reference runs there', () => {
+test('a machine that falls back runs under the reference executor', () => {
   const machine = createMachine({
     id: 'm',
     context: { n: 0 },
@@ -79,7 +79,7 @@ test('what is left to the reference runs there', () => {
   assert.deepEqual(logic.snapshot(next.state).context, { n: 1 })
 })
 
-test('the same machine gives the same logic, and either executor goes on with what the other stored', () => {
+test("logic is cached per machine, and each executor continues from the other's stored state", () => {
   const machine = createMachine({
     context: { n: 0 },
     on: { GO: { actions: assign({ n: ({ context }) => (context as { n: number }).n + 1 }) } },

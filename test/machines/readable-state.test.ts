@@ -1,4 +1,4 @@
-/** States read without their definition: what is shown must be what the logic itself would show. */
+/** A state that is read without its definition must match the snapshot of its logic. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { fromTransition, setup } from 'xstate'
@@ -9,7 +9,7 @@ import { transitionLogic } from '../../machines/transition-logic.js'
 
 const at = (seq: number): StepContext => ({ self: 'a/b', parent: undefined, seq, at: seq, seed: seq })
 
-/** The states that events lead to, the first among them. */
+/** The initial state, and the state after each event. */
 function* statesOf(logic: ActorLogic, input: unknown, ...types: string[]): Generator<unknown> {
   let { state } = logic.initial(input, at(1))
   yield state
@@ -57,7 +57,7 @@ describe('readableState', () => {
     assertReads(logic, undefined, 'inc', 'inc')
   })
 
-  it('tells a reducer with a pair for its context from a machine, where the value is known', () => {
+  it('distinguishes a reducer whose context is a pair from a machine, given the value', () => {
     const pair = fromTransition(
       (context: [string, number]) => [context[0], context[1] + 1] as [string, number],
       ['x', 0],

@@ -1,6 +1,6 @@
 /**
- * Steps a machine by hand: one actor, `thing/one`, child of `boss/b`, one second between entries. Under
- * either executor: what a machine does must not depend on it.
+ * Steps a machine manually as the actor `thing/one`, child of `boss/b`, with one second between entries. Works under both
+ * executors, since a machine's behaviour must not depend on the executor.
  */
 import { after, before, suite } from 'node:test'
 import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate'
@@ -27,7 +27,7 @@ export function underEither(define: (of: typeof machineLogic) => void): void {
     })
 }
 
-/** The logic of a machine under the executor whose tests run. */
+/** The logic of a machine under the executor of the running suite. */
 export function logicOf(machine: AnyStateMachine): ActorLogic {
   return current(machine)
 }
@@ -68,7 +68,7 @@ export class Stepper {
     return this.take({ type: 'event', event: { type, ...fields } })
   }
 
-  /** What a restart does. */
+  /** Encodes and decodes the state, as a restart does. */
   restore(): void {
     this.last = {
       ...this.last,

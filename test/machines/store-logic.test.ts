@@ -39,7 +39,7 @@ const born = () => logic.initial({ start: 5 }, contextAt(1)).state
 const step = (state: unknown, event: { type: string; [field: string]: unknown }) =>
   logic.step(state, { type: 'event', event }, contextAt(2))
 
-test('the context is made from the input, at the time of birth', () => {
+test('the context is built from the input, at the time of the start command', () => {
   assert.deepEqual(logic.snapshot(born()), {
     value: {},
     context: { n: 5, at: contextAt(1).at },
@@ -50,7 +50,7 @@ test('the context is made from the input, at the time of birth', () => {
   })
 })
 
-test('what a store emits is published, what it does waits for the commit', () => {
+test('emitted events are published, and effects are deferred until after the commit', () => {
   const { state, effects, handled } = step(born(), { type: 'add', by: 2 })
   assert.equal(handled, true)
   const [published, act] = effects
@@ -72,7 +72,7 @@ test('an effect cannot send back into the store', () => {
   }
 })
 
-test("only the store's own event types are events", () => {
+test("only the store's own event types are handled", () => {
   const state = born()
   for (const type of ['constructor', 'toString', '__proto__', 'hasOwnProperty', 'unknown', 'xstate.init'])
     assert.deepEqual(step(state, { type }), { state, effects: [], handled: false })
@@ -87,7 +87,7 @@ test('an asynchronous transition fails the step', () => {
   assert.throws(() => step(born(), { type: 'later' }), /Async transition unsupported/)
 })
 
-test('a store made before is used for its transitions, its first context for each actor anew', () => {
+test('a store instance supplies its transitions, and each actor gets a copy of its context', () => {
   const store = createStore({
     context: { list: [] as number[] },
     on: {
@@ -104,7 +104,7 @@ test('a store made before is used for its transitions, its first context for eac
   assert.deepEqual(store.getSnapshot().context, { list: [] })
 })
 
-test('a store with an extension keeps what the extension keeps', () => {
+test('the state of a store extension survives encoding', () => {
   const store = createStore({ context: { n: 0 }, on: { inc: context => ({ n: context.n + 1 }) } }).with(
     undoRedo(),
   )
@@ -121,7 +121,7 @@ test('a store with an extension keeps what the extension keeps', () => {
   assert.deepEqual(undoable.snapshot(state).context, { n: 2 })
 })
 
-test('neither a store nor a config is refused', () => {
+test('a value that is neither a store nor a config is refused', () => {
   for (const nothing of [undefined, 5, {}, { context: {} }])
     assert.throws(() => storeLogic(nothing as never), /store: expected createStore/)
 })

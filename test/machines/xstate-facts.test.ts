@@ -1,6 +1,6 @@
 /**
- * What this room relies on in XState and its store, each fact on its own. When one of these fails after an
- * upgrade, the room has to change with it; until then the versions are the measured ones.
+ * The behaviours of XState and @xstate/store that `machines/` relies on, one per test. If a test fails after an upgrade,
+ * `machines/` has to be adapted; until then the tested versions stay pinned.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -34,7 +34,7 @@ interface Listed {
   readonly params: Record<string, unknown> | undefined
 }
 
-/** A scope as XState wants one, which only writes down. */
+/** An XState actor scope that only records actions and inspection events. */
 function scope(listed: Listed[], seen: { type: string; [field: string]: unknown }[] = []) {
   const system = {
     _bookId: () => 'booked',
@@ -58,12 +58,12 @@ function transition(machine: AnyStateMachine, type: string, listed: Listed[] = [
 
 const child = standIn() as AnyActorLogic
 
-test('XState and its store are the versions that were measured', () => {
+test('XState and its store have the versions that these tests were written for', () => {
   assert.equal(installedVersion('xstate'), '5.33.3')
   assert.equal(installedVersion('@xstate/store'), '4.2.3')
 })
 
-test('transition runs over a scope of ours, lists actions and executes none', () => {
+test('transition runs with a custom scope, lists actions and executes none', () => {
   const listed: Listed[] = []
   const machine = createMachine({
     on: { GO: { actions: [emit({ type: 'X' }), raise({ type: 'Y' }, { delay: 3 }), raise({ type: 'Z' })] } },
@@ -96,7 +96,7 @@ test('after is a delayed raise whose id is its event type, and a cancel on exit'
   assert.deepEqual([left[0]?.type, left[0]?.params], ['xstate.cancel', { sendId: 'xstate.after.5.m.a' }])
 })
 
-test('every child made, by invoke, spawnChild or spawn, is announced before its logic is asked for a first state', () => {
+test('a child of invoke, spawnChild or spawn is announced before its first state is requested', () => {
   const order: string[] = []
   const logic = {
     ...(child as object),
@@ -146,14 +146,14 @@ test('spawn is not in the list of actions, spawnChild is, with the child it made
   assert.equal(listed[0]?.params?.actorRef, next.children.loud)
 })
 
-test('spawnChild without an id is kept under "undefined", with an id the system booked', () => {
+test('spawnChild without an id is stored under "undefined", with an id from the system', () => {
   const machine = setup({ actors: { child } }).createMachine({ on: { GO: { actions: spawnChild('child') } } })
   const { children } = transition(machine, 'GO')
   assert.deepEqual(Object.keys(children), ['undefined'])
   assert.equal((children as unknown as Record<string, { id: string }>).undefined?.id, 'booked')
 })
 
-test('stopChild lists the child itself and takes it from the children', () => {
+test('stopChild lists the child itself and removes it from the children', () => {
   const listed: Listed[] = []
   const machine = setup({ actors: { child } }).createMachine({
     invoke: { src: 'child', id: 'c' },
@@ -164,7 +164,7 @@ test('stopChild lists the child itself and takes it from the children', () => {
   assert.deepEqual(next.children, {})
 })
 
-test('a sendTo on entry is listed before the birth of the invoked child it is for, and learns of it later', () => {
+test('a sendTo on entry is listed before the spawn of its invoked target, and resolved later', () => {
   const listed: Listed[] = []
   const machine = setup({ actors: { child } }).createMachine({
     initial: 'a',
@@ -181,7 +181,7 @@ test('a sendTo on entry is listed before the birth of the invoked child it is fo
   assert.equal(listed[0]?.params?.to, next.children.c)
 })
 
-test('the first microstep tells which transitions were taken; an unhandled event gives back the same snapshot', () => {
+test('the first microstep lists the transitions taken; an unhandled event keeps the snapshot', () => {
   const machine = createMachine({ on: { GO: { actions: emit({ type: 'X' }) }, NO: undefined } })
   const taken = (type: string) => {
     const seen: { type: string; _transitions?: { target: unknown; actions: unknown[] }[] }[] = []
@@ -251,7 +251,7 @@ test('maxIterations ends an always that never settles', () => {
   assert.throws(() => transition(machine, 'GO'), /more than 10 microsteps/)
 })
 
-test('a static context is one object in all actors', () => {
+test('a static context is one object shared by all actors', () => {
   const machine = createMachine({ context: { list: [] } })
   const [one, two] = [
     machine.getInitialSnapshot(scope([]), undefined),

@@ -59,7 +59,7 @@ underEither(() => {
     ])
   })
 
-  test('an error nobody handles puts the machine in status error, with what went wrong', () => {
+  test('an unhandled error puts the machine in status error and is stored', () => {
     const machine = setup({ actors: { work: activity(async () => 1) } }).createMachine({
       invoke: { src: 'work', id: 'w' },
     })
@@ -118,14 +118,14 @@ underEither(() => {
     assert.equal(handled('TO_B', 'STRANGER'), true, 'a wildcard handles')
   })
 
-  test('an unhandled event leaves the very same state', () => {
+  test('an unhandled event returns the identical state object', () => {
     const stepper = new Stepper(createMachine({ on: { GO: {} } }))
     const before = stepper.state
     stepper.send('STRANGER')
     assert.equal(stepper.state, before)
   })
 
-  test('what user code throws at birth is thrown, not stored', () => {
+  test('an error of user code in the initial step is thrown, not stored', () => {
     const cases: [AnyStateMachine, RegExp][] = [
       [
         createMachine({
@@ -243,7 +243,7 @@ underEither(() => {
     assert.equal(Math.random, random)
   })
 
-  test('a static context belongs to each actor alone', () => {
+  test('each actor gets its own copy of a static context', () => {
     const machine = createMachine({
       context: { list: [] as number[] },
       on: {
@@ -302,7 +302,7 @@ underEither(() => {
     )
   })
 
-  test('self and its previous state are there during a step, and the name after it', () => {
+  test('self.getSnapshot() returns the previous state during a step, and throws afterwards', () => {
     const seen: unknown[] = []
     let kept: { getSnapshot(): unknown } | undefined
     const machine = createMachine({
@@ -324,7 +324,7 @@ underEither(() => {
     assert.throws(() => kept?.getSnapshot(), /once the step is over/)
   })
 
-  test('the stored form is small when there is little to say', () => {
+  test('the stored form of a simple state is under 20 bytes', () => {
     const bytes = (machine: AnyStateMachine) => {
       const logic = logicOf(machine)
       return logic.encode(logic.initial(undefined, contextAt(1)).state).length

@@ -16,7 +16,7 @@ function table(...rows: string[]): string {
 }
 
 describe("comparing with the shop's table", () => {
-  it('agrees where each status means the state found', async () => {
+  it('agrees when each status corresponds to the state found', async () => {
     const path = table(
       'a,delivered,t',
       'b,shipped,t',
@@ -36,7 +36,7 @@ describe("comparing with the shop's table", () => {
     assert.deepEqual(await compareWithTable(path, states), { agreeing: 6, orders: 6, differing: [] })
   })
 
-  it('names the orders that differ, that are missing, and that nobody knows', async () => {
+  it('names the orders that differ, are missing, or are not in the table', async () => {
     const path = table('a,delivered,t', 'b,shipped,t', 'c,lost,t')
     const states = new Map([
       ['a', 'in transit'],
@@ -61,7 +61,7 @@ describe("comparing with the shop's table", () => {
 })
 
 describe("an order's state in words", () => {
-  it('is the stage, with its deadline when that has passed', () => {
+  it('is the stage, marked as overdue after the deadline', () => {
     assert.equal(
       orderState({ open: { stage: 'awaitingCarrier', schedule: 'overdue' } }),
       'awaiting carrier, overdue',
@@ -71,7 +71,7 @@ describe("an order's state in words", () => {
     assert.equal(orderState({ compensating: 'refunding' }), 'compensating')
   })
 
-  it('tells where the money is', () => {
+  it('shows whether the order is paid for', () => {
     const paid = ['awaiting carrier', 'in transit, overdue', 'delivered'].map(isPaidFor)
     const unpaid = ['awaiting payment, overdue', 'cancelled', 'rejected', 'awaiting purchase'].map(isPaidFor)
     assert.deepEqual([...paid, ...unpaid], [true, true, true, false, false, false, false])

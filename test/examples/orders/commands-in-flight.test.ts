@@ -24,7 +24,7 @@ describe('commands in flight', () => {
     assert.equal(inFlight.size, 1)
   })
 
-  it('know what to send again, in the order it was sent', () => {
+  it('are listed for resending in the order they were sent', () => {
     const inFlight = new CommandsInFlight(9, { now: () => 0 })
     for (const nth of [1, 2, 3, 4]) inFlight.send(command(nth))
     inFlight.noteApplied('o-1:2')
@@ -51,7 +51,7 @@ describe('commands in flight', () => {
     assert.deepEqual([inFlight.applied, inFlight.size], [1, 0])
   })
 
-  it('are timed from their first sending', () => {
+  it('are timed from their first send', () => {
     let now = 0
     const inFlight = new CommandsInFlight(200, { now: () => now })
     for (let nth = 1; nth <= 100; nth++) inFlight.send(command(nth))

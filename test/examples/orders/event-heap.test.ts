@@ -3,7 +3,7 @@ import { it } from 'node:test'
 import fc from 'fast-check'
 import { EventHeap } from '../../../examples/orders/event-heap.js'
 
-it('gives what was put in by time, and by turn where times are equal', () => {
+it('pops items by time, and by turn when times are equal', () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: 20 })), times => {
       const heap = new EventHeap<{ at: number; turn: number }>()

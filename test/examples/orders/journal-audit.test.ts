@@ -21,7 +21,7 @@ const services: OrderServices = {
   cancelBooking: async () => ({ cancelled: true }),
 }
 
-/** Runs 60 orders of a seed and leaves their journal. */
+/** Runs 60 orders generated from a seed, and leaves their journal in `path`. */
 async function run(path: string, seed: number): Promise<GeneratedSource> {
   const orders = orderV1(services)
   const runtime = await createEventTimeRuntime({ actors: [orders, riskProfileActor], path })
@@ -61,7 +61,7 @@ describe('an audit of a journal', () => {
     assert.deepEqual([lost, surplus, states.size], [0, 0, 60])
   })
 
-  it('finds out when one is missing, and when there is one that nobody sent', async () => {
+  it('detects missing commands, and commands that were never sent', async () => {
     const [one] = commands
     const unknown = { ...one!, event: { ...one!.event, at: 1 } }
     const { lost, surplus } = await audited(first, [...commands, unknown, { ...one!, orderId: 'nobody' }])
@@ -71,7 +71,7 @@ describe('an audit of a journal', () => {
     assert.deepEqual([exchanged.lost, exchanged.surplus], [1, 1])
   })
 
-  it('gives the same digest for the same orders, and another for others', async () => {
+  it('gives the same digest for the same orders, and a different one for other orders', async () => {
     const { digest } = await audited(first, commands)
     assert.equal((await audited(second, commands)).digest, digest)
     assert.notEqual((await audited(other, commands)).digest, digest)

@@ -5,20 +5,20 @@ import { type OrderRecord, recordOf } from '../../../examples/orders/order-recor
 
 const records = [...generateOrders(3_000, 7)]
 
-/** Each order's types, in order of time. */
+/** The event types of each order, in order of time. */
 function courses(): Map<string, string[]> {
   const found = new Map<string, string[]>()
   for (const { order_id, type } of records) found.set(order_id, [...(found.get(order_id) ?? []), type])
   return found
 }
 
-describe('made-up orders', () => {
-  it('are the same for the same seed, and others for another', () => {
+describe('generated orders', () => {
+  it('are the same for the same seed, and differ for another', () => {
     assert.deepEqual([...generateOrders(200, 7)], [...generateOrders(200, 7)])
     assert.notDeepEqual([...generateOrders(200, 7)], [...generateOrders(200, 8)])
   })
 
-  it('are as many as asked for, each with its purchase and its deadline', () => {
+  it('have the requested count, each with its purchase and its deadline', () => {
     const found = courses()
     assert.equal(found.size, 3_000)
     for (const types of found.values())
@@ -26,14 +26,14 @@ describe('made-up orders', () => {
     assert.deepEqual([...generateOrders(0, 1)], [])
   })
 
-  it('come in order of time, as records that can be read', () => {
+  it('are valid records, sorted by time', () => {
     for (const [index, record] of records.entries()) {
       assert.deepEqual(recordOf({ place: `record ${index}`, fields: record }, {}), record)
       assert.ok(index === 0 || records[index - 1]!.ts <= record.ts, `record ${index}`)
     }
   })
 
-  it('are paid with what their items come to', () => {
+  it('have payments that equal the total of their items', () => {
     for (const { type, items, payments } of records as (OrderRecord & Basket)[]) {
       if (type !== 'PURCHASED') continue
       const listed = items.reduce((sum, { price, freight }) => sum + price + freight, 0)
@@ -42,7 +42,7 @@ describe('made-up orders', () => {
     }
   })
 
-  it('hold every mishap: impossible orders, cancellations, unpaid, and customers in a hurry', () => {
+  it('include every anomaly: out-of-order events, cancellations, no payment, order bursts', () => {
     const kinds = new Set([...courses().values()].map(types => types.join(' ')))
     const met = (pattern: RegExp) => [...kinds].some(kind => pattern.test(kind))
     assert.ok(met(/^HANDED_TO_CARRIER PURCHASED/))
@@ -60,7 +60,7 @@ describe('made-up orders', () => {
     assert.ok(Math.max(...orders.values()) >= 5)
   })
 
-  it('stream: the first come without the rest being made', () => {
+  it('are generated lazily', () => {
     const stream = generateOrders(Number.MAX_SAFE_INTEGER, 1)
     for (let taken = 0; taken < 1_000; taken++) assert.equal(stream.next().done, false)
   })

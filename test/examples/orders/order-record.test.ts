@@ -14,7 +14,7 @@ const fields = {
 }
 
 describe('a record', () => {
-  it('becomes a command with its time in UTC, without what the shop knew at the end', () => {
+  it('becomes a command with its time in UTC, and without final_status', () => {
     assert.deepEqual(commandOf(recordOf({ place: 'here', fields }, {}), 3), {
       id: 'o-1:3',
       orderId: 'o-1',
@@ -29,7 +29,7 @@ describe('a record', () => {
     })
   })
 
-  it('has times that can be read back', () => {
+  it('has times that round-trip', () => {
     assert.equal(writtenTime(timeOf('2024-02-29 23:59:59')), '2024-02-29 23:59:59')
   })
 
@@ -47,7 +47,7 @@ describe('a record', () => {
       /orders:7: .*customer/,
     ],
   ] as const)
-    it(`that is ${what} is refused, and the message says where`, () => {
+    it(`with ${what} is refused, and the message says where`, () => {
       assert.throws(() => recordOf({ place: 'orders:7', fields: JSON.parse(bad) }, {}), {
         code: 'InvalidEvent',
         message: says,

@@ -44,7 +44,7 @@ const table = (separator: string, quote = '"', all: readonly object[] = records)
   const rows = all.map(one => names.map(name => cell((one as Record<string, unknown>)[name])).join(separator))
   return [names.join(separator), ...rows].join('\r\n')
 }
-/** The same with every time and every price written another way. */
+/** The records as JSON Lines, with every time and price in another notation. */
 const respelled = (time: (ts: string) => unknown, price: (price: number) => unknown = same => same) =>
   lines(
     records.map(({ items, payments, ts, estimated, ...rest }) => ({
@@ -114,7 +114,7 @@ const REFUSED: readonly (readonly [string, string | Buffer, RegExp])[] = [
   ['an empty file', ' \n', /orders: expected orders, found an empty file/],
   ['a header alone', table(',').split('\r\n')[0]!, /expected orders, found none/],
   ['a table of something else', 'name,age\nann,7', /columns order_id, type, ts, found 'name,age'/],
-  ['a torn line', `${lines(records)}\n{"ts":`, /orders:4: expected a JSON object/],
+  ['a truncated line', `${lines(records)}\n{"ts":`, /orders:4: expected a JSON object/],
   [
     'a number among records',
     `[${JSON.stringify(records[0])}, 7]`,
@@ -122,13 +122,13 @@ const REFUSED: readonly (readonly [string, string | Buffer, RegExp])[] = [
   ],
   ['bytes of a code page', Buffer.from(table(',').replace('ann', 'Zo\u00eb'), 'latin1'), /another encoding/],
   [
-    'a date that may be two',
+    'an ambiguous date',
     lines([{ ...records[1], ts: '01/02/2016' }]),
     /orders:1: .*'ts'.*one way.*01\/02\/2016/,
   ],
-  ['a day that is none', lines([{ ...records[1], ts: '2016-02-30 10:00:00' }]), /'2016-02-30 10:00:00'/],
+  ['a nonexistent day', lines([{ ...records[1], ts: '2016-02-30 10:00:00' }]), /'2016-02-30 10:00:00'/],
   [
-    'a price that may be two',
+    'an ambiguous price',
     lines([{ ...records[0], items: [{ price: '1.234', freight: 0 }] }]),
     /items\[0\]\.price that can be read in one way.*'1\.234'/,
   ],

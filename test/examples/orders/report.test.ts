@@ -81,14 +81,14 @@ describe("a demo's report", () => {
     assert.match(table, /agree with orders.csv +│ +3\/3 │/)
   })
 
-  it('says how fast it goes without kills before how fast it went with them', () => {
+  it('shows the throughput without kills before the throughput with kills', () => {
     const rows = /orders a second, without kills +│ +900 │[\s\S]*orders a second, with 2 kills +│ +2 │/
     assert.match(demoTable(result, false), rows)
     const { speed: _, ...calm } = { ...result, kills: 0 }
     assert.match(demoTable(calm, false), /orders a second +│ +2 │/)
   })
 
-  it('says how the gateway misbehaved, where it did', () => {
+  it('shows only the gateway faults that occurred', () => {
     const table = demoTable(result, false)
     assert.match(table, /moved money, answered late or never +│ +3 │/)
     assert.match(table, /circuit breaker opened +│ +4 times │/)
@@ -105,16 +105,16 @@ describe("a demo's report", () => {
   })
 })
 
-describe('a result is faulty when', () => {
-  it('nothing is wrong: it is not', () => assert.equal(isFaultless(result), true))
+describe("a demo's result", () => {
+  it('is faultless when nothing is wrong', () => assert.equal(isFaultless(result), true))
 
   const { journal, ledger } = result
   for (const [what, faulty] of [
-    ['a command is lost', { journal: { ...journal, lost: 1 } }],
-    ['a command was applied twice', { journal: { ...journal, surplus: 1 } }],
-    ['an order was charged twice', { ledger: { ...ledger, duplicateCharges: 1 } }],
-    ['money is not where it should be', { money: { misplaced: 1, cancelledUnrefunded: 0 } }],
-    ["an order differs from the shop's table", { agreement: { agreeing: 2, orders: 3, differing: [] } }],
+    ['is faulty when a command is lost', { journal: { ...journal, lost: 1 } }],
+    ['is faulty when a command was applied twice', { journal: { ...journal, surplus: 1 } }],
+    ['is faulty when an order was charged twice', { ledger: { ...ledger, duplicateCharges: 1 } }],
+    ['is faulty when money is misplaced', { money: { misplaced: 1, cancelledUnrefunded: 0 } }],
+    ['is faulty when the table disagrees', { agreement: { agreeing: 2, orders: 3, differing: [] } }],
   ] as const)
     it(what, () => assert.equal(isFaultless({ ...result, ...faulty }), false))
 })

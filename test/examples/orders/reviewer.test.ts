@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { reviewAnswer } from '../../../examples/orders/reviewer.js'
 
-it('the reviewer approves, refuses and keeps silent, the same about an order each time, within a day', () => {
+it('the reviewer approves, refuses or never answers, deterministically and within a day', () => {
   const ids = Array.from({ length: 200 }, (_, nth) => `o-${nth}`)
   const answers = ids.map(id => reviewAnswer(id, 1_000))
   assert.deepEqual(

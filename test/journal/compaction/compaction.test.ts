@@ -1,4 +1,4 @@
-/** Compaction by a copy, beside commits and readers; and the reuse of space without it. */
+/** Compaction by copying, concurrent with commits and readers; and the reuse of space without compaction. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -37,7 +37,7 @@ async function filled(t: TestContext, options: Partial<WriterOptions>) {
 }
 
 for (const durability of ['full', 'normal'] as const)
-  slowTest(`commits, removals, lists and a backup continue during it (durability ${durability})`, async t => {
+  slowTest(`compaction allows commits, removals, lists and a backup (durability ${durability})`, async t => {
     const { journal, model, maker, path } = await filled(t, { ...BY_COPY, durability })
     const [listing, pendingWork] = [journal.listing({ after: 'order/1', limit: 500 }), journal.pendingWork()]
     assert.equal(listing.next().done, false)
@@ -78,7 +78,7 @@ slowTest('the file shrinks by itself when most of it is free', async t => {
   assert.equal(journal.entries('order/0', 0, 9).length, 1)
 })
 
-slowTest('it is refused while another connection has the file open, and the journal goes on', async t => {
+slowTest('compaction is refused while a reader has the file open; commits still work', async t => {
   const { journal, maker, path } = await filled(t, BY_COPY)
   const reader = openJournal({ path: join(path, 'data'), readOnly: true })
   await assert.rejects(journal.compact(), { code: 'DirectoryHeld', message: /another program has it open/ })

@@ -24,7 +24,7 @@ test('a hard link to a file that is flushed, deleted and released keeps its byte
   assert.ok(readFileSync(link).equals(bytes))
 })
 
-test('a file is synced before its writer has ended, whose error is passed on', async t => {
+test('a file is synced while it is being written, and the error of its writer is passed on', async t => {
   const directory = mkdtempSync(join(tmpdir(), 'perdure-paced-'))
   const file = openSync(join(directory, 'file'), 'a')
   t.after(() => {

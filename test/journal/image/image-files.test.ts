@@ -1,4 +1,4 @@
-/** Images of journals: what goes on from one is what would have gone on from the journal, and nothing damaged does. */
+/** Images of journals: a journal restored from an image behaves like the original, and damaged images are refused. */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -30,7 +30,7 @@ afterEach(() => remove())
 const logAt = (sequence: number) => ({ incarnation: 1, sequence, hash: `h${sequence}` })
 const taken = (sequence: number) => [{ inbox: 'commands', sequence, hash: `c${sequence}` }] as const
 
-/** A journal of a member, and a model of it in memory: the same commits go to both. */
+/** The journal of a member and an in-memory model, which receive the same commits. */
 class ActorInstance {
   readonly maker = new CommitMaker()
   readonly model = new MemoryJournal()
@@ -52,7 +52,7 @@ class ActorInstance {
     for (const one of [this.model, this.journal]) await one.append(commit, logAt(position))
   }
 
-  /** The journal goes on from an image of itself. */
+  /** Replaces the journal with one restored from its own image. */
   async throughImage(name: string): Promise<ImageFacts> {
     const facts = await files.pack(this.#directory, at(`${name}.image`))
     this.journal.close()
@@ -66,7 +66,7 @@ class ActorInstance {
   #directory = at('data')
 }
 
-/** All that is asked of a journal but its history. */
+/** Asserts that journal and model answer all queries alike, except for history from before the image. */
 function assertGoesOn(journal: Journal, model: Journal): void {
   const same = (ask: (one: Journal) => unknown) => assert.deepStrictEqual(ask(journal), ask(model))
   same(one => one.position)
@@ -117,7 +117,7 @@ const steps = fc.array(
 )
 
 describe('an image', () => {
-  it('goes on as the journal would have, wherever it is made', async () => {
+  it('restores to a journal that behaves like the original, at any position', async () => {
     let run = 0
     await fc.assert(
       fc.asyncProperty(steps, async steps => {
@@ -146,14 +146,14 @@ describe('an image', () => {
     )
   })
 
-  it('leaves what is settled of the history behind, and says from where it begins', async () => {
+  it('omits the materialized history, and reports where the history begins', async () => {
     const instance = new ActorInstance()
     for (let n = 0; n < 10; n++) await instance.commit([{ address: 'order/1' }])
     instance.journal.materialize()
     await instance.throughImage('first')
     assert.deepEqual([instance.journal.historyFrom, instance.journal.entries('order/1', 0, 100)], [11, []])
     await instance.commit([{ address: 'order/1' }])
-    // What comes can be folded onto the actor as it was in the image, in rows or not.
+    // Later entries can be folded onto the record from the image, before and after they are materialized.
     for (let round = 0; round < 2; round++) {
       assert.deepEqual(
         instance.journal.entries('order/1', 0, 100).map(one => one.seq),
@@ -166,7 +166,7 @@ describe('an image', () => {
     instance.journal.close()
   })
 
-  it('is of one commit, while a thread writes on', async () => {
+  it('is consistent as of one commit while a writer thread keeps appending', async () => {
     const journal = openForTest(at('busy'), { durability: 'normal', ownThread: true })
     const maker = new CommitMaker()
     const append = (n: number) => journal.append(maker.make([{ address: `order/${n}` }]), logAt(n))
@@ -187,7 +187,7 @@ describe('an image', () => {
     copy.close()
   })
 
-  it('is made whole though its thread is told to rest meanwhile, and the next by another', async () => {
+  it('completes when rest() is called meanwhile, and a new thread makes the next one', async () => {
     const instance = new ActorInstance()
     await instance.commit([{ address: 'order/1' }])
     const packed = files.pack(at('data'), at('first.image'))
@@ -198,7 +198,7 @@ describe('an image', () => {
     instance.journal.close()
   })
 
-  it('is refused when any of it is not what it must be', async () => {
+  it('is refused when its bytes are damaged or do not match its metadata', async () => {
     const instance = new ActorInstance()
     for (let n = 0; n < 50; n++) await instance.commit([{ address: `order/${n}` }])
     const file = at('good.image')
@@ -228,7 +228,7 @@ describe('an image', () => {
     assert.ok(statSync(join(at('larger'), 'journal.db')).size <= 2 * 65_536)
   })
 
-  it('of a later release is refused as such', async () => {
+  it('from a later release is refused as too new', async () => {
     const instance = new ActorInstance()
     await instance.commit([{ address: 'order/1' }])
     instance.journal.close()
@@ -239,7 +239,7 @@ describe('an image', () => {
     )
   })
 
-  it('is not made of a damaged record, nor of a journal that is in no cluster; no file is left', async () => {
+  it('is refused for a damaged record or a journal outside a cluster, and leaves no file', async () => {
     const instance = new ActorInstance()
     await instance.commit([{ address: 'order/1', record: { state: Buffer.from('here it stands') } }])
     instance.journal.materialize()

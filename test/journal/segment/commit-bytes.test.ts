@@ -18,7 +18,7 @@ const nobody: StatesBefore = () => undefined
 
 const filling = new Uint8Array(200_000).map((_, at) => (at * at * 7 + (at >> 8)) % 251)
 
-/** A state that is large, and differs from another by its mark alone. */
+/** A large state that differs from others only by `mark`. */
 function large(mark: string, bytes = 100_000): Uint8Array {
   const state = filling.slice(0, bytes)
   state.set(Buffer.from(mark), bytes >> 1)
@@ -41,7 +41,7 @@ suite('a commit as bytes', () => {
     ['plain', 4_200],
     ['not plain', 4_200n],
   ] as const)
-    test(`comes back with what it sent and how far it had read, ${name}`, async () => {
+    test(`round-trips with its sent commands and inbox positions, ${name}`, async () => {
       const event = { type: 'PAY', cents }
       const commit: Commit = {
         ...new CommitMaker().make([{ address: 'order/1', event, persistSnapshot: true }], {
@@ -62,14 +62,14 @@ suite('a commit as bytes', () => {
       assert.deepEqual(elsewhere.taken(), here.taken())
     })
 
-  test('comes back without what it has not', () => {
+  test('gains no fields in a round trip', () => {
     const commit = new CommitMaker().make([{ address: 'order/1' }])
     const found = commitForm.unpack(commitForm.writer().pack(commit)).whole(nobody, LOG)
     assert.deepEqual(Object.keys(found).sort(), Object.keys(commit).sort())
   })
 })
 
-/** An owner that packs against its journal, and whoever reads that into another. */
+/** An owner that packs commits against its journal, and a standby that unpacks them into its own. */
 class Pair {
   readonly maker = new CommitMaker()
   readonly owner = new MemoryJournal()
@@ -80,7 +80,7 @@ class Pair {
     this.#writer = commitForm.writer()
   }
 
-  /** Answers the bytes it took. */
+  /** Returns the packed bytes. */
   async commit(applied: readonly Applied[]): Promise<Buffer> {
     const commit = this.maker.make(applied)
     const bytes = this.#writer.pack(commit, of(this.owner))
@@ -93,7 +93,7 @@ class Pair {
 }
 
 suite('large states in the log', () => {
-  test('are whole at first, and then what changed', async () => {
+  test('are written whole at first, and then as patches', async () => {
     const pair = new Pair()
     const lengths = []
     for (const mark of ['one', 'two', 'three'])
@@ -102,7 +102,7 @@ suite('large states in the log', () => {
     assert.ok(Math.max(lengths[1]!, lengths[2]!) < 1_000, `${lengths}`)
   })
 
-  test('are whole again after a claim, as a persisted snapshot, and once they have changed so many times', async () => {
+  test('are whole again after a claim, for a snapshot, and after logPatchesMax patches', async () => {
     const pair = new Pair()
     let mark = 0
     const isWhole = async (more: Partial<Applied> = {}) =>
@@ -117,12 +117,12 @@ suite('large states in the log', () => {
     assert.deepEqual(seen, [true, ...patches, true])
   })
 
-  test('are whole again once what changed would come to more', async () => {
+  test('are whole again once the patches add up to more than the state', async () => {
     const pair = new Pair()
     const lengths = []
     for (let commits = 0; commits < 12; commits++) {
       const state = large('', 30_000)
-      // A third of it, another one each time.
+      // Change a third of the state, to different bytes each time.
       state.fill(commits + 1, 0, 10_000)
       lengths.push((await pair.commit([noted('order/1', state)])).length > 30_000)
     }
@@ -132,23 +132,23 @@ suite('large states in the log', () => {
     )
   })
 
-  test('of an actor that ended are not what the next with its key is written against', async () => {
+  test('of an ended actor are not the patch base for the next actor with its key', async () => {
     const pair = new Pair()
     await pair.commit([noted('order/1', large('one'))])
     await pair.commit([{ address: 'order/1', record: { state: large('two'), status: 'done' } }])
-    // Here it is forgotten by now, there it is not.
+    // The standby has already removed the actor; the owner has not.
     await remove(pair.standby, { roots: ['order/1'] })
     assert.ok((await pair.commit([noted('order/1', large('three'))])).length > 100_000)
   })
 
-  test('what else a commit holds is read without the states before', async () => {
+  test('are not needed to read the entries of a commit', async () => {
     const pair = new Pair()
     await pair.commit([noted('order/1', large('one'))])
     const { entries, first } = commitForm.unpack(await pair.commit([noted('order/1', large('two'))]))
     assert.deepEqual([first, entries.map(({ address, seq }) => [address, seq])], [2, [['order/1', 2]]])
   })
 
-  test('are never made from another state than they were written against', async () => {
+  test('are never patched onto a different base state', async () => {
     const pair = new Pair()
     await pair.commit([noted('order/1', large('one'))])
     const patch = commitForm.unpack(await pair.commit([noted('order/1', large('two'))]))
@@ -174,7 +174,7 @@ suite('large states in the log', () => {
     assert.ok(patch.whole(() => ({ seq: 1, state: large('one') }), LOG))
   })
 
-  test('of any lives come back as they went, in journals that hold the same', async () => {
+  test('round-trip for any history, and both journals stay equal', async () => {
     const address = fc.constantFrom('order/1', 'order/2', 'order/2/child')
     const edit = fc.record({
       at: fc.nat(30_000),

@@ -1,4 +1,4 @@
-/** Bytes as what changed since others: the very bytes come back, and few are written where little changed. */
+/** Binary patches reproduce the exact bytes, and are small when little changed. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
@@ -14,7 +14,7 @@ const edit = fc.record({
 })
 
 describe('a patch', () => {
-  it('makes the bytes it was made of, wherever and however often they differ', () => {
+  it('reproduces the new bytes, for any number and position of edits', () => {
     fc.assert(
       fc.property(
         fc.constantFrom(text(40_000), Buffer.alloc(40_000, 'n'), Buffer.alloc(10), Buffer.alloc(0)),
@@ -33,7 +33,7 @@ describe('a patch', () => {
     )
   })
 
-  it('is short for a state that is large, whose beginning and end change', () => {
+  it('is short for a large state whose beginning and end change', () => {
     const before = Buffer.concat([
       Buffer.from('scoring {orderId: 7, note: '),
       text(100_000),
@@ -49,7 +49,7 @@ describe('a patch', () => {
     assert.deepEqual(patched(before, patch), after)
   })
 
-  it('of a thing repeated all through is short as well', () => {
+  it('is also short for highly repetitive bytes', () => {
     const before = Buffer.concat([Buffer.from('a'), Buffer.alloc(100_000, 'n'), Buffer.from('z')])
     const after = Buffer.concat([Buffer.from('bcd'), Buffer.alloc(100_000, 'n'), Buffer.from('yz')])
     const patch = patchOf(before, after)
@@ -57,7 +57,7 @@ describe('a patch', () => {
     assert.deepEqual(patched(before, patch), after)
   })
 
-  it('is not made of bytes that have little in common', () => {
+  it('is not made when the bytes have little in common', () => {
     assert.equal(patchOf(text(40_000), Buffer.alloc(40_000, 'x')), undefined)
   })
 })

@@ -15,7 +15,7 @@ function remembered(seq: number, chars = 3): RecentCommand {
 
 const many = (length: number) => Array.from({ length }, (_, at) => remembered(at + 1))
 
-/** Counts what it writes. */
+/** A `RecentWindows` that counts the commands it encodes. */
 function windows() {
   const seen = { written: 0 }
   const kept = new RecentWindows((to, command) => {
@@ -25,7 +25,7 @@ function windows() {
   return { kept, seen }
 }
 
-/** A writer in the midst of a record. */
+/** A writer in the middle of a record. */
 function writer(behind = 0): PlainWriter {
   const to = plainWriter()
   to.list(1)
@@ -33,7 +33,7 @@ function writer(behind = 0): PlainWriter {
   return to
 }
 
-/** What is written behind so many bytes of something else. */
+/** The bytes that `write` produces after `behind` bytes of other data. */
 function bytesOf(write: (to: PlainWriter) => boolean, behind = 0): Buffer {
   const to = writer(behind)
   const start = to.length
@@ -45,8 +45,8 @@ function plainBytes(commands: readonly RecentCommand[]): Buffer {
   return bytesOf(to => commands.every(command => to.item(command)))
 }
 
-suite('windows of remembered commands', () => {
-  test('one that goes on from what was written is written by its newest command alone', () => {
+suite('cached windows of recent commands', () => {
+  test('a window that continues the cached one encodes only its newest command', () => {
     const { kept, seen } = windows()
     const first = many(limits.keptWindowCommandsMin)
     bytesOf(to => kept.write(to, A, first))
@@ -59,7 +59,7 @@ suite('windows of remembered commands', () => {
     assert.equal(seen.written, 1)
   })
 
-  test('whatever goes at the front, in the middle, or with a batch that is thrown away, each is written as it stands', () => {
+  test('the bytes are correct after removals at the front or middle, and discarded batches', () => {
     const move = fc.record({
       goes: fc.nat(12),
       without: fc.option(fc.nat(30), { nil: undefined }),
@@ -84,7 +84,7 @@ suite('windows of remembered commands', () => {
     )
   })
 
-  test('one with a command that is not plain leaves what was kept as it is', () => {
+  test('a window with a command that is not plain leaves the cache unchanged', () => {
     const { kept, seen } = windows()
     const first = many(limits.keptWindowCommandsMin)
     bytesOf(to => kept.write(to, A, first))
@@ -99,7 +99,7 @@ suite('windows of remembered commands', () => {
     assert.equal(seen.written, 1)
   })
 
-  test('no more are kept than there may be, and who went is written anew', () => {
+  test('at most keptWindowsMax are cached, and an evicted window is encoded again', () => {
     const { kept, seen } = windows()
     const first = many(limits.keptWindowCommandsMin)
     for (let actor = 0; actor <= limits.keptWindowsMax; actor++)

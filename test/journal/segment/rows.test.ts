@@ -75,11 +75,11 @@ function recordWith(tasks: readonly Task[]): ActorRecord {
   }
 }
 
-suite('an entry comes back as it was written', () => {
+suite('an entry round-trips', () => {
   const child: InvocationToken = { ...token, actor: 'order/other' }
   const error = { name: 'Refused', message: 'no', code: 'E1' }
   const results: Record<string, Partial<ResultCommand>> = {
-    'a result of its own': {},
+    'a result of its own invocation': {},
     'a token of another actor': { token: child },
     'a sender that is not the target': { sender: 'order/a/pay' },
     'no output': { outcome: { status: 'done', output: undefined } },
@@ -88,7 +88,7 @@ suite('an entry comes back as it was written', () => {
     'a snapshot': { outcome: { status: 'snapshot', snapshot: { value: 'a' } } },
     'an output that is not plain': { outcome: { status: 'done', output: { on: new Date(5) } } },
     'time, trace and attempts': { at: 9, trace: '00-3', attempts: 2, redriven: '0-1' },
-    'another target than its address says': { target: 'order/b' },
+    'a target that differs from its address': { target: 'order/b' },
   }
   for (const [what, changes] of Object.entries(results))
     test(what, () => {
@@ -100,11 +100,11 @@ suite('an entry comes back as it was written', () => {
     'with a digest': { digest: 'd'.repeat(32) },
     'that failed': { outcome: 'failed', error },
     'that failed, with a digest': { outcome: 'failed', error, digest: 'd' },
-    'with what came with a format': { format: 2 },
-    'of that format, with a digest': { format: 2, digest: 'd' },
+    'with a format': { format: 2 },
+    'with a format and a digest': { format: 2, digest: 'd' },
   }
   for (const [what, changes] of Object.entries(outcomes))
-    test(`one ${what}`, () => {
+    test(`an entry ${what}`, () => {
       const { value: _, ...bare } = resultEntry()
       for (const entry of [
         { ...resultEntry(), ...changes },
@@ -113,35 +113,37 @@ suite('an entry comes back as it was written', () => {
         assert.deepEqual(stored(entry).entry, entry)
     })
 
-  test('a result that nobody sent', () => {
+  test('a result without a sender', () => {
     const { sender: _, ...command } = resultEntry().command as ResultCommand
     const entry = { ...resultEntry(), command }
     assert.deepEqual(stored(entry).entry, entry)
   })
 
-  test('and names of fields, and what goes without saying, take no room', () => {
+  test('and is compact: field names and default values take no space', () => {
     assert.ok(stored(resultEntry()).bytes < 120, `${stored(resultEntry()).bytes} bytes`)
   })
 })
 
-suite('a record comes back as it was written', () => {
+suite('a record round-trips', () => {
   const tasks: Record<string, readonly Task[]> = {
-    'a task that is away': [
+    'a task that runs on another member': [
       { input: 1, attempt: 2, state: 'started', away: { member: 'm1', life: '7@2026-01-01' } },
     ],
     'a task with an input': [{ input: { orderId: 'o' }, attempt: 1, state: 'ready' }],
-    'a field that is there and undefined': [
+    'a field that is explicitly undefined': [
       { input: undefined, attempt: 2, state: 'waiting', dueAt: 8 },
       { input: 1, attempt: 1, state: 'done', output: undefined },
     ],
-    'what is not plain': [{ input: new Map([[1, 2]]), attempt: 1, state: 'asked', heartbeat: 'alive' }],
+    'an input that is not plain': [
+      { input: new Map([[1, 2]]), attempt: 1, state: 'asked', heartbeat: 'alive' },
+    ],
   }
   for (const [what, given] of Object.entries(tasks))
     test(what, () => {
       assert.deepEqual(storedRecord(recordWith(given)), recordWith(given))
     })
 
-  test('one that was terminated, and remembers a failure', () => {
+  test('a terminated record with a failed recent command', () => {
     const record: ActorRecord = {
       ...recordWith([]),
       status: 'stopped',

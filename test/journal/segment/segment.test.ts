@@ -1,4 +1,4 @@
-/** What is read off a segment without opening it is what the commit it was made of held. */
+/** The contents read from a segment without fully decoding it match the commit it was made from. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
@@ -17,7 +17,7 @@ const text = fc.oneof(
   fc.string({ unit: anyCharacter, maxLength: 300 }),
   fc.constantFrom('', 'o'.repeat(31), 'o'.repeat(32), 'ö'.repeat(16), 'o'.repeat(255), 'o'.repeat(70_000)),
 )
-/** With a value that only whoever decodes the whole can read, and without. */
+/** Plain values, and values that need the full decoder. */
 const value = fc.constantFrom<unknown>('a', { a: 'b' }, new Date(0), -0)
 
 interface Written {

@@ -1,4 +1,4 @@
-/** Nobody who is in a journal is ever said not to be, and most who are not are known without a look. */
+/** The address filter never reports a stored actor as absent, and rules out most absent ones without a query. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import fc from 'fast-check'
@@ -12,11 +12,11 @@ import { openForTest, temporaryDirectory } from '../../support/journal-files.js'
 const BYTES_MAX = limits.addressFilterBytesMax
 const ROWS = 5_000
 
-/** Rows, and what is to become rows. */
+/** A fake actor table: its rows, and the addresses that are not materialized yet. */
 class Actors {
   rows: string[] = []
   unmaterialized = new Set<string>()
-  /** How many were asked for at once, in order. */
+  /** The size of each page that was read, in order. */
   readonly read: number[] = []
 
   addresses(after: string, limit: number): string[] {
@@ -48,7 +48,7 @@ class Actors {
 const order = (n: number) => `order/o-${n}`
 const orders = (count: number) => Array.from({ length: count }, (_, n) => order(n))
 
-/** Asks in vain until nothing more is read for it. */
+/** Reports misses until the filter reads no more rows. */
 function fill(filter: AddressFilter, { read }: Actors): void {
   for (let before = -1; before < read.length; ) {
     before = read.length
@@ -61,8 +61,8 @@ function shareOfMisses(filter: AddressFilter): number {
   return absent.filter(address => !filter.isAbsent(address)).length / absent.length
 }
 
-describe('a filter of addresses', () => {
-  it('says nothing before it has read all rows, a share for each who asked in vain', () => {
+describe('an address filter', () => {
+  it('rules out nothing until it has read all rows, one page for each miss', () => {
     const actors = new Actors()
     actors.rows = orders(ROWS).sort()
     const filter = actors.filter()
@@ -82,7 +82,7 @@ describe('a filter of addresses', () => {
     assert.ok(shareOfMisses(filter) < 0.01, `${shareOfMisses(filter)}`)
   })
 
-  it('is made anew for more, and has those who are not settled then', () => {
+  it('is rebuilt as actors are added, and includes those not yet materialized', () => {
     const actors = new Actors()
     const filter = actors.filter()
     fill(filter, actors)
@@ -103,7 +103,7 @@ describe('a filter of addresses', () => {
     assert.ok(shareOfMisses(filter) < 0.05, `${shareOfMisses(filter)}`)
   })
 
-  it('grows no further than it may, and is of little use beyond', () => {
+  it('stays within its size limit, at the cost of more false positives', () => {
     const actors = new Actors()
     actors.rows = orders(6 * ROWS).sort()
     const filter = actors.filter(4 * 1024)
@@ -118,7 +118,7 @@ describe('a filter of addresses', () => {
     assert.equal(actors.read.length, length)
   })
 
-  it('is given up where rows cannot be read, and whoever asks in vain hears nothing of it', () => {
+  it('is disabled without throwing when rows cannot be read', () => {
     const actors = new Actors()
     actors.rows = orders(ROWS).sort()
     const filter = actors.filter()
@@ -136,7 +136,7 @@ describe('a filter of addresses', () => {
     assert.equal(tries, 1)
   })
 
-  it('knows everybody, whenever who is born, becomes a row, goes, or is asked for', () => {
+  it('has no false negatives under random adds, materializations, removals and lookups', () => {
     type Step = ['born' | 'ask', number] | ['settle'] | ['forget', number]
     const n = fc.nat(400)
     const step: fc.Arbitrary<Step> = fc.oneof(
@@ -167,7 +167,7 @@ describe('a filter of addresses', () => {
   })
 })
 
-describe('a journal that is asked for whom it does not have', () => {
+describe('a journal that is asked for absent actors', () => {
   let path = ''
   let remove = () => {}
   let maker: CommitMaker
@@ -191,7 +191,7 @@ describe('a journal that is asked for whom it does not have', () => {
       assert.equal(isBorn(n), n >= first && n < first + count, order(n))
   }
 
-  it('has all it had when it was opened, settled or not, and all that came since', async () => {
+  it('finds all actors from before it was opened, materialized or not, and all later ones', async () => {
     await commit(0, 300)
     journal.materialize()
     await commit(300, 300)
@@ -205,7 +205,7 @@ describe('a journal that is asked for whom it does not have', () => {
     }
   })
 
-  it('has nobody it was told to forget, until he is born again', async () => {
+  it('does not find a removed actor until it is created again', async () => {
     await commit(0, 200)
     assert.equal(isBorn(500), false)
     await removeFrom(journal, { roots: [order(7)] })
@@ -216,7 +216,7 @@ describe('a journal that is asked for whom it does not have', () => {
     assert.ok(isBorn(7))
   })
 
-  it('beside a writer has whom that has', async () => {
+  it('finds, as a reader, the actors that a concurrent writer adds', async () => {
     await commit(0, 10)
     const reader = openJournal({ path, readOnly: true })
     for (let n = 0; n < 50; n++) assert.equal(reader.read(order(n)) !== undefined, n < 10)

@@ -1,6 +1,6 @@
 /**
- * A copy of a log: what that made durable is known here at once, and written by a thread soon after, several commits
- * as one. As long as a test does not await, nothing the thread tells is heard.
+ * A journal as a copy of a cluster's log: commits that are durable in the log are readable at once, and a thread writes them
+ * soon after, several at a time. While a test does not await, no message from the thread is received.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
@@ -63,8 +63,8 @@ function onDisk<T>(look: (reader: SqliteJournal) => T): T {
   }
 }
 
-describe('commits that a log holds', () => {
-  it('are known before they are written, in every answer', async () => {
+describe('commits that are durable in the log', () => {
+  it('are visible to every query before they are written', async () => {
     open({ limits: { copyHeldMs: FOREVER_MS } })
     await commitSome(COMMITS)
     assert.equal(
@@ -79,17 +79,17 @@ describe('commits that a log holds', () => {
     )
   })
 
-  it('are written soon, though nothing comes after them', async () => {
+  it('are written soon, even if no further commit follows', async () => {
     open({ limits: { copyHeldMs: 20 } })
     await commitSome(COMMITS)
     while (onDisk(reader => reader.position) < COMMITS) await new Promise(resolve => setTimeout(resolve, 5))
     assertAlike(journal, model, ADDRESSES)
   })
 
-  it('are rows once they are written, and no records besides, whatever was there before', async () => {
+  it('are materialized when written, with earlier ones, and leave no segment records', async () => {
     open({ limits: { copyHeldMs: FOREVER_MS } })
     await commitSome(2)
-    // Somebody waits: these are written without their rows.
+    // A flush writes these without materializing them.
     journal.flush()
     assert.equal(
       onDisk(reader => reader.backlog().segments),
@@ -111,7 +111,7 @@ describe('commits that a log holds', () => {
     assertAlike(journal, model, ADDRESSES)
   })
 
-  it("are each actor's own rows, however many actors there are, new and known", async () => {
+  it('update the right rows for any number of new and existing actors', async () => {
     open({ limits: { copyHeldMs: 1 } })
     const many = Array.from({ length: 2 * ACTORS_AT_ONCE + 3 }, (_, at) => `order/${at}`)
     for (const addresses of [many.slice(7, 40), many.toReversed()]) {
@@ -121,7 +121,7 @@ describe('commits that a log holds', () => {
     assertAlike(journal, model, many)
   })
 
-  it('are written before the states they stand for are too much to hold', async () => {
+  it('are written before their states exceed the memory limit', async () => {
     open({ limits: { copyHeldMs: FOREVER_MS, unsettledStatesBytesMax: 100_000 } })
     const state = Buffer.alloc(60_000, 'state')
     for (let at = 0; at < 2 * ADDRESSES.length; at++) {
@@ -132,7 +132,7 @@ describe('commits that a log holds', () => {
     assertAlike(journal, model, ADDRESSES)
   })
 
-  it('are written when it is closed, and when rows are asked for', async () => {
+  it('are written on close and on materialize()', async () => {
     open({ limits: { copyHeldMs: FOREVER_MS } })
     await commitSome(4)
     journal.materialize()
@@ -145,7 +145,7 @@ describe('commits that a log holds', () => {
     assert.equal(journal.verifyChain(), 4 + COMMITS)
   })
 
-  it('wait once too many are not written', async () => {
+  it('wait when too many are unwritten', async () => {
     open({ limits: { copyHeldMs: FOREVER_MS, copyHeldCommitsMax: 2 } })
     const seen: number[] = []
     for (let at = 0; at < COMMITS; at++) {
@@ -156,7 +156,7 @@ describe('commits that a log holds', () => {
     assertAlike(journal, model, ADDRESSES)
   })
 
-  it('are settled in shares while others come', async () => {
+  it('are materialized in slices while more arrive', async () => {
     open({ limits: { unsettledSegmentsMax: 4, settleSliceEntriesMax: 1, copyHeldCommitsMax: 3 } })
     for (let round = 0; round < 10; round++) {
       await commitSome(COMMITS)
@@ -169,7 +169,7 @@ describe('commits that a log holds', () => {
 })
 
 describe('a copy whose process dies', () => {
-  it('stands where the log was at some whole commit, and goes on from there', async () => {
+  it('reopens at a commit boundary of the log, and continues from there', async () => {
     open({ limits: { copyHeldMs: FOREVER_MS, copyHeldCommitsMax: 4 } })
     await commitSome(COMMITS)
     const crashed = temporaryDirectory()
@@ -179,7 +179,7 @@ describe('a copy whose process dies', () => {
     assert.ok(position < COMMITS)
     assert.deepEqual(later.logPosition, position === 0 ? undefined : logged(position))
     assert.equal(later.verifyChain(), position)
-    // What is read again from the log.
+    // Simulates reading the log again.
     const again = new CommitMaker()
     for (let at = 0; at < COMMITS; at++) {
       const made = again.make([{ address: ADDRESSES[at % ADDRESSES.length]! }])
@@ -191,8 +191,8 @@ describe('a copy whose process dies', () => {
   })
 })
 
-describe('a copy without room', () => {
-  it('keeps what it knows, and takes in no more than it may be behind', async () => {
+describe('a copy without disk space', () => {
+  it('keeps its accepted commits readable, and accepts no more than its lag limit', async () => {
     open({ bytesMax: 600_000, limits: { copyHeldMs: FOREVER_MS, copyHeldCommitsMax: 2 } })
     const isFull = { code: 'JournalFull' }
     const event = { type: 'GO', text: 'x'.repeat(400_000) }
@@ -209,7 +209,7 @@ describe('a copy without room', () => {
     assert.ok(onDisk(reader => reader.position) < known)
   })
 
-  it('goes on once there is room', async () => {
+  it('continues once there is space', async () => {
     const lag = new CopyLag({ copyHeldCommitsMax: 1, copyHeldBytesMax: 1_000 })
     const bytes = Buffer.alloc(10)
     lag.sent({ number: 1, first: 1, last: 1, at: 0, entries: bytes, records: bytes })
@@ -222,7 +222,7 @@ describe('a copy without room', () => {
     assert.ok(lag.isNone && !lag.isLong)
   })
 
-  it('says what else keeps it from being written', () => {
+  it('reports any other error that prevents writing', () => {
     const lag = new CopyLag({ copyHeldCommitsMax: 1, copyHeldBytesMax: 1_000 })
     const why = new Error('the disk is gone')
     assert.equal(lag.refused(why), undefined, 'nothing was behind')

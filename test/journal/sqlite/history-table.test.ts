@@ -10,7 +10,7 @@ describe('pruning', () => {
   })
   afterEach(() => directory.remove())
 
-  it('lets go of commits in which nothing is left, and the chain still holds', async () => {
+  it('deletes commits that have no entries left, and the chain still verifies', async () => {
     const journal = openForTest(directory.path)
     const maker = new CommitMaker()
     for (let seq = 1; seq <= 9; seq++)
@@ -37,10 +37,10 @@ describe('pruning', () => {
     again.close()
   })
 
-  it('goes through a history of any length', async () => {
+  it('handles a history of any length', async () => {
     const journal = openForTest(directory.path)
     const maker = new CommitMaker()
-    // More entries than one round of pruning holds pages for, settled a few at a time.
+    // More pages of entries than one round of pruning handles, materialized a few entries at a time.
     for (let round = 0; round < 150; round++) {
       await journal.append(
         maker.make([{ address: 'order/1', persistSnapshot: round >= 98 }, { address: 'order/1' }]),

@@ -3,14 +3,14 @@ import { test } from 'node:test'
 import { CommitMaker, T0 } from '../../support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '../../support/journal-files.js'
 
-/** Milliseconds to find each of a journal's letters, with a few of them gone, per letter. */
+/** The median milliseconds to look up a dead letter, in a journal that was given `letters` and has settled some. */
 async function findMs(letters: number): Promise<number> {
   const directory = temporaryDirectory()
   const journal = openForTest(directory.path, { limits: { unsettledSegmentsMax: 6 } })
   try {
     const maker = new CommitMaker()
     const actors = Array.from({ length: 12 }, (_, index) => ({ address: `order/${index}` }))
-    // The seventh commit begins to settle the first six: letters and what is gone stand in two generations.
+    // The seventh commit starts materializing the first six, so dead letters and their removals span two memtables.
     for (let commit = 0; commit < 7; commit++) {
       const deadLetters = Array.from({ length: letters / 7 }, (_, index) => ({
         position: maker.position,
@@ -37,7 +37,7 @@ async function findMs(letters: number): Promise<number> {
       assert.equal(journal.deadLetter(id)?.id, id)
       return performance.now() - begun
     })
-    // The median: what else the machine does reaches a few of them only.
+    // The median, because other load on the machine affects only a few lookups.
     return times.toSorted((one, other) => one - other)[ids.length >> 1]!
   } finally {
     journal.close()
@@ -45,7 +45,7 @@ async function findMs(letters: number): Promise<number> {
   }
 }
 
-test('to find a letter that is not settled into rows yet takes as long among many as among few', async () => {
+test('looking up an unmaterialized dead letter is about as fast among many as among few', async () => {
   await findMs(140)
   const [few, many] = [await findMs(140), await findMs(4_200)]
   assert.ok(many < 20 * few, `${few} ms each among 140, ${many} ms each among 4,200`)

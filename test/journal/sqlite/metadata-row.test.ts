@@ -1,4 +1,4 @@
-/** Where a journal stands among the streams of a cluster is part of the commit that brought it there. */
+/** A journal's positions in the streams of a cluster are stored atomically with the commit that advanced them. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
@@ -13,7 +13,7 @@ const read = (inbox: InboxPosition['inbox'], sequence: number) => ({ inbox, sequ
 const placeOf = (journal: Journal) => ({ log: journal.logPosition, taken: journal.taken() })
 
 for (const { name, ownThread } of writers)
-  describe(`the place of a journal, ${name}`, () => {
+  describe(`the stream positions of a journal, ${name}`, () => {
     let path = ''
     let remove = () => {}
     let maker: CommitMaker
@@ -27,7 +27,7 @@ for (const { name, ownThread } of writers)
 
     const next = (...taken: InboxPosition[]): Commit => ({ ...maker.make([{ address: 'order/1' }]), taken })
 
-    it('moves with a commit that is durable, is there after a crash, and stays where a commit says nothing', async () => {
+    it('advance with a durable commit, survive a crash, and stay if a commit has none', async () => {
       const [lived, crashed] = [join(path, 'lived'), join(path, 'crashed')]
       const journal = openForTest(lived, { ownThread })
       assert.deepEqual(placeOf(journal), { log: undefined, taken: [] })

@@ -9,7 +9,7 @@ suite('the SQLite binding', () => {
       message: /13\.2\.0 does not run on Node 20\.20\.2: use Node 22 or later, or .*better-sqlite3@12/,
     })
   })
-  test('that fits is let through', () => {
+  test('that is compatible is accepted', () => {
     for (const [node, installed] of [
       ['20.20.2', '12.11.1'],
       ['22.0.0', '13.2.0'],

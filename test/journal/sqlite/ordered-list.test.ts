@@ -9,7 +9,7 @@ import { positionOf } from '../../../actors/list-order.js'
 import { CommitMaker } from '../../support/journal-commits.js'
 import { openForTest } from '../../support/journal-files.js'
 
-test('pages have each matching actor once and in order, with equal values and with commits that are not in tables', async t => {
+test('pages have each match once and in order, with ties and unmaterialized commits', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-ordered-'))
   const journal = openForTest(path)
   t.after(() => {

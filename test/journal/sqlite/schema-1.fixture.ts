@@ -1,6 +1,6 @@
 /**
- * A journal as schema 1 left it, killed with its last commit not settled; as `sqlite3 journal.db .dump` wrote it.
- * It is never made anew: that an old journal can still be opened is what it is for.
+ * A journal of schema 1, killed before its last commit was materialized, as `sqlite3 journal.db .dump` wrote it. Never
+ * regenerate it: it proves that an old journal can still be opened.
  */
 export const schema1 = {
   applicationId: 0x50657264,

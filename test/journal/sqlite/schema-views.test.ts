@@ -1,4 +1,4 @@
-/** What a person with the `sqlite3` shell can rely on. */
+/** The SQL views that users of the `sqlite3` shell rely on. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { afterEach, beforeEach, it } from 'node:test'
@@ -12,7 +12,7 @@ beforeEach(() => {
 })
 afterEach(() => directory.remove())
 
-it('the views show histories as JSON and present states, while the journal is open', async () => {
+it('the views show histories as JSON and current states, while the journal is open', async () => {
   const journal = openForTest(directory.path)
   const maker = new CommitMaker()
   const target = 'order/o-1'
@@ -83,7 +83,7 @@ it('the views show histories as JSON and present states, while the journal is op
   journal.close()
 })
 
-it('a busy journal shows its history without a pause, a bounded number of commits behind', async () => {
+it('the history view of a journal that is never idle lags by a bounded number of commits', async () => {
   const journal = openForTest(directory.path, { limits: { unsettledSegmentsMax: 10 } })
   const maker = new CommitMaker()
   const shell = new Database(join(directory.path, 'journal.db'), { readonly: true })

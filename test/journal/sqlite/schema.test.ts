@@ -25,7 +25,7 @@ describe('a journal of an older schema', () => {
     writeFileSync(join(directory.path, 'high-water'), schema1.highWater)
   }
 
-  it('is migrated when it is opened, and everything in it is there', async () => {
+  it('is migrated when it is opened, and keeps all its data', async () => {
     makeOld()
     const journal = openForTest(directory.path)
     assert.equal(journal.position, 7)
@@ -53,7 +53,7 @@ describe('a journal of an older schema', () => {
     })
   })
 
-  it('is searched before the writer has come to its rows as it is after', async () => {
+  it('gives the same query results before and after its rows are indexed', async () => {
     makeOld()
     const journal = openForTest(directory.path)
     const found = () =>
@@ -88,7 +88,7 @@ describe('a journal of an older schema', () => {
     journal.close()
   })
 
-  it('of the first release is read as it is', async () => {
+  it('from the first release is readable without migration', async () => {
     const writer = openForTest(directory.path)
     await writer.append(new CommitMaker(0).make([{ address: 'order/1' }, { address: 'stock/a' }]))
     writer.materialize()
@@ -118,7 +118,7 @@ describe('a journal of an older schema', () => {
 })
 
 describe('a journal of a newer schema', () => {
-  it('is refused, naming both, and is not touched', () => {
+  it('is refused, naming both versions, and is not modified', () => {
     openForTest(directory.path).close()
     onDatabase(db => db.pragma('user_version = 99'))
     const tooNew = refusal('JournalTooNew', new RegExp(`schema 99.* up to ${schemaVersion}`), {
@@ -139,7 +139,7 @@ it("another program's database is refused and left alone", () => {
   onDatabase(db => assert.equal(db.prepare('SELECT count(*) FROM sqlite_schema').pluck().get(), 1))
 })
 
-/** Takes away what schemas 10 and 11 added. */
+/** Removes what schemas 10 and 11 added. */
 const WITHOUT_LISTS = `
   DROP TRIGGER dead_letter_removed; DROP TABLE removed_entry; DROP TABLE segment_to_check; DROP TABLE history_base;
   ALTER TABLE segment DROP COLUMN kept_hash;

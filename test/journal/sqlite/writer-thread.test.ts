@@ -1,6 +1,6 @@
 /**
- * A journal with a thread of its own to write: what the two see of each other, and what becomes of one without the
- * other. As long as a test does not await, nothing the thread tells is heard: that is how it is held back here.
+ * A journal with a separate writer thread: what each side sees of the other, and what happens when one fails. While a test
+ * does not await, no message from the thread is received; the tests use that to delay its reports.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -39,7 +39,7 @@ async function commit(applied: readonly Applied[], extras?: CommitExtras): Promi
   await Promise.all([model.append(made), journal.append(made)])
 }
 
-/** Waits until another connection sees it, and hears nothing meanwhile. */
+/** Blocks until the condition holds for another connection, without receiving messages from the thread. */
 function holdUntil(isSo: (reader: SqliteJournal) => boolean): void {
   const reader = openJournal({ path, readOnly: true })
   const pause = new Int32Array(new SharedArrayBuffer(4))
@@ -59,8 +59,8 @@ const letter = (position: number) => ({
 })
 const settles = (id: string) => ({ settledLetters: [{ id, how: 'dropped' as const, reason: 'r' }] })
 
-describe('rows that are newer than who reads has been told', () => {
-  it('change no answer: nothing is doubled, lost, or seen too early', async () => {
+describe('rows that the writer thread has not reported yet', () => {
+  it('change no result: nothing is duplicated, lost, or seen too early', async () => {
     const due = { timerDueAt: T0 + 1, retryDueAt: T0 + 2, owes: true }
     await commit([{ address: 'order/1', index: due }, { address: 'order/2' }], { deadLetters: [letter(1)] })
     await commit([{ address: 'stock/a', persistSnapshot: true }], { deadLetters: [letter(3)] })
@@ -86,13 +86,13 @@ describe('rows that are newer than who reads has been told', () => {
   })
 })
 
-describe('a commit on its way', () => {
-  it('is not seen before it has resolved, though it is durable', async () => {
+describe('a commit in flight', () => {
+  it('is not visible before its promise resolves, even when it is durable', async () => {
     await commit([{ address: 'order/1' }], { deadLetters: [letter(1)] })
     const made = maker.make([{ address: 'order/1' }, { address: 'order/2' }], { deadLetters: [letter(2)] })
     const landed = journal.append(made)
     holdUntil(reader => reader.position === 3)
-    // A pause that is none: nothing of the commit may become rows yet.
+    // Request a materialization too early: nothing of the commit may reach the tables yet.
     journal.materialize()
     assertAlike(journal, model, ADDRESSES)
     assert.equal([...journal.commits(0)].length, 1)
@@ -103,7 +103,7 @@ describe('a commit on its way', () => {
     assert.equal([...journal.commits(0)].length, 2)
   })
 
-  it('lands before what is waited for is answered', async () => {
+  it('completes before a synchronous call to the thread returns', async () => {
     const made = maker.make([{ address: 'order/1' }])
     const landed = journal.append(made)
     assert.equal(journal.fingerprint('order', '1', 'f'), 'f')
@@ -113,7 +113,7 @@ describe('a commit on its way', () => {
     assertAlike(journal, model, ADDRESSES)
   })
 
-  it('does not keep a backup from being made, of whole commits', async () => {
+  it('does not prevent a backup, which holds only whole commits', async () => {
     await commit([{ address: 'order/1' }, { address: 'order/2' }])
     const landed = journal.append(maker.make([{ address: 'order/1' }]))
     await journal.backup(join(path, 'copy'))
@@ -124,7 +124,7 @@ describe('a commit on its way', () => {
     copy.close()
   })
 
-  it('is there when the journal is closed meanwhile', async () => {
+  it('is stored when the journal is closed meanwhile', async () => {
     const landed = journal.append(maker.make([{ address: 'order/1' }]))
     journal.close()
     await landed
@@ -135,8 +135,8 @@ describe('a commit on its way', () => {
   })
 })
 
-describe('a thread that writes', () => {
-  it('settles in pauses, and leaves no long write-ahead log behind', async () => {
+describe('a writer thread', () => {
+  it('materializes in pauses, and leaves no long write-ahead log behind', async () => {
     journal.close()
     journal = openForTest(path, { ownThread: true, limits: { walPauseBytesMax: 1 } })
     for (let at = 0; at < 30; at++) await commit([{ address: `order/${at % 3}` }])
@@ -146,7 +146,7 @@ describe('a thread that writes', () => {
     assertAlike(journal, model, ADDRESSES)
   })
 
-  it('keeps what is unsettled within its bounds, however fast commits come', async () => {
+  it('bounds the unmaterialized commits, however fast commits arrive', async () => {
     journal.close()
     const limits = { unsettledSegmentsMax: 4, settleSliceEntriesMax: 1 }
     journal = openForTest(path, { ownThread: true, limits })
@@ -156,10 +156,10 @@ describe('a thread that writes', () => {
     }
   })
 
-  it('fails what is asked of it once it cannot go on, with a name, and loses nothing', async () => {
+  it('fails every request with the cause after a fatal error, and loses nothing', async () => {
     await commit([{ address: 'order/1' }])
     await commit([{ address: 'order/2' }])
-    // What it finds when it comes to settle makes it give up.
+    // The missing table makes the next materialization fail.
     execFileSync(process.execPath, ['-e', DROP_A_TABLE, join(path, 'journal.db')], {
       cwd: new URL('../../../../', import.meta.url),
     })
@@ -179,7 +179,7 @@ describe('a thread that writes', () => {
     assertAlike(journal, model, ADDRESSES)
   })
 
-  it('writes the next journal when its own is closed', async t => {
+  it('is reused for the next journal when its own is closed', async t => {
     const reopen = async () => {
       journal.close()
       journal = openJournal({ path, holder: testHolder, ownThread: true })
@@ -195,7 +195,7 @@ describe('a thread that writes', () => {
     assertAlike(journal, model, ADDRESSES)
   })
 
-  it('that ends rejects the commit on its way, and all after it, with a name', async () => {
+  it('that exits rejects the commit in flight and all later ones with JournalFailed', async () => {
     journal.close()
     // Takes the idle thread, so that the next journal starts one.
     const other = openJournal({ path: join(path, 'other'), holder: testHolder, ownThread: true })
@@ -206,7 +206,7 @@ describe('a thread that writes', () => {
     await commit([{ address: 'order/1' }])
     process.off('worker', note)
     other.close()
-    // Node tells of one a moment after it was begun: the first may be that of the journal before.
+    // Node emits 'worker' shortly after a thread starts, so the first may belong to the previous journal.
     const ended = workers.at(-1)!.terminate()
     const lost = journal.append(maker.make([{ address: 'order/1' }]))
     await assert.rejects(lost, refusal('JournalFailed', /gone/))
@@ -221,7 +221,7 @@ describe('a thread that writes', () => {
     assert.equal(journal.verifyChain(), journal.position)
   })
 
-  it('keeps no process alive, but for a commit on its way, and loads nothing of the program besides', () => {
+  it('keeps the process alive only for a commit in flight, and runs no preloaded modules', () => {
     const preloaded = join(path, 'preloaded.cjs')
     writeFileSync(preloaded, "console.log('loaded')")
     const program = `
@@ -243,7 +243,7 @@ describe('a thread that writes several journals', () => {
   const openedBeside = (name: string) =>
     openForTest(join(path, name), { sharedThread: shared, limits: { unsettledSegmentsMax: 4 } })
 
-  it('writes each as it was given, whatever the others are at', async () => {
+  it('writes each journal correctly, whatever the others are doing', async () => {
     const sides = ['a', 'b', 'c'].map(name => ({
       name,
       journal: openedBeside(name),
@@ -271,7 +271,7 @@ describe('a thread that writes several journals', () => {
     await shared.end()
   })
 
-  slowTest('holds no more unsettled bytes of all of them than of one', async () => {
+  slowTest('shares one limit on unmaterialized bytes among all its journals', async () => {
     const [bytes, commits] = [5_000, 20]
     const unsettledSharedBytesMax = 40_000
     const sides = ['a', 'b', 'c', 'd'].map(name => ({
@@ -283,7 +283,7 @@ describe('a thread that writes several journals', () => {
       journal.append(maker.make([{ address: 'order/1', event }]))
     for (let round = 0; round < commits; round++) await Promise.all(sides.map(append))
     const held = sides.reduce((sum, side) => sum + side.journal.backlog().bytes, 0)
-    // Of each what fills and what is being settled, a commit more than it may be.
+    // Each journal has an active memtable and one being materialized, and each may exceed its limit by a commit.
     assert.ok(held <= 2 * (unsettledSharedBytesMax + sides.length * 2 * bytes), `${held} bytes`)
     for (const { journal } of sides.slice(1)) journal.close()
     for (let round = 0; round < commits; round++) await append(sides[0]!)
@@ -292,7 +292,7 @@ describe('a thread that writes several journals', () => {
     await shared.end()
   })
 
-  slowTest('goes on with the others when one of them cannot go on', async () => {
+  slowTest('keeps writing the other journals when one fails', async () => {
     const broken = openedBeside('broken')
     const whole = openedBeside('whole')
     await broken.append(new CommitMaker().make([{ address: 'order/1' }]))
@@ -309,7 +309,7 @@ describe('a thread that writes several journals', () => {
     await shared.end()
   })
 
-  slowTest('that ends tells all of them, and another is begun for those that are opened next', async () => {
+  slowTest('that exits fails all its journals; journals opened later get a new thread', async () => {
     const journals = ['a', 'b'].map(openedBeside)
     await Promise.all(journals.map(one => one.append(new CommitMaker().make([{ address: 'order/1' }]))))
     await shared.end()
@@ -324,5 +324,5 @@ describe('a thread that writes several journals', () => {
   })
 })
 
-/** As anyone with SQLite could. */
+/** Damages the journal from outside, as any SQLite client could. */
 const DROP_A_TABLE = "const D = require('better-sqlite3'); new D(process.argv[1]).exec('DROP TABLE fact')"

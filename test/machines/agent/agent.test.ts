@@ -37,7 +37,7 @@ const add = tool({
 const ask = tool({ inputSchema: z.object({ question: z.string() }) })
 
 suite('an agent', () => {
-  test('calls tools, each under an id of its own, and tells the model what they gave or threw', async () => {
+  test('calls tools under unique ids, and sends their results or errors to the model', async () => {
     ids.length = 0
     const calls = callsTools(['add', { a: 1, b: 2 }], ['add', { a: -1, b: 2 }], ['add', { a: 'x' }])
     await using world = await opened([calls, callsTools(['add', { a: 3, b: 4 }]), says('7')], {
@@ -54,7 +54,7 @@ suite('an agent', () => {
     seconds: { 'retry-after': '30' },
     'a date': { 'retry-after': 'Thu, 01 Jan 2026 00:00:30 GMT', date: 'Thu, 01 Jan 2026 00:00:00 GMT' },
   }))
-    test(`waits as long as the provider asks, in ${kind}, and repeats a broken answer`, async () => {
+    test(`honours Retry-After (${kind}), and retries a broken answer`, async () => {
       await using world = await opened([status(429, headers), broken, slow(1, says('Hi'))])
       await world.runtime.advance(29_000)
       assert.equal(world.server.requests.length, 1)
@@ -63,7 +63,7 @@ suite('an agent', () => {
       assert.equal((await world.actor.output()).text, 'Hi')
     })
 
-  test('does not repeat what cannot succeed', async () => {
+  test('does not retry a request that cannot succeed', async () => {
     await using world = await opened([status(401)])
     await assert.rejects(world.actor.output(), /refused \(status 401\)/)
     assert.equal(world.server.requests.length, 1)
@@ -94,7 +94,7 @@ suite('an agent', () => {
     for (const one of ['"content":"3"', 'too much', 'Because']) assert.ok(results.includes(one), results)
   })
 
-  test('takes no approval in time as a no', async () => {
+  test('treats an approval timeout as a denial', async () => {
     ids.length = 0
     await using world = await opened([callsTools(['add', { a: 1, b: 2 }]), says('Sorry')], {
       tools: { add },
@@ -106,7 +106,7 @@ suite('an agent', () => {
     assert.deepEqual(ids, [])
   })
 
-  test('calls the model no more once its tokens are used', async () => {
+  test('stops calling the model once its token budget is used up', async () => {
     const calls = callsTools(['add', { a: 1, b: 2 }])
     await using world = await opened([calls, calls], { tools: { add }, tokenBudget: 30 })
     await assert.rejects(world.actor.output(), /30 tokens are used, of 30/)
@@ -122,7 +122,7 @@ suite('an agent', () => {
     )
   })
 
-  test('gives structured output, and asks again for what does not fit', async () => {
+  test('returns structured output, and asks again when it violates the schema', async () => {
     const output = Output.object({ schema: z.object({ total: z.number() }) })
     await using world = await opened([says('{"total":"x"}'), says('{"total":3}')], { output })
     const result = await world.actor.output()
@@ -156,7 +156,7 @@ suite('an agent', () => {
     assert.equal(await actor.output(), 'PlanRisks')
   })
 
-  test('refuses by name the settings that it does not know or support', () => {
+  test('refuses unknown or unsupported settings, and names them', () => {
     const settings = {
       type: 'clerk',
       model: modelAt(''),

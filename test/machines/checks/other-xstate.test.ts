@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 
-test('a machine of another copy of xstate is refused with the places of both', async () => {
+test('a machine from another copy of xstate is refused with the paths of both copies', async () => {
   const ours = dirname(dirname(fileURLToPath(import.meta.resolve('xstate'))))
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-xstate-')))
   try {

@@ -17,14 +17,14 @@ const lights = createMachine({
   },
 })
 
-test("XState's own functions take a compiled snapshot for one of theirs", () => {
+test("XState's own functions accept a compiled snapshot", () => {
   const { state } = new Stepper(lights)
   const next = getNextSnapshot(lights, state as never, { type: 'GO' })
   assert.deepEqual([next.value, next.context], ['green', { n: 0 }])
   assert.equal(getNextSnapshot(lights, next, { type: 'GO' }).value, 'red')
 })
 
-test('a snapshot says all that one of XState says', () => {
+test('a compiled snapshot has the methods and the JSON form of an XState snapshot', () => {
   const { state } = new Stepper(lights)
   assert.deepEqual(
     [state.matches('red'), state.hasTag('stop'), state.can({ type: 'GO' }), state.can({ type: 'NO' })],
@@ -41,7 +41,7 @@ test('a snapshot says all that one of XState says', () => {
   })
 })
 
-test('actors in the same states share value and tags, and nobody can change them for the others', () => {
+test('actors in the same states share one frozen state value', () => {
   const machine = createMachine({
     type: 'parallel',
     states: { a: { initial: 'x', states: { x: {} } }, b: {} },
@@ -68,7 +68,7 @@ const panel = createMachine({
   ),
 })
 
-test('more configurations than are kept change nothing but the memory', () => {
+test('a machine with more configurations than configurationsMax still steps correctly', () => {
   const logic = machineLogic(panel)
   let { state } = logic.initial(undefined, contextAt(1))
   const expected = new Set<string>()
@@ -114,7 +114,7 @@ test('raised events see states in the order they became active, which a restart 
   assert.equal((both.snapshot as AnyMachineSnapshot).context.log, '!ABAB')
 })
 
-test('what XState means by its own event types is kept, whoever sends them', () => {
+test("XState's internal event types keep their meaning, whatever their source", () => {
   const machine = setup({ actors: { kid: createMachine({ id: 'kid' }) } }).createMachine({
     invoke: { src: 'kid', id: 'kid' },
     initial: 'a',

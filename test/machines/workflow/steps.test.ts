@@ -28,7 +28,7 @@ const waitingFor = (...awaited: ('GO' | 'NEXT')[]) =>
     },
   })
 
-test('a receive that was changed refuses the old event, and takes a new one', async t => {
+test('a receive that was changed refuses the old event, and accepts the new one', async t => {
   const deploy = deploys(t)
   const [first, renamed] = [waitingFor('GO'), waitingFor('NEXT')]
   {
@@ -70,7 +70,7 @@ test('a patch calls an activity that was added to the version', async t => {
   assert.equal(await runtime.actor(second, 'a').output(), 'patched')
 })
 
-test('a forgotten yield* after an activity fails the wait for the output, and its line is recorded', async () => {
+test('a forgotten yield* after an activity fails output(), and its line is recorded', async () => {
   const forgetful = workflow({
     type: 'w',
     actors: { echo },

@@ -7,7 +7,7 @@ import type { StepRequest } from '../../../machines/workflow/types.js'
 import { WorkflowActorLogic, type WorkflowState } from '../../../machines/workflow/workflow-logic.js'
 import { runs } from '../../support/effort.js'
 
-/** A body as data: what it does, one after the other or beside each other. */
+/** A workflow body as data: steps that run in sequence or concurrently. */
 type Part =
   | { kind: 'call' | 'child' | 'sleep' | 'receive' | 'look' | 'fail' | 'emit' }
   | { kind: 'all' | 'allSettled' | 'race' | 'tried'; parts: Part[]; concurrency: number }
@@ -72,7 +72,7 @@ function* doneOnce(one: Part, steps: Steps): Work {
   }
 }
 
-/** What has begun and not ended, as the engine keeps it. */
+/** Tracks started and unfinished timers and invocations, as the engine does. */
 class Running {
   readonly #open: { id: string; is: 'timer' | 'work' }[] = []
 
@@ -93,7 +93,7 @@ class Running {
     return this.#open.length
   }
 
-  /** Chosen by a number: an event, or what one of them comes to. */
+  /** The stimulus that `choice` selects: an event, or the outcome of a running timer or invocation. */
   next(choice: number): Stimulus {
     const [one] = choice % 4 === 0 ? [] : this.#open.splice(choice % Math.max(1, this.#open.length), 1)
     if (one === undefined) return { type: 'event', event: { type: choice % 3 === 0 ? 'A' : 'B', choice } }
@@ -103,7 +103,7 @@ class Running {
   }
 }
 
-test('a body that runs again after each step does what one that stays in memory does', () => {
+test('a body that is replayed for each step behaves like one that stays in memory', () => {
   const context = (seq: number) => ({ self: 'w/1', parent: undefined, seq, at: seq * 7, seed: seq * 31 })
   const source = { kind: 'activity' } as never
   fc.assert(

@@ -23,7 +23,7 @@ const fail = activity(
 )
 
 suite('a workflow', () => {
-  test('goes through its steps, and on from where it was after each crash', async () => {
+  test('runs its steps, and resumes after each crash', async () => {
     const sums = workflow({
       type: 'sums',
       version: '1',
@@ -57,7 +57,7 @@ suite('a workflow', () => {
     )
   })
 
-  test('receives events in time, too early and never', async () => {
+  test('receives timely events, buffers early ones, and times out on missing ones', async () => {
     const asked = workflow({
       type: 'asked',
       version: '1',
@@ -84,7 +84,7 @@ suite('a workflow', () => {
     assert.deepEqual(await actor.output(), [{ type: 'YES', by: 'ann' }, { type: 'LATER' }, undefined])
   })
 
-  test('is thrown what failed where it failed, and may undo what was done', async () => {
+  test('can catch the error of a failed step and compensate', async () => {
     const saga = workflow({
       type: 'saga',
       version: '1',
@@ -108,7 +108,7 @@ suite('a workflow', () => {
     assert.deepEqual(await actor.output(), ['Declined', 'card', 'no'])
   })
 
-  test('takes the first of a race and stops the others, whose finally blocks have steps of their own', async () => {
+  test('takes the winner of a race and stops the others, whose finally blocks run steps', async () => {
     const racing = workflow({
       type: 'racing',
       version: '1',
@@ -136,7 +136,7 @@ suite('a workflow', () => {
     assert.equal(runtime.calls('double').length, 1)
   })
 
-  test('joins many with a bound, some of which fail', async () => {
+  test('runs allSettled with limited concurrency, and collects the failures', async () => {
     const many = workflow({
       type: 'many',
       version: '1',
@@ -155,7 +155,7 @@ suite('a workflow', () => {
     assert.deepEqual(await actor.output(), [2, 'no 1', 4, 'no 2', 6, 'no 3'])
   })
 
-  test('begins anew with what it has not received, and the same random numbers after a crash', async () => {
+  test('continues as new, with the same random numbers with and without crashes', async () => {
     const forever = workflow({
       type: 'forever',
       version: '1',
@@ -186,7 +186,7 @@ suite('a workflow', () => {
     assert.deepEqual(await run(true), await run(false))
   })
 
-  test('calls machines and other workflows, and speaks to others', async () => {
+  test('calls machines and other workflows, and sends events to other actors', async () => {
     const light = setup({
       types: { input: {} as number, output: {} as number, context: {} as { n: number } },
     }).createMachine({
@@ -243,7 +243,7 @@ suite('a workflow whose code changes while it runs', () => {
       },
     })
 
-  test('takes up what it had not passed, and comes out the same when it is folded again', async () => {
+  test('applies patches that it has not passed yet, and replays to the same state', async () => {
     const path = mkdtempSync(join(tmpdir(), 'perdure-patched-'))
     const [before, after] = [versions(false), versions(true)]
     try {
@@ -276,7 +276,7 @@ suite('a mistake in a workflow', () => {
   }
   type Tools = { double(n: unknown): Generator; sleep(ms: number): Generator; all(steps: unknown): Generator }
 
-  test('is told: a step that is not awaited', () =>
+  test('is reported: a step that is not awaited', () =>
     refusal(
       function* ({ double, sleep }: Tools) {
         double(1)
@@ -285,7 +285,7 @@ suite('a mistake in a workflow', () => {
       /'double' was made and not awaited.*yield\* double/,
     ))
 
-  test('is told: yield without its asterisk', () =>
+  test('is reported: yield without its asterisk', () =>
     refusal(
       function* ({ sleep }: Tools) {
         yield sleep(5)
@@ -293,7 +293,7 @@ suite('a mistake in a workflow', () => {
       /yield\*/,
     ))
 
-  test('is told: an input that cannot be stored', () =>
+  test('is reported: an input that cannot be stored', () =>
     refusal(
       function* ({ double }: Tools) {
         yield* double(() => 1)
@@ -301,7 +301,7 @@ suite('a mistake in a workflow', () => {
       /the input of 'double' cannot be stored/,
     ))
 
-  test('is told: the name of a tool given to an actor', () => {
+  test('is reported: an actor named like a built-in step', () => {
     assert.throws(
       () => workflow({ type: 'x', actors: { sleep: double } as never, *run() {} }),
       /actors.sleep: this is the name of a tool/,

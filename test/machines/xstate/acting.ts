@@ -1,6 +1,4 @@
-/**
- * A machine that does as it is told, with one of each kind of actor to its name.
- */
+/** A machine that runs given actions, with one actor of each kind in its setup. */
 import { assign, fromPromise, fromTransition, setup } from 'xstate'
 import { activity, asks, each } from '../../../machines/index.js'
 import { Stepper } from '../stepping.js'

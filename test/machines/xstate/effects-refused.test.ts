@@ -1,6 +1,4 @@
-/**
- * What a machine may ask for in a step and cannot have: the step fails and says what to do instead.
- */
+/** Actions that Perdure does not support: the step fails, and the error says what to do instead. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -46,7 +44,7 @@ const refused: readonly [what: string, actions: unknown, message: RegExp][] = [
     /no actor system shared in memory/,
   ],
   [
-    'stopChild of a stranger',
+    'stopChild of an actor that is not a child',
     stopChild(() => ref('other', 'a') as never),
     /cannot stop other\/a: stopChild works on the machine's own children/,
   ],
@@ -56,7 +54,7 @@ const refused: readonly [what: string, actions: unknown, message: RegExp][] = [
     /'kid' by spawnChild without an id/,
   ],
   [
-    'enqueued spawnChild of nothing',
+    'enqueued spawnChild of an unknown actor',
     enqueueActions(({ enqueue }) => enqueue.spawnChild('nobody' as never, { id: 'n' } as never)),
     /'nobody', which is not among its actors/,
   ],
@@ -68,7 +66,7 @@ const refused: readonly [what: string, actions: unknown, message: RegExp][] = [
   ['spawn inline', during(({ spawn }) => spawn(kid, { id: 'n' })), /spawned logic given inline/],
   ['spawn with a systemId', during(({ spawn }) => spawn('kid', { systemId: 's' })), /systemId 's'/],
   [
-    'an enqueued action nobody wrote',
+    'an enqueued action without an implementation',
     enqueueActions(({ enqueue }) => enqueue('nobody' as never)),
     /'nobody', which has no implementation/,
   ],

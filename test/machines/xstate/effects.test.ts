@@ -1,6 +1,4 @@
-/**
- * What becomes of every XState construct: a table, one row a construct.
- */
+/** The effects that each XState construct produces, one table row per construct. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -33,7 +31,7 @@ const rows: readonly [construct: string, actions: unknown, effects: readonly Eff
     raise({ type: 'X' }, { delay: 'later' } as never),
     [timer('x:2-0', 30, 'X')],
   ],
-  ['raise into the past', raise({ type: 'X' }, { delay: -5 }), [timer('x:2-0', 0, 'X')]],
+  ['raise with a negative delay', raise({ type: 'X' }, { delay: -5 }), [timer('x:2-0', 0, 'X')]],
   ['cancel', cancel('mine'), [{ type: 'cancel', id: 'mine' }]],
   ['sendTo a child by id', sendTo('kid', { type: 'X' }), [send('thing/one/kid', 'X')]],
   [
@@ -61,7 +59,7 @@ const rows: readonly [construct: string, actions: unknown, effects: readonly Eff
   ['assign', assign({ wait: 1 }), []],
   ['stopChild', stopChild('kid'), [{ type: 'stop', id: 'kid' }]],
   ['stopChild of an activity', stopChild('work'), [{ type: 'stop', id: 'work' }]],
-  ['stopChild of nobody', stopChild('nobody'), []],
+  ['stopChild of an unknown id', stopChild('nobody'), []],
   [
     'spawnChild of a machine',
     spawnChild('kid', { id: 'two', input: 7 } as never),
@@ -201,7 +199,7 @@ underEither(() => {
     assert.deepEqual([stepper.state.value, stepper.last.handled], ['b', true])
   })
 
-  test('a custom action waits for the commit, and then has what it would have had', () => {
+  test('a custom action runs after the commit, with the context and params of its position', () => {
     const seen: unknown[] = []
     const machine = setup({
       types: { context: {} as { n: number } },
@@ -234,7 +232,7 @@ underEither(() => {
     ])
   })
 
-  test('a child is born before it is sent to, and the old one under its id is stopped first', () => {
+  test('a child is spawned before it is sent to, after the old child with its id is stopped', () => {
     const machine = parts.createMachine({
       id: 'm',
       initial: 'a',
@@ -255,7 +253,7 @@ underEither(() => {
     assert.deepEqual(types(stepper.send('AGAIN')), ['BYE', 'stop', 'publish', 'spawn', 'HI'])
   })
 
-  test('a child born and stopped within one macrostep never was; what was sent to it goes with it', () => {
+  test('a child spawned and stopped in one macrostep has no effects, nor do sends to it', () => {
     const machine = parts.createMachine({
       initial: 'a',
       states: {
@@ -276,7 +274,7 @@ underEither(() => {
     assert.deepEqual(stepper.state.children, {})
   })
 
-  test('whoever takes the id of a living child replaces it', () => {
+  test('spawning under the id of a running child replaces that child', () => {
     const again = during(({ spawn }) => spawn('kid', { id: 'kid' }))
     const born = { type: 'spawn', id: 'kid', src: 'kid', input: undefined, syncSnapshot: false } as const
     const stopped = { type: 'stop', id: 'kid' } as const
@@ -303,7 +301,7 @@ underEither(() => {
     assert.deepEqual([stepper.state.status, stepper.state.output, stepper.state.children], ['done', 5, {}])
   })
 
-  test("a child does not run in its parent's step: neither its context nor its input is made there", () => {
+  test("a child's context and entry actions do not run in its parent's step", () => {
     let ran = 0
     const curious = setup({}).createMachine({
       id: 'curious',

@@ -6,13 +6,13 @@ import { assign, createMachine } from 'xstate'
 import { Stepper, underEither } from '../stepping.js'
 
 underEither(() => {
-  /** A full collection of garbage, so that what is left is what is held. */
+  /** Forces a full garbage collection, so that only retained memory remains. */
   function collect(): void {
     setFlagsFromString('--expose-gc')
     runInNewContext('gc')()
   }
 
-  test('types of events nobody listens for leave nothing behind', () => {
+  test('distinct event types that only a wildcard matches do not leak memory', () => {
     const stepper = new Stepper(
       createMachine({
         initial: 'a',
@@ -28,7 +28,7 @@ underEither(() => {
     const warm = fill(0, 5_000)
     const later = fill(5_000, 15_000)
     assert.equal(stepper.state.context.n, 20_000)
-    // XState alone keeps about 0.3 KB a type and state: 9 MB here.
+    // XState alone retains about 0.3 KB per event type and state: 9 MB here.
     assert.ok(later - warm < 2_000_000, `${later - warm} bytes more`)
   })
 })

@@ -1,4 +1,4 @@
-/** The breaker alone: when it opens, and when it does not. */
+/** The circuit breaker in isolation: when it opens, and when it stays closed. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { CircuitBreaker, type CircuitName } from '../../../../examples/orders/gateway/circuit-breaker.js'
@@ -7,7 +7,7 @@ import { RefusedError } from '../../../../examples/orders/gateway/gateway-client
 const fails = () => Promise.reject(new Error('down'))
 
 describe('a circuit breaker', () => {
-  it('opens when requests fail, and turns away whoever comes then', async () => {
+  it('opens when requests fail, and then rejects calls without running them', async () => {
     const states: CircuitName[] = []
     const breaker = new CircuitBreaker(state => states.push(state))
     while (breaker.state === 'closed') await assert.rejects(breaker.run(fails), { message: 'down' })
@@ -20,7 +20,7 @@ describe('a circuit breaker', () => {
     assert.deepEqual([asked, states, breaker.state], [0, ['open'], 'open'])
   })
 
-  it('stays closed while half of them are answered, however bunched, and takes a refusal for an answer', async () => {
+  it('stays closed while half the requests succeed, even in runs; a refusal is no failure', async () => {
     const breaker = new CircuitBreaker(() => assert.fail('it opened'))
     const declined = () => Promise.reject(new RefusedError('/charges', 402, 'declined'))
     for (let nth = 0; nth < 60; nth++) await assert.rejects(breaker.run(declined))

@@ -12,7 +12,7 @@ import { until } from '../../../support/until.js'
 const directory = mkdtempSync(join(tmpdir(), 'perdure-gateway-'))
 const ledger = join(directory, 'ledger.ndjson')
 const { signal } = new AbortController()
-/** What is to be answered is waited for on any machine; what is not, no longer than it must. */
+/** A long timeout where an answer is expected, enough for any machine; a short one where none is expected. */
 const patientMs = 30_000
 const impatientMs = 150
 
@@ -33,7 +33,7 @@ describe('the payment gateway, in its own process', () => {
     rmSync(directory, { recursive: true })
   })
 
-  it('gives the same receipt for the same key, and takes the money once', async () => {
+  it('returns the same receipt for the same key, and charges once', async () => {
     const charge = { key: 'o-1:charge', orderId: 'o-1', amount: 12.5 }
     const receipts = await Promise.all([1, 2, 3].map(() => client.charge(charge, signal)))
     assert.equal(new Set(receipts.map(receipt => receipt.receiptId)).size, 1)
@@ -42,12 +42,12 @@ describe('the payment gateway, in its own process', () => {
     assert.deepEqual([...count.kept], [['o-1', 12.5]])
   })
 
-  it('refuses a key that comes back with another amount', async () => {
+  it('refuses a key that is reused with another amount', async () => {
     const again = client.charge({ key: 'o-1:charge', orderId: 'o-1', amount: 99 }, signal)
     await assert.rejects(again, { message: /POST \/charges was answered 409: .*charged with 12.5, found 99/ })
   })
 
-  it('gives back what was charged, once, and nothing that was not', async () => {
+  it('refunds a charge once, and never more than was charged', async () => {
     assert.deepEqual(await client.refund({ key: 'o-9:charge', amount: 1 }, signal), { refunded: false })
     await assert.rejects(client.refund({ key: 'o-1:charge', amount: 13 }, signal), { code: 'Refused' })
     const refund = { key: 'o-1:charge', amount: 12.5 }
@@ -57,7 +57,7 @@ describe('the payment gateway, in its own process', () => {
     assert.deepEqual([count.refunds, count.kept.size], [1, 0])
   })
 
-  it('charges another instrument of the same order, which is no double charge, and refunds a part', async () => {
+  it('charges two instruments of one order without a duplicate, and refunds in part', async () => {
     const before = await countLedger(ledger)
     await client.charge({ key: 'o-2:charge:1', orderId: 'o-2', amount: 1.1 }, signal)
     await client.charge({ key: 'o-2:charge:2', orderId: 'o-2', amount: 2.2 }, signal)
@@ -67,11 +67,11 @@ describe('the payment gateway, in its own process', () => {
     assert.equal(after.kept.get('o-2'), 3)
   })
 
-  describe('that misbehaves, from one moment to the next', () => {
+  describe('with faults switched on while it runs', () => {
     const nothing: Partial<GatewayFaults> = { timeout: 0, '5xx': 0, hang: 0, drop: 0, decline: 0, latency: 0 }
     afterEach(() => gateway.misbehave(nothing))
 
-    /** How a charge of a new key fares, and whether money moved. */
+    /** Charges under `key`; returns the failure, if any, and whether money moved. */
     async function charge(
       key: string,
       by = client,
@@ -83,9 +83,9 @@ describe('the payment gateway, in its own process', () => {
       return { failure, moved: (await countLedger(ledger)).kept.has(key) }
     }
 
-    it('charges and does not answer in time; asked again under the key it says the same receipt', async () => {
+    it('charges but answers too late; a retry with the same key does not charge again', async () => {
       await gateway.misbehave({ timeout: 1 })
-      // One that was given up before it arrived is asked again.
+      // Repeat a request that timed out before it reached the gateway.
       const met = await until(async () => {
         const one = await charge('o-3', impatient)
         return one.moved || one.failure !== 'NoAnswer' ? one : undefined
@@ -96,7 +96,7 @@ describe('the payment gateway, in its own process', () => {
       assert.equal((await countLedger(ledger)).duplicateCharges, 0)
     })
 
-    it('hangs, is out of order, or declines the card: nothing moves', async () => {
+    it('moves no money when it hangs, answers 503, or declines the card', async () => {
       await gateway.misbehave({ hang: 1 })
       assert.deepEqual(await charge('o-4', impatient), { failure: 'NoAnswer', moved: false })
       await gateway.misbehave({ hang: 0, '5xx': 1 })
@@ -106,7 +106,7 @@ describe('the payment gateway, in its own process', () => {
       assert.deepEqual(await charge('o-6'), { failure: 'CardDeclined', moved: false })
     })
 
-    it('breaks the connection, before or after it did what it was asked', async () => {
+    it('drops the connection, before or after it charges', async () => {
       await gateway.misbehave({ drop: 1 })
       const met = await Promise.all(Array.from({ length: 12 }, (_, nth) => charge(`o-7-${nth}`)))
       assert.deepEqual([...new Set(met.map(one => one.failure))], ['ECONNRESET'])
@@ -115,7 +115,7 @@ describe('the payment gateway, in its own process', () => {
       assert.ok(moved > 0 && moved < 12, `${moved} of 12 moved`)
     })
 
-    it('is not told to do what makes no sense', async () => {
+    it('refuses invalid fault settings', async () => {
       await assert.rejects(gateway.misbehave({ timeout: 2 }), {
         message: /timeout= with a share from 0 to 1, found 2/,
       })
@@ -124,7 +124,7 @@ describe('the payment gateway, in its own process', () => {
   })
 })
 
-it('a ledger in which one key was charged twice says so, whatever the gateway promised', async () => {
+it('countLedger reports a key that was charged twice as a duplicate charge', async () => {
   const own = mkdtempSync(join(tmpdir(), 'perdure-ledger-'))
   const path = join(own, 'ledger.ndjson')
   const file = new LedgerFile(path)

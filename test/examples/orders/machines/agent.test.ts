@@ -9,7 +9,7 @@ interface Seen {
   readonly sum: number
 }
 
-/** An agent that may only add what a dice shows, and answers once it has enough. */
+/** An agent that sums dice rolls, and answers once the sum reaches its target. */
 function gatherer(turnsMax: number, dice: () => Promise<number>) {
   return createAgent<number, Seen, string, 'roll', number>({
     id: 'gatherer',
@@ -32,7 +32,7 @@ describe('an agent', () => {
     assert.deepEqual(await toPromise(agent), { status: 'concluded', answer: '12 is enough', turns: 4 })
   })
 
-  it('stops thinking when its turns are used up', async () => {
+  it('stops when its turns are used up', async () => {
     const agent = createActor(
       gatherer(3, async () => 0),
       { input: 10 },
@@ -40,7 +40,7 @@ describe('an agent', () => {
     assert.deepEqual(await toPromise(agent), { status: 'exhausted', turns: 3 })
   })
 
-  it('fails when a deed of it fails', async () => {
+  it('fails when one of its actions fails', async () => {
     const agent = createActor(
       gatherer(3, async () => {
         throw new Error('the dice is lost')

@@ -26,7 +26,7 @@ const ordinary: FraudCase = {
   },
 }
 
-/** The case of the nth order within minutes, all of the same amount. */
+/** The nth of several orders of the same amount, placed a minute apart. */
 function burst(nth: number, amount: number): FraudCase {
   const [orders, spent] = [nth - 1, (nth - 1) * amount]
   return {
@@ -44,13 +44,13 @@ function burst(nth: number, amount: number): FraudCase {
 }
 
 describe('the fraud model', () => {
-  it('thinks nothing of an ordinary first order', () => {
+  it('accepts an ordinary first order with a probability below 1%', () => {
     const { probability, decision } = scoreFraud(model1, ordinary)
     assert.ok(probability < 0.01, `${probability}`)
     assert.equal(decision, 'accept')
   })
 
-  it('accepts a dear first order at night, paid with a handful of vouchers', () => {
+  it('accepts an expensive first order at night, paid with many vouchers', () => {
     const purchase = {
       ...ordinary.purchase,
       at: noon - dayMs / 3,
@@ -65,13 +65,13 @@ describe('the fraud model', () => {
     assert.equal(scoreFraud(model1, burst(2, 900)).decision, 'accept')
   })
 
-  it('doubts a third dear one and a fifth of any amount, and rejects a fourth dear one', () => {
+  it('reviews a third expensive order and a fifth cheap one; rejects a fourth expensive one', () => {
     assert.equal(scoreFraud(model1, burst(3, 900)).decision, 'review')
     assert.equal(scoreFraud(model1, burst(4, 900)).decision, 'reject')
     assert.equal(scoreFraud(model1, burst(5, 20)).decision, 'review')
   })
 
-  it('grows with the number of orders, and names speed first', () => {
+  it('scores higher with more orders, and gives orders per hour as the top reason', () => {
     const probabilities = [1, 2, 3, 4, 5, 8].map(nth => scoreFraud(model1, burst(nth, 200)).probability)
     assert.deepEqual(
       probabilities,
@@ -93,7 +93,7 @@ describe('the fraud model', () => {
     assert.equal(met.size, 6)
   })
 
-  it('sees only what it has a weight for', () => {
+  it('ignores signals for which it has no weight', () => {
     const shipments = ['m-1', 'm-2', 'm-3', 'm-4'].map(seller => ({ seller, value: 50 }))
     const spread = { ...ordinary, purchase: { ...ordinary.purchase, shipments } }
     const rise = (model: typeof model1) =>

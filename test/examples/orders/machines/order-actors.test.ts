@@ -45,13 +45,13 @@ describe('a new fraud model, deployed as order@2 with orders in flight', () => {
     }
   }
 
-  /** Which model judged an order. */
+  /** The name of the model that scored an order. */
   const modelOf = async (runtime: Runtime, key: string) =>
     (await runtime.actor(v2, key).getSnapshot())?.context.verdict?.model
 
-  it('leaves those in flight on the model they began with, and judges new ones by its own', async () => {
+  it('keeps running orders on their original model, and scores new ones with the new model', async () => {
     const first = await deploy(v1)
-    // Born, and not yet judged.
+    // Created, but not yet scored.
     for (const key of ['a', 'b', 'c']) await first.actor(v1, key).send(approved)
     await first.stop()
     assert.deepEqual(counts(), ['order@1 active: 3'])
@@ -74,7 +74,7 @@ describe('a new fraud model, deployed as order@2 with orders in flight', () => {
     await second.stop()
   })
 
-  it('leaves a journal that folds again under the new definition', () => {
+  it('leaves a journal that verifies under the new definition', () => {
     const journal = openJournal({ path, readOnly: true })
     try {
       const { actors, differences } = verifyJournal(journal, new Bindings([v2, riskProfileActor]), limits)

@@ -6,15 +6,15 @@ import { approved, cancel, delivered, handedOver, OrderLife, purchased } from '.
 const retry: OrderEvent = { type: 'RETRY_UNDO', by: 'bob' }
 const byHand: OrderEvent = { type: 'SETTLED_BY_HAND', by: 'bob', note: 'transfer 4711' }
 
-/** An order that was cancelled, and of which these deeds could not be undone. */
+/** A cancelled order for which the given compensations failed. */
 async function unresolved(...deeds: ('refund' | 'cancelBooking')[]): Promise<OrderLife> {
   const life = new OrderLife()
   for (const deed of deeds) life.fail(deed)
   return life.hear(purchased(), approved, cancel)
 }
 
-describe('what could not be undone', () => {
-  it('is told of, and waits for an operator', async () => {
+describe('a failed compensation', () => {
+  it('is published, and waits for an operator', async () => {
     const life = await unresolved('refund', 'cancelBooking')
     assert.equal(life.stage, 'compensating.unresolved')
     assert.equal(life.snapshot.status, 'active')
@@ -22,7 +22,7 @@ describe('what could not be undone', () => {
     assert.equal(life.entryTypes.at(-1), 'UNRESOLVED')
   })
 
-  it('is tried again when the operator says so, newest first, and only that', async () => {
+  it('is retried when the operator asks, newest first, without repeating the others', async () => {
     const life = await unresolved('refund', 'cancelBooking')
     const before = life.calls.length
     life.mend()
@@ -39,7 +39,7 @@ describe('what could not be undone', () => {
     assert.equal(life.calls.filter(call => call.startsWith('refund')).length, 3)
   })
 
-  it('settled by hand ends the order, with who did it and how', async () => {
+  it('that is settled by hand ends the order, and records the operator and the note', async () => {
     const life = await (await unresolved('refund')).hear(byHand)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.snapshot.output?.byHand, ['refund o-1:charge:1'])
@@ -47,7 +47,7 @@ describe('what could not be undone', () => {
     assert.deepEqual([settled?.agent, settled?.payload.note], ['operator:bob', 'transfer 4711'])
   })
 
-  it('is no matter for an order that owes nothing', async () => {
+  it('is required for RETRY_UNDO and SETTLED_BY_HAND to be accepted', async () => {
     const life = await new OrderLife().hear(purchased(), approved)
     for (const word of [retry, byHand]) assert.equal(life.snapshot.can(word), false)
   })
@@ -64,7 +64,7 @@ describe('while an order is being cancelled', () => {
     assert.equal(life.stage, 'cancelled')
   })
 
-  it('one that failed by itself has none either', async () => {
+  it('a cancellation has no transition either when a failed charge was the cause', async () => {
     const life = new OrderLife()
     life.fail('charge')
     life.hold('refund')
@@ -72,7 +72,7 @@ describe('while an order is being cancelled', () => {
     assert.equal(life.snapshot.can(cancel), false)
   })
 
-  it('what the carrier does is noted for whoever settles it', async () => {
+  it('carrier events are recorded for the operator', async () => {
     const life = await (await unresolved('cancelBooking')).hear(handedOver, delivered)
     assert.deepEqual(
       life.entries.filter(({ type }) => type === 'FACT_LATE').map(({ payload }) => payload.fact),

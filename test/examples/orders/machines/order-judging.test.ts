@@ -7,7 +7,7 @@ const approve: OrderEvent = { type: 'APPROVE', by: 'ann', at: noon + 3 * hourMs 
 const refuse: OrderEvent = { type: 'REFUSE', by: 'ann', reason: 'card tester' }
 
 describe('a review by a person', () => {
-  it('is asked for between the thresholds, of the reviewer and in public', async () => {
+  it('is requested for a score between the thresholds, by message and published event', async () => {
     const life = await doubtful()
     assert.equal(life.stage, 'reviewing.answering')
     assert.ok(life.snapshot.hasTag('review'))
@@ -19,7 +19,7 @@ describe('a review by a person', () => {
     assert.ok(probability >= 0.5 && probability < 0.8)
   })
 
-  it('that approves lets the order go on, and says who decided', async () => {
+  it('that approves lets the order continue, and records who decided', async () => {
     const life = await (await doubtful()).hear(approve, approved)
     assert.equal(life.stage, 'awaitingCarrier')
     const decided = life.entries.filter(entry => entry.type === 'DECIDED')
@@ -29,7 +29,7 @@ describe('a review by a person', () => {
     )
   })
 
-  it('that refuses rejects it, with the reason given', async () => {
+  it('that refuses rejects the order, with the given reason', async () => {
     const life = await (await doubtful()).hear(refuse)
     assert.equal(life.stage, 'rejected')
     const decided = life.entries.find(entry => entry.type === 'DECIDED')
@@ -44,7 +44,7 @@ describe('a review by a person', () => {
     assert.ok(life.calls.every(call => !call.startsWith('charge')))
   })
 
-  it('that is not answered in a day rejects it, in the name of the clock', async () => {
+  it('that is not answered within a day rejects the order, with the clock as agent', async () => {
     const life = await doubtful()
     await life.pass(dayMs - 1)
     assert.equal(life.stage, 'reviewing.answering')
@@ -64,20 +64,20 @@ describe('a review by a person', () => {
     assert.equal(life.stage, 'awaitingPayment')
   })
 
-  it('goes on with the deadline when the reviewer could not be told', async () => {
+  it('still waits for an answer when the message to the reviewer failed', async () => {
     const life = await doubtful({ fail: 'askReviewer' })
     assert.equal(life.stage, 'reviewing.answering')
     await life.hear(approve)
     assert.equal(life.stage, 'awaitingPayment')
   })
 
-  it('is over when the customer cancels', async () => {
+  it('ends when the customer cancels', async () => {
     const life = await (await doubtful()).hear(cancel)
     assert.equal(life.stage, 'cancelled')
     assert.ok(!life.entryTypes.includes('DECIDED'))
   })
 
-  it('takes no answer that was not asked for', async () => {
+  it('accepts no answer when none was requested', async () => {
     const life = await new OrderLife().hear(purchased())
     for (const answer of [approve, refuse]) assert.equal(life.snapshot.can(answer), false)
   })

@@ -1,6 +1,6 @@
 /**
- * An order's life for tests: the real machine under plain XState, with services that write down what they
- * are asked for and can be held or made to fail, and a risk profile in memory.
+ * A test harness for one order: the real machine under plain XState, with an in-memory risk profile and services that record
+ * their calls and can be blocked or made to fail.
  */
 import { createActor, type EmittedFrom, fromPromise, SimulatedClock, type SnapshotFrom } from 'xstate'
 import { orderMachine } from '../../../../examples/orders/machines/order.js'
@@ -13,7 +13,7 @@ export const noon = Date.UTC(2018, 4, 17, 12)
 export const hourMs = 3600_000
 export const dayMs = 24 * hourMs
 
-/** What happened to an order in the usual course. `payments`: by instrument; `sellers`: what each sells for. */
+/** A PURCHASED event. `payments`: amounts by instrument; `sellers`: prices by seller. */
 export function purchased(
   fields: {
     at?: number
@@ -86,7 +86,7 @@ export class OrderLife {
     return this.entries.map(entry => entry.type)
   }
 
-  /** Gives the events in turn, each once everything the one before set in motion is done. */
+  /** Sends the events in order, each after the order has settled from the previous one. */
   async hear(...events: readonly OrderEvent[]): Promise<this> {
     for (const event of events) {
       this.#actor.send(event)
@@ -95,7 +95,7 @@ export class OrderLife {
     return this
   }
 
-  /** Waits until only the world can change it, or a deed is held. */
+  /** Waits until the state stops changing: the order needs an event, a timer, or the answer of a held service. */
   async settled(): Promise<void> {
     let still = 0
     for (let turn = 0; still < 10 && turn < 1_000; turn++) {
@@ -105,7 +105,7 @@ export class OrderLife {
     }
   }
 
-  /** Lets time pass for the order's timers. */
+  /** Advances the clock of the order's timers. */
   async pass(ms: number): Promise<void> {
     this.#clock.increment(ms)
     await this.settled()
@@ -122,7 +122,7 @@ export class OrderLife {
     await this.settled()
   }
 
-  /** From now on `deed` fails: always, or only under a key. */
+  /** From now on `deed` fails: for every key, or only for the given one. */
   fail(deed: Deed, key?: string): void {
     this.#failing.add(key === undefined ? deed : `${deed} ${key}`)
   }
@@ -151,7 +151,7 @@ export class OrderLife {
   }
 }
 
-/** An order that a person has to look at: the third dear one within the hour. */
+/** An order that needs a review: its customer's third expensive order within an hour. */
 export async function doubtful(
   trouble: { hold?: keyof OrderServices; fail?: keyof OrderServices } = {},
 ): Promise<OrderLife> {

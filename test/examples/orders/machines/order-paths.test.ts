@@ -1,6 +1,6 @@
 /**
- * Every transition and every simple path of the order pipeline, as its own graph has them, run in a real
- * embedded runtime. The crashes on the way are in test/scenarios/pipeline.test.ts.
+ * Runs every transition and every simple path of the order pipeline's graph in a real embedded runtime. Crashes along these
+ * paths are tested in test/scenarios/pipeline.test.ts.
  */
 import assert from 'node:assert/strict'
 import { before, describe, it } from 'node:test'
@@ -13,7 +13,7 @@ import { drive, runPath } from './pipeline-run.js'
 import { transitionsOf } from './pipeline-transitions.js'
 import { PipelineWorld } from './pipeline-world.js'
 
-/** Transitions that no order can take. None: the machine has nothing it does not need. */
+/** Unreachable transitions. There are none. */
 const impossible: readonly string[] = []
 
 describe('the order pipeline', () => {
@@ -26,7 +26,7 @@ describe('the order pipeline', () => {
     split = pathsOf('split', 1)
   })
 
-  it('has no transition that its paths do not take', t => {
+  it('has every transition covered by a path', t => {
     const all = transitionsOf(orderMachine)
     const taken = new Set([...single, ...split].flatMap(path => [...path.taken]))
     t.diagnostic(
@@ -40,7 +40,7 @@ describe('the order pipeline', () => {
     assert.equal(taken.size, all.length - impossible.length)
   })
 
-  it('goes along each of them in a runtime as in its graph', async t => {
+  it('follows each path in a runtime as it does in the graph', async t => {
     let commits = 0
     const paths = isFull ? [...single, ...split] : covering([...single, ...split])
     for (const path of paths) {
@@ -52,7 +52,7 @@ describe('the order pipeline', () => {
   })
 
   slowTest(
-    'goes along those with one mishap on a journal on disk, crashing before every other move',
+    'follows the paths with at most one mishap on a journal on disk, crashing before every other move',
     async () => {
       await using runtime = await createTestRuntime({
         actors: [world.definition],
@@ -76,7 +76,7 @@ describe('the order pipeline', () => {
   )
 })
 
-/** As many of these paths as it takes to take each of their transitions once. */
+/** A subset of the paths that still covers all their transitions. */
 function covering(paths: readonly Path[]): readonly Path[] {
   const taken = new Set<string>()
   return paths.filter(path => {
@@ -86,7 +86,7 @@ function covering(paths: readonly Path[]): readonly Path[] {
   })
 }
 
-/** What holds of any order, whatever its path. */
+/** Asserts the invariants of any order, whatever its path. */
 function assertSound(path: Path, { output, effects }: Awaited<ReturnType<typeof runPath>>): void {
   const done = (deed: string) => effects.filter(effect => effect.startsWith(`${deed} `))
   const { outcome, charged, refunded, byHand } = output

@@ -21,7 +21,7 @@ describe('a payment split over several instruments', () => {
     assert.equal(life.snapshot.output?.charged, 100)
   })
 
-  it('of which one is declined gives back those charged before, newest first', async () => {
+  it('with one declined instrument is refunded, newest charge first', async () => {
     const life = new OrderLife()
     life.fail('charge', 'o-1:charge:3')
     await life.hear(purchased({ payments }), approved)
@@ -35,7 +35,7 @@ describe('a payment split over several instruments', () => {
     assert.deepEqual([charged, refunded, receipts.length], [50, 50, 2])
   })
 
-  it('cancelled in between charges no more', async () => {
+  it('that is cancelled midway charges no further instruments', async () => {
     const life = new OrderLife()
     life.hold('charge')
     await life.hear(purchased({ payments }), approved, cancel)
@@ -43,7 +43,7 @@ describe('a payment split over several instruments', () => {
     assert.deepEqual(life.calls, ['charge o-1:charge:1', 'refund o-1:charge:1'])
   })
 
-  it('leaves out what has no value, and charges nothing where nothing is to pay', async () => {
+  it('skips instruments with amount 0, so that a free order is not charged', async () => {
     const life = await new OrderLife().hear(purchased({ payments: { voucher: 0 } }), approved)
     assert.equal(life.stage, 'awaitingCarrier')
     assert.ok(life.calls.every(call => !call.startsWith('charge')))

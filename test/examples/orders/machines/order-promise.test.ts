@@ -30,8 +30,8 @@ interface Bought {
 }
 const handleOf = (runtime: TestRuntime, world: PipelineWorld) => runtime.actor(world.definition, 'o-1')
 
-describe('the date a delivery was promised for', () => {
-  it('comes by itself, to the millisecond and once, whatever the process goes through', () =>
+describe('the promised delivery date', () => {
+  it('makes the order overdue once, to the millisecond, also after a crash', () =>
     withOrder(async ({ handle, overdue }, runtime) => {
       await runtime.advance(9 * dayMs)
       await runtime.crash()
@@ -45,7 +45,7 @@ describe('the date a delivery was promised for', () => {
       )
     }))
 
-  it('changes nothing when the shop has a record of it as well', () =>
+  it('is not handled again when the shop sends its deadline event later', () =>
     withOrder(async ({ handle, overdue }, runtime) => {
       await runtime.advance(10 * dayMs)
       const { handled } = await handle.ask(deadline)
@@ -53,14 +53,14 @@ describe('the date a delivery was promised for', () => {
       assert.equal(overdue.length, 1)
     }))
 
-  it('is taken from the record of the shop where that is first', () =>
+  it('is handled once when the deadline event of the shop arrives first', () =>
     withOrder(async ({ handle, overdue }, runtime) => {
       await handle.send(deadline)
       await runtime.advance(30 * dayMs)
       assert.equal(overdue.length, 1)
     }))
 
-  it('is nothing to an order delivered before', () =>
+  it('has no effect on an order that was delivered earlier', () =>
     withOrder(async ({ handle, overdue }, runtime) => {
       await handle.send(handedOver)
       await handle.send(delivered)

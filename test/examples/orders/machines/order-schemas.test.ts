@@ -17,7 +17,7 @@ const bad: readonly [object, RegExp][] = [
   [{ type: 'SETTLED_BY_HAND', by: 'bob' }, /note: expected a text/],
 ]
 
-it('an event that is none of an order is refused at the door, and nothing is stored', async () => {
+it('an event that violates the order schemas is refused, and nothing is stored', async () => {
   const order = orderV1(noServices)
   await using runtime = await createTestRuntime({ actors: [order, riskProfileActor] })
   const handle = runtime.actor(order, 'o-1')

@@ -24,18 +24,18 @@ describe('an order of several sellers', () => {
     assert.equal(life.entryTypes.filter(type => type === 'SHIPMENT_DELIVERED').length, 3)
   })
 
-  it('takes what is said of the whole order for all its shipments', async () => {
+  it('applies an event without a shipment to all its shipments', async () => {
     const life = await new OrderLife().hear(bought, approved, shipped('m-1'), handedOver)
     assert.equal(life.stage, 'inTransit')
     assert.equal(life.snapshot.can(shipped('m-2')), false)
   })
 
-  it('has no transition for a shipment it does not have, or that was told of before', async () => {
+  it('has no transition for a shipment that is unknown or already handed over', async () => {
     const life = await new OrderLife().hear(bought, approved, shipped('m-1'))
     for (const told of [shipped('m-1'), shipped('m-9')]) assert.equal(life.snapshot.can(told), false)
   })
 
-  it('that cannot all be booked books none, and gives the money back', async () => {
+  it('cancels all bookings and refunds when one booking fails', async () => {
     const life = new OrderLife()
     life.fail('book', 'o-1:book:m-3')
     await life.hear(bought, approved)
@@ -51,7 +51,7 @@ describe('an order of several sellers', () => {
     assert.equal(life.snapshot.output?.reason, 'book is out of order')
   })
 
-  it('cancelled when part of it is shipped cancels the rest, and gives back all that was not delivered', async () => {
+  it('that is cancelled when partly shipped cancels the rest and refunds the undelivered part', async () => {
     const life = await new OrderLife().hear(
       bought,
       approved,
@@ -62,7 +62,7 @@ describe('an order of several sellers', () => {
       'notify o-1:retract',
       'refund o-1:charge:2',
     ])
-    // Of 100 paid 60 arrived: of the second 50 there is 40 to give back, of the first nothing.
+    // Goods for 60 of the 100 paid arrived: 40 of the second charge of 50 is refunded, and nothing of the first.
     const { charged, refunded } = life.snapshot.output!
     assert.deepEqual([charged, refunded], [100, 40])
     assert.deepEqual(life.entries.at(-1)?.payload, {

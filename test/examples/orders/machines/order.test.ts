@@ -17,7 +17,7 @@ import {
 } from './order-life.js'
 
 describe('an order', () => {
-  it('goes from purchase to doorstep, and every decision is published', async () => {
+  it('runs from purchase to delivery, and publishes every decision', async () => {
     const life = await new OrderLife().hear(purchased(), approved, handedOver, delivered)
     assert.equal(life.snapshot.status, 'done')
     assert.deepEqual(life.snapshot.output, {
@@ -63,7 +63,7 @@ describe('an order', () => {
     assert.deepEqual(life.calls, [])
   })
 
-  it('unpaid for a week says so once, and lives on', async () => {
+  it('that is unpaid for a week emits PAYMENT_OVERDUE once, and stays open', async () => {
     const life = await new OrderLife().hear(purchased())
     await life.pass(7 * dayMs - 1)
     assert.ok(!life.entryTypes.includes('PAYMENT_OVERDUE'))
@@ -74,7 +74,7 @@ describe('an order', () => {
     assert.equal(life.stage, 'awaitingCarrier')
   })
 
-  it('paid in time never hears of the week', async () => {
+  it('that is paid in time never emits PAYMENT_OVERDUE', async () => {
     const life = await new OrderLife().hear(purchased(), approved)
     await life.pass(30 * dayMs)
     assert.ok(!life.entryTypes.includes('PAYMENT_OVERDUE'))
@@ -91,7 +91,7 @@ describe('an order', () => {
     assert.deepEqual([life.snapshot.output?.outcome, life.snapshot.output?.overdue], ['delivered', true])
   })
 
-  it('may be born by being handed over, and takes each fact when its turn comes', async () => {
+  it('may begin with its handover, and applies early facts once their stage is reached', async () => {
     const life = await new OrderLife().hear(handedOver)
     assert.equal(life.stage, 'awaitingPurchase')
     await life.hear(purchased())
@@ -102,7 +102,7 @@ describe('an order', () => {
     assert.deepEqual(life.entries[0]?.payload, { fact: 'HANDED_TO_CARRIER' })
   })
 
-  it('ends the same in whatever order its facts come', async () => {
+  it('ends the same in whatever order its facts arrive', async () => {
     const facts = [purchased(), approved, handedOver, delivered]
     await fc.assert(
       fc.asyncProperty(fc.shuffledSubarray(facts, { minLength: 4 }), async order => {
@@ -114,7 +114,7 @@ describe('an order', () => {
     )
   })
 
-  it('stands where its facts allow, whichever came and in whatever order', async () => {
+  it('reaches the stage that its facts allow, for any subset in any order', async () => {
     const facts = [purchased(), approved, handedOver, delivered, deadline]
     await fc.assert(
       fc.asyncProperty(fc.shuffledSubarray(facts), async order => {
@@ -125,7 +125,7 @@ describe('an order', () => {
     )
   })
 
-  it('takes a fact once: the second time it has no transition', async () => {
+  it('accepts a fact once: the second time it has no transition', async () => {
     const life = await new OrderLife().hear(purchased(), approved)
     assert.equal(life.snapshot.can(approved), false)
     assert.equal(life.snapshot.can(purchased({ amount: 5 })), false)
@@ -154,14 +154,14 @@ describe('an order', () => {
     ])
   })
 
-  it('that hears more after its end has no transition for it', async () => {
+  it('has no transition for events after its end', async () => {
     const life = await new OrderLife().hear(purchased(), approved, handedOver, delivered)
     for (const late of [deadline, cancel]) assert.equal(life.snapshot.can(late), false)
   })
 })
 
 describe('a cancellation', () => {
-  it('before the purchase ends the order, and nothing was done', async () => {
+  it('before the purchase ends the order without calling a service', async () => {
     const life = await new OrderLife().hear(cancel)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.calls, [])
@@ -188,7 +188,7 @@ describe('a cancellation', () => {
     )
   })
 
-  it('in transit gives the money back, and leaves the booking that the carrier has', async () => {
+  it('in transit refunds, and keeps the booking that the carrier already has', async () => {
     const life = await new OrderLife().hear(purchased(), approved, handedOver, cancel)
     assert.equal(life.stage, 'cancelled')
     assert.deepEqual(life.calls.slice(3), ['notify o-1:retract', 'refund o-1:charge:1'])
@@ -227,8 +227,8 @@ describe('a cancellation', () => {
   })
 })
 
-describe('a deed that fails for good', () => {
-  it('cancels the order and undoes the deed itself too, since it may have happened', async () => {
+describe('an activity that fails permanently', () => {
+  it('cancels the order and is itself compensated, since it may have taken effect', async () => {
     const life = new OrderLife()
     life.fail('charge')
     await life.hear(purchased(), approved)
@@ -237,7 +237,7 @@ describe('a deed that fails for good', () => {
     assert.equal(life.snapshot.output?.reason, 'charge is out of order')
   })
 
-  it('does not stop an order whose customer could not be told', async () => {
+  it('does not stop the order if it is the customer notification', async () => {
     const life = new OrderLife()
     life.fail('notify')
     await life.hear(purchased(), approved, handedOver, delivered)
@@ -245,7 +245,7 @@ describe('a deed that fails for good', () => {
     assert.ok(life.entryTypes.includes('STEP_FAILED'))
   })
 
-  it('while undoing keeps the order open for a person, and the rest is still undone', async () => {
+  it('during compensation keeps the order open for an operator; the rest is still undone', async () => {
     const life = new OrderLife()
     life.fail('cancelBooking')
     await life.hear(purchased(), approved, cancel)
@@ -258,7 +258,7 @@ describe('a deed that fails for good', () => {
   })
 })
 
-/** A second, dumber account of where facts lead. */
+/** A simple, independent model of the stage that a set of facts leads to. */
 function expectedStage(facts: readonly OrderEvent[]): string {
   const has = (type: OrderEvent['type']) => facts.some(fact => fact.type === type)
   if (!has('PURCHASED')) return 'awaitingPurchase'
@@ -267,7 +267,7 @@ function expectedStage(facts: readonly OrderEvent[]): string {
   return has('DELIVERED') ? 'delivered' : 'inTransit'
 }
 
-it('keeps its deadline apart from its stage', async () => {
+it('an order tracks its deadline independently of its stage', async () => {
   const life = await new OrderLife().hear({ type: 'ESTIMATED_DELIVERY_DEADLINE', at: noon - dayMs })
   assert.deepEqual(life.snapshot.value, { open: { stage: 'awaitingPurchase', schedule: 'overdue' } })
 })

@@ -1,6 +1,6 @@
 /**
- * What can happen next to an order in a state: what somebody may send it, how what it has invoked may end,
- * which of its timers may fire. Read off the state, for whoever enumerates the pipeline's paths.
+ * The possible next moves of an order in a given state: events that it may be sent, results of its invocations, and timers
+ * that may fire. Used to enumerate the paths of the pipeline.
  */
 import type { AnyMachineSnapshot } from 'xstate'
 import type { Stimulus } from '../../../../actors/logic.js'
@@ -8,17 +8,17 @@ import type { OrderContext } from '../../../../examples/orders/machines/order-co
 import type { OrderEvent } from '../../../../examples/orders/machines/order-events.js'
 import { dayMs, noon } from './order-life.js'
 
-/** What the world answers, by what it is asked for. */
+/** The outcomes that the simulated services can give. */
 export type Answer = 'ok' | 'fail' | 'accept' | 'review' | 'reject'
 
 export type Deed = keyof typeof invocations
 
 export interface Move {
   readonly name: string
-  /** Whether it leaves the course that an order takes when all goes well. */
+  /** Whether the move deviates from the happy path. */
   readonly isMishap: boolean
   readonly stimulus: Stimulus
-  /** How to make it happen to an order in a runtime. */
+  /** How to trigger the move for an order in a runtime. */
   readonly cause:
     | { readonly kind: 'send'; readonly event: OrderEvent }
     | { readonly kind: 'answer'; readonly deed: Deed; readonly answer: Answer }
@@ -36,7 +36,7 @@ const verdict = (decision: 'accept' | 'review' | 'reject') => ({
   turns: 1,
 })
 
-/** What each invocation answers when all goes well. The world gives the same to a runtime. */
+/** The output of each invocation on the happy path. `PipelineWorld` gives the same to a runtime. */
 const invocations = {
   askRiskProfile: () => ({
     ...{ ordersHour: 0, ordersDay: 0, ordersMonth: 0 },
@@ -52,10 +52,10 @@ const invocations = {
   cancelBooking: () => ({ cancelled: true }),
 }
 
-/** What a service that is not a whole invocation of its own answers. */
+/** The answers of the services. They differ from `invocations` where a service call is only part of an invocation. */
 export const answers = { ...invocations, fraudAgent: verdict, bookAll: () => ({ bookingId: 'b' }) }
 
-/** An order's purchase, made `at`. */
+/** The PURCHASED event of an order, at time `at`. */
 export function purchaseBy(kind: Kind, at: number): OrderEvent {
   const names = kind === 'single' ? ['m-1'] : ['m-1', 'm-2']
   return {
@@ -72,7 +72,7 @@ export function movesOf(snapshot: AnyMachineSnapshot, kind: Kind): Move[] {
   return [...ends(snapshot), ...timers(snapshot), ...events(snapshot, kind)]
 }
 
-/** How what is invoked may end: one thing at a time. */
+/** One move for each possible result of each running invocation. */
 function ends(snapshot: AnyMachineSnapshot): Move[] {
   const context = snapshot.context as OrderContext
   return Object.values(snapshot.children as Record<string, { id: string; src: Deed }>).flatMap(
@@ -103,17 +103,17 @@ function timers(snapshot: AnyMachineSnapshot): Move[] {
   }
   const isAt = (stage: string | object) => snapshot.matches({ open: { stage } } as never)
   const found: Move[] = []
-  // While the reviewer is being asked, the asking itself runs out of time first.
+  // Not while the reviewer is still being asked: that activity would time out first.
   if (isAt({ reviewing: 'answering' })) found.push(after('reviewTerm', 'stage.reviewing', dayMs))
   if (isAt('awaitingPayment')) found.push(after('paymentTerm', 'stage.awaitingPayment', 7 * dayMs))
-  // The promise ends last of all: before it, other timers of the stage would fire.
+  // The promised date is the latest deadline: in other stages their own timers would fire before it.
   const isPromised = snapshot.matches({ open: { schedule: 'promised' } } as never)
   if (isPromised && ['awaitingCarrier', 'partlyShipped', 'inTransit'].some(isAt))
     found.push(after('untilPromised', 'schedule.promised', promisedAfterMs))
   return found
 }
 
-/** What may be sent, where the state has a transition for it. */
+/** The events for which the state has a transition. */
 function events(snapshot: AnyMachineSnapshot, kind: Kind): Move[] {
   const { facts } = snapshot.context as OrderContext
   const isAt = (state: object | string) => snapshot.matches(state as never)
@@ -143,7 +143,7 @@ function events(snapshot: AnyMachineSnapshot, kind: Kind): Move[] {
   return (
     all
       .filter(event => snapshot.can(event))
-      // A fact out of turn is noted wherever it comes: told where the order waits.
+      // An out-of-order fact is recorded the same way in any state, so it is sent only where the order waits.
       .filter(
         event =>
           inTurn.has(event.type) || !isFact(event) || isAt('compensating') || snapshot.hasTag('waiting'),

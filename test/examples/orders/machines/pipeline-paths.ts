@@ -1,8 +1,7 @@
 /**
- * The paths of the order pipeline, listed from the machine itself: every course from birth to an end that
- * comes through no state twice (what leaves the state as it is may happen once) and meets no more mishaps
- * than allowed. A mishap is whatever leaves the course of an order with which all goes well: a failure, a
- * doubt, a cancellation, a fact out of turn, a timer.
+ * Enumerates the paths of the order pipeline from the machine itself: every path from start to end that visits no state
+ * twice (a move that leaves the state unchanged may occur once) and has no more mishaps than allowed. A mishap is any
+ * deviation from the happy path: a failure, a review, a cancellation, an out-of-order fact, a timer.
  */
 import type { AnyMachineSnapshot } from 'xstate'
 import { digest } from '../../../../actors/digest.js'
@@ -17,7 +16,7 @@ import { transitionsTaken } from './pipeline-transitions.js'
 export interface Path {
   readonly kind: Kind
   readonly moves: readonly Move[]
-  /** What the order looks like after each move. */
+  /** The `lookOf` digest after each move. */
   readonly looks: readonly string[]
   readonly outcome: OrderOutput['outcome']
   readonly taken: ReadonlySet<string>
@@ -28,7 +27,7 @@ export function nameOf({ kind, moves }: Path): string {
   return `${kind}: ${moves.map(move => move.name).join(', ')}`
 }
 
-/** Two orders look the same when the same can become of them. */
+/** A digest that is equal for two orders when they have the same possible futures. */
 export function lookOf(snapshot: Pick<AnyMachineSnapshot, 'value' | 'context'>): string {
   const { orderId, facts, review, charges, bookings, compensations, unresolved } =
     snapshot.context as OrderContext
@@ -41,7 +40,7 @@ export function lookOf(snapshot: Pick<AnyMachineSnapshot, 'value' | 'context'>):
   ])
 }
 
-/** All paths of a kind of order with at most so many mishaps. */
+/** All paths of a kind of order with at most `mishapsMax` mishaps. */
 export function pathsOf(kind: Kind, mishapsMax: number): Path[] {
   const logic = machineLogic(orderMachine) as ActorLogic<AnyMachineSnapshot>
   const born = logic.initial({ orderId: 'o-1' }, contextAt(1)).state
@@ -75,7 +74,7 @@ export function pathsOf(kind: Kind, mishapsMax: number): Path[] {
   return found
 }
 
-/** What XState calls a stimulus. */
+/** The XState event for a stimulus. */
 function eventOf({ stimulus }: Pick<Move, 'stimulus'>): { readonly type: string } {
   if (stimulus.type === 'event' || stimulus.type === 'timer') return stimulus.event
   const id = stimulus.type === 'fatal' ? '' : stimulus.id

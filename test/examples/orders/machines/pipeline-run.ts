@@ -1,7 +1,6 @@
 /**
- * An order driven along a path in a real embedded runtime, move by move; after each move it must look as the
- * path says. The process may die once on the way, at any commit: whoever sent sends again, whoever was asked
- * is asked again.
+ * Drives an order along a path in a real embedded runtime; after each move its state must match the path. The process may
+ * crash once, at any commit: unanswered events are then sent again, and running service calls are repeated.
  */
 import assert from 'node:assert/strict'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -20,7 +19,7 @@ import { type Move, purchaseBy } from './pipeline-moves.js'
 import { lookOf, type Path } from './pipeline-paths.js'
 import type { PipelineWorld } from './pipeline-world.js'
 
-/** At which commit the process dies, counted from 1, and whether that commit was written before. */
+/** The commit at which the process crashes, counted from 1, and whether that commit is written first. */
 export interface Death {
   readonly commit: number
   readonly written: boolean
@@ -28,7 +27,7 @@ export interface Death {
 
 export interface Ended {
   readonly output: OrderOutput
-  /** What was done in the world, by idempotency key. */
+  /** The side effects of the services, by idempotency key. */
   readonly effects: readonly string[]
   readonly commits: number
   /** The number of commits before each move. */
@@ -36,18 +35,18 @@ export interface Ended {
   readonly died: boolean
 }
 
-/** A runtime whose time is the test's, with what it needs to be driven. */
+/** A runtime on a virtual clock that the test controls. */
 export interface Driven {
   readonly engine: EmbeddedRuntime
   readonly clock: VirtualClock
-  /** Told before each move. */
+  /** Called before each move. */
   readonly beforeMove?: (move: number) => Promise<void>
 }
 
 const retryMs = 5_000
 const turnsMax = 2_000
 
-/** Runs one order along a path, in a runtime of its own on a journal in memory. */
+/** Runs one order along a path, in its own runtime with an in-memory journal. */
 export async function runPath(path: Path, world: PipelineWorld, death?: Death): Promise<Ended> {
   const mortal = new Mortal(world, death)
   try {
@@ -102,7 +101,7 @@ async function perform(
 ): Promise<void> {
   if (cause.kind === 'answer') return world.answer(cause.deed, cause.answer)
   if (cause.kind === 'wait') return
-  // The promised date is counted from the order's birth.
+  // The promised date is relative to the order's creation.
   const isPurchase = cause.event.type === 'PURCHASED'
   const event = { ...(isPurchase ? purchaseBy(world.isSplit ? 'split' : 'single', birth) : cause.event) }
   for (let tries = 0; tries < 3; tries++) {
@@ -119,7 +118,7 @@ async function perform(
   assert.fail(`${name} was lost again and again`)
 }
 
-/** Waits until the order looks as it should; time goes on only as far as it must. */
+/** Waits until the order's state matches the path, advancing time only as far as necessary. */
 async function reach(
   path: Path,
   index: number,
@@ -157,7 +156,7 @@ function look(engine: EmbeddedRuntime, address: Address) {
   return instance && snapshotOf(instance)
 }
 
-/** A runtime that dies at a commit and begins again on what it left. */
+/** A runtime that crashes at a given commit and restarts on the same journal. */
 class Mortal implements Driven {
   readonly engine: EmbeddedRuntime
   readonly clock = new VirtualClock(noon, new SystemClock())
@@ -166,7 +165,7 @@ class Mortal implements Driven {
   readonly #death: Death | undefined
   commits = 0
   hasDied = false
-  /** Resolves to `lost` once it has died and begun again. */
+  /** Resolves to `lost` once the runtime has crashed and restarted. */
   readonly restarted: Promise<'lost'>
   #begunAgain: () => void = () => {}
 

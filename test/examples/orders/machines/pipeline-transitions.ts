@@ -1,6 +1,6 @@
 /**
- * Which transitions a machine has, and which of them a step takes: read off XState's own account of each
- * microstep, so that nothing has to be added to the machine to know it.
+ * Lists the transitions of a machine, and those that a step takes. The latter come from XState's microstep inspection
+ * events, so the machine needs no instrumentation.
  */
 import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate'
 import type { StepContext } from '../../../../actors/logic.js'
@@ -35,7 +35,7 @@ function named(machine: AnyStateMachine): Map<AnyTransitionDefinition, string> {
   return found
 }
 
-/** `done`, `error` or `after reviewTerm` of what XState calls by a longer name. */
+/** Shortens XState's internal event types to `done`, `error` or `after reviewTerm`. */
 function shortened(event: string): string {
   const after = /^xstate\.after\.(\w+)\./.exec(event)
   if (after !== null) return `after ${after[1]}`

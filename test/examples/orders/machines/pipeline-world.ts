@@ -1,6 +1,6 @@
 /**
- * The outside world of one order on its path: whoever is asked waits until the path says what is answered.
- * It outlives the process, and a question asked again under the same key gets the same answer.
+ * The simulated services of an order on a path: each call blocks until the path specifies its answer. They survive a crash
+ * of the runtime, and a call repeated under the same key gets the same answer.
  */
 
 import { createAgent, type Thought } from '../../../../examples/orders/machines/agent.js'
@@ -19,13 +19,13 @@ interface Asked {
   settle(answer: Answer): void
 }
 
-/** A failure that no further attempt can help, whatever the deed. */
+/** An error that is non-retryable for the given service. */
 function outOfOrder(deed: Deed): Error {
   const isUndoing = deed === 'refund' || deed === 'cancelBooking'
   return Object.assign(new Error('out of order'), { code: isUndoing ? 'AlreadyHandedOver' : 'CardDeclined' })
 }
 
-/** Attempts lost in a crash count: their number must not be what ends it. */
+/** Attempts lost in a crash count, so the limit is high enough never to be reached. */
 const untilDeclined = { retry: { attempts: 1_000, initialMs: 50, nonRetryable: ['CardDeclined'] } }
 
 export class PipelineWorld {
@@ -34,10 +34,10 @@ export class PipelineWorld {
   #answering: { readonly deed: Deed; readonly answer: Answer; key?: string } | undefined
   /** Effects by idempotency key, as `refund o-1:charge:1`. */
   readonly effects = new Set<string>()
-  /** Whether the order on its way has two sellers. */
+  /** Whether the current order has two sellers. */
   isSplit = false
 
-  /** The order machine, in this world. */
+  /** The order's definition, bound to these services. */
   readonly definition
 
   constructor(version = '1') {
@@ -80,7 +80,7 @@ export class PipelineWorld {
     })
   }
 
-  /** From now on `deed` is answered: whoever waits for it, and whoever asks the same again. */
+  /** Answers the waiting call of `deed`, and repeats of that call until `answered()`. */
   answer(deed: Deed, answer: Answer): void {
     this.#answering = { deed, answer }
     const waiting = this.#asked
@@ -88,17 +88,17 @@ export class PipelineWorld {
     for (const asked of waiting) this.#take(asked)
   }
 
-  /** From now on whoever asks is answered well. */
+  /** From now on every call succeeds at once. */
   answerAll(): void {
     this.#isWilling = true
   }
 
-  /** The answer has arrived. */
+  /** Ends the current answer, once the order has received it. */
   answered(): void {
     this.#answering = undefined
   }
 
-  /** Whoever asked is gone. */
+  /** Drops the waiting calls, whose runtime has crashed or stopped. */
   forget(): void {
     this.#asked = []
   }

@@ -11,7 +11,7 @@ import { dayMs, hourMs, noon } from './order-life.js'
 
 type Buy = { at: number; amount: number }
 
-/** The answers a fresh profile gives to the purchases, in the order they are heard. */
+/** The features that a new profile computes for each purchase, in order of arrival. */
 function ask(...heard: Buy[]): RiskFeatures[] {
   let profile = riskProfileStore.getInitialSnapshot()
   return heard.map(buy => {
@@ -20,14 +20,14 @@ function ask(...heard: Buy[]): RiskFeatures[] {
   })
 }
 
-/** A second, dumber account of the windows: over all that was heard before, with no list to keep. */
+/** A simple, independent model of a window: count and sum over all earlier purchases. */
 function count(earlier: Buy[], { at }: Buy, windowMs: number): [number, number] {
   const inside = earlier.filter(one => one.at <= at && at - one.at < windowMs)
   return [inside.length, Math.round(inside.reduce((sum, one) => sum + one.amount, 0) * 100) / 100]
 }
 
 describe('a risk profile', () => {
-  it('knows nothing at the first purchase', () => {
+  it('has all features at zero for the first purchase', () => {
     assert.deepEqual(ask({ at: noon, amount: 80 }), [
       {
         ordersHour: 0,
@@ -41,7 +41,7 @@ describe('a risk profile', () => {
     ])
   })
 
-  it('counts earlier purchases in the windows that end at the one asked about', () => {
+  it('counts earlier purchases in the windows that end at the current one', () => {
     const last = ask(
       { at: noon - 31 * dayMs, amount: 1_000 },
       { at: noon - 29 * dayMs, amount: 100 },
@@ -60,7 +60,7 @@ describe('a risk profile', () => {
     })
   })
 
-  it('is exact whatever order purchases are heard in, while they are not too late', () => {
+  it('is exact for any order of arrival within the lateness limit', () => {
     const buy = fc.record({
       at: fc.integer({ min: 0, max: latenessMsMax }).map(ms => noon + ms),
       amount: fc.integer({ min: 1, max: 50_000 }).map(cents => cents / 100),
@@ -87,7 +87,7 @@ describe('a risk profile', () => {
     assert.equal(profile.context.features?.ordersHour, purchasesMax)
   })
 
-  it('forgets what no window can reach any more', () => {
+  it('drops purchases that are older than every window', () => {
     let profile = riskProfileStore.getInitialSnapshot()
     for (let month = 0; month < 24; month++)
       [profile] = riskProfileStore.transition(profile, {

@@ -1,4 +1,4 @@
-/** Histories as people read them, written from bytes: the same text as would be written from the values. */
+/** History JSON that is written directly from encoded entries equals the JSON of their decoded values. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -112,7 +112,7 @@ function stored(entry: JournalEntry): Buffer {
   return writer.since(0)
 }
 
-/** Made of the values that the bytes are read back as. */
+/** The expected JSON, built from the decoded entry. */
 function shown(bytes: Buffer): string {
   const { seq, position, at, command, outcome, value, error } = unpackEntry(bytes)
   const orNull = (one: unknown) => (one === undefined ? 'null' : toJson(one))

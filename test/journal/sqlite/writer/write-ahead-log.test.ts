@@ -40,7 +40,7 @@ test('a log that grew during a long read shrinks in steps afterwards', t => {
   assert.equal(wal.isLong, true)
 })
 
-test('a restarted log that loses its end brings no old pages back', t => {
+test('a restarted log that loses its end does not restore old pages', t => {
   const { db, wal, open, write, walBytes } = opened(t)
   for (let row = 0; row < 20; row++) write(10)
   assert.ok(wal.restart())
