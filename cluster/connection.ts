@@ -167,12 +167,12 @@ function wrap(
   // The client reports no limit while it is disconnected; then the last one known holds.
   let maxPayload = nc.info?.max_payload ?? 0
   const listeners = new Set<(state: 'connected' | 'disconnected' | 'closed') => void>()
-  const tell = (news: 'connected' | 'disconnected' | 'closed'): void => {
+  const notify = (news: 'connected' | 'disconnected' | 'closed'): void => {
     state.isConnected = news === 'connected'
     if (news === 'closed') state.isClosed = true
     for (const listener of [...listeners]) listener(news)
   }
-  void watch(nc, tell)
+  void watch(nc, notify)
   return {
     nc,
     js,
@@ -219,11 +219,11 @@ function wrap(
 
 async function watch(
   nc: NatsConnection,
-  tell: (news: 'connected' | 'disconnected' | 'closed') => void,
+  notify: (news: 'connected' | 'disconnected' | 'closed') => void,
 ): Promise<void> {
   for await (const { type } of nc.status()) {
-    if (type === 'disconnect') tell('disconnected')
-    if (type === 'reconnect') tell('connected')
+    if (type === 'disconnect') notify('disconnected')
+    if (type === 'reconnect') notify('connected')
   }
-  tell('closed')
+  notify('closed')
 }

@@ -33,7 +33,7 @@ export class OwnershipNotices {
   }
 
   /** Announces that this member owns the shard now. */
-  tell(shard: number, readTo: number): void {
+  announce(shard: number, readTo: number): void {
     if (!this.#nc.isClosed()) this.#nc.publish(this.#names.begins(shard), String(readTo))
   }
 

@@ -37,7 +37,7 @@ export interface FailureDetectorDeps
 
 export interface LivingMember {
   readonly record: MemberRecord
-  readonly life: string
+  readonly session: string
   /** When its last heartbeat was first seen here, by the steady clock of this process. */
   readonly observedMs: number
   /** Whether it may own shards. */
@@ -96,14 +96,17 @@ export class FailureDetector {
   }
 
   /** Whether that session of the member is over for everybody. Also false when this member cannot know yet. */
-  isOver(id: string, life: string): boolean {
-    if (this.get(id)?.life === life) return false
-    return beganBy(life, this.#view.created, this.#view.seen)
+  isOver(id: string, session: string): boolean {
+    if (this.get(id)?.session === session) return false
+    return beganBy(session, this.#view.created, this.#view.seen)
   }
 
   /** Like `isOver`, but also true for a session that began in a former bucket. */
-  isPast(id: string, life: string): boolean {
-    return this.get(id)?.life !== life && (this.isOver(id, life) || !isOfBucket(life, this.#view.created))
+  isPast(id: string, session: string): boolean {
+    return (
+      this.get(id)?.session !== session &&
+      (this.isOver(id, session) || !isOfBucket(session, this.#view.created))
+    )
   }
 
   /** How far the clock of this process is ahead of the servers' at least, in ms; negative when it is behind. */
@@ -123,9 +126,9 @@ export class FailureDetector {
   }
 
   #member(id: string, { value, revision, observedMs }: Seen<MemberRecord>): LivingMember {
-    const life = value.life ?? sessionOf(this.#view.created, revision)
+    const session = value.life ?? sessionOf(this.#view.created, revision)
     const isFit = mayOwn(value, this.formats.written)
-    return { record: { ...value, id }, life, observedMs, isFit }
+    return { record: { ...value, id }, session, observedMs, isFit }
   }
 
   #changed(key: string | undefined): void {
@@ -140,8 +143,8 @@ export class FailureDetector {
       written,
       this.#view.kv,
     )
-    const told = members.map(({ record: { clock: _, life: __, ...about }, life }) => [about, life])
-    const now = JSON.stringify([...told.sort(), formats.mayWrite, written?.value])
+    const announced = members.map(({ record: { clock: _, life: __, ...about }, session }) => [about, session])
+    const now = JSON.stringify([...announced.sort(), formats.mayWrite, written?.value])
     if (now !== this.#lastReported) {
       this.#lastReported = now
       this.#deps.onChange()
@@ -196,7 +199,7 @@ export class FailureDetector {
       try {
         await this.#view.kv.purge(id, { previousSeq: revision, ttl: REMOVED_FOR })
       } catch (error) {
-        // The member has sent a heartbeat, or somebody else removed it: the watch will tell.
+        // The member has sent a heartbeat, or somebody else removed it: the watch will report it.
         if (isRevisionConflict(error)) return
         throw error
       }

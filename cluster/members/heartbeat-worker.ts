@@ -28,7 +28,7 @@ export interface HeartbeatTask {
 export type HeartbeatOrder = { readonly kind: 'say'; readonly about: MemberAbout } | { readonly kind: 'end' }
 
 export type HeartbeatNews =
-  | { readonly kind: 'life'; readonly session: MemberSession }
+  | { readonly kind: 'session'; readonly session: MemberSession }
   | { readonly kind: 'lost'; readonly reason: string }
   | { readonly kind: 'trouble'; readonly message: string }
   /** A heartbeat that was not acknowledged. */
@@ -38,7 +38,7 @@ export type HeartbeatNews =
 const task = workerData as HeartbeatTask
 const port = parentPort
 if (port === null) throw new Error('heartbeat-worker is the thread of a member, started by heartbeat.ts')
-const tell = (news: HeartbeatNews): void => port.postMessage(news)
+const post = (news: HeartbeatNews): void => port.postMessage(news)
 
 const { limits } = task
 const everyMs = limits.leaseMs / 3
@@ -60,7 +60,7 @@ async function connected(): Promise<ClusterConnection> {
     try {
       return await connectCluster(task.cluster, `${about.id} heartbeat`, limits)
     } catch (error) {
-      tell({ kind: 'trouble', message: messageOf(error) })
+      post({ kind: 'trouble', message: messageOf(error) })
       if (isEnding) throw error
       await pause(limits.clusterReconnectMs)
     }
@@ -87,15 +87,15 @@ async function beat(connection: ClusterConnection): Promise<boolean> {
         kv: await openBucket(connection.nc, task.bucket, task.replicas),
         cell: new LeaseCell(task.cell),
         answerMsMax: everyMs,
-        onLife: session => tell({ kind: 'life', session }),
-        onLost: reason => tell({ kind: 'lost', reason }),
+        onSession: session => post({ kind: 'session', session }),
+        onLost: reason => post({ kind: 'lost', reason }),
       },
       about,
     )
     renewal.say(about)
     return await renewal.beat()
   } catch (error) {
-    tell({ kind: 'missed', message: messageOf(error) })
+    post({ kind: 'missed', message: messageOf(error) })
     return false
   }
 }
@@ -113,13 +113,13 @@ async function run(): Promise<void> {
     const waitMs = isRenewed ? everyMs - (performance.now() - begun) : limits.clusterReconnectMs
     await pause(Math.max(1, waitMs))
   }
-  await renewal?.end().catch((error: unknown) => tell({ kind: 'trouble', message: messageOf(error) }))
+  await renewal?.end().catch((error: unknown) => post({ kind: 'trouble', message: messageOf(error) }))
   await connection.close()
 }
 
 void run()
-  .catch((error: unknown) => tell({ kind: 'trouble', message: messageOf(error) }))
+  .catch((error: unknown) => post({ kind: 'trouble', message: messageOf(error) }))
   .then(() => {
-    tell({ kind: 'ended' })
+    post({ kind: 'ended' })
     port.close()
   })

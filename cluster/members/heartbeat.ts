@@ -17,7 +17,7 @@ export interface HeartbeatDeps extends Pick<HeartbeatTask, 'cluster' | 'bucket' 
   readonly limits: Limits
   /** The lease is lost, and with it every shard owned under it. Called before a new lease can become valid. */
   onLost(reason: string): void
-  onLife(): void
+  onSession(): void
   onTrouble(message: string): void
 }
 
@@ -71,7 +71,7 @@ export class Heartbeat {
   }
 
   /** Name of the session whose lease certainly holds now; undefined when there is none. */
-  get life(): string | undefined {
+  get sessionName(): string | undefined {
     const { leaseMs, leaseMarginMs } = this.#deps.limits
     const session = this.#session
     return session !== undefined && this.#cell.isFresh(leaseMs - leaseMarginMs, session.losses)
@@ -80,8 +80,8 @@ export class Heartbeat {
   }
 
   /** Whether the session is not known to have ended. Its lease may be uncertain at this moment nevertheless. */
-  lasts(life: string): boolean {
-    return this.#session?.name === life
+  lasts(session: string): boolean {
+    return this.#session?.name === session
   }
 
   get leaseStats(): LeaseStats {
@@ -117,9 +117,9 @@ export class Heartbeat {
     if (news.kind === 'trouble') this.#deps.onTrouble(news.message)
     if (news.kind === 'missed') this.#miss(news.message)
     if (news.kind === 'lost') this.#lose(news.reason)
-    if (news.kind === 'life') {
+    if (news.kind === 'session') {
       this.#session = news.session
-      this.#deps.onLife()
+      this.#deps.onSession()
     }
   }
 

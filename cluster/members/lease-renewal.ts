@@ -24,7 +24,7 @@ export interface RenewalDeps {
   readonly cell: LeaseCell
   /** How long a reply is waited for. */
   readonly answerMsMax: number
-  onLife(session: MemberSession): void
+  onSession(session: MemberSession): void
   onLost(reason: string): void
 }
 
@@ -34,7 +34,7 @@ export class LeaseRenewal {
   readonly #deps: RenewalDeps
   #about: MemberAbout
   #revision = 0
-  #life: string | undefined
+  #session: string | undefined
   #staleReads = 0
 
   constructor(deps: RenewalDeps, about: MemberAbout) {
@@ -54,7 +54,7 @@ export class LeaseRenewal {
   async beat(): Promise<boolean> {
     const { kv, cell, answerMsMax } = this.#deps
     const key = this.#about.id
-    if (this.#life === undefined) this.#revision = (await kv.get(key))?.revision ?? 0
+    if (this.#session === undefined) this.#revision = (await kv.get(key))?.revision ?? 0
     const begun = instant()
     try {
       this.#revision = await kv.put(key, this.#bytes(begun.wallMs), {
@@ -67,19 +67,19 @@ export class LeaseRenewal {
       await this.#conflict()
       return false
     }
-    const isFirst = this.#life === undefined
-    this.#life ??= sessionOf((await kv.status()).streamInfo.created, this.#revision)
-    // Before the main thread is told: if it found no valid lease, it would wait for the next heartbeat.
+    const isFirst = this.#session === undefined
+    this.#session ??= sessionOf((await kv.status()).streamInfo.created, this.#revision)
+    // Before the main thread is notified: if it found no valid lease, it would wait for the next heartbeat.
     cell.renewed(begun)
-    if (isFirst) this.#deps.onLife({ name: this.#life, losses: cell.losses })
+    if (isFirst) this.#deps.onSession({ name: this.#session, losses: cell.losses })
     return true
   }
 
   /** Removes the key, if it still belongs to this session. */
   async end(): Promise<void> {
-    if (this.#life === undefined) return
+    if (this.#session === undefined) return
     this.#deps.cell.lost()
-    this.#life = undefined
+    this.#session = undefined
     const previousSeq = this.#revision
     await this.#deps.kv.purge(this.#about.id, { previousSeq, ttl: REMOVED_FOR }).catch((error: unknown) => {
       if (!isRevisionConflict(error)) throw error
@@ -93,12 +93,12 @@ export class LeaseRenewal {
     if (found !== null && found.revision <= this.#revision && ++this.#staleReads < STALE_READS_MAX) return
     this.#staleReads = 0
     const record = found?.operation === 'PUT' ? readMember(found.key, found.value) : undefined
-    if (found !== null && record !== undefined && this.#life !== undefined && this.#isMine(record)) {
+    if (found !== null && record !== undefined && this.#session !== undefined && this.#isMine(record)) {
       this.#revision = found.revision
       return
     }
-    if (this.#life === undefined) return
-    this.#life = undefined
+    if (this.#session === undefined) return
+    this.#session = undefined
     this.#deps.cell.lost()
     this.#deps.onLost(
       record === undefined
@@ -116,7 +116,7 @@ export class LeaseRenewal {
     const record: MemberRecord = {
       ...this.#about,
       clock,
-      life: this.#life,
+      life: this.#session,
     }
     return JSON.stringify(record)
   }

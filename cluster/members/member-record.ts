@@ -35,13 +35,13 @@ export function sessionOf(created: string, revision: number): string {
 }
 
 /** Whether the session began in that bucket. */
-export function isOfBucket(life: string, created: string): boolean {
-  return life.slice(life.indexOf('@') + 1) === created
+export function isOfBucket(session: string, created: string): boolean {
+  return session.slice(session.indexOf('@') + 1) === created
 }
 
 /** Whether the session began in that bucket, at or before that revision. */
-export function beganBy(life: string, created: string, revision: number): boolean {
-  return isOfBucket(life, created) && Number(life.slice(0, life.indexOf('@'))) <= revision
+export function beganBy(session: string, created: string, revision: number): boolean {
+  return isOfBucket(session, created) && Number(session.slice(0, session.indexOf('@'))) <= revision
 }
 
 /** Undefined for an invalid heartbeat. */

@@ -21,11 +21,11 @@ export interface MemberView {
 
 /** @param now by the steady clock. */
 export function viewsOf(members: readonly LivingMember[], table: ShardTable, now: number): MemberView[] {
-  return members.map(({ record, life, observedMs }) => {
+  return members.map(({ record, session, observedMs }) => {
     const { id, since, program, host, pid, versions, weight, draining, skewed } = record
     const shards = Array.from({ length: table.shards }, (_, shard) => shard).filter(shard => {
       const entry = table.get(shard)?.value
-      return entry?.owner === id && entry.life === life
+      return entry?.owner === id && entry.life === session
     })
     const about = { id, since, program, host, pid, versions, weight, draining, skewed }
     return { ...about, silentMs: now - observedMs, shards }

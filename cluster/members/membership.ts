@@ -1,6 +1,6 @@
 /**
  * A member's part in the cluster: its lease, which other members are alive, who owns which shard, and which shards this member
- * should own. It answers questions and claims or releases shards when told to; it starts and stops none.
+ * should own. It answers questions and claims or releases shards on request; it starts and stops none.
  *
  * Leases decide only who tries to own a shard. Whether a commit counts is decided by the log (log/commit-log.ts).
  *
@@ -76,7 +76,7 @@ export class Membership {
     this.#stalledServer = new StalledServer(connection, limits.leaseMs, clock.elapsed())
     const onTrouble = (message: string): void => deps.onTrouble?.(message)
     const onChange = (): void => this.#changed()
-    const life = (): string | undefined => (this.isValid() ? this.#heartbeat.life : undefined)
+    const session = (): string | undefined => (this.isValid() ? this.#heartbeat.sessionName : undefined)
     const common = { nc: connection.nc, replicas, clock, limits, me: this.id, onTrouble, onChange }
     this.#heartbeat = new Heartbeat(
       {
@@ -84,7 +84,7 @@ export class Membership {
         cluster,
         bucket: names.membersBucket,
         onLost: reason => this.#lost(reason),
-        onLife: onChange,
+        onSession: onChange,
       },
       this.#about,
     )
@@ -104,7 +104,7 @@ export class Membership {
       shards,
       checkMs: limits.leaseMs / 3,
     })
-    const parts = { ...common, failureDetector: this.#failureDetector, table: this.#table, life }
+    const parts = { ...common, failureDetector: this.#failureDetector, table: this.#table, session }
     this.#ownedShards = new OwnedShards({ ...parts, foundedMs: deps.foundedMs })
     this.#shardTransfers = new ShardTransfers({
       ...parts,
@@ -175,7 +175,7 @@ export class Membership {
 
   /** Whether this member's lease certainly holds now. */
   isValid(): boolean {
-    return this.#state !== 'left' && !this.#about.skewed && this.#heartbeat.life !== undefined
+    return this.#state !== 'left' && !this.#about.skewed && this.#heartbeat.sessionName !== undefined
   }
 
   /** Like `isValid`, with the reason why not. */
@@ -259,23 +259,23 @@ export class Membership {
 
   /** This member and its present session; undefined while its lease does not hold. */
   get memberSession(): MemberSession | undefined {
-    const life = this.isValid() ? this.#heartbeat.life : undefined
-    return life === undefined ? undefined : { member: this.id, life }
+    const session = this.isValid() ? this.#heartbeat.sessionName : undefined
+    return session === undefined ? undefined : { member: this.id, life: session }
   }
 
   /** Whether that session of this member has not ended, as far as is known. */
-  lasts(life: string): boolean {
-    return this.#heartbeat.lasts(life)
+  lasts(session: string): boolean {
+    return this.#heartbeat.lasts(session)
   }
 
   /** Whether that session of a member has ended for everybody. */
-  isGone({ member, life }: MemberSession): boolean {
-    return this.#failureDetector.isPast(member, life)
+  isGone({ member, life: session }: MemberSession): boolean {
+    return this.#failureDetector.isPast(member, session)
   }
 
   /** Names of the sessions of all members that are alive. */
   sessions(): ReadonlySet<string> {
-    return new Set(this.#failureDetector.members.map(({ life }) => life))
+    return new Set(this.#failureDetector.members.map(({ session }) => session))
   }
 
   /**
@@ -317,7 +317,8 @@ export class Membership {
 
   #isHeard(): boolean {
     return (
-      this.#heartbeat.life !== undefined && this.#failureDetector.get(this.id)?.life === this.#heartbeat.life
+      this.#heartbeat.sessionName !== undefined &&
+      this.#failureDetector.get(this.id)?.session === this.#heartbeat.sessionName
     )
   }
 
@@ -375,7 +376,7 @@ export class Membership {
    * is cut off from the others, and this member would own shards without being able to work on them.
    */
   #leaveStalledServer(): void {
-    if (this.#state !== 'joined' || this.#heartbeat.life === undefined) return
+    if (this.#state !== 'joined' || this.#heartbeat.sessionName === undefined) return
     this.#stalledServer.leave(this.#deps.clock.elapsed(), this.#failureDetector.ownSeenMs)
   }
 

@@ -20,7 +20,7 @@ export interface OwnedShardsDeps {
   /** When the cluster was founded, ms since 1970 by the servers' clock, if known. */
   readonly foundedMs: number | undefined
   /** This member's session, while its lease holds and it may own shards. */
-  life(): string | undefined
+  session(): string | undefined
   onChange(): void
   onTrouble(message: string): void
 }
@@ -49,15 +49,16 @@ export class OwnedShards {
     const seen = table.get(shard)
     if (this.#writing.has(shard)) return false
     if (seen === undefined) return this.#isNew()
-    const { owner, life = '', to } = seen.value
+    const { owner, life: session = '', to } = seen.value
     const age = clock.elapsed() - seen.observedMs
     if (owner === undefined)
       return to === undefined || to === me || !this.#mayTake(to) || age >= limits.leaseMs
     if (owner === me && !this.#held.has(shard)) return true
-    if (failureDetector.get(owner)?.life === life) return false
+    if (failureDetector.get(owner)?.session === session) return false
     // The owner's session belongs to a former bucket: all that can be done is to wait until its lease has run out.
     return (
-      failureDetector.isOver(owner, life) || failureDetector.ownSeenMs >= seen.observedMs + 2 * limits.leaseMs
+      failureDetector.isOver(owner, session) ||
+      failureDetector.ownSeenMs >= seen.observedMs + 2 * limits.leaseMs
     )
   }
 
@@ -86,14 +87,14 @@ export class OwnedShards {
   /** Returns the new epoch, or undefined when the shard is not free, another member was faster, or this one may not own shards. */
   async claim(shard: number, epochAbove: number): Promise<number | undefined> {
     const { me, table, clock } = this.#deps
-    const life = this.#deps.life()
-    if (life === undefined || this.#held.has(shard) || !this.isFree(shard)) return undefined
+    const session = this.#deps.session()
+    if (session === undefined || this.#held.has(shard) || !this.isFree(shard)) return undefined
     const seen = table.get(shard)
     const epoch = Math.max(seen?.value.epoch ?? 0, this.#highest.get(shard) ?? 0, epochAbove) + 1
-    const record: ShardRecord = { owner: me, life, epoch, since: clock.now() }
+    const record: ShardRecord = { owner: me, life: session, epoch, since: clock.now() }
     if (!(await this.#write(shard, () => table.write(shard, record, seen)))) return undefined
     // The lease may have been lost during the write: then the claim belongs to a session that is over.
-    if (this.#deps.life() !== life) return undefined
+    if (this.#deps.session() !== session) return undefined
     this.#held.set(shard, epoch)
     this.#deps.onChange()
     return epoch
@@ -149,9 +150,9 @@ export class OwnedShards {
 
   #writeAgain(shard: number, epoch: number): void {
     const { me, table, clock, onTrouble } = this.#deps
-    const life = this.#deps.life()
-    if (life === undefined || this.#writing.has(shard)) return
-    const record: ShardRecord = { owner: me, life, epoch, since: clock.now() }
+    const session = this.#deps.session()
+    if (session === undefined || this.#writing.has(shard)) return
+    const record: ShardRecord = { owner: me, life: session, epoch, since: clock.now() }
     this.#write(shard, () => table.write(shard, record, table.get(shard))).catch((error: unknown) =>
       onTrouble(String(error)),
     )

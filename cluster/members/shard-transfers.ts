@@ -24,7 +24,7 @@ export interface ShardTransfersDeps {
   readonly ownedShards: OwnedShards
   /** Owner and standby that each shard should have now. */
   assignments(): readonly ShardAssignment[]
-  life(): string | undefined
+  session(): string | undefined
   onTrouble(message: string): void
 }
 
@@ -91,7 +91,7 @@ export class ShardTransfers {
     const record = table.get(shard)?.value
     if (record === undefined || record.owner === me) return false
     if (record.owner === undefined) return record.to === me
-    return record.wantedBy === me && failureDetector.get(record.owner)?.life === record.life
+    return record.wantedBy === me && failureDetector.get(record.owner)?.session === record.life
   }
 
   async #ask(shard: number): Promise<boolean> {
@@ -99,7 +99,8 @@ export class ShardTransfers {
     const seen = table.get(shard)
     const owner = seen?.value.owner
     if (seen === undefined || owner === undefined || owner === me || seen.value.wantedBy === me) return false
-    if (failureDetector.get(owner)?.life !== seen.value.life || this.#deps.life() === undefined) return false
+    if (failureDetector.get(owner)?.session !== seen.value.life || this.#deps.session() === undefined)
+      return false
     return await table.write(shard, { ...seen.value, wantedBy: me }, seen)
   }
 
@@ -113,10 +114,10 @@ export class ShardTransfers {
   /** Releases shards that this member owns only according to the table: after a claim or release whose reply was lost. */
   async #correctEntries(assignments: readonly ShardAssignment[]): Promise<void> {
     const { me, table, ownedShards, failureDetector } = this.#deps
-    const life = failureDetector.get(me)?.life
-    for (let shard = 0; shard < table.shards && life !== undefined; shard++) {
+    const session = failureDetector.get(me)?.session
+    for (let shard = 0; shard < table.shards && session !== undefined; shard++) {
       const record = table.get(shard)?.value
-      if (record?.owner !== me || record.life !== life || assignments[shard]?.owner === me) continue
+      if (record?.owner !== me || record.life !== session || assignments[shard]?.owner === me) continue
       if (ownedShards.held.has(shard) || ownedShards.isWriting(shard)) continue
       // It is not known any more in which state the owner before had left it.
       await ownedShards.giveUp(shard, record.epoch, { wasKilled: true })

@@ -31,7 +31,7 @@ export interface Asker {
   /** Where to send the answer; identifies the request. Empty when none is expected. */
   readonly subject: string
   /** Sends an answer of a feed, which continues. */
-  tell(answer: Uint8Array): void
+  reply(answer: Uint8Array): void
 }
 
 export type Handler = (lastToken: string, body: Uint8Array, asker: Asker) => Promise<Uint8Array>
@@ -143,11 +143,11 @@ export class Requests {
         this.#answering++
         const lastToken = message.subject.slice(message.subject.lastIndexOf('.') + 1)
         const to = message.reply ?? ''
-        const tell = (answer: Uint8Array) => {
+        const reply = (answer: Uint8Array) => {
           if (to !== '') this.answer(to, answer)
         }
-        void handler(lastToken, message.data, { subject: to, tell })
-          .then(tell)
+        void handler(lastToken, message.data, { subject: to, reply })
+          .then(reply)
           .finally(() => this.#answering--)
       },
     })

@@ -108,7 +108,7 @@ function tablesOf(members: Bucket, owners: Bucket, count: number, serverNowMs: n
     const record = readMember(entry.key, entry.bytes)
     return record === undefined ? [] : [{ record, entry }]
   })
-  const lives = new Map(
+  const sessions = new Map(
     living.map(({ record, entry }) => [record.id, record.life ?? sessionOf(members.created, entry.revision)]),
   )
   const formats = members.entries.find(({ key }) => key === WRITTEN_FORMAT)
@@ -118,7 +118,7 @@ function tablesOf(members: Bucket, owners: Bucket, count: number, serverNowMs: n
   const records = new Map(owners.entries.map(({ key, bytes }) => [key, shardRecord(bytes)]))
   const shards = assignments.map((shardAssignment, shard): ShardRow => {
     const record = records.get(String(shard))
-    const isOwned = record?.owner !== undefined && lives.get(record.owner) === record.life
+    const isOwned = record?.owner !== undefined && sessions.get(record.owner) === record.life
     const standby =
       isOwned && record.owner === shardAssignment.standby ? shardAssignment.owner : shardAssignment.standby
     return {

@@ -138,7 +138,7 @@ async function feed(
   progress: DemoProgress,
 ): Promise<void> {
   const plan = new KillPlan(kills, seed, () => supervisor.kill())
-  const told = () => ({
+  const progressNow = () => ({
     progress: source.progress,
     orders: source.counts.size,
     commands: supervisor.inFlight.applied,
@@ -147,11 +147,11 @@ async function feed(
   for await (const command of source.commands()) {
     await supervisor.send(command)
     plan.reach(source.progress)
-    progress.update(told())
+    progress.update(progressNow())
   }
   // The last kills may happen while the last timers fire.
   await Promise.all([plan.done(), supervisor.finish()])
-  progress.update(told())
+  progress.update(progressNow())
 }
 
 async function conclude(

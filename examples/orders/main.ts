@@ -50,7 +50,7 @@ try {
   process.exitCode = (await demo(JSON.parse(process.argv[2] ?? '{}'))) ? 0 : 1
 } catch (error) {
   process.exitCode = interruption.signal.aborted ? INTERRUPTED : 1
-  if (!interruption.signal.aborted) await tell(error as Error)
+  if (!interruption.signal.aborted) await printFailure(error as Error)
 }
 process.off('disconnect', interrupt)
 if (process.connected) process.disconnect()
@@ -94,7 +94,7 @@ async function run({ cluster: members, nats }: ProgramOptions, options: DemoOpti
 }
 
 /** Errors lose their fields when they are sent to another process. */
-async function tell(error: Error): Promise<void> {
+async function printFailure(error: Error): Promise<void> {
   const { message, stack } = error
   if (process.send === undefined) return console.error(message)
   await new Promise(resolve => process.send!({ ...error, message, stack }, resolve))

@@ -43,10 +43,10 @@ class Bar implements DemoProgress {
     this.#bar.start(100, 0, { orders: 0, commands: 0, kills: 0 })
   }
 
-  update({ progress, ...told }: ProgressState): void {
+  update({ progress, ...fields }: ProgressState): void {
     if (performance.now() < this.#nextAt) return
     this.#nextAt = performance.now() + barEveryMs
-    this.#bar.update(Math.floor(progress * 100), told)
+    this.#bar.update(Math.floor(progress * 100), fields)
   }
 
   stop(): void {

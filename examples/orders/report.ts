@@ -54,7 +54,7 @@ export function demoJson(result: DemoResult): DemoJson {
     chargesAsked: ledger.chargesAsked,
     charges: ledger.charges,
     duplicateCharges: ledger.duplicateCharges,
-    answersUnheard: ledger.unheard,
+    answersUnheard: ledger.unanswered,
     requestsFailed: ledger.failed,
     declined: ledger.declined,
     refunds: ledger.refunds,
@@ -140,7 +140,7 @@ function verdicts({ verdictTime }: DemoResult): [string, string][] {
 /** Rows for a gateway with simulated faults. */
 function troubles({ ledger, circuitOpened }: DemoResult): [string, string][] {
   const rows: [string, number, string][] = [
-    ['  moved money, answered late or never', ledger.unheard, ''],
+    ['  moved money, answered late or never', ledger.unanswered, ''],
     ['  failed: error, silence, cut off', ledger.failed, ''],
     ['  declined', ledger.declined, ''],
     ['  circuit breaker opened', circuitOpened, ' times'],

@@ -14,7 +14,7 @@ import {
   matchesWildcard,
   selectorFor,
   selectTransitions,
-  unheard,
+  unhandled,
 } from './select-transitions.js'
 import { childrenOf, type HistoryValue, initialStates } from './state-tree.js'
 import type { Transition } from './transition.js'
@@ -61,7 +61,7 @@ export class CompiledMachine implements Planner {
       selector = selectorFor(this.root, configuration.value, of)
       selectors.set(type, selector)
     }
-    return selector === undefined ? unheard : selectTransitions(selector, scope)
+    return selector === undefined ? unhandled : selectTransitions(selector, scope)
   }
 
   /**

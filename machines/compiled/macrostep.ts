@@ -7,7 +7,7 @@ import type { CompiledMachine } from './compiled-machine.js'
 import type { Configuration, MicrostepPlan } from './configuration.js'
 import { merged } from './records.js'
 import type { RunningStep } from './running-step.js'
-import { none, selectEventlessTransitions, unheard } from './select-transitions.js'
+import { none, selectEventlessTransitions, unhandled } from './select-transitions.js'
 import type { Transition } from './transition.js'
 
 /** Runs a step and tracks its current configuration. */
@@ -72,7 +72,7 @@ export class Macrostep {
 
   #selectTransitions(): readonly Transition[] {
     const enabled = this.#machine.selectTransitions(this.configuration, this.step)
-    if (enabled !== unheard) this.isSeen = true
+    if (enabled !== unhandled) this.isSeen = true
     return enabled
   }
 

@@ -19,7 +19,7 @@ export interface Selector {
 
 export const none: readonly Transition[] = []
 /** The result for an event that no state handles. No guard was evaluated. */
-export const unheard: readonly Transition[] = []
+export const unhandled: readonly Transition[] = []
 
 /** The program for events of a type in the states `value`; undefined when no state handles them. */
 export function selectorFor(

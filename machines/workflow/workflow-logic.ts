@@ -178,8 +178,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const { body, patches } = running
     const effects = body.takeEffects()
     if (body.next !== undefined) {
-      const anew = this.#begin(body.next.input, body.events, context, (begun?.number ?? 1) + 1)
-      return { ...anew, effects: [...effects, ...anew.effects] }
+      const next = this.#begin(body.next.input, body.events, context, (begun?.number ?? 1) + 1)
+      return { ...next, effects: [...effects, ...next.effects] }
     }
     const { at, seed } = context
     const first: readonly Outcome[] = begun === undefined ? [] : [{ id: BEGINNING, output: begun.input }]

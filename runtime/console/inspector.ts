@@ -109,22 +109,22 @@ export class Inspector {
       'arrived' in seen
         ? seen.arrived.flatMap(instance => presentMessages(instance, this.#redactor, false))
         : messagesOf({ ...step, before: seen.before, past: false }, this.#redactor)
-    this.#tell(messages)
+    this.#broadcast(messages)
   }
 
   #onLeave(hasLeft: (address: Address) => boolean): void {
     const at = this.#deps.clock.now()
-    this.#tell(
+    this.#broadcast(
       (this.#visibleActors?.leave(hasLeft) ?? []).flatMap(instance =>
         leavingMessages(instance, at, this.#redactor),
       ),
     )
   }
 
-  #tell(messages: readonly Message[]): void {
+  #broadcast(messages: readonly Message[]): void {
     for (const message of messages) {
       const text = this.#redactor.text(message)
-      for (const viewer of this.#viewers.values()) viewer.tell(text)
+      for (const viewer of this.#viewers.values()) viewer.send(text)
     }
   }
 
@@ -177,7 +177,7 @@ export class Inspector {
     if (!isMessage(parsed(text))) return
     this.#relayed.push(text)
     if (this.#relayed.length > this.#deps.limits.inspectRelayedMax) this.#relayed.shift()
-    for (const [socket, viewer] of this.#viewers) if (socket !== from) viewer.tell(text)
+    for (const [socket, viewer] of this.#viewers) if (socket !== from) viewer.send(text)
   }
 }
 

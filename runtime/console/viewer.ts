@@ -18,7 +18,7 @@ export class Viewer {
   }
 
   /** Sends a change. */
-  tell(text: string): void {
+  send(text: string): void {
     if (this.#missed > 0 || !this.#push(text)) this.#missed++
   }
 

@@ -52,7 +52,7 @@ export interface EmbeddedOptions {
   /** Whether a step fails if it changes its arguments in place. */
   readonly isFrozen?: boolean
   readonly time?: 'wall' | 'event'
-  readonly onCommitted?: (lives: Iterable<ActorInstance>) => void
+  readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
   readonly onAttempt?: (order: AttemptOrder) => void
   readonly onFailed?: (error: Error) => void
   readonly metrics?: EngineMetrics

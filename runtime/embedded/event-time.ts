@@ -154,11 +154,11 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     return new Set(pending.flatMap(one => [one.target, one.sender ?? one.target]).map(rootOf))
   }
 
-  #committed(lives: Iterable<ActorInstance>): void {
+  #committed(instances: Iterable<ActorInstance>): void {
     // Actors whose sent commands were pending until now may continue too.
     const roots = new Set(this.#pendingRoots)
     this.#pendingRoots = this.#rootsPending()
-    for (const instance of lives) {
+    for (const instance of instances) {
       const { address, link } = instance.record
       roots.add(rootOf(address))
       if (link !== undefined) roots.add(rootOf(link.actor))

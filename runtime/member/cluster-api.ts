@@ -174,17 +174,17 @@ async function* events(
 ): AsyncGenerator<ActorEvent> {
   const { address, signal, onOpen } = request
   const ending = new AbortController()
-  let tell: (event: ActorEvent, seq?: number) => void = () => {}
+  let notify: (event: ActorEvent, seq?: number) => void = () => {}
   const source = {
     address,
-    follow: (listener: typeof tell) => {
-      tell = listener
+    follow: (listener: typeof notify) => {
+      notify = listener
       return () => ending.abort()
     },
     onEnd: () => () => {},
   }
   const queued = queuedEvents(source, eventsWaitingMax, signal)
-  await wire.events(address, tell, ending.signal)
+  await wire.events(address, notify, ending.signal)
   // A stream that begins in the history is established once the owner has answered.
   if (request.after === undefined) onOpen?.()
   yield* resumedEvents(request, queued, async input => {

@@ -113,7 +113,10 @@ export class ClusterMember extends RemoteClient implements Runtime {
     this.#failures = new ShardFailures(deps, number => this.#drop(number))
     this.#commitScheduler = new CommitScheduler(deps.clock, deps.limits)
     this.#openings = new OpeningOrder(deps.clock)
-    this.#detachedAttempts = new DetachedAttempts({ ...deps, lasts: life => deps.membership.lasts(life) })
+    this.#detachedAttempts = new DetachedAttempts({
+      ...deps,
+      lasts: session => deps.membership.lasts(session),
+    })
   }
 
   /** Resolves once it is a member. Its shards are taken over after that. */
@@ -212,7 +215,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
   /** When a member is gone, shards must repeat the attempts that were left running on it. */
   #noteSessions(): void {
     const sessions = this.#deps.membership.sessions()
-    const isAnyGone = [...this.#sessions].some(life => !sessions.has(life))
+    const isAnyGone = [...this.#sessions].some(session => !sessions.has(session))
     this.#sessions = sessions
     if (isAnyGone) for (const shard of this.#shards.values()) shard.review()
   }

@@ -23,7 +23,7 @@ export interface DetachedAttemptsDeps {
   readonly limits: Limits
   readonly logger: HostLogger
   /** Whether that session of this member has not ended, as far as is known here. */
-  lasts(life: string): boolean
+  lasts(session: string): boolean
 }
 
 /** The attempts that one shard host left running. */
@@ -62,18 +62,18 @@ export class DetachedAttempts {
   }
 
   /** Writes a command for the new owner into the log, and repeats that until it is stored. */
-  send(life: string, command: Command, store: (command: Command) => Promise<void>): void {
-    const sending = this.#send(life, command, store).finally(() => this.#sending.delete(sending))
+  send(session: string, command: Command, store: (command: Command) => Promise<void>): void {
+    const sending = this.#send(session, command, store).finally(() => this.#sending.delete(sending))
     this.#sending.add(sending)
   }
 
-  async #send(life: string, command: Command, store: (command: Command) => Promise<void>): Promise<void> {
+  async #send(session: string, command: Command, store: (command: Command) => Promise<void>): Promise<void> {
     const { clock, limits, logger } = this.#deps
     while (!this.#isOver) {
       try {
         return await store(command)
       } catch (error) {
-        if (!this.#deps.lasts(life))
+        if (!this.#deps.lasts(session))
           return logger.warn(
             { actor: command.target, error: toErrorValue(error) },
             'a result is dropped: other members considered this one dead and have lost its attempts',

@@ -24,7 +24,7 @@ export interface FeedDeps {
   readonly clock: Clock
   /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
   readonly limits: Limits
-  tell(message: Uint8Array): void
+  send(message: Uint8Array): void
 }
 
 export class Feed {
@@ -73,7 +73,7 @@ export class Feed {
     const now = service.seeNow(address)
     const lastSeq = now?.seq ?? 0
     let afterSeq = lastSeq
-    if (after === undefined) this.#tell(now)
+    if (after === undefined) this.#sendState(now)
     // Only the history shows whether the last entry was a heartbeat, which makes no state, or a timer whose step threw.
     else if (now?.seq === after + 1 && now.heartbeats === undefined && !hasFailedTimer(now.waiting?.() ?? {}))
       this.#push(now)
@@ -82,13 +82,13 @@ export class Feed {
   }
 
   #push(seen: SeenActor): undefined {
-    this.#tell(seen)
+    this.#sendState(seen)
     if (--this.#left <= 0) this.end()
   }
 
-  #tell(seen: SeenActor | undefined): void {
+  #sendState(seen: SeenActor | undefined): void {
     const { address, isBare = false } = this.#request
-    this.#deps.tell(seen === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, seen, isBare))
+    this.#deps.send(seen === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, seen, isBare))
   }
 
   #over(how: () => void): void {

@@ -100,13 +100,13 @@ export class ImageKeeper {
   async #look(): Promise<void> {
     for (const shard of [...this.#shards()]) {
       if (this.#stopped.signal.aborted) return
-      await this.#tell(shard.number, () => this.inTurn(() => this.#keep(shard)))
+      await this.#loggingFailure(shard.number, () => this.inTurn(() => this.#keep(shard)))
     }
     this.#deps.files.rest()
-    if (!this.#stopped.signal.aborted) await this.#tell(undefined, () => this.#forgetSent())
+    if (!this.#stopped.signal.aborted) await this.#loggingFailure(undefined, () => this.#forgetSent())
   }
 
-  async #tell(shard: number | undefined, work: () => Promise<void>): Promise<void> {
+  async #loggingFailure(shard: number | undefined, work: () => Promise<void>): Promise<void> {
     try {
       await work()
     } catch (error) {

@@ -1,6 +1,6 @@
 /**
  * The actors of the shards that a member owns now, for the inspector. Listeners also hear of shards that are taken over later, and are
- * told when a shard leaves.
+ * notified when a shard leaves.
  */
 import type { Address } from '../../actors/address.js'
 import type { Journal } from '../../actors/journal.js'
@@ -77,10 +77,10 @@ export class MemberActors implements InspectSource {
   #follow(number: number, shard: Shard): void {
     if (this.#listeners.size === 0) return
     this.#leave(number)
-    const tell = (step: FollowedStep) => {
+    const notify = (step: FollowedStep) => {
       for (const listener of this.#listeners) listener(step)
     }
-    this.#unfollow.set(number, shard.host.followers.onEveryStep(tell))
+    this.#unfollow.set(number, shard.host.followers.onEveryStep(notify))
   }
 
   #leave(number: number): void {

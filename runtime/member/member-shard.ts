@@ -240,7 +240,7 @@ export class MemberShard {
   }
 
   /** Commits new read positions for the inboxes, because the former ones no longer hold. Nothing else is in this commit. */
-  async #goOnIn(log: SharedLog, journal: Journal, taken: readonly InboxPosition[]): Promise<void> {
+  async #continueIn(log: SharedLog, journal: Journal, taken: readonly InboxPosition[]): Promise<void> {
     const { streams, clock, logger } = this.#deps
     const commit: Commit = {
       first: journal.position + 1,
@@ -258,7 +258,7 @@ export class MemberShard {
     const facts = { shard: this.number, position, incarnation: streams.incarnation, taken }
     logger.error(
       facts,
-      'a shard continues from the journal on this member, with streams that were lost or created anew',
+      'a shard continues from the journal on this member, with streams that were lost or recreated',
     )
   }
 
@@ -282,17 +282,17 @@ export class MemberShard {
     const journal = this.#journal!
     const inboxes = streams.inboxes(error => this.#lose(error))
     const taken = journal.taken()
-    const anew = await (this.isOfEarlierLog
+    const recreated = await (this.isOfEarlierLog
       ? streams.positionsAfterNewLog(taken)
       : streams.positionsAfterLoss(taken))
-    const reading = anew.length > 0 ? undefined : inboxes.start(taken)
+    const reading = recreated.length > 0 ? undefined : inboxes.start(taken)
     reading?.catch(() => {})
     let log: Owned['log'] | undefined
     try {
       log = await streams.claim(epoch, this.#readTo, end)
       if (log !== undefined) {
         assertFingerprints(bindings, journal, logger)
-        if (anew.length > 0) await this.#goOnIn(log, journal, anew)
+        if (recreated.length > 0) await this.#continueIn(log, journal, recreated)
         await (reading ?? inboxes.start(journal.taken()))
         return { log, inboxes }
       }

@@ -25,9 +25,9 @@ export class RecreatedLog {
     return this.#clock.elapsed() < this.#ownedFrom
   }
 
-  /** Calls `tell` once shards may be owned. Returns a function that cancels it. */
-  onReady(tell: () => void): () => void {
-    return this.#clock.after(Math.max(0, this.#ownedFrom - this.#clock.elapsed()), tell)
+  /** Calls `listener` once shards may be owned. Returns a function that cancels it. */
+  onReady(listener: () => void): () => void {
+    return this.#clock.after(Math.max(0, this.#ownedFrom - this.#clock.elapsed()), listener)
   }
 
   /** Whether this member may take over a shard without an owner because its journal is from the former log. */

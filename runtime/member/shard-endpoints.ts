@@ -60,7 +60,7 @@ export class ShardEndpoints {
       verbs.end()
     })
     const taken = shard.journal.taken().find(one => one.inbox === 'commands')
-    client.ownershipNotices.tell(number, taken?.sequence ?? 0)
+    client.ownershipNotices.announce(number, taken?.sequence ?? 0)
   }
 
   shut(number: number): void {

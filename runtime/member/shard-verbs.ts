@@ -23,10 +23,10 @@ import { END_MESSAGE, errorMessage } from './feed-messages.js'
 /** The verbs that a single shard can answer. */
 const SHARD_VERBS = verbNames.filter(name => ['owner', 'shards'].includes(verbOf(name).answeredBy ?? ''))
 
-/** The sender of a request. `tell` may be called several times. */
+/** The sender of a request. `reply` may be called several times. */
 interface Asker {
   readonly subject: string
-  tell(answer: Uint8Array): void
+  reply(answer: Uint8Array): void
 }
 
 export interface ShardVerbsDeps {
@@ -72,10 +72,10 @@ export class ShardVerbs {
     return call.call(this.#api, request)
   }
 
-  async #follow(request: FeedRequest, { subject, tell }: Asker): Promise<Uint8Array> {
+  async #follow(request: FeedRequest, { subject, reply }: Asker): Promise<Uint8Array> {
     const { service, bindings, clock, limits } = this.#deps
     bindings.current(idOf(request.address).type)
-    const feed = new Feed(request, { service, clock, limits, tell })
+    const feed = new Feed(request, { service, clock, limits, send: reply })
     this.#feeds.set(subject, feed)
     try {
       await feed.run()

@@ -175,7 +175,7 @@ test(`${ORDERS} orders, a gateway that charges and times out, ${KILLS} kills`, {
     t.diagnostic(`${sums} in ${Math.round((Date.now() - startedAt) / 1000)} s, ${program.kills} kills`)
     t.diagnostic(`cancelled during a charge: ${cancelledInCharge}; refunds: ${count.refunds}`)
     t.diagnostic(
-      `requests: ${count.requests}; moved money and unheard: ${count.unheard}; failed: ${count.failed}`,
+      `requests: ${count.requests}; moved money and unanswered: ${count.unanswered}; failed: ${count.failed}`,
     )
     t.diagnostic(
       `double charges: ${count.duplicateCharges}; paid, cancelled, not refunded: ${cancelledUnrefunded}`,
@@ -196,7 +196,7 @@ test(`${ORDERS} orders, a gateway that charges and times out, ${KILLS} kills`, {
     assert.deepEqual({ misplaced, cancelledUnrefunded }, { misplaced: 0, cancelledUnrefunded: 0 })
     // Check that the faults really occurred.
     assert.ok(program.kills > KILLS, `${program.kills} kills`)
-    assert.ok(count.unheard > count.requests * 0.25, `${count.unheard} of ${count.requests} unheard`)
+    assert.ok(count.unanswered > count.requests * 0.25, `${count.unanswered} of ${count.requests} unanswered`)
     assert.ok(cancelledInCharge >= ORDERS / 20, `${cancelledInCharge} cancelled during a charge`)
     assert.ok(count.refunds >= ORDERS / 20)
   } finally {

@@ -59,7 +59,7 @@ describe('generated orders', () => {
     const failing = await demo({ orders: 150, seed, kills: 3, faults })
     assert.ok(isFaultless(calm))
     assert.ok(isFaultless(failing))
-    assert.ok(failing.ledger.unheard > 40 && failing.ledger.failed > 10, 'the gateway behaved')
+    assert.ok(failing.ledger.unanswered > 40 && failing.ledger.failed > 10, 'the gateway behaved')
     assert.ok(failing.ledger.declined > 5)
     assert.deepEqual([failing.money.cancelledUnrefunded, failing.unresolved], [0, 0])
     assert.equal(failing.journal.digest, calm.journal.digest)

@@ -46,7 +46,7 @@ export interface LedgerCount {
   /** Number of refunds. */
   readonly refunds: number
   /** Requests that were carried out, now or earlier, but answered too late or not at all. */
-  readonly unheard: number
+  readonly unanswered: number
   /** Requests that were not carried out: 503, no answer, or a broken connection. */
   readonly failed: number
   /** Declined charges, each key counted once. */
@@ -57,7 +57,7 @@ export interface LedgerCount {
 
 /** Computes the totals from the lines of a ledger. */
 export async function countLedger(path: string): Promise<LedgerCount> {
-  const count = { requests: 0, chargesAsked: 0, charges: 0, refunds: 0, unheard: 0, failed: 0 }
+  const count = { requests: 0, chargesAsked: 0, charges: 0, refunds: 0, unanswered: 0, failed: 0 }
   const timesCharged = new Map<string, number>()
   const orderOf = new Map<string, string>()
   const declined = new Set<string>()
@@ -69,7 +69,7 @@ export async function countLedger(path: string): Promise<LedgerCount> {
     count.requests++
     if (request === 'charge') count.chargesAsked++
     if (answer === 'declined') declined.add(key)
-    else if (answer !== 'prompt') count[outcome === 'nothing' ? 'failed' : 'unheard']++
+    else if (answer !== 'prompt') count[outcome === 'nothing' ? 'failed' : 'unanswered']++
     if (outcome !== 'moved') continue
     if (request === 'charge') {
       count.charges++

@@ -32,7 +32,7 @@ export function compactCommand(): Command {
   const command = new Command('compact')
     .summary('return unused space of the journal to the disk')
     .description(
-      'Write the journal anew without its free space, while the runtime continues to work. Needs room for a copy of the live data. ' +
+      'Rewrite the journal without its free space, while the runtime continues to work. Needs room for a copy of the live data. ' +
         'Works on a stopped runtime too.',
     )
     .action(compact)

@@ -52,7 +52,7 @@ export class EventSubscription {
     for (;;) {
       let lost: unknown = streamEnded()
       try {
-        for await (const event of events({ signal, onOpen })) this.#tell(event)
+        for await (const event of events({ signal, onOpen })) this.#notify(event)
       } catch (error) {
         lost = error
       }
@@ -81,12 +81,12 @@ export class EventSubscription {
     )
   }
 
-  #tell(event: ActorEvent): void {
+  #notify(event: ActorEvent): void {
     const { listener, logger } = this.#options
     const failed = (error: unknown) => logger.warn({ error: toErrorValue(error) }, 'a listener threw')
     try {
-      const told: unknown = listener(event)
-      if (types.isPromise(told)) told.catch(failed)
+      const returned: unknown = listener(event)
+      if (types.isPromise(returned)) returned.catch(failed)
     } catch (error) {
       failed(error)
     }

@@ -36,7 +36,7 @@ export class Reconnecting {
   /** Ends all waits with the error, also later ones. */
   end(error: PerdureError): void {
     this.#over = error
-    for (const tell of [...this.#sleeping]) tell(error)
+    for (const settle of [...this.#sleeping]) settle(error)
   }
 
   /** Repeats the request while nobody answers. @param onFailed called after each failure. */
@@ -103,10 +103,10 @@ export class Reconnecting {
 
   #sleep(delayMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      const finish = (tell: () => void) => {
+      const finish = (settle: () => void) => {
         cancel()
         this.#sleeping.delete(fail)
-        tell()
+        settle()
       }
       const fail = (error: PerdureError) => finish(() => reject(error))
       const cancel = this.#clock.after(delayMs, () => finish(resolve))

@@ -398,7 +398,7 @@ export class RemoteService implements ActorService {
   }
 
   #tellEnd(error: PerdureError): void {
-    for (const tell of this.#ends.all()) tell(error)
+    for (const listener of this.#ends.all()) listener(error)
   }
 
   #seenIn(view: ActorView | undefined): SeenActor | undefined {

@@ -26,7 +26,7 @@ export interface SubscriptionSource {
 }
 
 interface Listener {
-  readonly tell: (seen: SeenActor) => void
+  readonly notify: (seen: SeenActor) => void
   /** The listener gets states after this entry; undefined while that is not known. */
   after: number | undefined
   /** States held back until then, in order. */
@@ -51,8 +51,8 @@ export class SharedSubscription {
   }
 
   /** The listener gets every state after the one that `now` resolves to. */
-  add(tell: (seen: SeenActor) => void): Watch {
-    const listener: Listener = { tell, after: undefined, held: [] }
+  add(notify: (seen: SeenActor) => void): Watch {
+    const listener: Listener = { notify, after: undefined, held: [] }
     const isFirst = this.#listeners.size === 0
     this.#listeners.add(listener)
     const now = isFirst ? this.#begin(listener) : this.#join(listener)
@@ -96,24 +96,24 @@ export class SharedSubscription {
     listener.after = after
     const { held } = listener
     listener.held = []
-    for (const one of held) if (one.seq > after) this.#tell(listener, one)
+    for (const one of held) if (one.seq > after) this.#notify(listener, one)
     return seen
   }
 
   #receive(seen: SeenActor): void {
     for (const listener of [...this.#listeners]) {
       if (listener.after === undefined) listener.held.push(seen)
-      else if (seen.seq > listener.after) this.#tell(listener, seen)
+      else if (seen.seq > listener.after) this.#notify(listener, seen)
     }
   }
 
-  #tell(listener: Listener, seen: SeenActor): void {
+  #notify(listener: Listener, seen: SeenActor): void {
     if (this.#isOver || !this.#listeners.has(listener)) return
     const { logger } = this.#source
     const failed = (error: unknown) => logger.warn({ error: toErrorValue(error) }, 'a listener threw')
     try {
-      const told: unknown = listener.tell(seen)
-      if (types.isPromise(told)) told.catch(failed)
+      const returned: unknown = listener.notify(seen)
+      if (types.isPromise(returned)) returned.catch(failed)
     } catch (error) {
       failed(error)
     }

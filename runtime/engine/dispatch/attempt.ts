@@ -155,7 +155,7 @@ export class Attempt {
     if (details !== undefined) {
       const { value, bytes } = this.#taken('the details of a heartbeat', details)
       this.#heartbeat ??= this.#heartbeatStore()
-      this.#heartbeat.tell(value, bytes)
+      this.#heartbeat.record(value, bytes)
     }
     this.#watchHeartbeat()
   }

@@ -69,29 +69,29 @@ export class Followers {
   end(error: PerdureError): void {
     const listeners = this.#ends.all()
     this.#ends = new ListenerList()
-    this.#tell(listeners, error)
+    this.#notify(listeners, error)
   }
 
   /** @param instances the actor after each entry. */
   tellSteps(entries: readonly JournalEntry[], instances: readonly ActorInstance[]): void {
     if (this.#all.size > 0)
       for (let at = 0; at < entries.length; at++)
-        this.#tell([...this.#all], { entry: entries[at]!, instance: instances[at]! })
+        this.#notify([...this.#all], { entry: entries[at]!, instance: instances[at]! })
     if (this.#steps.size === 0) return
     for (let at = 0; at < entries.length; at++) {
       const entry = entries[at]!
       const listeners = this.#steps.get(entry.address)
-      if (listeners !== undefined) this.#tell(listeners, { entry, instance: instances[at]! })
+      if (listeners !== undefined) this.#notify(listeners, { entry, instance: instances[at]! })
     }
   }
 
   tellPublished(events: readonly PublishedEvent[]): void {
     if (this.#published.size === 0) return
-    for (const event of events) this.#tell(this.#published.get(event.address), event)
+    for (const event of events) this.#notify(this.#published.get(event.address), event)
   }
 
   tellLive(address: Address, event: ActorEvent): void {
-    this.#tell(this.#live.get(address), event)
+    this.#notify(this.#live.get(address), event)
     try {
       this.#forward?.(address, event)
     } catch (error) {
@@ -99,7 +99,7 @@ export class Followers {
     }
   }
 
-  #tell<Item>(listeners: Listeners<Item> | undefined, item: Item): void {
+  #notify<Item>(listeners: Listeners<Item> | undefined, item: Item): void {
     if (listeners === undefined) return
     for (const listener of listeners) {
       try {

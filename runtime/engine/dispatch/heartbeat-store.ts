@@ -32,7 +32,7 @@ export class HeartbeatStore {
   }
 
   /** @param bytes size of the encoded details. */
-  tell(details: unknown, bytes: number): void {
+  record(details: unknown, bytes: number): void {
     this.#latest = details
     this.#bytes = bytes
     if (this.#cancelAlarm !== undefined) return

@@ -309,12 +309,13 @@ function reportOutcome(draft: Draft): void {
   const token = draft.child?.token ?? draft.link
   if (token === undefined) return
   const seen = draft.binding.logic.snapshot(draft.state)
-  const tell = (outcome: Outcome) => sendResult(draft, token, outcome, draft.at)
-  if (draft.status === 'done') tell({ status: 'done', output: draft.stored('its output', seen.output) })
-  else if (draft.status === 'error') tell({ status: 'error', error: toErrorValue(seen.error), retry: false })
+  const report = (outcome: Outcome) => sendResult(draft, token, outcome, draft.at)
+  if (draft.status === 'done') report({ status: 'done', output: draft.stored('its output', seen.output) })
+  else if (draft.status === 'error')
+    report({ status: 'error', error: toErrorValue(seen.error), retry: false })
   else if (draft.status === 'stopped') reportTerminated(draft, 'it was cancelled')
   else if (draft.child?.syncSnapshot === true)
-    tell({ status: 'snapshot', snapshot: draft.stored('its snapshot', plainSnapshot(seen)) })
+    report({ status: 'snapshot', snapshot: draft.stored('its snapshot', plainSnapshot(seen)) })
 }
 
 /** An actor that was terminated or stopped is reported as an error to the actor that waits for it. */

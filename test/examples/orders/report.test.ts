@@ -35,7 +35,7 @@ const result: DemoResult = {
     charges: 2,
     duplicateCharges: 0,
     refunds: 1,
-    unheard: 3,
+    unanswered: 3,
     failed: 0,
     declined: 1,
     kept: new Map([

@@ -112,7 +112,7 @@ test('a renewal counts from before its write was sent, and is refused once other
     kv,
     cell,
     answerMsMax: PATIENCE_MS,
-    onLife: ({ losses }: { losses: number }) => told.push(`life after ${losses}`),
+    onSession: ({ losses }: { losses: number }) => told.push(`session after ${losses}`),
     onLost: (reason: string) => told.push(reason),
   }
   const about = { id: 'a', since: 1, program: 'p', host: 'h', pid: 1, versions: {}, weight: 1 }
@@ -132,9 +132,9 @@ test('a renewal counts from before its write was sent, and is refused once other
   assert.equal(await renewal.beat(), true)
   assert.equal(cell.isFresh(PATIENCE_MS, 1), true)
   assert.deepEqual(told, [
-    'life after 0',
+    'session after 0',
     'its key was removed: other members considered it dead, or the bucket was recreated',
-    'life after 1',
+    'session after 1',
   ])
 })
 

@@ -15,12 +15,12 @@ const ADDRESS = 'counter/c'
 function feedOf(rt: VirtualTimeRuntime, request: Omit<FeedRequest, 'address'>, readAheadEntriesMax = 64) {
   const { service } = rt.engine
   const told: (number | string)[] = []
-  const tell = (bytes: Uint8Array) => {
+  const send = (bytes: Uint8Array) => {
     const news = readFeedMessage(bytes)
     told.push(news.kind === 'state' ? news.view.seq : news.kind)
   }
   const limits = { ...service.limits, readAheadEntriesMax }
-  const feed = new Feed({ address: ADDRESS, ...request }, { service, clock: service.clock, limits, tell })
+  const feed = new Feed({ address: ADDRESS, ...request }, { service, clock: service.clock, limits, send })
   let isOver = false
   const ended = feed.run().finally(() => {
     isOver = true
@@ -87,12 +87,12 @@ suite('a feed of an actor', () => {
     const views = [true, false].map(isBare => {
       let view: unknown
       const { service } = rt.engine
-      const tell = (bytes: Uint8Array) => {
+      const send = (bytes: Uint8Array) => {
         const news = readFeedMessage(bytes)
         if (news.kind === 'state') view = news.view
       }
       const { clock, limits } = service
-      const feed = new Feed({ address: ADDRESS, isBare }, { service, clock, limits, tell })
+      const feed = new Feed({ address: ADDRESS, isBare }, { service, clock, limits, send })
       void feed.run()
       feed.end()
       return view as { readonly context?: unknown; readonly state: Uint8Array }

@@ -20,7 +20,7 @@ function storing(before?: unknown) {
 test('the first heartbeat is stored at once, then the latest every five seconds', () => {
   const { stored, advance, heartbeat } = storing()
   for (let page = 1; page <= 12; page++) {
-    heartbeat.tell({ page }, 10)
+    heartbeat.record({ page }, 10)
     advance(page * 1_000)
   }
   assert.deepEqual(stored, [
@@ -38,7 +38,7 @@ test('the first heartbeat is stored at once, then the latest every five seconds'
 test('details ten times as large are stored a tenth as often', () => {
   const { stored, advance, heartbeat } = storing()
   for (let second = 0; second <= 100; second++) {
-    heartbeat.tell({ second }, 10_000)
+    heartbeat.record({ second }, 10_000)
     advance((second + 1) * 1_000)
   }
   assert.deepEqual(
@@ -50,11 +50,11 @@ test('details ten times as large are stored a tenth as often', () => {
 test('unchanged details are not stored again, even if the previous attempt stored them', () => {
   const { stored, advance, heartbeat } = storing({ page: 7 })
   for (const page of [7, 7, 8, 8, 8]) {
-    heartbeat.tell({ page }, 10)
+    heartbeat.record({ page }, 10)
     advance(0)
   }
   assert.deepEqual(stored, [[0, { page: 8 }]])
-  heartbeat.tell({ page: 8 }, 10)
+  heartbeat.record({ page: 8 }, 10)
   heartbeat.flush()
   assert.equal(stored.length, 1)
 })
