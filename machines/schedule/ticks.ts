@@ -62,9 +62,7 @@ export function plan({ pattern, after, now, missed }: PlanRequest): Planned {
 export function ticksOf(pattern: Pattern, from: number, to: number): readonly number[] {
   const found = ticks(cronOf(pattern), from - 1, to, BACKFILL_TICKS_MAX + 1)
   if (found.length > BACKFILL_TICKS_MAX)
-    throw new RangeError(
-      `expected at most ${BACKFILL_TICKS_MAX} ticks at once, found more: take a shorter time`,
-    )
+    throw new RangeError(`more than ${BACKFILL_TICKS_MAX}: choose a shorter period`)
   return found
 }
 

@@ -6,8 +6,9 @@ import { type Address, addressOf, idOf } from '../../../actors/address.js'
 import { toErrorValue } from '../../../actors/codec.js'
 import type { ActorEvent } from '../../../actors/command.js'
 import type { Api } from '../../../actors/contract.js'
-import { InvalidEventError, NotBornError } from '../../../actors/errors.js'
-import type { ActorView, ListedView } from '../../../actors/views.js'
+import { InvalidEventError, NotBornError, TimeoutError, UnavailableError } from '../../../actors/errors.js'
+import { limits } from '../../../actors/limits.js'
+import type { ActorView, AskReply, ListedView } from '../../../actors/views.js'
 import {
   assertPattern,
   SCHEDULE_TYPE,
@@ -59,7 +60,7 @@ export function scheduleCommand(): Command {
         'clock.waiting',
       ),
     )
-    .addCommand(steering('trigger', 'Start an actor now.', 'starts one', () => ({ type: 'TRIGGER' })))
+    .addCommand(triggering())
     .addCommand(backfilling())
     .addCommand(
       steering(
@@ -164,11 +165,31 @@ function isRemoved({ value }: ActorView): boolean {
   return (value as { clock?: unknown }).clock === 'removed'
 }
 
-function shownSchedule({ id, context }: ActorView) {
-  const { plan, next, paused, started, skipped, failed, failure } = context as ScheduleContext
+function shownSchedule(view: ActorView) {
+  const { plan, next, paused, started, skipped, failed, failure } = contextOf(view)
   const { pattern, type, input, missed, overlap } = plan
   const times = { next, paused, started, skipped, failed, failure }
-  return { id: idOf(id).key, type, ...pattern, input, missed, overlap, ...times }
+  return { id: idOf(view.id).key, type, ...pattern, input, missed, overlap, ...times }
+}
+
+function triggering(): Command {
+  const command = new Command('trigger')
+    .description('Start an actor now.')
+    .argument('<id>', 'of the schedule', someText)
+    .action(trigger)
+  return withHelp(withSourceOptions(command), ['schedule trigger nightly'])
+}
+
+async function trigger(id: string, flags: Flags): Promise<void> {
+  await withApi(flags, async api => {
+    const { snapshot } = await askSchedule(api, id, { type: 'TRIGGER' })
+    const { triggered, failed, plan } = contextOf(snapshot)
+    const view = await firstView(api, snapshot, ({ queue }) => queue.every(({ key }) => key !== triggered))
+    if (contextOf(view).failed > failed)
+      throw new UnavailableError(`${triggered} could not be started: ${contextOf(view).failure}`, view.id)
+    if (flags.json) return printJson({ handled: true, key: triggered, ...shownSchedule(view) })
+    printLine(`${id} started ${plan.type}/${triggered}`)
+  })
 }
 
 function backfilling(): Command {
@@ -176,13 +197,48 @@ function backfilling(): Command {
     .description('Start an actor for each tick of a past period.')
     .argument('<id>', 'of the schedule', someText)
     .argument('<from>', 'as 2026-05-01T02:00:00Z, included', date)
-    .argument('<to>', 'the same way', date)
-    .action(async (id: string, from: number, to: number, flags: Flags) => {
-      await steer(id, { type: 'BACKFILL', id: `${from}/${to}`, from, to }, flags, 'starts them')
-    })
+    .argument('<to>', 'as 2026-05-04T02:00:00Z, included', date)
+    .action(backfill)
   return withHelp(withSourceOptions(command), [
     'schedule backfill nightly 2026-05-01T00:00:00Z 2026-05-04T00:00:00Z',
   ])
+}
+
+async function backfill(id: string, from: number, to: number, flags: Flags): Promise<void> {
+  if (from > to) {
+    const found = `${shownTime(from)} and ${shownTime(to)}`
+    throw new InvalidEventError(addressOf(SCHEDULE_TYPE, id), 'two dates, the earlier first', found)
+  }
+  const period = `${from}/${to}`
+  await withApi(flags, async api => {
+    const { snapshot } = await askSchedule(api, id, { type: 'BACKFILL', id: period, from, to })
+    const view = await firstView(api, snapshot, ({ backfills }) => backfills.every(one => one.id !== period))
+    const { ticks, error } = contextOf(view).backfilled ?? {}
+    if (ticks === undefined) throw new InvalidEventError(view.id, 'ticks to start', error ?? 'none')
+    if (flags.json) return printJson({ handled: true, ticks, ...shownSchedule(view) })
+    printLine(`${id} starts ${ticks} ${ticks === 1 ? 'actor' : 'actors'}`)
+  })
+}
+
+/** The first state of a schedule, from `view` on, whose context fits. */
+async function firstView(
+  api: Api,
+  view: ActorView,
+  fits: (context: ScheduleContext) => boolean,
+): Promise<ActorView> {
+  if (fits(contextOf(view))) return view
+  const signal = AbortSignal.timeout(limits.askTimeoutMs)
+  try {
+    for await (const next of api.changes({ address: view.id, after: view.seq, signal }))
+      if (fits(contextOf(next))) return next
+  } catch (error) {
+    if (!signal.aborted) throw error
+  }
+  throw new TimeoutError(view.id, 'the accepted request', limits.askTimeoutMs)
+}
+
+function contextOf({ context }: ActorView): ScheduleContext {
+  return context as ScheduleContext
 }
 
 function date(text: string): number {
@@ -202,23 +258,20 @@ function steering(
   const command = new Command(name).description(description).argument('<id>', 'of the schedule', someText)
   command.action(async (id: string, ...given: unknown[]) => {
     const reason = typeof given[0] === 'string' ? given[0] : ''
-    await steer(id, eventOf(reason), command.opts<Flags>(), done, until)
+    const flags = command.opts<Flags>()
+    const { handled, snapshot } = await withApi(flags, api => askSchedule(api, id, eventOf(reason), until))
+    if (flags.json) return printJson({ handled, ...shownSchedule(snapshot) })
+    printLine(handled ? `${id} ${done}` : `${id} is unchanged`)
   })
   return withHelp(withSourceOptions(command), [
     `schedule ${name} nightly${name === 'pause' ? " 'a reason'" : ''}`,
   ])
 }
 
-async function steer(
-  id: string,
-  event: ActorEvent,
-  flags: Flags,
-  done: string,
-  until?: string,
-): Promise<void> {
+/** @throws NotBornError if the schedule does not exist or was removed. */
+async function askSchedule(api: Api, id: string, event: ActorEvent, until?: string): Promise<AskReply> {
   const address: Address = addressOf(SCHEDULE_TYPE, id)
-  const { handled, snapshot } = await withApi(flags, api => api.ask({ address, event, until }))
-  if (isRemoved(snapshot) && event.type !== 'REMOVE') throw new NotBornError(address)
-  if (flags.json) return printJson({ handled, ...shownSchedule(snapshot) })
-  printLine(handled ? `${id} ${done}` : `${id} is unchanged`)
+  const reply = await api.ask({ address, event, until })
+  if (isRemoved(reply.snapshot) && event.type !== 'REMOVE') throw new NotBornError(address)
+  return reply
 }

@@ -13,7 +13,7 @@ const report = defineActor({
   store: { context: (input: { at: number; for: string }) => input, on: {} },
 })
 
-test('a schedule is set, triggered and paused, and is listed after the runtime has stopped', async t => {
+test('a schedule is set, triggered, paused and backfilled, and is listed without a runtime', async t => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-schedules-'))
   t.after(() => rmSync(path, { recursive: true, maxRetries: 20 }))
   const runtime = await createRuntime({ actors: [report], path })
@@ -27,12 +27,23 @@ test('a schedule is set, triggered and paused, and is listed after the runtime h
     code: 0,
     said: "yearly starts report at '0 3 1 1 *', Europe/Berlin\n",
   })
-  assert.equal((await run('trigger', 'yearly')).code, 0)
+  assert.match((await run('trigger', 'yearly')).said, /^yearly started report\/yearly-20/)
   const started: unknown[] = []
   for await (const { key } of runtime.list(report))
     started.push((await runtime.actor(report, key).getSnapshot())?.context.for)
   assert.deepEqual(started, ['ann'])
   assert.equal((await run('pause', 'yearly', 'no paper')).code, 0)
+
+  await runtime.schedule('often', { cron: '* * * * * *', start: report, input: { for: 'bob' } })
+  for (const [from, to, code, says] of [
+    ['2020-01-01T00:00:00Z', '2020-01-01T00:00:02Z', 0, /^often starts 3 actors\n$/],
+    ['2020-01-02', '2020-01-01', 2, /the earlier first/],
+    ['2020-01-01', '2020-01-02', 2, /more than 10000: choose a shorter period/],
+  ] as const) {
+    const result = await run('backfill', 'often', from, to)
+    assert.match(result.said, says)
+    assert.equal(result.code, code)
+  }
   await runtime.stop()
 
   const { said } = await run('list')
