@@ -202,12 +202,9 @@ describe('a damaged journal', () => {
           journal.entries('order/1', 3, 10).map(entry => entry.seq),
           [4, 5, 6],
         )
-        assert.deepEqual(damages.at(-1), {
-          what: 'record',
-          address: 'order/1',
-          seq: 6,
-          reason: damages.at(-1)?.reason,
-        })
+        const { reason, ...damage } = damages.at(-1)!
+        assert.deepEqual(damage, { what: 'record', address: 'order/1', seq: 6 })
+        assert.match(reason, /base state of its patch is damaged|does not match its checksum/)
       }
       journal.close()
     })

@@ -7,6 +7,7 @@ import { decode } from '../../../../actors/codec.js'
 import type { ActorView } from '../../../../actors/views.js'
 import { slowTest } from '../../../support/effort.js'
 import { HttpWorld, parcel } from '../../../support/http-world.js'
+import { until } from '../../../support/until.js'
 
 const P = '/actors/parcel/p-1'
 
@@ -150,7 +151,7 @@ suite('streams over HTTP', () => {
     await stream.take(1)
     stream.close()
     await weigh(world, 1, 1)
-    while (stops.length === 0) await new Promise(setImmediate)
+    await until(() => stops[0])
   })
 })
 

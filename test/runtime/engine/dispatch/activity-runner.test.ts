@@ -72,6 +72,7 @@ suite('retries', () => {
       assert.deepEqual([value, context.error?.code], ['failed', 'AttemptsExhausted'])
       assert.match(context.error?.message ?? '', /attempt 3/)
       const attempts = rt.calls('work').map(call => call.attempt)
+      assert.notDeepEqual(attempts, [])
       assert.deepEqual(attempts, [1, 2, 3].slice(0, attempts.length), 'none is made twice')
     }
   })
