@@ -2,7 +2,8 @@
  * The cluster's log as one member writes to it: claims of shards, and commits of the shards it has claimed.
  *
  * This is the fence between owners: a commit is accepted only if it follows the last message of its shard's owner. After a
- * claim by another member every append of the former owner fails, whatever its lease says.
+ * claim by another member every append of the former owner fails, whatever its lease says. The server checks the
+ * condition, which atomic-batch.ts sets as `Nats-Expected-Last-Subject-Sequence`.
  */
 import { nuid } from '@nats-io/transport-node'
 import type { Clock } from '../../actors/clock.js'

@@ -80,7 +80,7 @@ async function lastIn(connection: ClusterConnection, names: Names): Promise<numb
 function remade(names: Names, known: LogIncarnation, journal: StreamInfo): SetupError {
   return new SetupError(
     'StreamMismatch',
-    `stream ${names.journalStream}: expected the one made at ${known.created} (log ${known.incarnation}), found one made at ${journal.created}: it was deleted and created anew, or restored from another backup`,
+    `stream ${names.journalStream}: expected the one made at ${known.created} (log ${known.incarnation}), found one made at ${journal.created}: it was deleted and recreated, or restored from another backup`,
     {
       stream: names.journalStream,
       field: 'created',

@@ -15,7 +15,7 @@ export const HEADER = {
   reply: 'Perdure-Reply',
   /** A state's path, `#tag` or `done`: the owner may wait for that state before it answers. */
   until: 'Perdure-Until',
-  /** Present when the client decodes the state itself, so that the answer need not show its contents. */
+  /** Only Perdure's own clients send it: they decode the state themselves, so the answer need not show its contents. */
   bare: 'Perdure-Bare',
   /** Milliseconds. */
   delay: 'Perdure-Delay',

@@ -1,6 +1,6 @@
 /**
- * Applies a result to its invocation: ends it, schedules the next attempt, or continues an `each`. A result whose
- * token matches nothing is obsolete and is dropped.
+ * Applies a result to its invocation: ends it, schedules the next attempt, or continues an `each`. apply-command.ts
+ * drops a result for which `awaits` is false.
  */
 import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../actors/command.js'
 import type { ErrorValue } from '../../../actors/errors.js'

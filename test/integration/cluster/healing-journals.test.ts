@@ -145,7 +145,7 @@ test('a deleted and recreated log is refused by running and by starting members'
   assert.equal(kind, 'another stream')
   await assert.rejects(world.start('m2'), {
     code: 'StreamMismatch',
-    message: /it was deleted and created anew, or restored from another backup/,
+    message: /it was deleted and recreated, or restored from another backup/,
   })
   assert.deepEqual(await world.aside('m1'), [])
 })
