@@ -101,6 +101,8 @@ export interface Journal extends CommitLog {
   ended(type: string, until: number, limit: number, from?: number): readonly EndedActor[]
   /** Whether the files may still hold bytes of an erased actor. The journal compacts itself until they do not. */
   readonly hasErasure: boolean
+  /** Time of the first commit that removed actors after the last erasure; Infinity if none did. Their bytes may still be in the files. */
+  readonly removedSince: number
   /**
    * Rewrites the file without free pages and without anything that was removed before the call. Commits continue meanwhile.
    * @throws SetupError `JournalFull` without room for the copy, `DirectoryHeld` while another program reads the file.

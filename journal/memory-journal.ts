@@ -61,6 +61,7 @@ export class MemoryJournal implements Journal {
   readonly wasKilled = false
   readonly historyFrom = 1
   readonly hasErasure = false
+  readonly removedSince = Number.POSITIVE_INFINITY
 
   get position(): number {
     return this.#position

@@ -1,8 +1,10 @@
-/** The two reasons for a compaction: free pages, and the mark that an erasure leaves until its bytes are gone. */
+/** The reasons for a compaction: free pages, and the marks that erasures and other removals leave in the table `fact`. */
 import type { Connection } from '../sqlite/database.js'
 
 /** Name of the fact that holds the number of the last materialized commit with an erasure. */
 export const ERASURE_FACT = 'erasure'
+/** Name of the fact that holds the time of the first materialized commit that removed actors after the last erasure. */
+export const REMOVAL_FACT = 'removal'
 
 export interface FileSpace {
   readonly bytes: number
@@ -17,6 +19,12 @@ export function fileSpace(db: Connection): FileSpace {
 
 export function hasErasureMark(db: Connection): boolean {
   return db.prepare('SELECT 1 FROM fact WHERE name = ?').get(ERASURE_FACT) !== undefined
+}
+
+/** The time in `REMOVAL_FACT`; Infinity if there is none. */
+export function readRemovalMark(db: Connection): number {
+  const at = db.prepare('SELECT value FROM fact WHERE name = ?').pluck().get(REMOVAL_FACT)
+  return (at as number | null | undefined) ?? Number.POSITIVE_INFINITY
 }
 
 /** Call once the files contain no data that was erased up to commit `upTo`. */

@@ -53,6 +53,8 @@ export class MemTable {
   readonly bases = new Map<Address, KeptRecord & { readonly position: number }>()
   /** Number of the last commit with an erasure; 0: none. */
   erasure = 0
+  /** Time of the first commit after that one that removed actors. */
+  #removedSince = Number.POSITIVE_INFINITY
   /** The earliest time at which an actor here has ended. */
   endedSince = Number.POSITIVE_INFINITY
   /** Removed actors whose address is in use again. */
@@ -83,6 +85,11 @@ export class MemTable {
       this.actors.get(address)?.addEntry(seq, ordinal, at)
     }
     if (removals !== undefined) this.#remove(removals, segment, records.length)
+  }
+
+  /** `Journal.removedSince` after these commits, given its value before them. */
+  removedSinceAfter(before: number): number {
+    return this.erasure > 0 ? this.#removedSince : Math.min(before, this.#removedSince)
   }
 
   get(address: Address): MemTableActor | undefined {
@@ -123,7 +130,10 @@ export class MemTable {
       this.bases.set(address, { seq, position, record: baseAt(segment.records, recordCount, index) })
     for (const root of roots) this.removed.set(root, segment.last)
     this.settleLettersOf(roots, this.deadLetters.values())
-    if (isErasure) this.erasure = segment.number
+    if (isErasure) {
+      this.erasure = segment.number
+      this.#removedSince = Number.POSITIVE_INFINITY
+    } else if (roots.length > 0) this.#removedSince = Math.min(this.#removedSince, segment.at)
   }
 
   #addRecord({ record, index, persistSnapshot }: RecordContents, segment: PackedSegment, at: number): void {

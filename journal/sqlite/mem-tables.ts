@@ -116,6 +116,11 @@ export class MemTables {
     return this.#memTables.some(memTable => memTable.erasure > 0)
   }
 
+  /** @param materialized the value in the tables, which may already include some of the memtables. */
+  removedSince(materialized: number): number {
+    return this.#memTables.reduce((since, memTable) => memTable.removedSinceAfter(since), materialized)
+  }
+
   hasEnded(until: number): boolean {
     return this.#memTables.some(memTable => memTable.endedSince <= until)
   }

@@ -39,7 +39,7 @@ import { backupJournal, type CopyOptions } from '../backup/backup.js'
 import { checkCommit } from '../commit-check.js'
 import { replaceByCopy } from '../compaction/compact-copy.js'
 import { Compaction } from '../compaction/compaction.js'
-import { fileSpace, hasErasureMark } from '../compaction/file-space.js'
+import { fileSpace, hasErasureMark, readRemovalMark } from '../compaction/file-space.js'
 import { directoryBytes, type JournalFiles } from '../files/directory.js'
 import type { HighWaterMark } from '../files/high-water.js'
 import { emptyMetadata, type JournalMetadata, metadataAfter } from '../journal-metadata.js'
@@ -327,6 +327,10 @@ export class SqliteJournal implements Journal {
 
   get hasErasure(): boolean {
     return this.#read(() => this.#tables.memTables.hasErasure || hasErasureMark(this.#tables.db))
+  }
+
+  get removedSince(): number {
+    return this.#read(() => this.#tables.memTables.removedSince(readRemovalMark(this.#tables.db)))
   }
 
   async compact(): Promise<Compacted> {

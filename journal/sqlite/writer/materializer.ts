@@ -7,7 +7,7 @@
 
 import { crc32 } from 'node:zlib'
 import type { Address } from '../../../actors/address.js'
-import { ERASURE_FACT } from '../../compaction/file-space.js'
+import { ERASURE_FACT, REMOVAL_FACT, readRemovalMark } from '../../compaction/file-space.js'
 import { statePaths } from '../../query.js'
 import { entryBytesAt, pendingBytes } from '../../segment/segment.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../snapshots.js'
@@ -39,6 +39,7 @@ export class Materializer {
   readonly #kinds: KindRows
   readonly #dropRecords: Statement
   readonly #writeFact: Statement
+  readonly #removalMark: () => number
   readonly #json = new HistoryJson()
   #shownValues = new Map<string, ShownValue>()
 
@@ -63,6 +64,7 @@ export class Materializer {
     )
     this.#dropRecords = db.prepare('DELETE FROM segment_records WHERE number <= ?')
     this.#writeFact = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
+    this.#removalMark = () => readRemovalMark(db)
   }
 
   writeAll(memTable: MemTable): void {
@@ -146,6 +148,8 @@ export class Materializer {
     const pending = pendingBytes(last.records)
     if (!this.keepsRecords) this.#dropRecords.run(last.number)
     if (memTable.erasure > 0) this.#writeFact.run(ERASURE_FACT, memTable.erasure)
+    if (memTable.erasure > 0 || memTable.removed.size > 0)
+      this.#writeFact.run(REMOVAL_FACT, finite(memTable.removedSinceAfter(this.#removalMark())))
     this.#writeFact.run(materializedFact.number, last.number)
     this.#writeFact.run(materializedFact.pending, pending)
     this.#writeFact.run(materializedFact.pendingCrc, crc32(pending))

@@ -48,8 +48,8 @@ export class Retention {
   #ended = 0
   /** Doubles with each sweep that finds nothing. */
   #sweepMs = Number.POSITIVE_INFINITY
-  /** When the bytes of expired actors are due to be erased. */
-  #eraseAt = Number.POSITIVE_INFINITY
+  /** `Journal.removedSince`, read at the first sweep and then kept up to date here. */
+  #removedSince: number | undefined
   #waiting: Erasure[] = []
   #inFlight: Erasure[] = []
 
@@ -110,18 +110,15 @@ export class Retention {
     const expired = this.#expired(records.length).filter(root => !busy.has(root))
     const roots = [...this.#inFlight.map(({ root }) => root), ...expired]
     const bases = this.pruner.take()
-    const isErasure = this.#inFlight.length > 0 || this.#deps.clock.now() >= this.#eraseAt
+    const isErasure = this.#inFlight.length > 0 || this.#isErasureDue
     if (roots.length + bases.length === 0 && !isErasure) return undefined
     return { removals: { roots, bases, isErasure } }
   }
 
   committed({ roots, isErasure }: Removals): void {
-    if (isErasure) this.#eraseAt = Number.POSITIVE_INFINITY
-    else if (roots.length > 0) {
-      // Periods count from 1970, not from the start, so that frequent restarts do not postpone the erasure for ever.
-      const [now, periodMs] = [this.#deps.clock.now(), Math.max(1, this.#deps.limits.retentionEraseMs)]
-      this.#eraseAt = Math.min(this.#eraseAt, now - (now % periodMs) + periodMs)
-    }
+    if (isErasure) this.#removedSince = Number.POSITIVE_INFINITY
+    else if (roots.length > 0 && this.#removedSince === Number.POSITIVE_INFINITY)
+      this.#removedSince = this.#deps.clock.now()
     // The children of an expired root have ended, and the cache holds no ended children.
     for (const root of roots) this.#cache.forgetState(root)
     for (const { root, resolve } of this.#inFlight.splice(0)) {
@@ -140,6 +137,14 @@ export class Retention {
     this.pruner.stop()
     this.#inFlight.push(...this.#waiting.splice(0))
     this.lost(new UnavailableError('the runtime ended during the erasure: repeat it'))
+  }
+
+  /** Whether actors expired in a period that has ended. Periods count from 1970. */
+  get #isErasureDue(): boolean {
+    const { clock, journal, limits } = this.#deps
+    const periodMs = Math.max(1, limits.retentionEraseMs)
+    this.#removedSince ??= journal.removedSince
+    return Math.floor(this.#removedSince / periodMs) < Math.floor(clock.now() / periodMs)
   }
 
   get #mayRemove(): boolean {

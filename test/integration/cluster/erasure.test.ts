@@ -95,3 +95,17 @@ test('standbys remove expired actors and old entries as the owner does', async t
   assert.ok((await b.compact()).bytesAfter > 0)
   await world.stopAll()
 })
+
+test('the bytes of an expired actor leave the files of its owner and its standby', async t => {
+  const brief = personWith({ retainMs: 0 })
+  const world = await HealingWorld.open(t, [brief])
+  const limits = { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20, retentionEraseMs: 100 }
+  const [a, b] = [await world.start('a', SHARDS, limits), await world.start('b', SHARDS, limits)]
+  await balanced([a, b])
+  const places = [world.path('a'), world.path('b')]
+  await a.actor(brief, 'ann').send({ type: 'NOTE', text: 'secret-note' })
+  await until(() => places.every(place => filesWith(place, 'secret-').length > 0) || undefined)
+  await a.actor(brief, 'ann').send({ type: 'LEAVE' })
+  await until(() => places.every(place => filesWith(place, 'secret-').length === 0) || undefined)
+  await world.stopAll()
+})

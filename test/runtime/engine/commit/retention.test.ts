@@ -5,8 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setup } from 'xstate'
+import type { EmbeddedRuntime } from '../../../../runtime/embedded/embedded-runtime.js'
 import { createRuntime, defineActor } from '../../../../runtime/index.js'
 import { createTestRuntime } from '../../../../runtime/testing/index.js'
+import { engineWorld } from '../../../support/engine-world.js'
 import { filesWith } from '../../../support/person.js'
 import { until } from '../../../support/until.js'
 
@@ -51,4 +53,47 @@ test('the bytes of an expired actor leave the files without a call to erase', as
   await expiring.send({ type: 'END' })
   await until(() => filesWith(path, 'of-a-person').length === 0 || undefined)
   assert.equal((await staying.getSnapshot())?.status, 'active')
+})
+
+test('the bytes of an actor that expired before a restart leave the files too', async t => {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-retention-'))
+  t.after(() => rmSync(path, { recursive: true }))
+  const task = defineActor({ machine, version: '1', retainMs: 1 })
+  const start = (retentionEraseMs: number) =>
+    createRuntime({ actors: [task], path, limits: { retentionSweepMs: 20, retentionEraseMs } })
+  {
+    await using runtime = await start(Number.MAX_SAFE_INTEGER)
+    const expiring = runtime.actor(task, 'of-a-person')
+    await expiring.start(undefined)
+    await expiring.send({ type: 'END' })
+    await until(async () => (await expiring.getSnapshot()) === undefined || undefined)
+  }
+  assert.notDeepEqual(filesWith(path, 'of-a-person'), [])
+  {
+    await using _ = await start(1)
+    await until(() => filesWith(path, 'of-a-person').length === 0 || undefined)
+  }
+  await using runtime = (await start(1)) as EmbeddedRuntime
+  assert.equal(runtime.shard.journal.removedSince, Number.POSITIVE_INFINITY, 'it is not erased again')
+})
+
+test('while the journal lags behind the removals, expired actors are removed slowly', async t => {
+  const task = defineActor({ machine, version: '1', retainMs: 1_000 })
+  await using runtime = await engineWorld([task], { retentionSweepMs: 100 })
+  const tasks = Array.from({ length: 500 }, (_, n) => runtime.actor(task, `t-${n}`))
+  await Promise.all(tasks.map(one => one.start(undefined).then(() => one.send({ type: 'END' }))))
+  const { journal } = runtime.engine.shard
+  const lagging = t.mock.method(journal, 'backlog', () => ({
+    segments: 1,
+    bytes: 1,
+    since: 0,
+    removed: 10_000,
+  }))
+
+  await runtime.advance(1_200)
+  const left = await runtime.count(task)
+  assert.ok(left > 400 && left < 500, `${left} are left`)
+  lagging.mock.restore()
+  await runtime.advance(200)
+  assert.equal(await runtime.count(task), 0)
 })
