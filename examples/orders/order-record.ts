@@ -50,7 +50,7 @@ export function learn({ fields }: Row, spelling: Spelling): void {
  * @throws InputError with the position, when it is not a record of an order or is ambiguous.
  */
 export function recordOf({ place, fields }: Row, spelling: Spelling): OrderRecord {
-  const { order_id, estimated, customer } = fields
+  const { order_id, estimated, customer, reason, shipment } = fields
   if ((typeof order_id !== 'string' && typeof order_id !== 'number') || order_id === '')
     throw new InputError(place, "an order's id in 'order_id'", shown(order_id))
   const type = String(fields.type ?? '')
@@ -64,7 +64,9 @@ export function recordOf({ place, fields }: Row, spelling: Spelling): OrderRecor
     ts: time('ts', fields.ts, place, spelling),
     order_id: String(order_id).trim(),
     type,
+    ...(typeof shipment === 'number' && { shipment: String(shipment) }),
   }
+  if (type === 'CANCEL') return { ...record, reason: isThere(reason) ? String(reason) : 'not given' }
   if (type !== 'PURCHASED') return record
   if (customer === undefined || customer === null || customer === '')
     throw new InputError(place, "a customer's id in 'customer'", shown(customer))

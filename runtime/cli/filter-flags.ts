@@ -8,6 +8,7 @@ import { condition } from './where.js'
 
 export interface FilterFlags {
   readonly in?: string
+  readonly state?: string
   readonly tag?: string
   readonly status?: ActorStatus
   readonly version?: string
@@ -18,27 +19,31 @@ export interface FilterFlags {
 }
 
 export function filtering(command: Command): Command {
-  return command
-    .option('--in <state>', "in that state or below it: 'a.b'")
-    .option('--tag <tag>', 'whose state has that tag')
-    .addOption(
-      new Option('--status <status>', 'of that status').choices(['active', 'done', 'error', 'stopped']),
-    )
-    .option('--version <version>', 'pinned to that version of their definition')
-    .option('--quarantined', 'that rest by an order of quarantine')
-    .option(
-      '--where <condition>',
-      "whose attribute fits: 'customer=ann', 'total>100'; also >=, <, <=",
-      condition,
-    )
-    .option('--retrying', 'whose activities have failed and are to be tried again')
-    .option('--idle <time>', 'without an entry for at least that long: 10s, 5m, 1h, 2d', duration)
+  return (
+    command
+      .option('--in <state>', "in that state or below it: 'a.b'")
+      // The name of this filter in code and over HTTP.
+      .addOption(new Option('--state <state>').hideHelp().conflicts('in'))
+      .option('--tag <tag>', 'whose state has that tag')
+      .addOption(
+        new Option('--status <status>', 'of that status').choices(['active', 'done', 'error', 'stopped']),
+      )
+      .option('--version <version>', 'pinned to that version of their definition')
+      .option('--quarantined', 'that rest by an order of quarantine')
+      .option(
+        '--where <condition>',
+        "whose attribute fits: 'customer=ann', 'total>100'; also >=, <, <=",
+        condition,
+      )
+      .option('--retrying', 'whose activities have failed and are to be tried again')
+      .option('--idle <time>', 'without an entry for at least that long: 10s, 5m, 1h, 2d', duration)
+  )
 }
 
 export function filterOf(flags: FilterFlags): Omit<Input<'list'>, 'type' | 'after' | 'limit'> {
-  const { in: state, tag, status, version, quarantined, retrying, where, idle } = flags
+  const { tag, status, version, quarantined, retrying, where, idle } = flags
   return {
-    state,
+    state: flags.in ?? flags.state,
     tag,
     status,
     version,

@@ -11,16 +11,31 @@ const NAMES_SHOWN_MAX = 8
 /** Explains why an event changed nothing: no state handles it, or only other states do. */
 export async function whyUnhandled(api: Api, actor: Address, event: string): Promise<string> {
   const plain = `its state has no transition for ${event}`
-  // The machine of a child is not described.
-  if (parentOf(actor) !== undefined) return plain
-  const type = typeOf(actor)
-  const events = (await typesOf(api)).find(one => one.type === type)?.events
-  // The names of the events that a wildcard handles are unknown.
-  if (events === undefined || Object.keys(events).some(type => type.includes('*'))) return plain
-  const takers = Object.hasOwn(events, event) ? events[event] : undefined
-  if (takers === undefined)
-    return `'${type}' has no event ${event}: it takes ${some(event, Object.keys(events))}`
+  const events = await eventsOf(api, actor)
+  if (events === undefined) return plain
+  if (!Object.hasOwn(events, event)) return noSuchEvent(actor, event, Object.keys(events))
+  const takers = events[event]!
   return takers.length === 0 ? plain : `${plain} (states that have one: ${some('', takers)})`
+}
+
+/** Explains that no state of the actor's type handles an event; undefined when one may. */
+export async function unknownEvent(api: Api, actor: Address, event: string): Promise<string | undefined> {
+  const events = await eventsOf(api, actor)
+  if (events === undefined || Object.hasOwn(events, event)) return undefined
+  return noSuchEvent(actor, event, Object.keys(events))
+}
+
+function noSuchEvent(actor: Address, event: string, events: readonly string[]): string {
+  return `'${typeOf(actor)}' has no event ${event}: it takes ${some(event, events)}`
+}
+
+/** All events of the actor's type; undefined if they are not known. */
+async function eventsOf(api: Api, actor: Address): Promise<TypeView['events']> {
+  // The machine of a child is not described.
+  if (parentOf(actor) !== undefined) return undefined
+  const events = (await typesOf(api)).find(one => one.type === typeOf(actor))?.events
+  // The names of the events that a wildcard handles are unknown.
+  return Object.keys(events ?? {}).some(type => type.includes('*')) ? undefined : events
 }
 
 /** Explains that a state or `#tag` does not exist in the type; undefined when it may exist. */

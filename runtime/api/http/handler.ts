@@ -46,7 +46,11 @@ export interface Health {
 }
 
 export function metricsOff(): UnavailableError {
-  return new UnavailableError('metrics are off: createRuntime({ metrics: true })', undefined, false)
+  return new UnavailableError(
+    'metrics are off: createRuntime({ metrics: true }), or --metrics on the command line',
+    undefined,
+    false,
+  )
 }
 
 export interface HandlerOptions extends HandlerDeps {

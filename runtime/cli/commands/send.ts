@@ -8,8 +8,8 @@ import type { TellReply } from '../../../actors/views.js'
 import { address, duration, eventOf, json, payload } from '../arguments.js'
 import { exitCodes } from '../exit-codes.js'
 import { interruptible } from '../interruption.js'
-import { whyUnhandled } from '../known-names.js'
-import { factsOf, printAnswer, printJson, printLine, printText } from '../output.js'
+import { unknownEvent, whyUnhandled } from '../known-names.js'
+import { factsOf, printAnswer, printError, printJson, printLine, printText } from '../output.js'
 import { receiptText } from '../receipt-text.js'
 import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
 import { viewText } from '../view-text.js'
@@ -92,13 +92,10 @@ async function ask(
   flags: AskFlags,
 ): Promise<void> {
   const { until, timeout: timeoutMs } = flags
-  const waiting = {
-    until,
-    timeoutMs,
-  }
   const { reply, why } = await withCommandId(flags.id, id => {
-    const request = { ...requestOf(actor, type, fields, { ...flags, id }), ...waiting }
+    const request = { ...requestOf(actor, type, fields, { ...flags, id }), until, timeoutMs }
     const work = async (api: Api) => {
+      if (until !== undefined && !flags.json) await warnOfUnknownEvent(api, actor, type, until)
       const reply = await api.ask(request)
       return { reply, why: await whyNot(api, actor, type, reply) }
     }
@@ -108,6 +105,12 @@ async function ask(
   if (flags.json) return printAnswer(reply)
   printText(factsOf([['handled', why === undefined ? 'yes' : `no: ${why}`]]))
   printText(viewText(reply.snapshot))
+}
+
+/** Otherwise a misspelt event would end in a time-out that does not name the mistake. */
+async function warnOfUnknownEvent(api: Api, actor: Address, type: string, until: string): Promise<void> {
+  const why = await unknownEvent(api, actor, type).catch(() => undefined)
+  if (why !== undefined) printError(`${why}. Still waiting for '${until}'`)
 }
 
 /**

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { orderSchemas } from '../../../examples/orders/machines/order-schemas.js'
 import { commandOf, recordOf, timeOf, writtenTime } from '../../../examples/orders/order-record.js'
 
 const fields = {
@@ -14,6 +15,18 @@ const fields = {
 }
 
 describe('a record', () => {
+  it('becomes a valid event without a reason for a cancellation, or with a number as shipment', () => {
+    for (const [type, rest] of [
+      ['CANCEL', {}],
+      ['CANCEL', { reason: 404 }],
+      ['DELIVERED', { shipment: 7 }],
+    ] as const) {
+      const row = { place: 'here', fields: { ts: fields.ts, order_id: 'o-1', type, ...rest } }
+      const { event } = commandOf(recordOf(row, {}), 2)
+      assert.deepEqual(orderSchemas[type]['~standard'].validate(event), { value: event })
+    }
+  })
+
   it('becomes a command with its time in UTC, and without final_status', () => {
     assert.deepEqual(commandOf(recordOf({ place: 'here', fields }, {}), 3), {
       id: 'o-1:3',
