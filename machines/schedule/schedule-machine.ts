@@ -191,7 +191,11 @@ function backfills(parts: ScheduleSetup) {
       listing: {
         invoke: {
           src: 'list',
-          input: ({ context }) => ({ pattern: context.plan.pattern, ...context.backfills[0]! }),
+          input: ({ context: { plan, backfills } }) => {
+            const period = backfills[0]!
+            // A future tick would use up its key, and start nothing when it is due.
+            return { pattern: plan.pattern, ...period, to: Math.min(period.to, Date.now()) }
+          },
           onDone: {
             target: 'idle',
             actions: assign(({ context, event: { output } }) => {

@@ -108,6 +108,8 @@ suite('a schedule', () => {
     const key = await hourly.trigger()
     assert.deepEqual(await keysOf(runtime), [key])
     assert.equal(await hourly.backfill(new Date('2026-05-01T02:00:00Z'), new Date('2026-05-01T04:00:00Z')), 3)
+    const future = [new Date('2026-05-01T06:00:00Z'), new Date('2026-05-02T00:00:00Z')] as const
+    assert.equal(await hourly.backfill(...future), 0)
     await runtime.advance(0)
     assert.equal((await keysOf(runtime)).length, 4)
 
