@@ -48,7 +48,7 @@ export function serversOf(servers: string | readonly string[]): Servers {
       'InvalidDefinition',
       'servers: expected at least one, `nats://host:port`, found none',
     )
-  const parts = named.map(one => /^([a-z]+:\/\/)?(?:([^@/]*)@)?(.*)$/s.exec(one)!)
+  const parts = named.map(one => /^([a-z]+:\/\/)?(?:(.*)@)?(.*)$/s.exec(one)!)
   const addresses = parts.map(([, scheme = '', , place]) => `${scheme}${place}`)
   const who = parts.find(part => part[2] !== undefined)?.[2]
   if (who === undefined) return { addresses }

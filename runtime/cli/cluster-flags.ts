@@ -19,6 +19,11 @@ export function serversOf({ nats = '' }: ClusterFlags): string | undefined {
   return nats.trim() === '' ? undefined : nats
 }
 
+/** The servers without `user:password@` or `token@`, for output. */
+export function shownServers(flags: ClusterFlags): string | undefined {
+  return serversOf(flags)?.replace(/(^|,)(\s*(?:[a-z]+:\/\/)?)[^,]*@/g, '$1$2')
+}
+
 export function clusterNameOption(): Option {
   return new Option('--cluster-name <name>', 'name of the cluster').default('perdure')
 }

@@ -12,7 +12,7 @@ import type { AnyDefinition } from '../../../machines/index.js'
 import type { InspectOptions } from '../../console/options.js'
 import { packageVersion } from '../../package-version.js'
 import { each, json, port, shownActors, someText, wholeNumber } from '../arguments.js'
-import { type ClusterFlags, clusterNameOption, natsOption, serversOf } from '../cluster-flags.js'
+import { type ClusterFlags, clusterNameOption, natsOption, shownServers } from '../cluster-flags.js'
 import { definitionsOf } from '../definitions.js'
 import { withNewVersions } from '../dev-versions.js'
 import { exitCodes } from '../exit-codes.js'
@@ -133,7 +133,7 @@ async function start(module: string, flags: Flags): Promise<void> {
   const held = setInterval(() => {}, 60_000)
   try {
     if (flags.http !== undefined) door = await startHttpServer(runtime, flags.http, flags.metrics === true)
-    const doors = { cluster: serversOf(flags), HTTP: door?.url, inspector: runtime.inspectUrl }
+    const doors = { cluster: shownServers(flags), HTTP: door?.url, inspector: runtime.inspectUrl }
     printLine(banner(actors, path, doors))
     const error = await Promise.race([stopping, failure])
     if (error !== undefined) {
@@ -157,7 +157,7 @@ function tellNewVersion(type: string, before: string, now: string): void {
 
 /** @throws SetupError for a directory of an embedded runtime, whose actors would be missing in the cluster. */
 async function memberClusterOptions(flags: Flags, path: string) {
-  const servers = serversOf(flags)
+  const servers = shownServers(flags)
   if (servers === undefined) return undefined
   if (existsSync(join(path, 'journal.db')))
     throw new SetupError(
