@@ -9,6 +9,7 @@ import {
   AuthorizationError,
   connect,
   type NatsConnection,
+  type NodeConnectionOptions,
   type ReconnectToServerHandler,
   TimeoutError,
 } from '@nats-io/transport-node'
@@ -80,9 +81,13 @@ export async function connectCluster(
   const servers = serversOf(options.servers)
   const settings = await settingsOf(options, servers, label, limits)
   const serverChoice = new ServerChoice()
-  const nc = await connect({ ...settings, reconnectToServer: serverChoice.next }).catch((error: unknown) => {
-    throw refusal(error, servers.addresses)
-  })
+  const nc = await connect({ ...settings, reconnectToServer: serverChoice.next }).catch(
+    async (error: unknown) => {
+      const reason = serverChoice.isExhausted ? await refusalOfGivenServers(settings) : undefined
+      throw refusal(reason ?? error, servers.addresses, options)
+    },
+  )
+  serverChoice.connected()
   try {
     checkServer(nc, limits)
     rememberAll(nc, servers.addresses)
@@ -90,7 +95,9 @@ export async function connectCluster(
       const [expected, found] = ['JetStream for this account', messageOf(error)]
       // JetStream may be electing its leader.
       if (error instanceof TimeoutError)
-        throw new UnavailableError(`NATS at ${nc.getServer()}: expected ${expected}, found: ${found}`)
+        throw new UnavailableError(
+          `NATS at ${nc.getServer()}: expected ${expected}, found: ${found}. The servers may have no leader: most of them must run`,
+        )
       throw unfit(nc, expected, found, error)
     })
     const js = jetstream(nc, { timeout: limits.clusterAckMs })
@@ -101,7 +108,19 @@ export async function connectCluster(
   }
 }
 
-function refusal(error: unknown, tried: readonly string[]): PerdureError | SetupError {
+/** The client's own error is lost when `ServerChoice` ends its attempts, so the given servers are asked once more. */
+function refusalOfGivenServers(settings: NodeConnectionOptions): Promise<unknown> {
+  return connect({ ...settings, ignoreClusterUpdates: true }).then(
+    nc => nc.close(),
+    (error: unknown) => error,
+  )
+}
+
+function refusal(
+  error: unknown,
+  tried: readonly string[],
+  { tls }: ClusterOptions,
+): PerdureError | SetupError {
   const where = tried.join(', ')
   const found = messageOf(error)
   if (error instanceof AuthorizationError || /authoriz|authentic|tls|certificate/i.test(found))
@@ -111,16 +130,38 @@ function refusal(error: unknown, tried: readonly string[]): PerdureError | Setup
       { servers: tried },
       error,
     )
-  return new UnavailableError(`NATS at ${where}: expected an answer, found: ${found}`)
+  // The client may report a missing client certificate as a time-out.
+  const mayLackCertificate = error instanceof TimeoutError && tls !== undefined && tls.certFile === undefined
+  const hint = mayLackCertificate ? '. It may require a client certificate (NATS_CERT and NATS_KEY)' : ''
+  return new UnavailableError(`NATS at ${where}: expected an answer, found: ${found}${hint}`)
 }
 
-/** Chooses the server to connect to next. Without it the client may return to the one it was told to leave. */
+/**
+ * Chooses the server to connect to next. Without it the client may return to the one it has just left. And before its
+ * first connection it would try for ever, without a pause: a server that refuses it also advertises those that did so before.
+ */
 class ServerChoice {
   /** Address of the server to leave, as the client lists it. Avoided once only, since no other may be reachable. */
   avoided: string | undefined
+  /** Whether every known server was tried for the first connection. */
+  isExhausted = false
+  /** Servers tried for the first connection; undefined once it is made. */
+  #tried: Set<string> | undefined = new Set()
 
-  /** Null leaves the choice to the client. */
+  connected(): void {
+    this.#tried = undefined
+  }
+
+  /** Null leaves the choice to the client. An error ends its attempts. */
   readonly next: ReconnectToServerHandler = pool => {
+    const tried = this.#tried
+    if (tried !== undefined) {
+      const server = pool.find(({ listen }) => !tried.has(listen))
+      this.isExhausted = server === undefined
+      if (server === undefined) throw new Error('every server was tried')
+      tried.add(server.listen)
+      return server
+    }
     const { avoided } = this
     this.avoided = undefined
     return avoided === undefined ? null : (pool.find(server => server.listen !== avoided) ?? null)

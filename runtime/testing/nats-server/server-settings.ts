@@ -28,6 +28,8 @@ export interface ClusterOptions {
   readonly port: number
   /** The ports through which this server reaches the others. */
   readonly routes: readonly number[]
+  /** Whether it tells clients and other servers its addresses, as servers do by default. */
+  readonly advertises?: boolean
 }
 
 export interface ServerPlace {
@@ -66,14 +68,13 @@ function tlsLines({ cert, key, ca }: NonNullable<ServerOptions['tls']>): string[
   return ['tls {', `  cert_file: ${quoted(cert)}`, `  key_file: ${quoted(key)}`, ...verify, '}']
 }
 
-/** Advertises no usable address, so that servers and clients cannot bypass a test's proxy. */
-function clusterLines({ name, port, routes }: ClusterOptions): string[] {
+/** By default advertises no usable address, so that servers and clients cannot bypass a test's proxy. */
+function clusterLines({ name, port, routes, advertises }: ClusterOptions): string[] {
   return [
     'cluster {',
     `  name: ${quoted(name)}`,
     `  listen: "127.0.0.1:${port}"`,
-    '  no_advertise: true',
-    '  advertise: "127.0.0.1:1"',
+    ...(advertises === true ? [] : ['  no_advertise: true', '  advertise: "127.0.0.1:1"']),
     `  routes: [${routes.map(route => quoted(`nats://127.0.0.1:${route}`)).join(', ')}]`,
     '}',
   ]

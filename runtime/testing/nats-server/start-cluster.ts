@@ -11,6 +11,7 @@ const startsMax = 3
 
 export interface NatsClusterOptions extends Omit<ServerOptions, 'name' | 'port' | 'storeDir' | 'cluster'> {
   readonly servers?: number
+  readonly advertises?: boolean
   /** Returns the port through which server `from` reaches server `to` (indexes from 0). `port` is the real one. */
   routeTo?(from: number, to: number, port: number): Promise<number>
 }
@@ -88,7 +89,12 @@ interface Launched {
   failure?: unknown
 }
 
-async function launchAll({ servers: count = 3, routeTo, ...options }: NatsClusterOptions): Promise<Launched> {
+async function launchAll({
+  servers: count = 3,
+  routeTo,
+  advertises,
+  ...options
+}: NatsClusterOptions): Promise<Launched> {
   const ports: number[] = []
   for (let index = 0; index < count; index++) ports.push(await freePort())
   const starts = await Promise.allSettled(
@@ -97,7 +103,7 @@ async function launchAll({ servers: count = 3, routeTo, ...options }: NatsCluste
       const routes = await Promise.all(
         others.map(({ route, to }) => routeTo?.(from, to, route) ?? Promise.resolve(route)),
       )
-      const cluster = { name: 'perdure', port, routes }
+      const cluster = { name: 'perdure', port, routes, advertises }
       return await launchNatsServer({ ...options, name: `n${from + 1}`, cluster })
     }),
   )

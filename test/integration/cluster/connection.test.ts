@@ -55,6 +55,15 @@ test('user and password, by option, in the url, or from the environment', async 
   await isRefused({ servers: `nats://bob:secret@127.0.0.1:${port}` }, 'ClusterRefused', /Authorization/)
 })
 
+test('a wrong password is refused by servers that advertise each other', async t => {
+  const cluster = await startNatsCluster({ advertises: true, config: userAndPassword('ann', 'secret') })
+  t.after(() => cluster.stop())
+  for (const servers of [cluster.urls, cluster.urls[0]!]) {
+    await isRefused({ servers, user: 'ann', password: 'wrong' }, 'ClusterRefused', /Authorization/)
+    await isLetIn(t, { servers, user: 'ann', password: 'secret' })
+  }
+})
+
 test('a token', async t => {
   const { url: servers } = await serverFor(t, { config: token('secret') })
   await isLetIn(t, { servers, token: 'secret' })
@@ -92,6 +101,7 @@ test('TLS with a client certificate', async t => {
   const env = { NATS_URL: servers, NATS_CA: ca, NATS_CERT: client.cert, NATS_KEY: client.key }
   await isLetIn(t, clusterOptionsOf(env)!)
   await isRefused({ servers }, 'ClusterRefused', /certificate|tls/i)
+  await assert.rejects(connectCluster({ servers, tls: { caFile: ca } }, 'test'), /certificate/i)
 })
 
 test('the error names the servers that do not answer', async () => {
