@@ -126,7 +126,7 @@ function refusal(
   if (error instanceof AuthorizationError || /authoriz|authentic|tls|certificate/i.test(found))
     return new SetupError(
       'ClusterRefused',
-      `NATS at ${where}: expected to be let in, found: ${found}`,
+      `NATS at ${where}: expected the connection to be accepted, found: ${found}`,
       { servers: tried },
       error,
     )

@@ -29,7 +29,7 @@ export function filtering(command: Command): Command {
         new Option('--status <status>', 'of that status').choices(['active', 'done', 'error', 'stopped']),
       )
       .option('--version <version>', 'pinned to that version of their definition')
-      .option('--quarantined', 'that rest by an order of quarantine')
+      .option('--quarantined', 'that are quarantined')
       .option(
         '--where <condition>',
         "whose attribute fits: 'customer=ann', 'total>100'; also >=, <, <=",

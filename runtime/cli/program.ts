@@ -35,7 +35,7 @@ import { commanderOutput } from './output.js'
 
 const groups: Readonly<Record<string, () => readonly Command[]>> = {
   'Run:': () => [demoCommand(), startCommand(), devCommand()],
-  'Speak to actors:': () => [
+  'Change actors:': () => [
     createCommand(),
     sendCommand(),
     askCommand(),
@@ -48,8 +48,8 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     batchCommand(),
     scheduleCommand(),
   ],
-  'Look:': () => [getCommand(), listCommand(), historyCommand(), watchCommand(), statsCommand()],
-  'Keep:': () => [
+  'Inspect:': () => [getCommand(), listCommand(), historyCommand(), watchCommand(), statsCommand()],
+  'Maintain:': () => [
     deadCommand(),
     verifyCommand(),
     quarantineCommand(),
@@ -60,7 +60,7 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     restoreCommand(),
     exportCommand(),
   ],
-  'Of a cluster:': () => [membersCommand(), shardsCommand(), drainCommand(), doctorCommand()],
+  'Cluster:': () => [membersCommand(), shardsCommand(), drainCommand(), doctorCommand()],
 }
 
 /** @param isQuiet whether the caller prints argument errors instead of commander. */
@@ -89,7 +89,7 @@ ${exitCodesHelp}`,
     program.commandsGroup(heading)
     for (const command of commands()) program.addCommand(command)
   }
-  program.commandsGroup('Besides:')
+  program.commandsGroup('Other:')
   addCompletion(program)
   withoutExit(program, isQuiet)
   return program

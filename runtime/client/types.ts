@@ -48,7 +48,7 @@ export interface ScheduleOptions<L extends AnyActorLogic> {
   readonly input: Omit<InputFrom<L>, 'at'>
   /** Ticks that came while no runtime was there: the last of them when absent. */
   readonly missed?: Missed
-  /** What becomes of a tick while the actor of the one before is still at work: skipped when absent. */
+  /** What becomes of a tick while the previous actor is still active: skipped when absent. */
   readonly overlap?: 'skip' | 'queue' | 'allow'
 }
 

@@ -86,7 +86,7 @@ export class ColdStart {
     throw new LogMismatchError(
       'purged',
       { stream, shard },
-      'the log from its beginning, or an image that the log goes on from',
+      'the log from its beginning, or an image from which the log continues',
       `${found}; in the log: ${log}. A journal of the shard must be copied from another member`,
     )
   }

@@ -57,7 +57,7 @@ interface Measured {
 
 export const growthBench: Bench = {
   name: 'growth',
-  question: 'what becomes of orders a second as orders, their contexts, or shards grow',
+  question: 'how throughput changes as orders, their contexts, or shards grow',
   async *run(options) {
     const deps = new Site(options)
     let before = await deps.reference()

@@ -36,7 +36,7 @@ const machine = setup({
 
 export const maintenanceBench: Bench = {
   name: 'maintenance',
-  question: 'what asks take beside retention, a list, a compaction and a backup',
+  question: 'the latency of asks beside retention, a list, a compaction and a backup',
   async *run({ actors = ACTORS, seconds, scattered: isScattered = false, directory, progress }) {
     const path = join(directory, 'maintenance')
     const phaseMs = (seconds * 1000) / 6

@@ -21,7 +21,7 @@ const failing = defineActor({
 
 export const migrateBench: Bench = {
   name: 'migrate',
-  question: 'how fast a batch upgrades active actors, and what their events take meanwhile',
+  question: 'how fast a batch upgrades active actors, and the latency of their events meanwhile',
   async *run({ actors = ACTORS, directory, progress }) {
     const path = join(directory, 'migrate')
     const added = new Uint32Array(actors)

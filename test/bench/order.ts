@@ -39,7 +39,8 @@ interface Measured {
 
 export const orderBench: Bench = {
   name: 'order',
-  question: 'how many durable order lives of four activities a second, and how soon a command is applied',
+  question:
+    'how many durable orders with four activities each complete per second, and how soon a command is applied',
   async *run(options) {
     const { orders = ORDERS } = options
     options.progress(`order: ${orders} in flight for ${options.seconds} s`)

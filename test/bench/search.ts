@@ -57,7 +57,7 @@ const searches: Readonly<Record<string, (n: number) => Search>> = {
 
 export const searchBench: Bench = {
   name: 'search',
-  question: 'how soon a search among many actors answers, and what asks take beside it',
+  question: 'how soon a search among many actors answers, and the latency of asks beside it',
   async *run({ actors = ACTORS, seconds, directory, progress }) {
     const path = join(directory, 'search')
     await fill(path, actors, share => progress(`search: ${share} of ${actors} actors`))

@@ -25,8 +25,8 @@ export async function until<T extends object | string | number | bigint | true |
       cause = error
     }
     if (performance.now() > end) {
-      const instead = seen === undefined ? '' : `\nwhat there was:\n${seen()}`
-      throw new Error(`what was waited for did not come: ${look.toString()}${instead}`, { cause })
+      const instead = seen === undefined ? '' : `\nlast seen:\n${seen()}`
+      throw new Error(`the awaited condition did not hold in time: ${look.toString()}${instead}`, { cause })
     }
     await delay(pauseMs)
   }

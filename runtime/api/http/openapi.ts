@@ -93,7 +93,7 @@ const ENCODING = {
 }
 const IDEMPOTENCY_KEY = header(
   'Idempotency-Key',
-  'Names the command within its actor: the same again is answered, not applied. Minted when absent.',
+  'Identifies the command within its actor: a repeated command gets the first answer. Generated when absent.',
 )
 const TRACEPARENT = header('traceparent', 'W3C trace context that the command continues.')
 const LAST_EVENT_ID = header('Last-Event-ID', 'The id of the last event seen; the stream resumes after it.')

@@ -82,7 +82,7 @@ function upgrading(): Command {
 }
 
 function named(command: Command): Command {
-  return command.option('--id <id>', 'name of the batch; the same again shows how far it is', someText)
+  return command.option('--id <id>', 'name of the batch; repeat it to see the progress', someText)
 }
 
 async function run(type: string, order: BatchOrder, flags: Flags): Promise<void> {

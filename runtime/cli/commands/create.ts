@@ -20,7 +20,7 @@ export function createCommand(): Command {
     .description('Start an actor. If it already exists, nothing changes, and this is no error.')
     .argument('<actor>', 'TYPE/KEY', address)
     .argument('[input]', 'its input, as JSON', json)
-    .option('--id <id>', 'idempotency key of the command; minted when absent')
+    .option('--id <id>', 'idempotency key of the command; generated when absent')
     .option('--timeout <time>', 'how long to wait for the answer: 10s, 5m', duration)
     .action(create)
   return withHelp(withSourceOptions(command), [`create order/o-1 '{"customer":"ann","amount":12}'`])

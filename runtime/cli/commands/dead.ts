@@ -36,7 +36,7 @@ export function deadCommand(): Command {
   const command = new Command('dead')
     .summary('dead letters: list, count, show, retry, drop')
     .description(
-      'Dead letters: commands that failed for good. The newest are stored, by default for 30 days.',
+      'Dead letters: commands that could not be applied. The newest are stored, by default for 30 days.',
     )
     .addCommand(listing())
     .addCommand(counting())
@@ -157,7 +157,7 @@ async function count(flags: Flags & Filter): Promise<void> {
 
 function showing(): Command {
   const command = new Command('show')
-    .description('Show one letter whole. Works on a stopped runtime too.')
+    .description('Show all fields of one letter. Works on a stopped runtime too.')
     .argument('<id>', 'as the list shows it')
     .action(show)
   return withHelp(withSourceOptions(command), ['dead show <id>', 'dead show <id> --json | jq .command'])

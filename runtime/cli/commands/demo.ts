@@ -40,15 +40,10 @@ export function demoCommand(): Command {
     .description('Process orders from purchase to delivery, kill the process meanwhile, and count lost data.')
     .option(
       '--orders <n>',
-      `how many orders to make up (${defaultOrders}; on a cluster ${onCluster.orders})`,
+      `how many orders to generate (${defaultOrders}; on a cluster ${onCluster.orders})`,
       wholeNumber,
     )
-    .option(
-      '--seed <n>',
-      'what to make them up from; the same seed, the same orders and kills',
-      wholeNumber,
-      1,
-    )
+    .option('--seed <n>', 'the same seed gives the same orders and kills', wholeNumber, 1)
     .option(
       '--input <file>',
       'orders from a file instead (JSON Lines, a JSON array, CSV or TSV, also gzipped); - is standard input',
@@ -66,7 +61,7 @@ export function demoCommand(): Command {
     .option('--gateway-ms <ms>', 'how long the payment gateway takes to answer', wholeNumber, 0)
     .option(
       '--gateway-faults <list>',
-      'shares of requests it fails at, as in timeout=0.3,5xx=0.1,hang=0.01,drop=0.01,decline=0.02,latency=20',
+      'failure rates of the gateway, as in timeout=0.3,5xx=0.1,hang=0.01,drop=0.01,decline=0.02,latency=20',
     )
     .option('--path <dir>', 'keep journal, ledger and logs there (new or empty)')
     .option('--keep', 'keep the temporary directory')

@@ -29,9 +29,7 @@ export function historyCommand(): Command {
     .argument('<actor>', 'TYPE/KEY, or that of a child: TYPE/KEY/CHILD', address)
     .option('--after <seq>', 'only entries after that one', wholeNumber, 0)
     .option('--limit <n>', 'at most that many', wholeNumber)
-    .addOption(
-      new Option('-f, --follow', 'go on with what happens from now on, until interrupted').conflicts('limit'),
-    )
+    .addOption(new Option('-f, --follow', 'also show new entries, until interrupted').conflicts('limit'))
     .action(history)
   return withHelp(withSourceOptions(command), [
     'history order/o-1',

@@ -18,7 +18,7 @@ interface Flags extends SourceFlags {
 }
 
 const RERUN = ['--rerun', 'run again what was in progress at that entry'] as const
-const ID = ['--id <id>', 'idempotency key of the command; minted when absent'] as const
+const ID = ['--id <id>', 'idempotency key of the command; generated when absent'] as const
 
 export function resetCommand(): Command {
   const command = new Command('reset')

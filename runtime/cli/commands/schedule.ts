@@ -87,12 +87,12 @@ function setting(): Command {
     .argument('[input]', "what each is started with, as a JSON object; 'at', the tick, is added", payload)
     .option('--time-zone <zone>', 'IANA name, as Europe/Berlin', 'UTC')
     .addOption(
-      new Option('--missed <which>', 'ticks that came while no runtime was there to start')
+      new Option('--missed <which>', 'which ticks to start after downtime')
         .choices(['last', 'all', 'skip'])
         .default('last'),
     )
     .addOption(
-      new Option('--overlap <what>', 'a tick while the actor of the one before is still at work')
+      new Option('--overlap <what>', 'a tick while the previous actor is still active')
         .choices(['skip', 'queue', 'allow'])
         .default('skip'),
     )

@@ -64,7 +64,7 @@ function sending(name: string, summary: string, description: string): Command {
     .argument('<event>', "the event's type")
     .argument('[fields]', "the event's other fields, a JSON object", payload)
     .option('--start <input>', 'start it first with this input (JSON), if it is new', json)
-    .option('--id <id>', 'idempotency key of the command; the same again is answered, not applied')
+    .option('--id <id>', 'idempotency key: a repeated command gets the first answer')
     .option('--delay <time>', 'apply the event that much later: 10s, 5m, 1h', duration)
 }
 

@@ -29,7 +29,7 @@ export function verifyCommand(): Command {
     )
     .option(
       '--quarantine',
-      'let each actor that differs rest, by the runtime there or, with --nats, the cluster',
+      'quarantine each actor that differs, through the runtime there or, with --nats, the cluster',
     )
     .option('--nats <url>', 'servers of the cluster that is to quarantine')
     .addOption(clusterNameOption())

@@ -123,7 +123,7 @@ export class Suspects {
     const deaths = deathsOf(suspect)
     this.#deps.warn(
       { activity: shown(suspect), deaths },
-      'an activity fails for good because the process ended each time it ran',
+      'an activity is given up because the process ended each time it ran',
     )
     this.#deps.submit(resultOf(token, idempotencyKeyOf(token), poisonous(deaths), trace))
   }

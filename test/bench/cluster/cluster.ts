@@ -63,7 +63,8 @@ interface Sample extends ClientSample, MemberSample {
 
 export const clusterBench: Bench = {
   name: 'cluster',
-  question: 'how many durable order lives of four activities a second, on one member over one NATS server',
+  question:
+    'how many durable orders with four activities each complete per second, on one member over one NATS server',
   async *run(options) {
     const { syncAlways = false, shards = SHARDS, orders = ORDERS, directory, profiles, progress } = options
     const { actors = 0 } = options
