@@ -29,8 +29,8 @@ export function checkHighWater(
   const end = endOf(segments.newest())
   if (mark === 'missing' || mark === 'damaged') {
     if (end.number === 0) return
-    // A reader may have looked before a starting writer created the mark, which may now be ahead of this read.
-    if (mark === 'missing' && readHighWater(files.highWater) !== 'missing') return
+    // A reader may have looked before a starting writer created or filled the file. The mark may now be ahead of this read.
+    if (typeof readHighWater(files.highWater) === 'object') return
     throw truncated(files, `its high-water mark is ${mark}`, { mark, position: end.position })
   }
   if (mark.number === 0) return

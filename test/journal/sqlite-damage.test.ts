@@ -4,7 +4,11 @@ import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { SetupError } from '../../actors/errors.js'
+import { journalFiles } from '../../journal/files/directory.js'
 import { type Damage, openJournal } from '../../journal/index.js'
+import { connect } from '../../journal/sqlite/database.js'
+import { checkHighWater } from '../../journal/sqlite/load.js'
+import { SegmentTable } from '../../journal/sqlite/segment-table.js'
 import { runs } from '../support/effort.js'
 import { CommitMaker } from '../support/journal-commits.js'
 import {
@@ -318,6 +322,19 @@ describe('a damaged journal', () => {
     flipByte(mark, 30)
     flipByte(mark, 4096 + 30)
     assert.throws(() => openForTest(path), refusal('JournalTruncated', /damaged/))
+  })
+
+  it('is not reported by a reader that saw the mark before a starting writer had filled it', async () => {
+    await makeJournal()
+    const db = connect(journalFile(), { readOnly: true, durability: 'full', bytesMax: undefined })
+    const check = () => checkHighWater(journalFiles(path), 'damaged', new SegmentTable(db, db.name))
+    try {
+      check()
+      writeFileSync(join(path, 'high-water'), '')
+      assert.throws(check, refusal('JournalTruncated', /damaged/))
+    } finally {
+      db.close()
+    }
   })
 
   it('is refused when the file is not a database', async () => {
