@@ -18,11 +18,16 @@ import { type Limits, limits as usual } from '../actors/limits.js'
 import { type ClusterOptions, given, placeOf, serversOf, settingsOf } from './connection-settings.js'
 import { messageOf } from './message-of.js'
 
-/** `nc`, `js` and `jsm` are for `cluster/` alone; other folders only pass the connection on. */
-export interface ClusterConnection {
-  readonly nc: NatsConnection
+interface JetStreamClients {
   readonly js: JetStreamClient
   readonly jsm: JetStreamManager
+}
+
+/** `nc`, `js` and `jsm` are for `cluster/` alone; other folders only pass the connection on. */
+export interface ClusterConnection extends JetStreamClients {
+  readonly nc: NatsConnection
+  /** `js` and `jsm` with a long time-out: for work that takes the servers long and is not retried, such as an erasure. */
+  readonly slow: JetStreamClients
   /** The name under which the servers list this connection. */
   readonly label: string
   /** Version of the server it is connected to now. */
@@ -45,6 +50,7 @@ export interface ClusterConnection {
 
 /** The oldest servers with atomic batches. */
 const VERSION_MIN = [2, 12] as const
+const SLOW_REQUEST_MS = 30_000
 
 /**
  * Options from the environment, with the variables of the `nats` command line: NATS_URL, NATS_USER, NATS_PASSWORD,
@@ -100,12 +106,17 @@ export async function connectCluster(
         )
       throw unfit(nc, expected, found, error)
     })
-    const js = jetstream(nc, { timeout: limits.clusterAckMs })
-    return wrap(nc, js, await js.jetstreamManager(false), { label, serverChoice })
+    const slow = await clientsOf(nc, Math.max(limits.clusterAckMs, SLOW_REQUEST_MS))
+    return wrap(nc, { ...(await clientsOf(nc, limits.clusterAckMs)), slow, label }, serverChoice)
   } catch (error) {
     await nc.close()
     throw error
   }
+}
+
+async function clientsOf(nc: NatsConnection, timeout: number): Promise<JetStreamClients> {
+  const js = jetstream(nc, { timeout })
+  return { js, jsm: await js.jetstreamManager(false) }
 }
 
 /** The client's own error is lost when `ServerChoice` ends its attempts, so the given servers are asked once more. */
@@ -200,9 +211,8 @@ function unfit(nc: NatsConnection, expected: string, found: string, cause?: unkn
 
 function wrap(
   nc: NatsConnection,
-  js: JetStreamClient,
-  jsm: JetStreamManager,
-  { label, serverChoice }: { readonly label: string; readonly serverChoice: ServerChoice },
+  { js, jsm, slow, label }: Pick<ClusterConnection, 'js' | 'jsm' | 'slow' | 'label'>,
+  serverChoice: ServerChoice,
 ): ClusterConnection {
   const state = { isConnected: true, isClosed: false }
   // The client reports no limit while it is disconnected; then the last one known holds.
@@ -218,6 +228,7 @@ function wrap(
     nc,
     js,
     jsm,
+    slow,
     label,
     get serverVersion() {
       return nc.info?.version ?? ''

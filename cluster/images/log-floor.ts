@@ -23,10 +23,10 @@ export interface LogFloor {
 const KEY = 'floor'
 
 export class LogFloors {
-  readonly #connection: ClusterConnection
+  readonly #connection: Pick<ClusterConnection, 'js' | 'jsm'>
   readonly #layout: Pick<ClusterLayout, 'names'>
 
-  constructor(connection: ClusterConnection, layout: Pick<ClusterLayout, 'names'>) {
+  constructor(connection: Pick<ClusterConnection, 'js' | 'jsm'>, layout: Pick<ClusterLayout, 'names'>) {
     this.#connection = connection
     this.#layout = layout
   }

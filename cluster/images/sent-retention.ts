@@ -57,7 +57,7 @@ export class SentRetention {
 
 /** Sequence in the log of the last event that `EVENTS` has copied; 0 when that is not known. */
 export async function eventsCopiedTo(
-  { jsm }: ClusterConnection,
+  { jsm }: Pick<ClusterConnection, 'jsm'>,
   { eventsStream, journalStream }: ClusterLayout['names'],
 ): Promise<number> {
   const { last_seq: seq } = (await jsm.streams.info(eventsStream)).state

@@ -33,7 +33,8 @@ export class StreamErasure {
 
   /** @param sendCommand sends a command of so many bytes that has no effect: every message of that stream is read by a shard. */
   async pad(sendCommand: (bytes: number) => Promise<void>): Promise<StreamMarks> {
-    const { js, jsm, maxPayload } = this.#connection
+    const { maxPayload } = this.#connection
+    const { js, jsm } = this.#connection.slow
     const padding = new Uint8Array(Math.min(PADDING_BYTES_MAX, Math.floor(maxPayload / 2)))
     let [journal, images] = [0, 0]
     for (let bytes = 0; bytes <= BLOCK_BYTES; bytes += padding.length) {
@@ -46,12 +47,12 @@ export class StreamErasure {
   }
 
   async hasCopiedEvents({ event }: StreamMarks): Promise<boolean> {
-    return (await eventsCopiedTo(this.#connection, this.#names)) >= event
+    return (await eventsCopiedTo(this.#connection.slow, this.#names)) >= event
   }
 
   /** Requires that every shard has read past the marks and has an image after them, and that events are copied. */
   async purge({ commands, journal, images }: StreamMarks): Promise<void> {
-    const { streams } = this.#connection.jsm
+    const { streams } = this.#connection.slow.jsm
     await streams.purge(this.#names.imagesStream, { seq: images + 1 })
     await streams.purge(this.#names.journalStream, { seq: journal + 1 })
     await streams.purge(this.#names.commandsStream, { seq: commands + 1 })
@@ -59,14 +60,14 @@ export class StreamErasure {
 
   /** After a failure. Padding among commands is purged as other commands are. */
   async removePadding(): Promise<void> {
-    const { streams } = this.#connection.jsm
+    const { streams } = this.#connection.slow.jsm
     await streams.purge(this.#names.journalStream, { filter: this.#padding('j') })
     await streams.purge(this.#names.imagesStream, { filter: this.#padding('image') })
   }
 
   /** Has the servers overwrite the events that a root and its children have published up to a position of their shard. */
   async eraseEvents(root: Address, position: number): Promise<void> {
-    const { streams } = this.#connection.jsm
+    const { streams } = this.#connection.slow.jsm
     const { eventsStream, event } = this.#names
     const subjects = event(root, 'any').replace(/any$/, '*')
     for (let seq = 1; ; ) {
@@ -79,7 +80,7 @@ export class StreamErasure {
   }
 
   async #lastEvent(): Promise<number> {
-    const { streams } = this.#connection.jsm
+    const { streams } = this.#connection.slow.jsm
     const { journalStream, eventsStream, publishedOfAll } = this.#names
     const last = await streams.getMessage(journalStream, { last_by_subj: publishedOfAll })
     if (last === null) return 0

@@ -323,7 +323,7 @@ function imagingOf(
   })
   const erasure = new ClusterErasure({
     ...parts,
-    floors,
+    floors: new LogFloors(connection.slow, layout),
     keeper,
     streams: new StreamErasure(connection, layout),
     send: (shard, command) => sendLate(parts, shard, command),

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { PerdureError, SetupError } from '../../../actors/errors.js'
+import { limits } from '../../../actors/limits.js'
 import { type ClusterConnection, clusterOptionsOf, connectCluster } from '../../../cluster/connection.js'
 import type { ClusterOptions } from '../../../cluster/connection-settings.js'
 import { freePort } from '../../../runtime/testing/nats-server/free-port.js'
@@ -62,6 +63,18 @@ test('a wrong password is refused by servers that advertise each other', async t
     await isRefused({ servers, user: 'ann', password: 'wrong' }, 'ClusterRefused', /Authorization/)
     await isLetIn(t, { servers, user: 'ann', password: 'secret' })
   }
+})
+
+test('slow requests outlast the time-out of the others', async t => {
+  const { url: servers } = await serverFor(t)
+  const connection = await connectCluster({ servers }, 'test', { ...limits, clusterAckMs: 20 })
+  t.after(() => connection.close())
+  const requests = connection.nc.subscribe('late')[Symbol.asyncIterator]()
+  const slow = connection.slow.js.publish('late')
+  await assert.rejects(connection.js.publish('late'), /timeout/)
+  const { value: first } = await requests.next()
+  first.respond(JSON.stringify({ stream: 'LATE', seq: 1 }))
+  assert.equal((await slow).seq, 1)
 })
 
 test('a token', async t => {
