@@ -97,12 +97,21 @@ describe('a command that follows a runtime that', () => {
       running('watch', 'order/o-1'),
       running('watch', 'order/o-1', '--json'),
       running('history', 'order/o-2', '-f'),
-      // This order is still waiting for its payment.
-      running('ask', 'order/o-2', 'NOPE', '--until', 'delivered', '--id', `wait-${runs.length}`),
+      // This order is still waiting for its payment, and ignores the event.
+      running(
+        'ask',
+        'order/o-2',
+        'RETRY_UNDO',
+        '{"by":"ann"}',
+        '--until',
+        'delivered',
+        '--id',
+        `wait-${runs.length}`,
+      ),
     ]
     await followers[0]!.printed(/o-1 {2}\d/)
     await followers[1]!.printed(/"seq":/)
-    await followers[2]!.printed(/NOPE/)
+    await followers[2]!.printed(/RETRY_UNDO/)
     return followers
   }
 
