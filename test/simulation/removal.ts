@@ -130,8 +130,12 @@ class RemovalSimulation {
     if (type !== 'erase') return actor.send({ type, text: secret.repeat(this.#random.pick([1, 1, 1, 900])) })
     this.#erasing.add(actor.id)
     this.#erasures.set(key, erasures + 1)
-    await actor.erase()
-    if (process.alive) assert.deepEqual(filesWith(this.#disk.path, secret), [], `${secret} was erased`)
+    await actor.erase().catch((error: unknown) => {
+      // A simulated death closes the journal, but cannot stop code that was about to read it.
+      if (process.alive) throw error
+    })
+    if (!process.alive) return
+    assert.deepEqual(filesWith(this.#disk.path, secret), [], `${secret} was erased`)
     return this.#record.count('erased')
   }
 
