@@ -181,6 +181,13 @@ export class InvalidEventError extends PerdureError {
   }
 }
 
+/** An option of a call has a wrong name, or the options are not an object. */
+export class InvalidOptionError extends PerdureError {
+  constructor(actorId: string, problem: string, details: Readonly<Record<string, unknown>>) {
+    super('InvalidEvent', `${actorId}: ${problem}`, { actorId, details })
+  }
+}
+
 /** A payload, state or result above its limit. */
 export class TooLargeError extends PerdureError {
   constructor(actorId: string, what: string, bytes: number, bytesMax: number) {

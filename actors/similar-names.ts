@@ -16,3 +16,48 @@ function nameDistance(asked: string, given: string): number {
   if (name.startsWith(written) || last.startsWith(written)) return 0.5
   return Math.min(distance(written, name), distance(written, last) + 0.5)
 }
+
+/**
+ * The name that `asked` misspells, if any: it differs in case, separators, number or unit (`timeout_ms`, `schema`,
+ * `delaySeconds`), or by one typing error, or two in a long name. Names of up to three letters allow only a swap.
+ */
+export function nearMiss(asked: string, names: Iterable<string>): string | undefined {
+  const written = plainName(asked)
+  const all = [...names]
+  return (
+    all.find(name => plainName(name) === written) ??
+    all.find(name => stemOf(name) === stemOf(asked)) ??
+    nearestFirst(asked, all).find(
+      name => isMistyped(written, plainName(name)) || isMistyped(stemOf(asked), stemOf(name)),
+    )
+  )
+}
+
+/** A name without case and separators. */
+export function plainName(name: string): string {
+  return name.toLowerCase().replace(/[-_ ]/g, '')
+}
+
+const UNIT =
+  /(?<=[a-z])(?:_?In|_in)?(?:Ms|MS|Millis|Milliseconds|Secs?|Seconds|Minutes|_(?:ms|secs?|seconds))(?=(?:Max)?$)/
+
+/** A plain name without its unit, `Max` and plural. */
+function stemOf(name: string): string {
+  const bare = name.replace(UNIT, '').replace(/(?<=[a-z])Max$|^max(?=[A-Z])/, '')
+  return plainName(bare)
+    .replace(/ies$/, 'y')
+    .replace(/(?<=..)s$/, '')
+}
+
+function isMistyped(written: string, name: string): boolean {
+  const edits = distance(written, name)
+  if (edits === 2 && isSwapped(written, name)) return true
+  if (name.length < 4 || written.length < 3) return false
+  return edits <= (Math.min(written.length, name.length) < 8 ? 1 : 2)
+}
+
+/** Whether two adjacent letters have changed places. */
+function isSwapped(written: string, name: string): boolean {
+  const at = [...name].findIndex((letter, index) => letter !== written[index])
+  return written === `${name.slice(0, at)}${name[at + 1]}${name[at]}${name.slice(at + 2)}`
+}

@@ -5,6 +5,7 @@
 import { SetupError } from '../actors/errors.js'
 import { type Limits, limits } from '../actors/limits.js'
 import type { ActivityPolicy } from '../actors/logic.js'
+import { OptionNames } from '../actors/option-names.js'
 import { assertThrottle, refuseOption } from '../actors/queues.js'
 
 export interface RetryOptions {
@@ -44,18 +45,27 @@ export type PolicyDefaults = Pick<
   'retryAttempts' | 'retryInitialMs' | 'retryFactor' | 'retryMaxMs' | 'attemptMs' | 'overallMs'
 >
 
-const known = [
-  'retry',
-  'attemptMs',
-  'overallMs',
-  'heartbeatMs',
-  'once',
-  'queue',
-  'concurrency',
-  'perSecond',
-  'limitKey',
-]
-const knownOfRetry = ['attempts', 'initialMs', 'factor', 'maxMs', 'nonRetryable']
+const RETRY_OPTIONS = new OptionNames<RetryOptions>(
+  'activity retry',
+  { attempts: true, initialMs: true, factor: true, maxMs: true, nonRetryable: true },
+  { others: 'refuse' },
+)
+
+const ACTIVITY_OPTIONS = new OptionNames<ActivityOptions>(
+  'activity',
+  {
+    retry: RETRY_OPTIONS,
+    attemptMs: true,
+    overallMs: true,
+    heartbeatMs: true,
+    once: true,
+    queue: true,
+    concurrency: true,
+    perSecond: true,
+    limitKey: true,
+  },
+  { others: 'refuse' },
+)
 
 /**
  * The complete policy.
@@ -65,9 +75,9 @@ export function activityPolicy(
   options: ActivityOptions = {},
   defaults: PolicyDefaults = limits,
 ): ActivityPolicy {
-  refuseUnknown('activity', options, known)
+  ACTIVITY_OPTIONS.assertForSetup(options)
   const retry = options.retry ?? {}
-  refuseUnknown('activity retry', retry, knownOfRetry)
+  if (typeof retry !== 'object') refuseOption('retry', 'an object such as { attempts: 3 }', retry)
   const once = options.once ?? false
   if (typeof once !== 'boolean') refuseOption('once', 'true or false', once)
   const attempts = integer('retry.attempts', retry.attempts, once ? 1 : defaults.retryAttempts, 1)

@@ -66,6 +66,11 @@ interface Allowed {
 
 const allowed: readonly Allowed[] = [
   {
+    path: /^actors\/option-names\.ts$/,
+    kinds: ['process'],
+    because: 'a definition is made before there is a runtime with a logger, so it warns through the process',
+  },
+  {
     path: /^journal\/sqlite\/writer\/journal-thread\.ts$/,
     kinds: ['timers'],
     because: 'it ends an idle thread that belongs to no runtime',

@@ -1,0 +1,169 @@
+/**
+ * Checks the names in an object of options. A near miss of a known name, or the name that another library has for it, is
+ * refused with the right one. Any other unknown name gets one warning, because programs pass objects that hold more than
+ * options.
+ */
+
+import { InvalidOptionError, SetupError } from './errors.js'
+import { peerNamesFor } from './peer-names.js'
+import { nearMiss } from './similar-names.js'
+
+/** Receives warnings. Without one they are warnings of the process. */
+export interface WarningLogger {
+  warn(fields: object, message: string): void
+}
+
+type NameOf<Options> = Options extends unknown ? keyof Options & string : never
+
+/** Every name of `Options`, so that the compiler finds one that is missing; for an option that has options, their names. */
+export type Names<Options> = { readonly [Name in NameOf<Options>]: true | OptionNames<never> }
+
+export interface NameRules {
+  /** What happens to an unknown name that resembles no option. Default: `warn`. */
+  readonly others?: 'warn' | 'refuse'
+  /** Further names that are refused, each with what to do instead. */
+  readonly refused?: Readonly<Record<string, string>>
+  /** Names that get the warning, however much they resemble an option, each with what to do instead. */
+  readonly ignored?: Readonly<Record<string, string>>
+  /** Names that work but are not in the public type. They are never suggested. */
+  readonly unlisted?: readonly string[]
+}
+
+export class OptionNames<Options> {
+  readonly names: readonly string[]
+  readonly #subject: string
+  readonly #known: Map<string, true | OptionNames<never>>
+  readonly #rules: NameRules
+
+  /** @param subject what takes the options, as messages name it: `send`, `cluster`. */
+  constructor(subject: string, names: NoInfer<Names<Options>>, rules: NameRules = {}) {
+    this.names = Object.keys(names)
+    this.#subject = subject
+    this.#known = new Map(Object.entries(names))
+    for (const name of rules.unlisted ?? []) this.#known.set(name, true)
+    this.#rules = rules
+  }
+
+  /** For a definition, a runtime, a client or a worker. @throws SetupError `InvalidDefinition` */
+  assertForSetup(options: unknown, logger?: WarningLogger): void {
+    const problem = this.problem(options, logger)
+    if (problem !== undefined) throw new SetupError('InvalidDefinition', problem.message, problem.details)
+  }
+
+  /** For a call that concerns an actor or a type. @throws PerdureError `InvalidEvent` */
+  assertForCall(options: unknown, actorId: string, logger?: WarningLogger): void {
+    const problem = this.problem(options, logger)
+    if (problem !== undefined) throw new InvalidOptionError(actorId, problem.message, problem.details)
+  }
+
+  /** Why the options must be refused, if so. Warns of the other unknown names. Known names cost one look-up each. */
+  problem(options: unknown, logger?: WarningLogger): OptionProblem | undefined {
+    if (options === undefined || options === null) return undefined
+    if (typeof options !== 'object' || Array.isArray(options)) return this.#notAnObject(options)
+    for (const name in options) {
+      const known = this.#known.get(name)
+      if (known === true) continue
+      const problem =
+        known === undefined
+          ? this.#unknown(name, options, logger)
+          : known.#within((options as Record<string, unknown>)[name], logger)
+      if (problem !== undefined) return problem
+    }
+    return undefined
+  }
+
+  /** The option that an unknown name stands for; a path such as `retry.attempts` for one that is nested. */
+  meant(name: string, options: object = {}): string | undefined {
+    const missed = nearMiss(name, this.names)
+    return peerNamesFor(name, options).find(path => this.#has(path.split('.'))) ?? missed
+  }
+
+  #has([name, ...rest]: readonly string[]): boolean {
+    const known = this.#known.get(name!)
+    if (known === undefined || !this.names.includes(name!)) return false
+    return rest.length === 0 || (known !== true && known.#has(rest))
+  }
+
+  /** Checks the value of a nested option, or the items of a list. Values of other types are left to the option's own check. */
+  #within(value: unknown, logger: WarningLogger | undefined): OptionProblem | undefined {
+    if (!Array.isArray(value)) return typeof value === 'object' ? this.problem(value, logger) : undefined
+    for (const item of value) {
+      const problem = this.#within(item, logger)
+      if (problem !== undefined) return problem
+    }
+    return undefined
+  }
+
+  #unknown(name: string, options: object, logger: WarningLogger | undefined): OptionProblem | undefined {
+    const { others = 'warn', refused, ignored } = this.#rules
+    const option = name.slice(0, NAME_CHARS_MAX)
+    const lacks = `${this.#subject} has no option '${option}'`
+    if (options instanceof AbortSignal) return this.#notAnObject(options)
+    const advice = adviceIn(ignored, name)
+    if (advice === undefined) {
+      const instead = adviceIn(refused, name)
+      if (instead !== undefined) return { message: `${lacks}: ${instead}`, details: { option } }
+      // Whether a peer's name is refused can depend on the other options, so only the edit distances are skipped.
+      const isHarmless = hasWarned(lacks, logger) && peerNamesFor(option, options).length === 0
+      const meant = isHarmless ? undefined : this.meant(option, options)
+      const listed = others === 'refuse' ? `${this.#expected()}; ` : ''
+      if (meant !== undefined)
+        return { message: `${lacks}: ${listed}did you mean '${meant}'?`, details: { option, meant } }
+    }
+    if (others === 'refuse') return { message: `${lacks}: ${this.#expected()}`, details: { option } }
+    if (!hasWarned(lacks, logger))
+      warnOnce(lacks, `${lacks}, so it is ignored: ${advice ?? this.#expected()}`, { option }, logger)
+    return undefined
+  }
+
+  #expected(): string {
+    return this.names.length === 0 ? 'it takes none' : `expected one of ${this.names.join(', ')}`
+  }
+
+  #notAnObject(found: unknown): OptionProblem {
+    const shown =
+      found instanceof AbortSignal
+        ? 'an AbortSignal'
+        : Array.isArray(found)
+          ? 'an array'
+          : `a ${typeof found}`
+    return {
+      message: `${this.#subject} expects its options as an object { ${this.names.join(', ')} }, found ${shown}`,
+      details: { found: shown },
+    }
+  }
+}
+
+export interface OptionProblem {
+  readonly message: string
+  readonly details: Readonly<Record<string, unknown>>
+}
+
+function adviceIn(table: NameRules['refused'], name: string): string | undefined {
+  return table !== undefined && Object.hasOwn(table, name) ? table[name] : undefined
+}
+
+/** Names may come from data, so their length and the number of warnings are bounded. */
+const NAME_CHARS_MAX = 100
+const WARNINGS_MAX = 256
+
+const warned = new WeakMap<WarningLogger, Set<string>>()
+
+const processWarnings: WarningLogger = {
+  warn: (_fields, message) =>
+    process.emitWarning(message, { type: 'PerdureWarning', code: 'PERDURE_OPTION' }),
+}
+
+function hasWarned(key: string, logger = processWarnings): boolean {
+  return warned.get(logger)?.has(key) === true
+}
+
+/** Warns of an ignored option, once for each key and logger. */
+function warnOnce(key: string, message: string, fields: object, logger = processWarnings): void {
+  const keys = warned.get(logger) ?? new Set()
+  warned.set(logger, keys)
+  if (keys.has(key) || keys.size >= WARNINGS_MAX) return
+  keys.add(key)
+  const last = keys.size === WARNINGS_MAX ? '; further unknown options are ignored without a warning' : ''
+  logger.warn(fields, `${message}${last}`)
+}
