@@ -66,7 +66,7 @@ export interface JournalEntry {
   readonly command: Command
   /** `held`: not stepped because the actor is quarantined; the command gets another entry after the release. */
   readonly outcome: 'applied' | 'unhandled' | 'failed' | 'held'
-  /** Why the step failed, and where. */
+  /** Why the step failed, or the error in which it ended the actor; with the stack, which no replay compares. */
   readonly error?: TracedErrorValue
   /** The state's value after it, if that has changed, for people. */
   readonly value?: unknown

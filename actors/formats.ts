@@ -24,6 +24,7 @@
  *    The task state `offered`, `Task.lease`, the orders `claim` and `unclaim`, and the requests `poll`, `report` and `queue` between members.
  *    The state of an agent without recorded steps, and its pages of messages (machines/agent/agent-logic.ts).
  * 5: rows of a workflow's state that name their rules (machines/workflow/recorded-steps.ts).
+ *    `JournalEntry.error` of a step that ends its actor in an error.
  */
 export const CURRENT_FORMAT = 5
 

@@ -48,6 +48,8 @@ export interface Step<State> {
   readonly handled: boolean
   /** True when no user code had access to the state, so it cannot have been changed in place. */
   readonly isUnseen?: boolean
+  /** What user code threw, if that ended the actor. Only its stack is used, for the log and the entry. */
+  readonly thrown?: unknown
 }
 
 export type ActorStatus = 'active' | 'done' | 'error' | 'stopped'

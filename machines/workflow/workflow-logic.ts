@@ -191,7 +191,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     })
     const state = { recorded, seen: seenOf(body) }
     if (body.result === undefined) this.#bodies.set(state, running)
-    return { state, effects, handled: true }
+    return { state, effects, handled: true, ...(body.result?.ok === false && { thrown: body.result.error }) }
   }
 
   #newBody(

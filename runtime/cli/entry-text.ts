@@ -38,6 +38,7 @@ function line([seq = '', time = '', state = '', event = '']: readonly string[], 
 function outcome({ outcome, error }: JournalEntry): string {
   if (outcome === 'failed')
     return `  FAILED: ${error === undefined ? 'no reason is known' : explained(error)}`
+  if (error !== undefined) return `  ENDED WITH ${error.name}: ${explained(error)}`
   if (outcome === 'held') return '  (held: quarantined)'
   return outcome === 'unhandled' ? '  (not handled)' : ''
 }

@@ -370,8 +370,8 @@ function mistakeOf(instance: ActorInstance, journal: Journal): SeenActor['failur
     : undefined
 }
 
-function seenAfter({ command, error }: JournalEntry, instance: ActorInstance): SeenActor {
-  if (error === undefined) return seen(instance)
+function seenAfter({ command, outcome, error }: JournalEntry, instance: ActorInstance): SeenActor {
+  if (outcome !== 'failed' || error === undefined) return seen(instance)
   // After these the actor cannot continue by itself, and no sender gets the error.
   const isStuck = command.kind === 'timer' || (command.kind === 'result' && isWorkflowMistake(error))
   if (!isStuck) return seen(instance)

@@ -331,8 +331,7 @@ export class Batch {
   }
 
   #takeStart(implicitStart: Applied): void {
-    this.#deps.observer?.stepped(implicitStart.entry.command, implicitStart)
-    this.#takeApplied(implicitStart)
+    this.#take(implicitStart, implicitStart.entry.command, undefined)
   }
 
   /** @param isCreated whether this command has just created the actor */

@@ -1,9 +1,8 @@
 /** Log messages for failures in user code, with actor and entry. Each is logged once, when its entry is durable. */
 import type { Command } from '../../../actors/command.js'
-import type { JournalEntry } from '../../../actors/commit.js'
-import type { TracedErrorValue } from '../../../actors/errors.js'
+import { defined } from '../../../actors/defined.js'
 import { shownEvent } from '../../../actors/shown-event.js'
-import type { Application } from '../step/application.js'
+import type { Application, Applied } from '../step/application.js'
 
 export interface FailureReport {
   readonly facts: object
@@ -19,33 +18,41 @@ export function failuresIn(command: Command, application: Application): readonly
     return [{ facts, message: 'an actor could not be started: its code failed' }]
   }
   if (application.kind !== 'applied') return NONE
-  const { entry, thrown } = application
+  const { entry, thrown, endedIn } = application
   // A command held in quarantine is reported when it is stepped.
   if (entry.outcome === 'held') return NONE
-  const ofActivity = command.kind === 'result' ? activityFailure(command, entry) : undefined
-  if (thrown === undefined) return ofActivity === undefined ? NONE : [ofActivity]
-  const ofStep = stepFailure(command, entry, thrown)
+  const ofActivity = command.kind === 'result' ? activityFailure(command, application) : undefined
+  const error = thrown ?? endedIn
+  if (error === undefined) return ofActivity === undefined ? NONE : [ofActivity]
+  const { address: actor, seq } = entry
+  const ofStep = {
+    facts: { actor, entry: seq, event: shownEvent(command).type, ...attemptIn(command), error },
+    message:
+      thrown === undefined
+        ? 'an actor ended with an error'
+        : "an actor's code failed: it is as it was before the command",
+  }
   return ofActivity === undefined ? [ofStep] : [ofActivity, ofStep]
 }
 
+/** A step that failed has no `failedAttempt`: then only the stack shows that the error is an activity's. */
 function activityFailure(
   command: Extract<Command, { kind: 'result' }>,
-  { address: actor, seq: entry }: JournalEntry,
+  { entry: { address: actor, seq: entry }, failedAttempt }: Applied,
 ): FailureReport | undefined {
-  const { outcome } = command
-  if (outcome.status !== 'error' || outcome.stack === undefined) return undefined
-  const { error, stack, retry } = outcome
-  const facts = { actor, entry, ...attemptIn(command), retry, error: { ...error, stack } }
+  const { outcome, redriven } = command
+  if (outcome.status !== 'error' || redriven !== undefined) return undefined
+  const { error, stack } = outcome
+  if (failedAttempt === undefined && stack === undefined) return undefined
+  const facts = {
+    actor,
+    entry,
+    ...attemptIn(command),
+    retry: false,
+    ...failedAttempt,
+    error: { ...error, ...defined({ stack }) },
+  }
   return { facts, message: 'an activity failed' }
-}
-
-function stepFailure(
-  command: Command,
-  { address: actor, seq: entry }: JournalEntry,
-  error: TracedErrorValue,
-): FailureReport {
-  const facts = { actor, entry, event: shownEvent(command).type, ...attemptIn(command), error }
-  return { facts, message: "an actor's code failed: it is as it was before the command" }
 }
 
 function attemptIn(command: Command): { readonly invocation?: string; readonly attempt?: number } {

@@ -7,6 +7,7 @@ import { attemptToken } from '../../../actors/attempt-token.js'
 import type { Clock } from '../../../actors/clock.js'
 import { copyKnown, takePayload, toErrorValue } from '../../../actors/codec.js'
 import type { ActorEvent, Outcome } from '../../../actors/command.js'
+import { stackOf } from '../../../actors/error-value.js'
 import { type ErrorValue, TooLargeError } from '../../../actors/errors.js'
 import type { Limits } from '../../../actors/limits.js'
 import type { ActivityCall } from '../../../actors/logic.js'
@@ -192,8 +193,11 @@ export class Attempt {
   #outcomeOf(output: unknown): Outcome {
     try {
       return { status: 'done', output: this.#taken('a result', output).value }
-    } catch (error) {
-      return { status: 'error', error: toErrorValue(error), retry: false }
+    } catch (cause) {
+      const refused = new Error(`activity '${this.order.src}' succeeded, but its result cannot be stored`, {
+        cause,
+      })
+      return { status: 'error', error: toErrorValue(cause), retry: false, stack: stackOf(refused) }
     }
   }
 

@@ -8,7 +8,7 @@ import type { Limits } from '../../../actors/limits.js'
 import type { RecentCommand } from '../../../actors/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Bindings } from './bindings.js'
-import type { Act } from './draft.js'
+import type { Act, FailedAttempt } from './draft.js'
 
 /** The context in which a command is applied. */
 export interface StepDeps {
@@ -50,6 +50,9 @@ export interface Applied {
   readonly deadLetter?: DeadLetter
   /** For a failed step: the error with its stack. */
   readonly thrown?: TracedErrorValue
+  /** For a step that ended the actor in an error: that error with its stack. */
+  readonly endedIn?: TracedErrorValue | undefined
+  readonly failedAttempt?: FailedAttempt | undefined
 }
 
 export type Application =

@@ -6,15 +6,17 @@
  */
 
 import type { Address } from '../../../actors/address.js'
-import { toTracedError } from '../../../actors/codec.js'
+import { toErrorValue, toTracedError } from '../../../actors/codec.js'
 import type { Command, MessageCommand, StartCommand } from '../../../actors/command.js'
 import type { JournalEntry } from '../../../actors/commit.js'
 import { digest } from '../../../actors/digest.js'
+import { stackOf } from '../../../actors/error-value.js'
 import {
   AlreadyStartedError,
   type ErrorValue,
   NotHandledError,
   OverloadedError,
+  type TracedErrorValue,
 } from '../../../actors/errors.js'
 import { FIRST_FORMAT } from '../../../actors/formats.js'
 import { isInstance } from '../../../actors/instance.js'
@@ -307,12 +309,15 @@ function applied(
   const value =
     before !== undefined && before.state === instance.state ? undefined : changedValue(before, instance)
   const { address, seq, position, at } = draft
-  const recorded = command.kind === 'start' ? Object.assign({}, command, { version: draft.version }) : command
+  const recorded = recordedForm(command, draft)
   const entry: Writable<JournalEntry> =
     value === undefined
       ? { address, seq, position, at, command: recorded, outcome }
       : { address, seq, position, at, command: recorded, outcome, value }
   if (withDigest) entry.digest = stepDigest(draft)
+  const endedIn =
+    draft.status === 'error' && before?.record.status !== 'error' ? endingError(draft, command) : undefined
+  if (endedIn !== undefined && draft.mayUse(5)) entry.error = endedIn
   return {
     kind: 'applied',
     instance,
@@ -322,7 +327,27 @@ function applied(
     acts: draft.acts,
     leavingBytes: draft.leavingBytes,
     released: draft.released,
+    endedIn,
+    failedAttempt: draft.failedAttempt,
   }
+}
+
+/** A start is recorded with its version, and a failed attempt with `retry` only if another one follows. */
+function recordedForm(command: Command, { version, failedAttempt }: Draft): Command {
+  if (command.kind === 'start') return Object.assign({}, command, { version })
+  if (command.kind !== 'result' || command.outcome.status !== 'error') return command
+  // A report from outside stays as it is: the record holds its hash.
+  const isLast = command.outcome.retry && failedAttempt?.retry === false && command.sender !== undefined
+  return isLast ? { ...command, outcome: { ...command.outcome, retry: false } } : command
+}
+
+/** The error in which the step ended the actor. If an activity threw it, it has the activity's stack. */
+function endingError(draft: Draft, command: Command): TracedErrorValue {
+  const error = toErrorValue(draft.binding.logic.snapshot(draft.state).error)
+  const failure =
+    command.kind === 'result' && command.outcome.status === 'error' ? command.outcome : undefined
+  const isPassedOn = failure?.error.name === error.name && failure.error.message === error.message
+  return { ...error, stack: (isPassedOn ? failure.stack : undefined) ?? stackOf(draft.thrown ?? error) }
 }
 
 /** Entries at which the record is stored always have a digest, the others by sampling. */

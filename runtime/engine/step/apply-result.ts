@@ -62,8 +62,11 @@ export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning
   }
   const invocation = draft.invocations.find(one => one.epoch === token.epoch)!
   const source = draft.binding.logic.source(invocation.src)
-  if (outcome.status === 'error' && outcome.retry && retry(draft, invocation, token.task, outcome, source))
-    return 'bookkeeping'
+  if (outcome.status === 'error' && taskSource(source)?.kind === 'activity') {
+    const isRetried = outcome.retry && retry(draft, invocation, token.task, outcome, source)
+    draft.failedAttempt = { activity: invocation.src, retry: isRetried }
+    if (isRetried) return 'bookkeeping'
+  }
   if (source?.kind !== 'each') {
     draft.invocations = draft.invocations.filter(one => one !== invocation)
     return { stimulus: ended(invocation.id, outcome) }

@@ -32,6 +32,12 @@ export interface Act {
   readonly run: () => void
 }
 
+export interface FailedAttempt {
+  readonly activity: string
+  /** Whether the step scheduled another attempt. */
+  readonly retry: boolean
+}
+
 const NO_BYTES = new Uint8Array()
 const NONE: readonly never[] = []
 
@@ -78,6 +84,10 @@ export class Draft implements FormatGate {
   /** Ordering key of the command, when the parent's step set timers after sending it (actors/place.ts). */
   place: Place | undefined
   handled = true
+  /** What the logic reports as thrown when it ends in an error. */
+  thrown: unknown
+  /** Set when the command is a failed attempt of an activity. */
+  failedAttempt: FailedAttempt | undefined
   leavingBytes = 0
   readonly #format: number
   #formatUsed = FIRST_FORMAT
@@ -186,7 +196,8 @@ export class Draft implements FormatGate {
     return this.#take(this.binding.logic.cancel!(this.state, this.context))
   }
 
-  #take({ state, effects, isUnseen }: Step<unknown>): readonly Effect[] {
+  #take({ state, effects, isUnseen, thrown }: Step<unknown>): readonly Effect[] {
+    this.thrown = thrown
     const { logic } = this.binding
     const before = this.#before
     if (state !== this.state) {

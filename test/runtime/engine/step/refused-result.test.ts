@@ -174,5 +174,5 @@ test('an actor whose state has no room for an error still ends with that error',
 
 /** Log lines about single failures, without the periodic count of dead letters. */
 function failuresIn(said: readonly string[]): number {
-  return said.filter(line => !line.includes('dead letters')).length
+  return said.filter(line => line.startsWith("an actor's code failed")).length
 }
