@@ -71,6 +71,13 @@ export function typeOf(address: Address): string {
   return decodeToken(end === -1 ? address : address.slice(0, end))
 }
 
+/** The types of the runtime's own actors (schedules, batches, consumer groups) begin with this. */
+export const BUILT_IN_PREFIX = 'perdure:'
+
+export function isBuiltIn(address: Address): boolean {
+  return address.startsWith(BUILT_IN_PREFIX)
+}
+
 /** The address of the root: the address itself, or that of the child's root. */
 export function rootOf(address: Address): Address {
   const key = address.indexOf('/') + 1

@@ -56,6 +56,8 @@ export const internalLimits = {
 
   /** Attempts in the queue for a free place; further ones wait only in their actors' records. */
   dispatchQueueMax: 10_000,
+  /** Attempts of one built-in type that run at once in a shard. They take no slots of `activitiesRunningMax`. */
+  builtInActivitiesRunningMax: 1_000,
   /** Default backoff between attempts. */
   retryInitialMs: 100,
   retryFactor: 2,

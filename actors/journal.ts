@@ -61,8 +61,8 @@ export interface Journal extends CommitLog {
   nextDueAt(kind: 'timer' | 'retry'): number | undefined
   /** Losses that are not counted in records yet, oldest first. */
   losses(): readonly Loss[]
-  /** A cursor over all actors with work to do. */
-  pendingWork(): WorkCursor
+  /** A cursor over the actors with work to do, in address order: all, or those after `from`. */
+  pendingWork(from?: Address): WorkCursor
   /**
    * An actor's entries after `after`, in order: at most `limit`, and none after the one that reaches `bytesMax` encoded bytes (default: `pageBytesMax`).
    * Only an empty page is the end.

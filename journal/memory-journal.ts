@@ -130,8 +130,8 @@ export class MemoryJournal implements Journal {
     return earliest === Number.POSITIVE_INFINITY ? undefined : earliest
   }
 
-  pendingWork(): WorkCursor {
-    let after: Address = ''
+  pendingWork(from: Address = ''): WorkCursor {
+    let after = from
     const next = (limit: number) => {
       const page = [...this.#actors.values()]
         .filter(({ change: { index, record } }) => index.owes && record.address > after)

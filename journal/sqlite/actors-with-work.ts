@@ -24,7 +24,8 @@ export class ActorsWithWork {
     this.#records = records
     this.#memTables = memTables
     const addresses: Address[] = []
-    for (const { address, index } of memTables().actors()) if (index.owes) addresses.push(address)
+    for (const { address, index } of memTables().actors())
+      if (index.owes && address > after) addresses.push(address)
     this.#addresses = addresses.sort()
   }
 

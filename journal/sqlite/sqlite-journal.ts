@@ -224,8 +224,8 @@ export class SqliteJournal implements Journal {
     return this.#read(() => this.#tables.due.earliest(kind))
   }
 
-  pendingWork(): WorkCursor {
-    let [tables, after] = [this.#tables, '']
+  pendingWork(from: Address = ''): WorkCursor {
+    let [tables, after] = [this.#tables, from]
     const open = () => new ActorsWithWork(tables.actors, tables.records, () => tables.memTables, after)
     let cursor = this.#read(open)
     const next = (limit: number) => {

@@ -1,6 +1,6 @@
 /**
  * Runs the attempts that committed records ask for. After each commit of an actor, starts the attempts that its record
- * contains and cancels those that it no longer contains. When all places are taken, attempts wait in a bounded queue; when
+ * contains and cancels those that it no longer contains. When all slots are taken, attempts wait in a bounded queue; when
  * that is full, they are found again by a scan of the records.
  *
  * Holds no state of its own that matters: a new runner continues from the records. Invariant: an attempt that has ended is
@@ -15,7 +15,6 @@ import type { ActivitySource } from '../../../actors/logic.js'
 import type { Invocation, Task } from '../../../actors/record.js'
 import type { Observer } from '../../observe/observer.js'
 import type { PoisonLock } from '../commit/poison-lock.js'
-import { Queue } from '../inbox/queue.js'
 import type { ShardQueues } from '../queues/shard-queues.js'
 import { taskSource } from '../step/apply-effects.js'
 import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
@@ -31,6 +30,7 @@ import {
   resultOf,
   TOO_LATE,
 } from './attempt-commands.js'
+import { type PoolKind, type SlotPool, SlotPools } from './slot-pools.js'
 import { Suspects } from './suspects.js'
 
 export interface RunnerDeps {
@@ -71,13 +71,11 @@ export class ActivityRunner {
   readonly #attemptDeps: AttemptDeps
   /** Attempts that run, and those that have ended but are still in the committed record. */
   readonly #attempts = new Map<Address, Attempts>()
-  readonly #waiting = new Queue<InvocationToken>()
-  readonly #queued = new Set<string>()
+  readonly #pools: SlotPools
   readonly #suspects: Suspects
   /** Ids of the orders already submitted for lost attempts; at most one for each attempt of another member. */
   readonly #lossOrders = new Set<string>()
   #runningCount = 0
-  #overflowed = false
   #stopping = false
   #isStopped = false
   /** Actors whose attempts were interrupted by a stop. */
@@ -86,13 +84,14 @@ export class ActivityRunner {
 
   constructor(deps: RunnerDeps) {
     this.#deps = deps
+    this.#pools = new SlotPools(deps.limits)
     this.#suspects = new Suspects({
       clock: deps.clock,
       limits: deps.limits,
       lock: deps.suspectsLock,
       submit: command => deps.submit(command),
       isOwed: token => this.#findCurrent(token) !== undefined,
-      isQueued: token => this.#queued.has(nameOf(token)),
+      isQueued: token => this.#pools.of(token.actor).isQueued(token),
       warn: (facts, message) => deps.warn(facts, message),
     })
     this.#attemptDeps = {
@@ -116,26 +115,26 @@ export class ActivityRunner {
     return this.#unended().map(attempt => nameOf(attempt.order.token))
   }
 
-  /** Attempts waiting for a place. */
+  /** Attempts waiting for a slot. */
   get waiting(): number {
-    return this.#waiting.size
+    return this.#pools.all().reduce((sum, pool) => sum + pool.waiting, 0)
   }
 
-  /** Whether the runner accepts attempts of further actors. Half of the queue is reserved for new commits. */
-  get hasRoom(): boolean {
-    return this.#waiting.size + this.#suspects.size < this.#deps.limits.dispatchQueueMax / 2
+  /** Whether the runner accepts attempts of further actors. */
+  hasRoom(kind: PoolKind): boolean {
+    return this.#pools.hasRoom(kind, this.#suspects.size)
   }
 
-  /** Whether the queue overflowed and is empty again, so that the records must be scanned. */
-  get wantsMore(): boolean {
-    return this.#overflowed && !this.#stopping && this.#waiting.size === 0
+  /** Whether a queue overflowed and is empty again, so that the records must be scanned. */
+  wantsMore(kind: PoolKind): boolean {
+    return !this.#stopping && this.#pools.wanting(kind) !== undefined
   }
 
   /** As `wantsMore`, but resets the overflow. */
-  takeOverflow(): boolean {
-    const wanted = this.wantsMore
-    if (wanted) this.#overflowed = false
-    return wanted
+  takeOverflow(kind: PoolKind): boolean {
+    const pool = this.#stopping ? undefined : this.#pools.wanting(kind)
+    if (pool !== undefined) pool.hasOverflowed = false
+    return pool !== undefined
   }
 
   /** Starts and cancels attempts so that they match the actor's committed record. */
@@ -155,7 +154,7 @@ export class ActivityRunner {
       for (const invocation of invocations) this.#dispatch(instance, invocation, attempts, now)
     // The list is removed only now, since the next attempt of the actor would need it again.
     if (attempts?.length === 0) this.#attempts.delete(address)
-    if (this.#waiting.size > 0) this.#fill()
+    this.#fill(this.#pools.of(address))
   }
 
   #cancelObsolete(instance: ActorWork, attempts: Attempts): void {
@@ -228,7 +227,7 @@ export class ActivityRunner {
       this.#deps.submit(orderOf(order, trace))
   }
 
-  /** Starts the attempt if a place is free and no other attempt waits; otherwise queues it. */
+  /** Starts the attempt if a slot is free and no other attempt waits; otherwise queues it. */
   #enqueue(
     invocation: Invocation,
     task: Task,
@@ -239,27 +238,15 @@ export class ActivityRunner {
     // An attempt that is committed as started is still run during a drain, since the next owner would count it as lost.
     // After a stop, nothing begins.
     if (this.#stopping && (this.#isStopped || task.state !== 'started')) return
-    if (this.#waiting.size === 0 && this.#hasPlace)
-      return this.#startUnlessLate(this.#order(invocation, task, source, token), now)
-    const name = nameOf(token)
-    if (this.#queued.has(name)) return
-    if (this.#waiting.size >= this.#deps.limits.dispatchQueueMax) {
-      this.#overflowed = true
-      return
-    }
-    this.#queued.add(name)
-    this.#waiting.push(token)
+    const pool = this.#pools.of(token.actor)
+    if (pool.waiting > 0 || !pool.hasFreeSlot) pool.push(token)
+    else this.#startUnlessLate(this.#order(invocation, task, source, token), now)
   }
 
-  get #hasPlace(): boolean {
-    return this.#runningCount < this.#deps.limits.activitiesRunningMax
-  }
-
-  #fill(): void {
-    while (!this.#stopping && this.#hasPlace) {
-      const token = this.#waiting.shift()
+  #fill(pool: SlotPool): void {
+    while (!this.#stopping && pool.hasFreeSlot) {
+      const token = pool.shift()
       if (token === undefined) return
-      this.#queued.delete(nameOf(token))
       const order = this.#findCurrent(token)
       if (order !== undefined) this.#startUnlessLate(order, this.#deps.clock.now())
     }
@@ -300,6 +287,7 @@ export class ActivityRunner {
     if (attempts === undefined) this.#attempts.set(actor, [attempt])
     else attempts.push(attempt)
     this.#runningCount++
+    this.#pools.of(actor).running++
     this.#deps.began?.(order)
     attempt.start(now)
   }
@@ -309,7 +297,7 @@ export class ActivityRunner {
     if (outcome === undefined) this.#interrupted.add(token.actor)
     else this.#submit(token, attempt.idempotencyKey, outcome, attempt.observer?.trace)
     this.#release(attempt)
-    this.#fill()
+    this.#fill(this.#pools.of(token.actor))
   }
 
   #submit(token: InvocationToken, key: string, outcome: Outcome, trace: string | undefined): void {
@@ -331,6 +319,7 @@ export class ActivityRunner {
 
   #release({ order }: Attempt): void {
     this.#runningCount--
+    this.#pools.of(order.token.actor).running--
     this.#suspects.ended(order.token)
     if (this.#runningCount === 0) this.#idleListener?.()
   }
@@ -347,7 +336,7 @@ export class ActivityRunner {
    */
   leaving(at: MemberSession): readonly Command[] {
     const running = new Map<Address, InvocationToken[]>()
-    for (const { actor } of this.#waiting.toArray()) running.set(actor, [])
+    for (const { actor } of this.#pools.all().flatMap(pool => pool.queued())) running.set(actor, [])
     for (const [actor, attempts] of this.#attempts)
       running.set(
         actor,
@@ -400,6 +389,7 @@ export class ActivityRunner {
     for (const attempts of this.#attempts.values()) for (const attempt of attempts) attempt.cancel(reason)
     this.#attempts.clear()
     this.#runningCount = 0
+    for (const pool of this.#pools.all()) pool.running = 0
     this.#idleListener?.()
   }
 }

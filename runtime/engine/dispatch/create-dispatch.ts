@@ -67,9 +67,9 @@ export function createDispatch(
     limits,
     countsWaiting: time === 'event',
     // Results that wait to be stepped are bounded too.
-    hasRoom: () => runner.hasRoom && sources.insideSize < limits.dispatchQueueMax,
-    takeOverflow: () => runner.takeOverflow(),
-    wantsMore: () => runner.wantsMore,
+    hasRoom: kind => runner.hasRoom(kind) && sources.insideSize < limits.dispatchQueueMax,
+    takeOverflow: kind => runner.takeOverflow(kind),
+    wantsMore: kind => runner.wantsMore(kind),
     run: counted => runner.run(counted, clock.now()),
     submit,
     read,

@@ -8,6 +8,7 @@
  * group is being tried in this shard or in another one of the process. A group is finished when all its attempts have ended
  * or its time is over.
  */
+import { isBuiltIn } from '../../../actors/address.js'
 import type { Clock } from '../../../actors/clock.js'
 import type { Command, InvocationToken, Outcome } from '../../../actors/command.js'
 import type { Limits } from '../../../actors/limits.js'
@@ -23,7 +24,7 @@ export interface SuspectsDeps {
   submit(command: Command): void
   /** Whether the attempt may still begin. It may have been cancelled while it waited. */
   isOwed(token: InvocationToken): boolean
-  /** Whether its order is committed and it waits for a place. */
+  /** Whether its order is committed and it waits for a slot. */
   isQueued(token: InvocationToken): boolean
   warn(facts: object, message: string): void
 }
@@ -151,10 +152,24 @@ export class Suspects {
   /** The process survived the group's time, so the next group may begin while attempts of this one still run. */
   #clear(): void {
     const group = [...this.#group.values()]
-    if (group.some(({ token }) => this.#deps.isQueued(token))) return this.#awaitTurn()
+    if (group.some(({ token }) => this.#deps.isQueued(token))) {
+      this.#admitBuiltIn()
+      return this.#awaitTurn()
+    }
     for (const suspect of group) this.#deps.submit(trialOf(suspect))
     this.#group.clear()
     this.#turnOver()
+  }
+
+  /** Built-in actors have slots of their own, so they join a group that waits for the slots of users' activities. */
+  #admitBuiltIn(): void {
+    for (const [name, suspect] of this.#waiting) {
+      if (!isBuiltIn(suspect.token.actor)) continue
+      this.#waiting.delete(name)
+      if (!this.#deps.isOwed(suspect.token)) continue
+      this.#deps.submit(trialOf(suspect, this.#group.size))
+      this.#group.set(name, suspect)
+    }
   }
 
   #turnOver(): void {

@@ -6,42 +6,22 @@
  */
 import type { Address } from '../../../actors/address.js'
 import { toErrorValue } from '../../../actors/codec.js'
-import type { Command } from '../../../actors/command.js'
 import type { Loss } from '../../../actors/commit.js'
-import type { Journal, StoredRecord, WorkCursor } from '../../../actors/journal.js'
-import type { Limits } from '../../../actors/limits.js'
+import type { StoredRecord, WorkCursor } from '../../../actors/journal.js'
 import type { ActorRecord } from '../../../actors/record.js'
-import type { Bindings } from '../step/bindings.js'
 import type { ActorWork } from '../step/lost-attempts.js'
+import { BuiltInScan } from './built-in-scan.js'
 import type { LostAttempts } from './lost-attempts.js'
+import type { ScanDeps } from './scan-deps.js'
 
 const TURNS_A_PAGE = 4
 /** How many activities a log line names. */
 const NAMES_MAX = 8
 
-export interface ScanDeps {
-  readonly journal: Journal
-  readonly bindings: Bindings
-  readonly limits: Limits
-  /** The actor as last committed; rebuilt from its entries if the record is damaged. */
-  read(address: Address): ActorWork | undefined
-  /** Whether waits start when a record is committed. Then an actor with waits must count its losses at once. */
-  readonly countsWaiting: boolean
-  /** Whether there is room for the work of more actors and for its results. */
-  hasRoom(): boolean
-  /** Whether the dispatch queue overflowed and has room again. */
-  wantsMore(): boolean
-  /** As `wantsMore`, but resets the overflow. */
-  takeOverflow(): boolean
-  /** Runs the pending work of an actor whose losses are counted. */
-  run(counted: ActorWork): void
-  submit(command: Command): void
-  warn(facts: object, message: string): void
-}
-
 export class PendingWorkScan {
   readonly #deps: ScanDeps
   readonly #lostAttempts: LostAttempts
+  readonly #builtIn: BuiltInScan
   #cursor: WorkCursor | undefined
   /** Records that were read but not dispatched yet, in order. */
   readonly #ahead = new Map<Address, StoredRecord>()
@@ -55,15 +35,16 @@ export class PendingWorkScan {
   constructor(lostAttempts: LostAttempts, deps: ScanDeps) {
     this.#deps = deps
     this.#lostAttempts = lostAttempts
+    this.#builtIn = new BuiltInScan(lostAttempts, deps, stored => this.#actorOf(stored))
     this.#isWantedAgain = deps.journal.position > 0
     this.#stage = this.#isWantedAgain ? 'before' : 'recovered'
   }
 
   /** Whether `advance` could make progress now. */
   get canAdvance(): boolean {
-    if (this.#deps.wantsMore()) return true
+    if (this.#deps.wantsMore('users') || this.#builtIn.canAdvance) return true
     if (this.#isAtEnd) return this.#isRecovery || this.#isWantedAgain
-    return this.#canRead || (this.#mayBegin(this.#first) && this.#deps.hasRoom())
+    return this.#canRead || (this.#mayBegin(this.#first) && this.#deps.hasRoom('users'))
   }
 
   /** Called after these actors were committed. */
@@ -91,6 +72,7 @@ export class PendingWorkScan {
 
   /** Requests another scan. */
   again(): void {
+    this.#builtIn.again()
     this.#isWantedAgain = true
   }
 
@@ -99,12 +81,13 @@ export class PendingWorkScan {
    * removed.
    */
   advance(isQuiet: boolean): void {
-    if (this.#deps.takeOverflow()) this.#isWantedAgain = true
+    if (this.#deps.takeOverflow('users')) this.#isWantedAgain = true
     if (this.#isAtEnd) this.#next(isQuiet)
+    this.#builtIn.advance(this.#share)
     this.#read()
     let left = this.#share
     for (let first = this.#first; first !== undefined && this.#mayBegin(first); first = this.#first) {
-      if (left-- === 0 || !this.#deps.hasRoom()) return
+      if (left-- === 0 || !this.#deps.hasRoom('users')) return
       const stored = this.#ahead.get(first)!
       this.#ahead.delete(first)
       this.#begin(stored)

@@ -1,0 +1,106 @@
+/**
+ * The slots for running attempts, and the bounded queues of attempts that wait for one. Users' activities share one pool,
+ * and each built-in type has its own: a backlog in one pool delays nothing in another.
+ */
+import { type Address, isBuiltIn, typeOf } from '../../../actors/address.js'
+import type { InvocationToken } from '../../../actors/command.js'
+import type { Limits } from '../../../actors/limits.js'
+import { Queue } from '../inbox/queue.js'
+import { nameOf } from './attempt-commands.js'
+
+/** Whose attempts a scan of the records is for. */
+export type PoolKind = 'users' | 'builtIn'
+
+export class SlotPool {
+  running = 0
+  /** Whether an attempt did not fit into the queue, and is only in its actor's record. */
+  hasOverflowed = false
+  readonly #slots: number
+  readonly #queueMax: number
+  readonly #queue = new Queue<InvocationToken>()
+  readonly #names = new Set<string>()
+
+  constructor(slots: number, queueMax: number) {
+    this.#slots = slots
+    this.#queueMax = queueMax
+  }
+
+  get hasFreeSlot(): boolean {
+    return this.running < this.#slots
+  }
+
+  get waiting(): number {
+    return this.#queue.size
+  }
+
+  /** Whether the queue overflowed and is empty again, so that the records must be scanned. */
+  get wantsMore(): boolean {
+    return this.hasOverflowed && this.#queue.size === 0
+  }
+
+  isQueued(token: InvocationToken): boolean {
+    return this.#names.has(nameOf(token))
+  }
+
+  queued(): readonly InvocationToken[] {
+    return this.#queue.toArray()
+  }
+
+  push(token: InvocationToken): void {
+    const name = nameOf(token)
+    if (this.#names.has(name)) return
+    if (this.#queue.size >= this.#queueMax) {
+      this.hasOverflowed = true
+      return
+    }
+    this.#names.add(name)
+    this.#queue.push(token)
+  }
+
+  shift(): InvocationToken | undefined {
+    const token = this.#queue.shift()
+    if (token !== undefined) this.#names.delete(nameOf(token))
+    return token
+  }
+}
+
+export class SlotPools {
+  readonly users: SlotPool
+  readonly #builtIn = new Map<string, SlotPool>()
+  readonly #limits: Limits
+
+  constructor(limits: Limits) {
+    this.#limits = limits
+    this.users = new SlotPool(limits.activitiesRunningMax, limits.dispatchQueueMax)
+  }
+
+  of(actor: Address): SlotPool {
+    if (!isBuiltIn(actor)) return this.users
+    const type = typeOf(actor)
+    let pool = this.#builtIn.get(type)
+    if (pool === undefined) {
+      pool = new SlotPool(this.#limits.builtInActivitiesRunningMax, this.#limits.dispatchQueueMax)
+      this.#builtIn.set(type, pool)
+    }
+    return pool
+  }
+
+  all(): SlotPool[] {
+    return [this.users, ...this.#builtIn.values()]
+  }
+
+  /** Whether further actors may be dispatched. Half of each queue is reserved for new commits. */
+  hasRoom(kind: PoolKind, suspects: number): boolean {
+    const max = this.#limits.dispatchQueueMax / 2
+    if (kind === 'users') return this.users.waiting + suspects < max
+    for (const pool of this.#builtIn.values()) if (pool.waiting >= max) return false
+    return true
+  }
+
+  /** A pool whose attempts must be found again in the records. */
+  wanting(kind: PoolKind): SlotPool | undefined {
+    if (kind === 'users') return this.users.wantsMore ? this.users : undefined
+    for (const pool of this.#builtIn.values()) if (pool.wantsMore) return pool
+    return undefined
+  }
+}
