@@ -1,6 +1,8 @@
 /** Checks the fields of queries, batches and schedules. An unknown field is refused: a misspelled condition would match every actor. */
+
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { whereProblem } from './attributes.js'
+import { suggestion } from './option-names.js'
 
 /** Returns what is wrong with a value, or undefined. */
 export type Check = (value: unknown) => string | undefined
@@ -23,7 +25,8 @@ export function hasFields(required: Fields, optional: Fields = {}): Check {
     if (isObject(value) !== undefined) return `must be an object with ${names}`
     const given = value as Readonly<Record<string, unknown>>
     const unknown = Object.keys(given).find(name => !Object.hasOwn(all, name))
-    if (unknown !== undefined) return `'${unknown}' is none of ${names}`
+    if (unknown !== undefined)
+      return `'${unknown}' is none of ${names}${suggestion(unknown, Object.keys(all))}`
     for (const [name, check] of Object.entries(all)) {
       const problem = given[name] === undefined && name in optional ? undefined : check(given[name])
       if (problem !== undefined) return `${name}: ${problem}`

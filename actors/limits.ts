@@ -5,6 +5,7 @@
 
 import { SetupError } from './errors.js'
 import { internalLimits } from './internal-limits.js'
+import { suggestion, type WarningLogger, warnOnce } from './option-names.js'
 
 export const documentedLimits = {
   /** Encoded bytes of an event, an input or an activity's result. */
@@ -137,20 +138,43 @@ export const limits: Limits = { ...documentedLimits, ...internalLimits }
 /** Longest delay of an event: any whole number of milliseconds that can be added to a time. */
 export const DELAY_MS_MAX = Number.MAX_SAFE_INTEGER
 
+const FOR_CONSUMERS = 'applies to consumers of groups, not to activities'
+const FIXED = 'is ignored: it is fixed'
+
+/** Limits that are read where there is no runtime, each with where to set it instead. */
+const SET_ELSEWHERE: { readonly [Name in keyof Limits]?: string } = {
+  retryAttempts: `${FOR_CONSUMERS}: set 'retry.attempts' in the options of activity()`,
+  retryInitialMs: `${FOR_CONSUMERS}: set 'retry.initialMs' in the options of activity()`,
+  retryFactor: `${FOR_CONSUMERS}: set 'retry.factor' in the options of activity()`,
+  retryMaxMs: `${FOR_CONSUMERS}: set 'retry.maxMs' in the options of activity()`,
+  attemptMs: `${FOR_CONSUMERS}: set 'attemptMs' in the options of activity()`,
+  overallMs: "is ignored: set 'overallMs' in the options of activity()",
+  eachConcurrency: "is ignored: set 'concurrency' in the options of each()",
+  snapshotEvery: "is ignored: set 'snapshotEvery' in defineActor() or workflow()",
+  microstepsMax: "is ignored: set a machine's 'options.maxIterations', which can only lower it",
+  payloadDepthMax: `${FIXED} at ${limits.payloadDepthMax} levels and cannot be set anywhere`,
+}
+
 /**
- * The limits with some replaced.
+ * The limits with some replaced. Warns of those that have no effect when they are given here.
  * @throws SetupError `InvalidDefinition` for an unknown name or an invalid value.
  */
-export function limitsWith(given: Partial<Limits> = {}): Limits {
+export function limitsWith(given: Partial<Limits> = {}, logger?: WarningLogger): Limits {
   for (const [name, value] of Object.entries(given)) {
     if (!Object.hasOwn(limits, name))
-      throw new SetupError('InvalidDefinition', `there is no limit '${name}'`, { name })
+      throw new SetupError(
+        'InvalidDefinition',
+        `there is no limit '${name}'${suggestion(name, Object.keys(limits))}`,
+        { name },
+      )
     if (typeof value !== 'number' || !Number.isFinite(value) || value < leastOf(name))
       throw new SetupError(
         'InvalidDefinition',
         `limit '${name}': expected a number of at least ${leastOf(name)}, found ${String(value)}`,
         { name, found: value },
       )
+    const advice = SET_ELSEWHERE[name as keyof Limits]
+    if (advice !== undefined) warnOnce(`limits.${name}`, `limits.${name} ${advice}`, { limit: name }, logger)
   }
   return { ...limits, ...given }
 }

@@ -134,6 +134,12 @@ export class OptionNames<Options> {
   }
 }
 
+/** `; did you mean 'name'?` for a message that refuses an unknown name; empty if it resembles none. */
+export function suggestion(unknown: string, names: readonly string[]): string {
+  const meant = peerNamesFor(unknown, {}).find(name => names.includes(name)) ?? nearMiss(unknown, names)
+  return meant === undefined ? '' : `; did you mean '${meant}'?`
+}
+
 export interface OptionProblem {
   readonly message: string
   readonly details: Readonly<Record<string, unknown>>
@@ -159,7 +165,7 @@ function hasWarned(key: string, logger = processWarnings): boolean {
 }
 
 /** Warns of an ignored option, once for each key and logger. */
-function warnOnce(key: string, message: string, fields: object, logger = processWarnings): void {
+export function warnOnce(key: string, message: string, fields: object, logger = processWarnings): void {
   const keys = warned.get(logger) ?? new Set()
   warned.set(logger, keys)
   if (keys.has(key) || keys.size >= WARNINGS_MAX) return

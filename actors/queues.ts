@@ -1,5 +1,7 @@
 /** Work queues: their settings and bounds, and what workers and runtimes send each other. */
+
 import { SetupError } from './errors.js'
+import { type Names, suggestion } from './option-names.js'
 import {
   anything,
   array,
@@ -25,6 +27,12 @@ export interface QueueOptions extends Throttle {
   /** Only workers run the queue's activities, which wait while there is none. */
   readonly elsewhere?: boolean
 }
+
+const QUEUE_OPTIONS = Object.keys({
+  concurrency: true,
+  perSecond: true,
+  elsewhere: true,
+} satisfies Names<QueueOptions>)
 
 /** `'elsewhere'` leaves all queues to workers. */
 export type QueueSettings = 'elsewhere' | Readonly<Record<string, QueueOptions>>
@@ -54,7 +62,8 @@ export function assertQueueSettings(settings: QueueSettings | undefined): void {
     const name = `queues.${queue}`
     if (!isObject(options)) refuseOption(name, 'an object', options)
     const { concurrency, perSecond, elsewhere = false, ...others } = options
-    for (const other of Object.keys(others)) refuseOption(name, 'concurrency, perSecond or elsewhere', other)
+    for (const other of Object.keys(others))
+      refuseOption(name, 'concurrency, perSecond or elsewhere', `${other}${suggestion(other, QUEUE_OPTIONS)}`)
     if (typeof elsewhere !== 'boolean') refuseOption(`${name}.elsewhere`, 'true or false', elsewhere)
     assertThrottle({ concurrency, perSecond }, `${name}.`)
   }

@@ -2,7 +2,6 @@
  * The options of an activity, checked and completed with the defaults in `limits`.
  */
 
-import { SetupError } from '../actors/errors.js'
 import { type Limits, limits } from '../actors/limits.js'
 import type { ActivityPolicy } from '../actors/logic.js'
 import { OptionNames } from '../actors/option-names.js'
@@ -45,7 +44,7 @@ export type PolicyDefaults = Pick<
   'retryAttempts' | 'retryInitialMs' | 'retryFactor' | 'retryMaxMs' | 'attemptMs' | 'overallMs'
 >
 
-const RETRY_OPTIONS = new OptionNames<RetryOptions>(
+export const RETRY_OPTIONS = new OptionNames<RetryOptions>(
   'activity retry',
   { attempts: true, initialMs: true, factor: true, maxMs: true, nonRetryable: true },
   { others: 'refuse' },
@@ -134,14 +133,4 @@ function optionalName(option: string, found: string | undefined): string | undef
   if (found !== undefined && (typeof found !== 'string' || found === ''))
     refuseOption(option, 'a name', found)
   return found
-}
-
-export function refuseUnknown(what: string, options: object, names: readonly string[]): void {
-  const unknown = Object.keys(options).find(key => !names.includes(key))
-  if (unknown !== undefined)
-    throw new SetupError(
-      'InvalidDefinition',
-      `${what} has no option '${unknown}': expected one of ${names.join(', ')}`,
-      { option: unknown },
-    )
 }

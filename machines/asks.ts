@@ -2,9 +2,11 @@
  * Asks another actor, as promise logic: invoked with `{ key, event }`, it sends the event and returns what the named
  * selector computes from the state after it.
  */
+
 import { type EventFromLogic, type EventObject, fromPromise, type PromiseActorLogic } from 'xstate'
 import { SetupError } from '../actors/errors.js'
 import { limits } from '../actors/limits.js'
+import { OptionNames } from '../actors/option-names.js'
 import { number } from './activity-policy.js'
 import type { AnyDefinition } from './definition-types.js'
 import { askStructure } from './source-structure.js'
@@ -20,6 +22,8 @@ export interface AskOptions {
   /** Milliseconds to wait for the answer, before it fails with `Timeout`. */
   readonly timeoutMs?: number
 }
+
+const ASK_OPTIONS = new OptionNames<AskOptions>('asks', { timeoutMs: true })
 
 /**
  * @throws SetupError `InvalidDefinition` when the definition has no such selector.
@@ -39,6 +43,7 @@ export function asks(
   selector: string,
   options: AskOptions = {},
 ): PromiseActorLogic<unknown, Question<EventObject>> {
+  ASK_OPTIONS.assertForSetup(options)
   const actorType = typeof asked === 'string' ? asked : asked.type
   if (typeof asked !== 'string' && !Object.hasOwn(asked.selectors, selector))
     throw new SetupError('InvalidDefinition', `asks: '${actorType}' has no selector '${selector}'`, {

@@ -27,6 +27,7 @@ import type { ActorEvent } from '../actors/command.js'
 import { type Behaviour, behaviour, type SearchedBy } from '../actors/definition.js'
 import { limits } from '../actors/limits.js'
 import type { ActorLogic } from '../actors/logic.js'
+import { type Names, OptionNames } from '../actors/option-names.js'
 import { checkMachine } from './checks/machine.js'
 import { checkOptions } from './checks/options.js'
 import { checkStore } from './checks/store.js'
@@ -75,6 +76,23 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
   readonly keep?: Behaviour['keep']
 }
 
+export const DEFINITION_NAMES: Names<DefinitionOptions<never, EventObject>> = {
+  type: true,
+  version: true,
+  previous: true,
+  reopen: true,
+  create: true,
+  schemas: new OptionNames<DefinitionOptions<never, EventObject>['schemas']>('schemas', {
+    input: true,
+    events: true,
+  }),
+  unhandled: true,
+  cancelEvent: true,
+  snapshotEvery: true,
+  retainMs: true,
+  keep: true,
+}
+
 type None = Record<never, never>
 type Versions = readonly AnyDefinition[]
 
@@ -117,6 +135,42 @@ export interface StoreDefinition<
   readonly selectors?: Named & Selectors<StoreActorLogic<Context, Events, Emitted, Input>>
 }
 
+type AnyStoreConfig = StoreConfig<StoreContext, EventPayloadMap, undefined, never>
+
+const ACTOR_OPTIONS = new OptionNames<
+  | MachineDefinition<AnyStateMachine, None>
+  | StoreDefinition<StoreContext, EventPayloadMap, EventObject, never, None>
+  | { store: unknown }
+>(
+  'defineActor',
+  {
+    machine: true,
+    store: true,
+    ...DEFINITION_NAMES,
+    migrate: true,
+    attributes: true,
+    selectors: true,
+    executor: true,
+  },
+  {
+    ignored: { actors: "give them to the machine's setup()" },
+  },
+)
+
+const STORE_OPTIONS = new OptionNames<AnyStoreConfig>(
+  'store',
+  {
+    context: true,
+    on: true,
+    schemas: new OptionNames<AnyStoreConfig['schemas']>(
+      'store.schemas',
+      { emitted: true },
+      { unlisted: ['context', 'events'] },
+    ),
+  },
+  { ignored: { selectors: "give them to defineActor, beside 'store'" } },
+)
+
 /**
  * A definition of an actor type.
  * @throws SetupError `InvalidDefinition`, naming machine and state, for what could not run or be restored.
@@ -156,6 +210,7 @@ export function defineActor<
   },
 ): ActorDefinition<StoreActorLogic<Context, Events, Emitted, undefined>, Named, Found>
 export function defineActor(given: object): unknown {
+  ACTOR_OPTIONS.assertForSetup(given)
   const definition = given as Loose
   const { machine, store } = definition
   const type = definition.type ?? machine?.config?.id ?? ''
@@ -164,6 +219,7 @@ export function defineActor(given: object): unknown {
     checkMachine(machine)
     return assembled('machine', type, definition, machine, executed(machine, definition.executor), machine)
   }
+  if (isStoreConfig(store)) STORE_OPTIONS.assertForSetup(store)
   checkStore(type, store)
   const logic = storeLogic(store as AnyStore | StoreShape) as ActorLogic
   const structure = storeStructure(store)
@@ -233,6 +289,11 @@ export function assembled(
     },
   }
   return { type, version, machine, selectors, ...(attributes && { attributes }), [behaviour]: carried }
+}
+
+/** Not what `createStore` or `createStoreLogic` returns. */
+function isStoreConfig(store: unknown): boolean {
+  return typeof store === 'object' && store !== null && !('transition' in store || 'createStore' in store)
 }
 
 /** The structure of a store: its event types and initial context, but not the live store object. */

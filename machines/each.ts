@@ -2,6 +2,7 @@
  * Runs a task for each item of an array and collects all results, including failures. The output has one settled result for
  * each item, in the order of the input.
  */
+
 import {
   type AnyActorLogic,
   type AnyStateMachine,
@@ -15,6 +16,7 @@ import { behaviour } from '../actors/definition.js'
 import { SetupError } from '../actors/errors.js'
 import { limits } from '../actors/limits.js'
 import type { TaskSource } from '../actors/logic.js'
+import { OptionNames } from '../actors/option-names.js'
 import { never } from './activity.js'
 import { integer } from './activity-policy.js'
 import type { AnyDefinition } from './definition-types.js'
@@ -28,6 +30,8 @@ export interface EachOptions {
   /** How many items are processed at once. */
   readonly concurrency?: number
 }
+
+const EACH_OPTIONS = new OptionNames<EachOptions>('each', { concurrency: true })
 
 type ChildOf<Given> = Given extends AnyDefinition ? Given['machine'] : Given
 
@@ -44,6 +48,7 @@ export function each<const Child extends AnyStateMachine | AnyDefinition>(
   options?: EachOptions,
 ): PromiseActorLogic<PromiseSettledResult<OutputFrom<ChildOf<Child>>>[], readonly InputFrom<ChildOf<Child>>[]>
 export function each(given: AnyActorLogic | AnyDefinition, options: EachOptions = {}): AnyActorLogic {
+  EACH_OPTIONS.assertForSetup(options)
   const concurrency = integer('concurrency', options.concurrency, limits.eachConcurrency, 1)
   const child = childIn(given)
   if (child !== undefined)

@@ -6,8 +6,8 @@ export {
   type ActivityOptions,
   activityPolicy,
   integer,
+  RETRY_OPTIONS,
   type RetryOptions,
-  refuseUnknown,
 } from './activity-policy.js'
 export { type AskOptions, asks, type Question } from './asks.js'
 export { BATCH_TYPE, type BatchActor, batchActor } from './batch/batch-workflow.js'

@@ -6,6 +6,7 @@ import type { Tracer } from '@opentelemetry/api'
 import { toErrorValue, toReplyJson } from '../actors/codec.js'
 import { SetupError } from '../actors/errors.js'
 import { type Limits, limitsWith } from '../actors/limits.js'
+import { OptionNames } from '../actors/option-names.js'
 import { assertQueueSettings, type QueueSettings } from '../actors/queues.js'
 import type { AnyDefinition } from '../machines/index.js'
 import { type ControlSocket, openControlSocket } from './api/control/control-socket.js'
@@ -24,6 +25,7 @@ import type { EngineMetrics } from './observe/metrics/engine-metrics.js'
 import type { HostLogger } from './observe/observer.js'
 import type { Tracing } from './observe/tracing/tracing.js'
 import { packageVersion } from './package-version.js'
+import { CLUSTER_OPTIONS, INSPECT_OPTIONS, VERIFY_OPTIONS } from './setup-options.js'
 import { SystemClock } from './system-clock.js'
 import { visibleLines } from './visible-text.js'
 
@@ -72,6 +74,23 @@ export interface RuntimeOptions {
   readonly time?: 'event'
 }
 
+const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
+  actors: true,
+  path: true,
+  limits: true,
+  logger: true,
+  acceptLoss: true,
+  onFailed: true,
+  metrics: true,
+  tracing: true,
+  verify: VERIFY_OPTIONS,
+  control: true,
+  queues: true,
+  cluster: CLUSTER_OPTIONS,
+  inspect: INSPECT_OPTIONS,
+  time: true,
+})
+
 /**
  * Starts a runtime on a data directory, embedded or as a cluster member.
  * @throws SetupError for invalid definitions, a locked or unwritable directory, or a journal that is too new, damaged
@@ -80,6 +99,7 @@ export interface RuntimeOptions {
 export function createRuntime(options: RuntimeOptions & { readonly time: 'event' }): Promise<EventTimeRuntime>
 export function createRuntime(options: RuntimeOptions): Promise<Runtime>
 export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
+  RUNTIME_OPTIONS.assertForSetup(options, options.logger ?? quietLogger())
   const { cluster, time } = options
   assertQueueSettings(options.queues)
   if (cluster === undefined) return createEmbeddedRuntime(options, { ownThread: true })
@@ -111,9 +131,9 @@ export async function createEmbeddedRuntime(
 async function createMemberRuntime(options: RuntimeOptions, cluster: ClusterSettings): Promise<Runtime> {
   const { actors, path = DEFAULT_PATH, inspect } = options
   const { createMember } = await import('./member/compose-cluster.js')
-  const limits = limitsWith(options.limits)
   const clock = new SystemClock()
   const logger = options.logger ?? quietLogger()
+  const limits = limitsWith(options.limits, logger)
   const member = await createMember({
     actors,
     path,
@@ -175,8 +195,8 @@ async function embeddedOptions(
 ): Promise<EmbeddedOptions> {
   const { path = DEFAULT_PATH, acceptLoss, onFailed } = options
   const clock = new SystemClock()
-  const limits = limitsWith(options.limits)
   const logger = options.logger ?? quietLogger()
+  const limits = limitsWith(options.limits, logger)
   return {
     actors: options.actors,
     queues: options.queues,

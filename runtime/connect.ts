@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path'
 import { type Limits, limitsWith } from '../actors/limits.js'
+import { OptionNames } from '../actors/option-names.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import type { AnyDefinition } from '../machines/index.js'
 import { builtInDefinitions } from './client/built-in.js'
@@ -10,6 +11,7 @@ import { mintCommandId } from './command-id.js'
 import { quietLogger } from './compose.js'
 import { Bindings } from './engine/step/bindings.js'
 import type { HostLogger } from './observe/observer.js'
+import { CONNECTION_NAMES } from './setup-options.js'
 import { SystemClock } from './system-clock.js'
 
 /** Selects the runtime: by a local data directory, or by the servers of a cluster. */
@@ -35,6 +37,12 @@ interface ConnectCommon {
   readonly logger?: HostLogger
 }
 
+const CONNECT_OPTIONS = new OptionNames<ConnectOptions>(
+  'connect',
+  { actors: true, path: true, ...CONNECTION_NAMES, limits: true, logger: true },
+  { ignored: { cluster: "give 'servers' and the other options of the cluster directly" } },
+)
+
 /**
  * Connects to a cluster, or to the runtime on a data directory, in this process or another. Handles work like those of
  * a runtime: predicates are evaluated in the client for every state, selectors in the runtime.
@@ -48,10 +56,11 @@ interface ConnectCommon {
  *   version, or a cluster that denies access or does not exist.
  */
 export async function connect(options: ConnectOptions): Promise<Client> {
+  const logger = options.logger ?? quietLogger()
+  CONNECT_OPTIONS.assertForSetup(options, logger)
   const bindings = new Bindings(options.actors, { builtIn: builtInDefinitions() })
   const clock = new SystemClock()
-  const limits = limitsWith(options.limits)
-  const logger = options.logger ?? quietLogger()
+  const limits = limitsWith(options.limits, logger)
   const deps = { bindings, clock, limits, logger, mintId: mintCommandId }
   if (options.servers !== undefined) {
     // Imported lazily, so that embedded programs do not load NATS.

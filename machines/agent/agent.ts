@@ -9,7 +9,7 @@ import type { ActivityOptions } from '../activity-policy.js'
 import type { ActorDefinition, AnyDefinition } from '../definition-types.js'
 import { rememberMachine } from '../machine-of.js'
 import { sourceStructure, tagged } from '../source-tag.js'
-import { workflow } from '../workflow/workflow.js'
+import { WORKFLOW_OPTIONS, workflow } from '../workflow/workflow.js'
 import { AgentActorLogic, agentMigration } from './agent-logic.js'
 import * as format3 from './format-3/activities.js'
 import { runLoop } from './format-3/loop.js'
@@ -67,8 +67,10 @@ export function agent<
 function asWorkflow(settings: Settings): AnyDefinition {
   const model = (call: ActivityCall) =>
     'messages' in (call.input as object) ? format3.callModel(settings, call) : callModel(settings, call)
+  const shared = Object.entries(settings).filter(([name]) => WORKFLOW_OPTIONS.names.includes(name))
   return workflow({
-    ...settings,
+    ...Object.fromEntries(shared),
+    type: settings.type,
     context: { waiting: [], usage: noUsage() },
     actors: {
       model: activity<unknown, unknown, ActorEvent>(model, modelOptions(settings)),

@@ -1,8 +1,10 @@
 /** What a server gives to `useChat`: the messages of an agent, and its answer as a stream. Works through any handle. */
+
 import type { UIMessageChunk } from 'ai'
 import { toErrorValue } from '../../actors/codec.js'
 import type { ErrorValue } from '../../actors/errors.js'
 import { onAbort } from '../../actors/on-abort.js'
+import { OptionNames } from '../../actors/option-names.js'
 import { Wakeup } from '../../actors/wakeup.js'
 import { AnswerChunks } from './answer-chunks.js'
 import { LIVE_TEXT, type LiveTextEvent } from './live-text.js'
@@ -35,11 +37,20 @@ export interface ChatStreamOptions {
   readonly onError?: (error: ErrorValue) => string
 }
 
+const STREAM_OPTIONS = new OptionNames<ChatStreamOptions>('chatStream', {
+  signal: true,
+  replay: true,
+  onError: true,
+})
+const MESSAGES_OPTIONS = new OptionNames<Parameters<typeof chatMessages>[1]>('chatMessages', { last: true })
+
 /** The messages of an agent, oldest first, including those that wait for their answer. @param options.last only that many */
 export async function chatMessages<Message>(
   chat: Chat<Message>,
-  { last = Number.POSITIVE_INFINITY }: { readonly last?: number } = {},
+  options: { readonly last?: number } = {},
 ): Promise<Message[]> {
+  MESSAGES_OPTIONS.assertForSetup(options)
+  const { last = Number.POSITIVE_INFINITY } = options
   if (!(last >= 1)) throw new RangeError(`last: expected a number of at least 1, found ${last}`)
   const data = dataOf(await chat.getSnapshot())
   if (data === undefined) return []
@@ -57,6 +68,7 @@ export async function chatMessages<Message>(
  * For `createUIMessageStreamResponse` and `pipeUIMessageStreamToResponse`.
  */
 export function chatStream(chat: Chat, options: ChatStreamOptions = {}): ReadableStream<UIMessageChunk> {
+  STREAM_OPTIONS.assertForSetup(options)
   const reader = new AnswerReader(chat, options)
   const chunks = reader.read()
   let isCancelled = false

@@ -1,6 +1,8 @@
 /** Tools that send events to another actor, offered only while that actor can take them. */
+
 import { type FlexibleSchema, jsonSchema, type Tool, type ToolSet } from 'ai'
 import { type Address, idOf } from '../../actors/address.js'
+import { OptionNames } from '../../actors/option-names.js'
 
 export interface EventTool<Fields = object> {
   readonly description?: string
@@ -9,6 +11,27 @@ export interface EventTool<Fields = object> {
   /** Fields for the call of `can`, where guards read them. */
   readonly example?: Fields
 }
+
+const EVENT_TOOL_OPTIONS = new OptionNames<EventTool>(
+  'an event of eventTools',
+  { description: true, inputSchema: true, example: true },
+  {
+    // They are passed on to the SDK's tool.
+    unlisted: [
+      'title',
+      'metadata',
+      'needsApproval',
+      'strict',
+      'inputExamples',
+      'providerOptions',
+      'outputSchema',
+      'toModelOutput',
+      'onInputStart',
+      'onInputDelta',
+      'onInputAvailable',
+    ],
+  },
+)
 
 /** The part of an actor's handle that is used. */
 interface Target<Event> {
@@ -34,6 +57,7 @@ export function eventTools<Event extends { type: string }>(
   target: (key: string) => Target<Event>,
   events: NoInfer<{ readonly [One in Event as One['type']]?: EventTool<Omit<One, 'type'>> }>,
 ): Record<string, Tool<object, { state: unknown }>> {
+  for (const options of Object.values(events)) EVENT_TOOL_OPTIONS.assertForSetup(options)
   const tools = Object.entries(events as Record<string, EventTool>).map(
     ([type, { example, ...described }]) => [
       type.replace(/[^\w-]/g, '_'),

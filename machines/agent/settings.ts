@@ -1,6 +1,8 @@
 /** Checks an agent's settings. The compiler requires an entry here for every setting of `ToolLoopAgent`. */
+
 import type { OutputInterface, ToolSet } from 'ai'
 import { behaviour } from '../../actors/definition.js'
+import { peerNamesFor } from '../../actors/peer-names.js'
 import { nearestFirst } from '../../actors/similar-names.js'
 import { checkOptions } from '../checks/options.js'
 import { Problems } from '../checks/problems.js'
@@ -130,8 +132,11 @@ export function checkedSettings(given: Settings): Settings {
 }
 
 function problemOf(name: string, value: unknown): string | undefined {
-  if (!Object.hasOwn(USES, name))
-    return `no such setting; the nearest is '${nearestFirst(name, Object.keys(USES))[0]}'`
+  if (!Object.hasOwn(USES, name)) {
+    const names = Object.keys(USES)
+    const meant = peerNamesFor(name, {}).find(option => names.includes(option))
+    return `no such setting; the nearest is '${meant ?? nearestFirst(name, names)[0]}'`
+  }
   const use = USES[name as keyof Settings]
   if (typeof use === 'object') return `not supported: ${use.refused}`
   return use === 'count' && !isCount(value)

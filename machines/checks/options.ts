@@ -1,8 +1,10 @@
 /**
  * Checks the general options of a definition: name, version, older versions, policies.
  */
+
 import { addressOf } from '../../actors/address.js'
 import { behaviour, type Definition } from '../../actors/definition.js'
+import { suggestion } from '../../actors/option-names.js'
 import { isMachine } from '../logic-kind.js'
 import { otherXstate } from './other-xstate.js'
 import { Problems } from './problems.js'
@@ -75,7 +77,12 @@ function checkChoice(
 function checkKeep(keep: unknown, problems: Problems): void {
   if (keep === undefined) return
   const { entries, ms, ...others } = (keep ?? {}) as Record<string, unknown>
-  if ((entries === undefined && ms === undefined) || Object.keys(others).length > 0)
+  for (const name of typeof keep === 'object' ? Object.keys(others) : [])
+    return problems.add(
+      'keep',
+      `expected { entries }, { ms } or both, found '${name}'${suggestion(name, ['entries', 'ms'])}`,
+    )
+  if (entries === undefined && ms === undefined)
     return problems.add('keep', `expected { entries }, { ms } or both, found ${shown(keep)}`)
   checkNumber('keep.entries', entries, 1, problems)
   checkNumber('keep.ms', ms, 0, problems)

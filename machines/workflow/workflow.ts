@@ -6,9 +6,10 @@ import type { AttributesSaid } from '../../actors/attributes.js'
 import { behaviour } from '../../actors/definition.js'
 import { SetupError } from '../../actors/errors.js'
 import type { ActorLogic, Source } from '../../actors/logic.js'
+import { OptionNames } from '../../actors/option-names.js'
 import { checkOptions } from '../checks/options.js'
 import { Problems } from '../checks/problems.js'
-import { assembled, type DefinitionOptions } from '../define-actor.js'
+import { assembled, DEFINITION_NAMES, type DefinitionOptions } from '../define-actor.js'
 import type { ActorDefinition, AnyDefinition } from '../definition-types.js'
 import { machineLogic } from '../machine-logic.js'
 import { rememberMachine } from '../machine-of.js'
@@ -75,6 +76,35 @@ export type WorkflowOptions<
   ): Generator<StepRequest, Output, unknown>
 } & (None extends Context ? { readonly context?: Context & {} } : { readonly context: Context & {} })
 
+type AnyOptions = WorkflowOptions<WorkflowActors, never, unknown, EventObject, None, EventObject, None>
+
+const ON_ACTIVITIES = "a workflow is not retried; set 'retry' in the options of its activities"
+
+export const WORKFLOW_OPTIONS = new OptionNames<AnyOptions>(
+  'workflow',
+  {
+    run: true,
+    actors: true,
+    context: true,
+    types: new OptionNames<AnyOptions['types']>(
+      'types',
+      { events: true, context: true, emitted: true },
+      {
+        ignored: {
+          input: "the input has the type of run's second parameter",
+          output: 'the output has the type that run returns',
+        },
+      },
+    ),
+    ...DEFINITION_NAMES,
+    migrate: true,
+    addedActors: true,
+    selectors: true,
+    attributes: true,
+  },
+  { ignored: { retry: ON_ACTIVITIES, retries: ON_ACTIVITIES } },
+)
+
 /**
  * Sequential code as an actor. When the body is not in memory, it is replayed over its recorded steps, so it must be
  * deterministic: side effects and external data belong in activities; the clock and `Math.random` are recorded. Each wait
@@ -94,6 +124,7 @@ export function workflow<
 >(
   options: WorkflowOptions<Actors, Input, Output, Event, Context, Emitted, Named, Found, Previous>,
 ): ActorDefinition<WorkflowLogic<Input, Output, Event, Context, Emitted>, Named, Found> {
+  WORKFLOW_OPTIONS.assertForSetup(options)
   const { type, actors = {}, addedActors = [], context = {}, run } = options as Loose
   checkOptions(type, options, 'workflow')
   const problems = new Problems(`workflow '${type}'`)

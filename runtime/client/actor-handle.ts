@@ -8,12 +8,14 @@ import { type Behaviour, behaviour } from '../../actors/definition.js'
 import { InvalidEventError, NotBornError, StepFailedError } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import type { ActorLogic } from '../../actors/logic.js'
+import type { OptionNames } from '../../actors/option-names.js'
 import { ownCopy } from '../../actors/own-copy.js'
 import { stepFailed } from '../../actors/restored-error.js'
 import { isWorkInProgress } from '../../actors/revision.js'
 import type { ActorDefinition } from '../../machines/index.js'
 import { assertKnownState, matchesUntil } from '../engine/until.js'
 import { eventsOf } from './actor-events.js'
+import { callOptions } from './call-options.js'
 import { durableSnapshot } from './durable-snapshot.js'
 import { firstFromNow, neverFor, type Sought } from './first-state.js'
 import { mapMaybePromise } from './map-maybe-promise.js'
@@ -83,6 +85,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     input: InputFrom<L>,
     options: Wait & { id?: string; until?: Until<L> } = {},
   ): Promise<Applied<L> & { created: boolean }> {
+    this.#assertNames(callOptions.start, options)
     if (parentOf(this.id) !== undefined)
       throw new InvalidEventError(this.id, 'a root actor: children are started by their parent', 'a child')
     const sought = this.#soughtOf(options.until)
@@ -96,6 +99,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     event: EventFromLogic<L>,
     options: { id?: string; start?: InputFrom<L>; delayMs?: number } = {},
   ): Promise<Receipt> {
+    this.#assertNames(callOptions.send, options)
     const message = messageCommand(this.#to, event, withStart(options))
     return receipt(await mapMaybePromise(message, given => this.#service.submit(given)))
   }
@@ -104,6 +108,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     event: EventFromLogic<L>,
     options: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> } = {},
   ): Promise<Applied<L>> {
+    this.#assertNames(callOptions.ask, options)
     const sought = this.#soughtOf(options.until)
     const applied = await this.#submitted(messageCommand(this.#to, event, withStart(options)), options)
     const { handled } = applied
@@ -156,16 +161,19 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   async getSnapshot(options: { atSeq?: number } = {}): Promise<DurableSnapshot<L> | undefined> {
+    this.#assertNames(callOptions.getSnapshot, options)
     const seen = await this.#service.see(this.id, options.atSeq)
     return seen && this.#show(seen)
   }
 
   async waitFor(until: Until<L>, options: Wait = {}): Promise<DurableSnapshot<L>> {
+    this.#assertNames(callOptions.waitFor, options)
     const sought = this.#soughtOf(until)!
     return firstFromNow(this.id, this.#service, sought, waitForState(this.#to, options))
   }
 
   async output(options: Wait = {}): Promise<OutputFrom<L>> {
+    this.#assertNames(callOptions.output, options)
     // A workflow may take years; for others the time-out is that of every wait.
     const { behaviour, service } = this.#to
     const patience =
@@ -186,10 +194,12 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   changes(options: { afterSeq?: number; signal?: AbortSignal } = {}): AsyncIterable<DurableSnapshot<L>> {
+    this.#assertNames(callOptions.changes, options)
     return shown(changesOf(this.id, this.#service, options), this.#show)
   }
 
   events(options: { after?: string; signal?: AbortSignal } = {}): ReturnType<ActorHandle<L, S>['events']> {
+    this.#assertNames(callOptions.events, options)
     return eventsOf(this.id, this.#service, options) as ReturnType<ActorHandle<L, S>['events']>
   }
 
@@ -205,6 +215,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   async *history(options: { afterSeq?: number } = {}): AsyncIterable<HistoryEntry> {
+    this.#assertNames(callOptions.history, options)
     yield* this.#service.entries(this.id, options.afterSeq ?? 0)
   }
 
@@ -212,7 +223,9 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     return receipt(await this.#service.submit(terminateCommand(this.#to, reason)))
   }
 
-  erase({ wait = false }: { wait?: boolean } = {}): ReturnType<ActorService['erase']> {
+  async erase(options: { wait?: boolean } = {}): ReturnType<ActorService['erase']> {
+    this.#assertNames(callOptions.erase, options)
+    const { wait = false } = options
     return this.#service.erase({ address: this.id, wait })
   }
 
@@ -233,14 +246,17 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   async reset(to: Parameters<ActorHandle<L, S>['reset']>[0]): Promise<Applied<L>> {
+    this.#assertNames(callOptions.reset, to)
     return this.#revised(await this.#service.revisions.reset({ ...to, address: this.#root }))
   }
 
   async fork(key: string, from?: Parameters<ActorHandle<L, S>['fork']>[1]): Promise<Applied<L>> {
+    this.#assertNames(callOptions.fork, from)
     return this.#revised(await this.#service.revisions.fork({ ...from, key, address: this.#root }))
   }
 
   async upgrade(options: { timeoutMs?: number; id?: string } = {}): Promise<Applied<L>> {
+    this.#assertNames(callOptions.upgrade, options)
     const { clock, revisions } = this.#service
     const request = { ...options, address: this.#root, version: this.#to.behaviour.version }
     const deadline = clock.elapsed() + waitForState(this.#to, options).timeoutMs
@@ -253,6 +269,10 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
         if (!isWorkInProgress(error) || clock.elapsed() >= deadline) throw error
       }
     }
+  }
+
+  #assertNames(names: OptionNames<never>, options: unknown): void {
+    names.assertForCall(options, this.id, this.#service.logger)
   }
 
   get #root(): Address {

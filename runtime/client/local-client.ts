@@ -19,6 +19,7 @@ import type {
 import type { HostLogger } from '../observe/observer.js'
 import { LocalActorHandle } from './actor-handle.js'
 import { batchOf } from './batches.js'
+import { callOptions } from './call-options.js'
 import { ConsumerGroups } from './groups/consumer-groups.js'
 import type { ConsumerGroup, ConsumerGroupOptions } from './groups/types.js'
 import { scheduleOf, schedulesOf } from './schedules.js'
@@ -81,9 +82,9 @@ export class LocalClient {
     query: Query<NoInfer<Found>> = {},
   ): AsyncIterable<Listed<Found>> {
     this.#assertKnown(definition)
-    const { clock, limits } = this.#service
+    const { clock, limits, logger } = this.#service
+    callOptions.list.assertForCall(query, definition.type, logger)
     const { limit = Number.POSITIVE_INFINITY, orderBy, where } = query
-    // Programs for the first release may pass fields that `list` does not know.
     assertQuery(definition, { orderBy, where })
     let after: Address | undefined
     for (let left = limit; left > 0; ) {

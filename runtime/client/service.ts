@@ -13,6 +13,7 @@ import type { AppliedCommand } from '../../actors/inbox.js'
 import type { ListedActor, ListFilter, ListQuery } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
 import type { ActorLogic, ActorSnapshot } from '../../actors/logic.js'
+import type { WarningLogger } from '../../actors/option-names.js'
 import type {
   ActorView,
   CompactReply,
@@ -60,6 +61,8 @@ export type Revisions = {
 export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   readonly clock: Clock
   readonly limits: Limits
+  /** For warnings about the options of calls. */
+  readonly logger?: WarningLogger | undefined
   readonly types: readonly string[]
   readonly revisions: Revisions
   erase(request: Input<'erase'>): Promise<EraseReply>

@@ -97,6 +97,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       bindings,
       clock,
       limits,
+      logger: options.logger,
       mintId: () => options.mintId(),
       shard: () => this.#shard,
       tracing: options.tracing,

@@ -54,6 +54,7 @@ export interface EmbeddedDeps {
   readonly bindings: Bindings
   readonly clock: Clock
   readonly limits: Limits
+  readonly logger?: ActorService['logger']
   mintId(): string
   /** The shard as it runs now. */
   shard(): Shard
@@ -82,6 +83,10 @@ export class EmbeddedService implements ActorService {
 
   get limits(): Limits {
     return this.#deps.limits
+  }
+
+  get logger(): ActorService['logger'] {
+    return this.#deps.logger
   }
 
   get types(): readonly string[] {

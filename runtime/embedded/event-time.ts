@@ -6,6 +6,7 @@
  *
  * The order of each actor's commands is kept in memory only: after a crash the sender repeats what was not acknowledged.
  */
+
 import type { AnyActorLogic, EventFromLogic } from 'xstate'
 import { type Address, addressOf, childAddress, rootOf } from '../../actors/address.js'
 import type { Command } from '../../actors/command.js'
@@ -14,6 +15,7 @@ import { InvalidEventError, type PerdureError } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import type { Limits } from '../../actors/limits.js'
 import type { ActorDefinition, AnyDefinition } from '../../machines/index.js'
+import { callOptions } from '../client/call-options.js'
 import { mapMaybePromise } from '../client/map-maybe-promise.js'
 import { messageCommand, receipt } from '../client/sending.js'
 import type { EventTimeRuntime, Receipt } from '../client/types.js'
@@ -78,10 +80,12 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     definition: ActorDefinition<L, S>,
     key: string,
     event: EventFromLogic<L>,
-    { at, id }: { readonly at: number; readonly id?: string },
+    options: { readonly at: number; readonly id?: string },
   ): Promise<Receipt & { handled: boolean }> {
     const { service } = this
     const address = addressOf(definition.type, key)
+    callOptions.replay.assertForCall(options, address, service.logger)
+    const { at, id } = options
     if (!Number.isSafeInteger(at) || at < 0)
       throw new InvalidEventError(address, "milliseconds since 1970 as 'at'", String(at))
     const to = { address, behaviour: definition[behaviour], service }

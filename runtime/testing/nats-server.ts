@@ -1,5 +1,7 @@
 /** A local nats-server for cluster tests and experiments. */
 
+import { OptionNames } from '../../actors/option-names.js'
+
 export interface NatsServerOptions {
   /** Client port on 127.0.0.1. Default: a free port. */
   readonly port?: number
@@ -10,6 +12,13 @@ export interface NatsServerOptions {
   /** Text appended to the configuration file, such as accounts or limits. */
   readonly config?: string
 }
+
+const SERVER_OPTIONS = new OptionNames<NatsServerOptions>('startNatsServer', {
+  port: true,
+  storeDir: true,
+  cores: true,
+  config: true,
+})
 
 export interface NatsServer extends AsyncDisposable {
   /** `nats://127.0.0.1:15001`, for `cluster.servers` */
@@ -23,6 +32,7 @@ export interface NatsServer extends AsyncDisposable {
  * @throws PerdureError `Unavailable` if no binary can be found or downloaded
  */
 export async function startNatsServer(options: NatsServerOptions = {}): Promise<NatsServer> {
+  SERVER_OPTIONS.assertForSetup(options)
   const { startNatsServer } = await import('./nats-server/start-server.js')
   const server = await startNatsServer(options)
   const stop = () => server.stop()

@@ -10,6 +10,7 @@ import { typeOf } from '../../actors/address.js'
 import { decode, encode } from '../../actors/codec.js'
 import { InvalidEventError } from '../../actors/errors.js'
 import { type Limits, limitsWith } from '../../actors/limits.js'
+import { OptionNames } from '../../actors/option-names.js'
 import { assertQueueSettings, type QueueSettings } from '../../actors/queues.js'
 import { type AnyDefinition, BATCH_TYPE, SCHEDULE_TYPE } from '../../machines/index.js'
 import type { Runtime } from '../client/types.js'
@@ -38,7 +39,15 @@ export interface TestRuntimeOptions {
   readonly activities?: ActivityReplacements
   /** As for `createRuntime`. */
   readonly queues?: QueueSettings
+  /** As for `createRuntime`. */
+  readonly logger?: HostLogger
 }
+
+const TEST_RUNTIME_OPTIONS = new OptionNames<TestRuntimeOptions>(
+  'createTestRuntime',
+  { actors: true, activities: true, now: true, limits: true, queues: true, logger: true },
+  { unlisted: ['patienceMs', 'isFrozen'] },
+)
 
 export interface TestRuntime extends Runtime {
   /** Advances virtual time. Timers fire in order, and activities can complete in between. */
@@ -52,6 +61,7 @@ export interface TestRuntime extends Runtime {
 const PATIENCE_MS = 1_000
 
 export async function createTestRuntime(options: TestRuntimeOptions): Promise<TestRuntime> {
+  TEST_RUNTIME_OPTIONS.assertForSetup(options, options.logger ?? quietLogger())
   assertQueueSettings(options.queues)
   return new VirtualTimeRuntime(options)
 }
@@ -60,7 +70,6 @@ export async function createTestRuntime(options: TestRuntimeOptions): Promise<Te
 export interface VirtualTimeOptions extends TestRuntimeOptions {
   /** Real time to wait for an activity before virtual time advances without it. Default: one second. */
   readonly patienceMs?: number
-  readonly logger?: HostLogger
   /** Whether a step that mutates its arguments fails. Default: true. */
   readonly isFrozen?: boolean
 }
@@ -88,8 +97,8 @@ export class VirtualTimeRuntime implements TestRuntime {
       throw new InvalidEventError('createTestRuntime', "'now' as an ISO 8601 time", `'${options.now}'`)
     this.clock = new VirtualClock(startMs, this.#real)
     this.#patienceMs = options.patienceMs ?? PATIENCE_MS
-    const limits = limitsWith(options.limits)
     const { logger = quietLogger() } = options
+    const limits = limitsWith(options.limits, logger)
     this.engine = new EmbeddedRuntime({
       actors: withActivities(options.actors, options.activities ?? {}),
       isFrozen: options.isFrozen ?? true,

@@ -1,9 +1,11 @@
 /** `createWorker`: checks the options, and connects a worker to a data directory, a cluster or a URL. */
+
 import { resolve } from 'node:path'
 import type { AnyActorLogic } from 'xstate'
 import type { Clock } from '../../actors/clock.js'
 import { type Limits, limitsWith } from '../../actors/limits.js'
 import type { ActivitySource } from '../../actors/logic.js'
+import { OptionNames } from '../../actors/option-names.js'
 import { assertThrottle, refuseOption } from '../../actors/queues.js'
 import type { ClusterOptions } from '../../cluster/index.js'
 import { integer } from '../../machines/activity-policy.js'
@@ -14,6 +16,7 @@ import { mintCommandId } from '../command-id.js'
 import { quietLogger } from '../compose.js'
 import { taskSource } from '../engine/step/apply-effects.js'
 import type { HostLogger } from '../observe/observer.js'
+import { CONNECTION_NAMES } from '../setup-options.js'
 import { SystemClock } from '../system-clock.js'
 import { QueueWorker, type WorkerApi } from './queue-worker.js'
 import type { WorkerUrl } from './url-api.js'
@@ -35,6 +38,21 @@ export type WorkerOptions = ({ readonly path: string } | ClusterOptions | Worker
   readonly logger?: HostLogger
 }
 
+const WORKER_OPTIONS = new OptionNames<WorkerOptions>('createWorker', {
+  queue: true,
+  activities: true,
+  path: true,
+  url: true,
+  headers: true,
+  ...CONNECTION_NAMES,
+  concurrency: true,
+  perSecond: true,
+  leaseMs: true,
+  graceMs: true,
+  limits: true,
+  logger: true,
+})
+
 export interface Worker extends AsyncDisposable {
   /** Takes no more work, lets running attempts end, and returns the others to the queue without counting them. */
   stop(): Promise<void>
@@ -46,13 +64,14 @@ export interface Worker extends AsyncDisposable {
  */
 export async function createWorker(options: WorkerOptions): Promise<Worker> {
   const { queue, concurrency = 100, perSecond, logger = quietLogger() } = options
+  WORKER_OPTIONS.assertForSetup(options, logger)
   if (typeof queue !== 'string' || queue === '') refuseOption('queue', 'a name', queue)
   assertThrottle(options)
   const activities = sourcesOf(options)
   const leaseMs = integer('leaseMs', options.leaseMs, 15_000, 1)
   const graceMs = integer('graceMs', options.graceMs, 5_000, 0)
   const clock = new SystemClock()
-  const limits = limitsWith(options.limits)
+  const limits = limitsWith(options.limits, logger)
   const { api, close, isCluster } = await connectionTo(options, clock, limits)
   const worker = new QueueWorker({
     api,

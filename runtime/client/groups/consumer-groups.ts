@@ -1,4 +1,5 @@
 /** The consumer groups of a client: creates them, and knows its running consumers so that they stop with it. */
+
 import { isDeepStrictEqual } from 'node:util'
 import { type Address, addressOf } from '../../../actors/address.js'
 import type { ActorEvent } from '../../../actors/command.js'
@@ -10,9 +11,9 @@ import {
   type GroupSource,
   type GroupState,
   integer,
-  refuseUnknown,
 } from '../../../machines/index.js'
 import type { HostLogger } from '../../observe/observer.js'
+import { callOptions } from '../call-options.js'
 import type { ActorService } from '../service.js'
 import { GroupConsumer, groupStateIn } from './consumer.js'
 import { type DeliveryDeps, sendToGroup } from './delivery.js'
@@ -81,7 +82,7 @@ export class ConsumerGroups {
     if (this.#isStopped) throw new UnavailableError('this client was closed', undefined, false)
     if (typeof handler !== 'function')
       throw new InvalidEventError(group.address, 'a handler function', typeof handler)
-    refuseUnknown('consume', options, ['concurrency', 'retry', 'attemptMs', 'leaseMs'])
+    callOptions.consume.assertForSetup(options)
     const { concurrency, leaseMs, ...attempts } = options
     const consumer = new GroupConsumer({
       ...group,
@@ -105,7 +106,7 @@ export class ConsumerGroups {
 
 /** @throws InvalidEventError; SetupError for an unknown option */
 function sourceOf(address: Address, type: string, options: ConsumerGroupOptions): GroupSource {
-  refuseUnknown('consumerGroup', options, ['events', 'from'])
+  callOptions.consumerGroup.assertForSetup(options)
   const { events, from = 'now' } = options
   if (from !== 'now' && from !== 'start')
     throw new InvalidEventError(address, "'from' to be 'now' or 'start'", String(from))
