@@ -48,6 +48,8 @@ export interface Behaviour {
   /** The part of a history that is kept: the newest `entries`, and all entries younger than `ms`. Absent: all. */
   readonly keep?: { readonly entries?: number; readonly ms?: number }
   /** Validators return a problem, or undefined. They run before a command is accepted, not in a step. */
+  /** Whether it declares an input: by a schema, or by a parameter of its `run` or its `context`. */
+  readonly readsInput?: boolean
   checkInput(input: unknown): Promise<string | undefined> | string | undefined
   checkEvent(event: ActorEvent): Promise<string | undefined> | string | undefined
 }

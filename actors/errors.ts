@@ -17,13 +17,10 @@ export const requestErrorCodes = [
   'Timeout',
   'StepFailed',
   'Unavailable',
+  'JournalFull',
 ] as const
 
-/** The codes of the first release. Programs may list them exhaustively, so this type cannot grow. */
 export type RequestErrorCode = (typeof requestErrorCodes)[number]
-
-/** With codes that were added later. */
-export type AnyRequestErrorCode = RequestErrorCode | 'JournalFull'
 
 interface Facts {
   readonly actorId?: string | undefined
@@ -40,10 +37,10 @@ export class PerdureError extends Error {
   readonly actorId?: string
   readonly details?: Readonly<Record<string, unknown>>
 
-  constructor(code: AnyRequestErrorCode, message: string, facts: Facts = {}) {
+  constructor(code: RequestErrorCode, message: string, facts: Facts = {}) {
     super(message, facts.cause === undefined ? undefined : { cause: facts.cause })
     this.name = new.target.name
-    this.code = code as RequestErrorCode
+    this.code = code
     this.retryable = facts.retryable ?? false
     if (facts.actorId !== undefined) this.actorId = facts.actorId
     if (facts.details !== undefined) this.details = facts.details

@@ -25,6 +25,7 @@
  *    The state of an agent without recorded steps, and its pages of messages (machines/agent/agent-logic.ts).
  * 5: rows of a workflow's state that name their rules (machines/workflow/recorded-steps.ts).
  *    `JournalEntry.error` of a step that ends its actor in an error.
+ *    A store applies events that have a handler but no entry in its `schemas.events` (machines/store-logic.ts).
  */
 export const CURRENT_FORMAT = 5
 

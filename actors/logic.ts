@@ -71,6 +71,8 @@ export interface ActorLogic<State = unknown> {
   snapshot(state: State): ActorSnapshot
   /** What `src` in an effect refers to; undefined when there is nothing of that name. */
   source(src: string): Source | undefined
+  /** The names that `source` knows, for checks of names that users give. Absent: none. */
+  readonly sourceNames?: readonly string[] | undefined
   /** Plain data that are equal for equal states, for digests. */
   canonical(state: State): unknown
 }
@@ -145,6 +147,13 @@ export interface ActivityCall {
   storedState?(address: Address): Uint8Array | undefined
 }
 
+/** Any class, also one with a private constructor. */
+export interface ErrorClass {
+  readonly name: string
+  readonly prototype: object
+  [Symbol.hasInstance](value: unknown): boolean
+}
+
 /** How often and how long an activity is attempted. All fields are set; defaults are in `limits`. */
 export interface ActivityPolicy {
   readonly attempts: number
@@ -153,6 +162,8 @@ export interface ActivityPolicy {
   readonly maxMs: number
   /** Classes, names or codes of errors that are not retried. */
   readonly nonRetryable: readonly string[]
+  /** Those of them that were given as classes. Their instances match under any name. */
+  readonly nonRetryableClasses?: readonly ErrorClass[]
   readonly attemptMs: number
   readonly overallMs: number
   /** An attempt fails without a heartbeat for that long; 0: never. */

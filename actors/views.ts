@@ -45,7 +45,11 @@ const Failure = named(
   object({
     ok: typed<false>({ const: false }),
     error: object(
-      { code: oneOf(...requestErrorCodes, ...setupErrorCodes), message: text, retryable: truth },
+      {
+        code: oneOf(...new Set([...requestErrorCodes, ...setupErrorCodes])),
+        message: text,
+        retryable: truth,
+      },
       { actorId: text, details: typed<object>({ type: 'object' }), cause: errorValue },
     ),
   }),
@@ -255,6 +259,8 @@ export const TypeView = named(
       states: array(text),
       /** Types of events, each with the states that take it; none for one that every state takes. Not of a workflow. */
       events: record(array(text)),
+      /** Names of its activities that are on a queue, by queue. */
+      queues: record(array(text)),
     },
   ),
 )

@@ -2,9 +2,9 @@
 import { toErrorValue } from './codec.js'
 import { defined } from './defined.js'
 import {
-  type AnyRequestErrorCode,
   type ErrorValue,
   PerdureError,
+  type RequestErrorCode,
   SetupError,
   type SetupErrorCode,
   UnavailableError,
@@ -15,7 +15,7 @@ import { errorOf } from './restored-error.js'
 export type PublicError = PerdureError | SetupError
 
 export interface WireError {
-  readonly code: AnyRequestErrorCode | SetupErrorCode
+  readonly code: RequestErrorCode | SetupErrorCode
   readonly message: string
   readonly retryable: boolean
   readonly actorId?: string
@@ -24,7 +24,7 @@ export interface WireError {
   readonly cause?: ErrorValue
 }
 
-const REQUEST_CODES: Readonly<Record<AnyRequestErrorCode, true>> = {
+const REQUEST_CODES: Readonly<Record<RequestErrorCode, true>> = {
   NotFound: true,
   AlreadyExists: true,
   InvalidEvent: true,

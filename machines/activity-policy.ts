@@ -3,7 +3,7 @@
  */
 
 import { type Limits, limits } from '../actors/limits.js'
-import type { ActivityPolicy } from '../actors/logic.js'
+import type { ActivityPolicy, ErrorClass } from '../actors/logic.js'
 import { OptionNames } from '../actors/option-names.js'
 import { assertThrottle, refuseOption } from '../actors/queues.js'
 
@@ -15,7 +15,7 @@ export interface RetryOptions {
   readonly factor?: number
   readonly maxMs?: number
   /** Classes, names or codes of errors that are not retried. They match the thrown error or any of its causes. */
-  readonly nonRetryable?: readonly string[]
+  readonly nonRetryable?: readonly (string | ErrorClass)[]
 }
 
 export interface ActivityOptions {
@@ -90,7 +90,7 @@ export function activityPolicy(
     initialMs,
     factor: number('retry.factor', retry.factor, defaults.retryFactor, 1),
     maxMs,
-    nonRetryable: strings('retry.nonRetryable', retry.nonRetryable ?? []),
+    ...nonRetryableOf(retry.nonRetryable ?? []),
     attemptMs: number('attemptMs', options.attemptMs, defaults.attemptMs, 1),
     overallMs: number('overallMs', options.overallMs, defaults.overallMs, 1),
     heartbeatMs: number('heartbeatMs', options.heartbeatMs, 0, 0),
@@ -123,10 +123,23 @@ export function number(name: string, found: number | undefined, fallback: number
   return found
 }
 
-function strings(name: string, found: readonly string[]): readonly string[] {
-  if (!Array.isArray(found) || found.some(item => typeof item !== 'string' || item === ''))
-    refuseOption(name, 'an array of error names or codes', found)
-  return [...found]
+/** A class counts by its name too: that is all that a fingerprint, a worker or a reported error knows of it. */
+function nonRetryableOf(
+  found: readonly (string | ErrorClass)[],
+): Pick<ActivityPolicy, 'nonRetryable' | 'nonRetryableClasses'> {
+  const expected = 'an array of error names or codes, or of error classes'
+  if (!Array.isArray(found))
+    refuseOption('retry.nonRetryable', expected, typeof found === 'function' ? 'a class alone' : found)
+  for (const item of found)
+    if (typeof item === 'function' ? item.prototype === undefined : typeof item !== 'string' || item === '')
+      refuseOption(
+        'retry.nonRetryable',
+        expected,
+        typeof item === 'function' ? 'a function that is no class' : found,
+      )
+  const classes = found.filter(item => typeof item !== 'string')
+  const names = found.map(item => (typeof item === 'string' ? item : item.name)).filter(name => name !== '')
+  return { nonRetryable: names, ...(classes.length > 0 && { nonRetryableClasses: classes }) }
 }
 
 function optionalName(option: string, found: string | undefined): string | undefined {

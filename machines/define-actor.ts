@@ -22,7 +22,7 @@ import type {
   SnapshotFrom,
 } from 'xstate'
 import type { AttributesSaid } from '../actors/attributes.js'
-import { normalise } from '../actors/codec.js'
+import { normalise, toErrorValue } from '../actors/codec.js'
 import type { ActorEvent } from '../actors/command.js'
 import { type Behaviour, behaviour, type SearchedBy } from '../actors/definition.js'
 import { limits } from '../actors/limits.js'
@@ -162,11 +162,11 @@ const STORE_OPTIONS = new OptionNames<AnyStoreConfig>(
   {
     context: true,
     on: true,
-    schemas: new OptionNames<AnyStoreConfig['schemas']>(
-      'store.schemas',
-      { emitted: true },
-      { unlisted: ['context', 'events'] },
-    ),
+    schemas: new OptionNames<AnyStoreConfig['schemas']>('store.schemas', {
+      context: true,
+      events: true,
+      emitted: true,
+    }),
   },
   { ignored: { selectors: "give them to defineActor, beside 'store'" } },
 )
@@ -217,18 +217,37 @@ export function defineActor(given: object): unknown {
   checkOptions(type, definition)
   if (machine !== undefined) {
     checkMachine(machine)
-    return assembled('machine', type, definition, machine, executed(machine, definition.executor), machine)
+    return assembled(
+      'machine',
+      type,
+      definition,
+      machine,
+      { ...executed(machine, definition.executor), readsInput: takesArgument(machine.config.context) },
+      machine,
+    )
   }
   if (isStoreConfig(store)) STORE_OPTIONS.assertForSetup(store)
   checkStore(type, store)
   const logic = storeLogic(store as AnyStore | StoreShape) as ActorLogic
   const structure = storeStructure(store)
   const storeEvents = Array.isArray(structure.on) ? structure.on : Object.keys(structure.on)
-  return assembled('store', type, definition, storeActorLogic(logic), { logic, storeEvents }, structure)
+  return assembled(
+    'store',
+    type,
+    definition,
+    storeActorLogic(logic),
+    { logic, storeEvents, readsInput: takesArgument(structure.context) },
+    structure,
+  )
 }
 
 /** The logic of a machine and its executor, or the logic of a store and its event types. */
-type Executed = Pick<Behaviour, 'logic' | 'executor' | 'storeEvents'> & Partial<Pick<Behaviour, 'migration'>>
+type Executed = Pick<Behaviour, 'logic' | 'executor' | 'storeEvents' | 'readsInput'> &
+  Partial<Pick<Behaviour, 'migration'>>
+
+function takesArgument(context: unknown): boolean {
+  return typeof context === 'function' && context.length > 0
+}
 
 function executed(machine: AnyStateMachine, executor: Loose['executor']): Executed {
   if (executor !== 'reference') return chosenLogic(machine)
@@ -267,6 +286,7 @@ export function assembled(
     fingerprint: hash,
     sources: sourcesFingerprint(structure),
     ...executed,
+    ...(schemas?.input !== undefined && { readsInput: true }),
     ...(create !== undefined && { create }),
     selectors: selectors as Behaviour['selectors'],
     ...(attributes !== undefined && {
@@ -312,8 +332,20 @@ type Verdict = Promise<string | undefined> | string | undefined
  */
 function checkAgainst(schema: StandardSchemaV1 | undefined, value: unknown): Verdict {
   if (schema === undefined) return undefined
-  const result = schema['~standard'].validate(value)
-  return types.isPromise(result) ? result.then(verdictOf) : verdictOf(result)
+  try {
+    const result = schema['~standard'].validate(value)
+    return types.isPromise(result)
+      ? Promise.resolve(result).then(verdictOf).catch(thrownVerdict)
+      : verdictOf(result)
+  } catch (error) {
+    return thrownVerdict(error)
+  }
+}
+
+/** A refinement such as `url => new URL(url)` throws on a bad value, so what a schema throws is a refusal. */
+function thrownVerdict(error: unknown): string {
+  const { name, message } = toErrorValue(error)
+  return `a value on which the schema threw ${name}: ${message}`
 }
 
 function verdictOf({ issues }: StandardSchemaV1.Result<unknown>): string | undefined {

@@ -45,6 +45,10 @@ class FrozenLogic implements ActorLogic {
     if (logic.cancel !== undefined) this.cancel = (state, context) => logic.cancel!(state, context)
   }
 
+  get sourceNames(): ActorLogic['sourceNames'] {
+    return this.#logic.sourceNames
+  }
+
   initial(input: unknown, context: StepContext): Step<unknown> {
     return this.#watched(context.self, 'its birth', () => this.#logic.initial(freezeDeep(input), context))
   }

@@ -2,6 +2,7 @@
  * A store in XState's form: the `machine` of a store's definition. Types inferred from logic (input, events, snapshot,
  * emitted) work for stores, `createActor` runs it, and another machine can invoke or spawn it by name.
  */
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type {
   EnqueueObject,
   EventPayloadMap,
@@ -51,8 +52,12 @@ export interface StoreConfig<
   Input,
 > {
   readonly context: Context | ((input: Input) => Context)
-  /** As in `createStore`: the schemas of emitted events give the types of `enqueue.emit`. */
-  readonly schemas?: { readonly emitted?: EmittedSchemas }
+  /** As in `createStore`: the schemas of emitted events give the types of `enqueue.emit`. Events are checked by the `schemas` of the definition. */
+  readonly schemas?: {
+    readonly context?: StandardSchemaV1
+    readonly events?: StandardSchemaMap
+    readonly emitted?: EmittedSchemas
+  }
   readonly on: {
     readonly [Type in keyof Events & string]: (
       context: Context,

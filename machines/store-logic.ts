@@ -2,13 +2,15 @@
  * An `@xstate/store` as ActorLogic: a context, and a transition for each event type. It never ends and has no timers or
  * children. Emitted events are published. `enqueue.effect` functions run after the commit and cannot send to the store.
  *
- * Invariant: only event types that the store declares are applied; so `constructor` is not one.
+ * Invariant: only event types that the store has a schema or a handler for are applied; so `constructor` is not one.
  */
+
 import { type AnyStore, createStore } from '@xstate/store'
 import * as codec from '../actors/codec.js'
 import type { ActorEvent } from '../actors/command.js'
 import type { Effect } from '../actors/effect.js'
 import { SetupError } from '../actors/errors.js'
+import { mayUse } from '../actors/formats.js'
 import type { ActorLogic, StepContext } from '../actors/logic.js'
 import { ownCopy } from '../actors/own-copy.js'
 import { runDeterministically } from './deterministic-window.js'
@@ -33,7 +35,18 @@ type StoreEffect = ActorEvent | ((enqueue: object) => unknown)
  */
 export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState> {
   const { instance, contextOf } = opened(store)
+  // With schemas for events, `trigger` has only the types that have a schema.
   const types = new Set(Object.keys(instance.trigger))
+  const hasSchemas = (instance.schemas as { events?: object } | undefined)?.events !== undefined
+
+  /** An event without a schema. Before format 5 it was not applied. */
+  function applyUnlisted(state: StoreState, event: ActorEvent, context: StepContext) {
+    const mayHandle = isStore(store) ? !(event.type in Object.prototype) : Object.hasOwn(store.on, event.type)
+    if (!hasSchemas || !mayHandle || !mayUse(context, 5)) return { state, effects: [], handled: false }
+    const step = apply(state, event, context)
+    // A store that was created does not show its handlers, only what they did.
+    return { ...step, handled: !isStore(store) || step.state !== state || step.effects.length > 0 }
+  }
 
   function apply(state: StoreState, event: ActorEvent, context: StepContext) {
     const [next, effects] = runDeterministically(context, () =>
@@ -48,9 +61,9 @@ export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState>
       return { state: { ...instance.getInitialSnapshot(), context: made }, effects: [], handled: true }
     },
     step: (state, stimulus, context) => {
-      const own = stimulus.type === 'event' && types.has(stimulus.event.type)
-      if (!own || isReservedType(stimulus.event.type)) return { state, effects: [], handled: false }
-      return apply(state, stimulus.event, context)
+      if (stimulus.type !== 'event' || isReservedType(stimulus.event.type))
+        return { state, effects: [], handled: false }
+      return (types.has(stimulus.event.type) ? apply : applyUnlisted)(state, stimulus.event, context)
     },
     status: () => 'active',
     encode: state => codec.encode(state),

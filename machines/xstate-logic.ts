@@ -73,6 +73,10 @@ export class ReferenceLogic implements ActorLogic<OpenSnapshot> {
     return state
   }
 
+  get sourceNames(): readonly string[] {
+    return [...this.#sources.keys()]
+  }
+
   source(src: string): Source | undefined {
     return this.#sources.get(src)
   }

@@ -9,6 +9,7 @@ import { type Limits, limitsWith } from '../actors/limits.js'
 import { OptionNames } from '../actors/option-names.js'
 import { assertQueueSettings, type QueueSettings } from '../actors/queues.js'
 import type { AnyDefinition } from '../machines/index.js'
+import { warnOfUnusedQueues } from './activity-names.js'
 import { type ControlSocket, openControlSocket } from './api/control/control-socket.js'
 import { httpHandler } from './api/http/handler.js'
 import type { EventTimeRuntime, Runtime } from './client/types.js'
@@ -99,9 +100,11 @@ const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
 export function createRuntime(options: RuntimeOptions & { readonly time: 'event' }): Promise<EventTimeRuntime>
 export function createRuntime(options: RuntimeOptions): Promise<Runtime>
 export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
-  RUNTIME_OPTIONS.assertForSetup(options, options.logger ?? quietLogger())
+  const logger = options.logger ?? quietLogger()
+  RUNTIME_OPTIONS.assertForSetup(options, logger)
   const { cluster, time } = options
   assertQueueSettings(options.queues)
+  warnOfUnusedQueues(options.actors, options.queues, logger)
   if (cluster === undefined) return createEmbeddedRuntime(options, { ownThread: true })
   if (time === undefined) return createMemberRuntime(options, cluster)
   throw new SetupError(

@@ -66,6 +66,11 @@ export class AgentActorLogic implements Logic {
     return { state: { ...state, seen }, effects: [], handled: true }
   }
 
+  get sourceNames(): readonly string[] {
+    const tools = Object.keys(this.#rules.tools ?? {}).map(name => TOOL_SOURCE + name)
+    return [...new Set([...(this.#workflow.sourceNames ?? []), ...tools])]
+  }
+
   /** A tool that was removed from the settings still has a source, for the calls that are recorded. */
   source(src: string): Source | undefined {
     const known = SOURCES.get(src) ?? this.#workflow.source(src)

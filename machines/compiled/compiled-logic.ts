@@ -101,6 +101,10 @@ export class CompiledLogic implements ActorLogic<MachineState> {
     return state as ActorSnapshot
   }
 
+  get sourceNames(): readonly string[] {
+    return [...this.#sources.keys()]
+  }
+
   source(src: string): Source | undefined {
     return this.#sources.get(src)
   }

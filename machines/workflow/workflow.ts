@@ -142,8 +142,11 @@ export function workflow<
       problems.add(`actors.${name}`, 'this is the name of a tool of run: take another')
   problems.assertNone()
   const sources = new Map(Object.entries(actors).map(([name, actor]) => [name, sourceIn(type, name, actor)]))
-  const logic = new WorkflowActorLogic({ run, sources, context }) as ActorLogic
-  rememberMachine(logic, pictureOf(type, [...sources.keys()]))
+  const sourceNames = [...sources.keys()]
+  const logic = Object.assign(new WorkflowActorLogic({ run, sources, context }), {
+    sourceNames,
+  }) as ActorLogic
+  rememberMachine(logic, pictureOf(type, sourceNames))
   const structure = {
     workflow: type,
     actors: Object.fromEntries(
@@ -159,7 +162,7 @@ export function workflow<
     type,
     options as Loose,
     machineOf(type, logic, structure),
-    { logic },
+    { logic, readsInput: run.length > 1 },
     structure,
   ) as never
 }

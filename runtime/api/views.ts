@@ -1,4 +1,5 @@
 /** Turns actors, dead letters and definitions into the answers of `Api`. */
+
 import { idOf } from '../../actors/address.js'
 import type { Behaviour } from '../../actors/definition.js'
 import type { KeptLetter, ListedActor } from '../../actors/journal.js'
@@ -14,6 +15,7 @@ import type {
   TypeView,
 } from '../../actors/views.js'
 import { stateNames } from '../../machines/index.js'
+import { queuesOf } from '../activity-names.js'
 import type { SeenActor } from '../client/service.js'
 
 /** Copies nothing, since callers encode the view at once. */
@@ -64,6 +66,7 @@ export function letterView({ id, command, at, position, error }: KeptLetter): De
 
 export function typeView(current: Behaviour): TypeView {
   const { type, version, previous, selectors, kind } = current
+  const queues = queuesOf(current)
   return {
     type,
     version,
@@ -72,6 +75,7 @@ export function typeView(current: Behaviour): TypeView {
     selectors: Object.keys(selectors),
     kind,
     ...namesIn([current, ...previous]),
+    ...(Object.keys(queues).length > 0 && { queues }),
   }
 }
 

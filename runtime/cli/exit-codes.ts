@@ -1,12 +1,7 @@
 /**
  * The exit codes. Scripts rely on them, and every --help lists them.
  */
-import {
-  type AnyRequestErrorCode,
-  PerdureError,
-  SetupError,
-  type SetupErrorCode,
-} from '../../actors/errors.js'
+import { PerdureError, type RequestErrorCode, SetupError, type SetupErrorCode } from '../../actors/errors.js'
 import { InterruptedError } from './interrupted-error.js'
 
 export const exitCodes = {
@@ -27,7 +22,7 @@ export const exitCodesHelp =
   '  2 bad input · 3 no runtime, or it cannot take it · 4 timed out\n' +
   '  70 internal error · 130 interrupted'
 
-const ofRequests: Readonly<Record<AnyRequestErrorCode, number>> = {
+const ofRequests: Readonly<Record<RequestErrorCode, number>> = {
   NotFound: exitCodes.no,
   AlreadyExists: exitCodes.no,
   InvalidEvent: exitCodes.badInput,

@@ -100,7 +100,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     options: { id?: string; start?: InputFrom<L>; delayMs?: number } = {},
   ): Promise<Receipt> {
     this.#assertNames(callOptions.send, options)
-    const message = messageCommand(this.#to, event, withStart(options))
+    const message = messageCommand(this.#to, event, withStart(this.#to, options))
     return receipt(await mapMaybePromise(message, given => this.#service.submit(given)))
   }
 
@@ -110,7 +110,10 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   ): Promise<Applied<L>> {
     this.#assertNames(callOptions.ask, options)
     const sought = this.#soughtOf(options.until)
-    const applied = await this.#submitted(messageCommand(this.#to, event, withStart(options)), options)
+    const applied = await this.#submitted(
+      messageCommand(this.#to, event, withStart(this.#to, options)),
+      options,
+    )
     const { handled } = applied
     const snapshot = atOnce(this.#show(applied), sought) ?? (await this.#later(applied, sought!, options))
     return { handled, snapshot, ...receipt(applied) }
@@ -176,9 +179,9 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     this.#assertNames(callOptions.output, options)
     // A workflow may take years; for others the time-out is that of every wait.
     const { behaviour, service } = this.#to
-    const patience =
-      behaviour.kind === 'workflow' ? { timeoutMs: service.limits.waitMsMax, ...options } : options
-    const ended = await this.waitFor(snapshot => statusOf(snapshot) !== 'active', patience)
+    const { timeoutMs = behaviour.kind === 'workflow' ? service.limits.waitMsMax : undefined, signal } =
+      options
+    const ended = await this.waitFor(snapshot => statusOf(snapshot) !== 'active', { timeoutMs, signal })
     const { status, output, error } = ended as unknown as {
       status: string
       output: OutputFrom<L>
@@ -302,11 +305,20 @@ function atOnce<L extends AnyActorLogic>(
 }
 
 /** A handle's `start` is the input itself; a command's is `{ input }`. */
-function withStart(options: Omit<MessageOptions, 'start'> & { start?: unknown }): MessageOptions {
+function withStart(
+  to: Recipient,
+  options: Omit<MessageOptions, 'start'> & { start?: unknown },
+): MessageOptions {
   const { start } = options
-  return start === undefined
-    ? (options as Omit<MessageOptions, 'start'>)
-    : { ...options, start: { input: start } }
+  if (start !== undefined) return { ...options, start: { input: start } }
+  return 'start' in options && startsWithoutInput(to)
+    ? { ...options, start: { input: undefined } }
+    : (options as Omit<MessageOptions, 'start'>)
+}
+
+/** Whether `start: undefined` is the actor's input. For others it is an option that was left out. */
+function startsWithoutInput({ address, behaviour }: Recipient): boolean {
+  return behaviour.readsInput !== true && behaviour.create === undefined && parentOf(address) === undefined
 }
 
 function statusOf(snapshot: unknown): string {

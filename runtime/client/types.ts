@@ -145,7 +145,8 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
     options?: Wait & { id?: string; until?: Until<L> },
   ): Promise<Applied<L> & { created: boolean }>
   /**
-   * Sends an event; resolves when it is durable and applied.
+   * Sends an event; resolves when it is durable and applied. With `start`, an actor that does not exist is started first with that input;
+   * `start: undefined` starts one that declares no input.
    * @throws PerdureError `NotFound`, `InvalidEvent`, `NotHandled`, `IdConflict`, `Overloaded`, `StepFailed`, `Unavailable`.
    */
   send(

@@ -1,8 +1,12 @@
 /** Replaces the activity functions of definitions for tests. Retries, deadlines and all other settings are kept. */
+
 import type { AnyActorLogic, InputFrom } from 'xstate'
 import { type Behaviour, behaviour, type Definition } from '../../actors/definition.js'
+import { SetupError } from '../../actors/errors.js'
 import type { ActivityCall, ActorLogic, Source } from '../../actors/logic.js'
+import { refuseOption } from '../../actors/queues.js'
 import { machineOf, rememberMachine } from '../../machines/machine-of.js'
+import { activitiesOf, behavioursOf, expectedOneOf } from '../activity-names.js'
 
 /** Keyed by the activity's name in its machine or workflow. */
 export type ActivityReplacements = Readonly<
@@ -11,6 +15,24 @@ export type ActivityReplacements = Readonly<
     (call: Omit<ActivityCall, 'input'> & { readonly input: InputFrom<AnyActorLogic> }) => Promise<unknown>
   >
 >
+
+export function activityNames(definitions: readonly Definition[]): ReadonlySet<string> {
+  return new Set(activitiesOf(behavioursOf(definitions)).map(([name]) => name))
+}
+
+/** A replacement that replaces nothing would let the real activity run. @throws SetupError `InvalidDefinition` */
+export function assertReplaceable(activities: ActivityReplacements, names: ReadonlySet<string>): void {
+  for (const [name, run] of Object.entries(activities)) {
+    if (!names.has(name))
+      throw new SetupError(
+        'InvalidDefinition',
+        `activities.${name} replaces nothing, since no definition has an activity of that name: ${expectedOneOf(name, names)}`,
+        { activity: name, known: [...names] },
+      )
+    if (run !== undefined && typeof run !== 'function')
+      refuseOption(`activities.${name}`, 'a function, such as the first argument of activity()', typeof run)
+  }
+}
 
 export function withActivities<Of extends Definition>(
   definitions: readonly Of[],
@@ -40,6 +62,7 @@ function logicWith(logic: ActorLogic, activities: ActivityReplacements): ActorLo
     snapshot: state => logic.snapshot(state),
     canonical: state => logic.canonical(state),
     source: src => sourceWith(logic.source(src), activities[src], activities),
+    sourceNames: logic.sourceNames,
     ...(logic.cancel !== undefined && { cancel: logic.cancel.bind(logic) }),
   }
   const machine = machineOf(logic)

@@ -10,9 +10,11 @@ import { typeOf } from '../../actors/address.js'
 import { decode, encode } from '../../actors/codec.js'
 import { InvalidEventError } from '../../actors/errors.js'
 import { type Limits, limitsWith } from '../../actors/limits.js'
-import { OptionNames } from '../../actors/option-names.js'
+import { OptionNames, warnOnce } from '../../actors/option-names.js'
 import { assertQueueSettings, type QueueSettings } from '../../actors/queues.js'
+import { nearMiss } from '../../actors/similar-names.js'
 import { type AnyDefinition, BATCH_TYPE, SCHEDULE_TYPE } from '../../machines/index.js'
+import { expectedOneOf, warnOfUnusedQueues } from '../activity-names.js'
 import type { Runtime } from '../client/types.js'
 import { quietLogger, sequentialIds, thisProcess } from '../compose.js'
 import { openDataDirectory } from '../embedded/data-directory.js'
@@ -20,7 +22,12 @@ import { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
 import { type AttemptOrder, idempotencyKeyOf } from '../engine/dispatch/attempt-commands.js'
 import type { HostLogger } from '../observe/observer.js'
 import { SystemClock } from '../system-clock.js'
-import { type ActivityReplacements, withActivities } from './replaced-activities.js'
+import {
+  type ActivityReplacements,
+  activityNames,
+  assertReplaceable,
+  withActivities,
+} from './replaced-activities.js'
 import { VirtualClock } from './virtual-clock.js'
 
 /** A recorded call of an activity. */
@@ -35,7 +42,7 @@ export interface TestRuntimeOptions {
   /** The start time in ISO 8601. Default: 2026-01-01T00:00:00Z. */
   readonly now?: string
   readonly limits?: Partial<Limits>
-  /** Replacement functions by activity name. Retries and deadlines still apply. */
+  /** Replacement functions by activity name. Retries and deadlines still apply. A name that no definition has is refused. */
   readonly activities?: ActivityReplacements
   /** As for `createRuntime`. */
   readonly queues?: QueueSettings
@@ -61,8 +68,11 @@ export interface TestRuntime extends Runtime {
 const PATIENCE_MS = 1_000
 
 export async function createTestRuntime(options: TestRuntimeOptions): Promise<TestRuntime> {
-  TEST_RUNTIME_OPTIONS.assertForSetup(options, options.logger ?? quietLogger())
+  const logger = options.logger ?? quietLogger()
+  TEST_RUNTIME_OPTIONS.assertForSetup(options, logger)
   assertQueueSettings(options.queues)
+  warnOfUnusedQueues(options.actors, options.queues, logger)
+  assertReplaceable(options.activities ?? {}, activityNames(options.actors))
   return new VirtualTimeRuntime(options)
 }
 
@@ -83,6 +93,8 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly #calls: (TestCall & { readonly src: string })[] = []
   readonly #givenUp = new Set<string>()
   readonly #patienceMs: number
+  readonly #activityNames: ReadonlySet<string>
+  readonly #logger: HostLogger
   readonly actor: Runtime['actor']
   readonly list: Runtime['list']
   readonly batch: Runtime['batch']
@@ -99,6 +111,8 @@ export class VirtualTimeRuntime implements TestRuntime {
     this.#patienceMs = options.patienceMs ?? PATIENCE_MS
     const { logger = quietLogger() } = options
     const limits = limitsWith(options.limits, logger)
+    this.#logger = logger
+    this.#activityNames = activityNames(options.actors)
     this.engine = new EmbeddedRuntime({
       actors: withActivities(options.actors, options.activities ?? {}),
       isFrozen: options.isFrozen ?? true,
@@ -146,6 +160,7 @@ export class VirtualTimeRuntime implements TestRuntime {
 
   calls<Input>(src: string): readonly TestCall<Input>[] {
     const calls = this.#calls.filter(call => call.src === src).map(({ src: _, ...call }) => call)
+    if (calls.length === 0 && !this.#activityNames.has(src)) this.#reportUnknown(src)
     return calls as TestCall<Input>[]
   }
 
@@ -170,6 +185,19 @@ export class VirtualTimeRuntime implements TestRuntime {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop()
+  }
+
+  /** An empty list for a misspelled name would pass a test that the activity never ran. */
+  #reportUnknown(activity: string): void {
+    const meant = nearMiss(activity, this.#activityNames)
+    if (meant !== undefined)
+      throw new InvalidEventError(
+        'calls',
+        'the name of an activity',
+        `'${activity}': did you mean '${meant}'?`,
+      )
+    const lacks = `calls: no definition has an activity '${activity}'`
+    warnOnce(lacks, `${lacks}: ${expectedOneOf(activity, this.#activityNames)}`, { activity }, this.#logger)
   }
 
   #noteCall({ token, task, src }: AttemptOrder): void {

@@ -3,6 +3,7 @@
 import { resolve } from 'node:path'
 import type { AnyActorLogic } from 'xstate'
 import type { Clock } from '../../actors/clock.js'
+import type { Api } from '../../actors/contract.js'
 import { type Limits, limitsWith } from '../../actors/limits.js'
 import type { ActivitySource } from '../../actors/logic.js'
 import { OptionNames } from '../../actors/option-names.js'
@@ -11,6 +12,7 @@ import type { ClusterOptions } from '../../cluster/index.js'
 import { integer } from '../../machines/activity-policy.js'
 import { promiseSource } from '../../machines/promise-source.js'
 import { sourceTag } from '../../machines/source-tag.js'
+import { checkServedNames } from '../activity-names.js'
 import { Reconnecting } from '../client/remote/reconnecting.js'
 import { mintCommandId } from '../command-id.js'
 import { quietLogger } from '../compose.js'
@@ -60,7 +62,7 @@ export interface Worker extends AsyncDisposable {
 
 /**
  * Starts a worker that runs the activities of a queue.
- * @throws SetupError `InvalidDefinition` for invalid options; PerdureError `Unavailable` when no runtime answers.
+ * @throws SetupError `InvalidDefinition` for invalid options, or a misspelled activity; PerdureError `Unavailable` when no runtime answers.
  */
 export async function createWorker(options: WorkerOptions): Promise<Worker> {
   const { queue, concurrency = 100, perSecond, logger = quietLogger() } = options
@@ -88,6 +90,14 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
   try {
     // In a cluster, members may be starting and shards moving.
     await (isCluster ? new Reconnecting(clock, limits).retry(() => worker.announce()) : worker.announce())
+    // A proxy before the runtime may admit only the verbs of workers.
+    const { types } = await api.describe().catch(() => ({ types: [] }))
+    checkServedNames(
+      queue,
+      [...activities.keys()],
+      types.map(type => type.queues ?? {}),
+      logger,
+    )
   } catch (error) {
     await close?.()
     throw error
@@ -117,7 +127,7 @@ function sourcesOf({ activities }: WorkerOptions): Map<string, ActivitySource> {
 }
 
 interface Connection {
-  readonly api: WorkerApi
+  readonly api: WorkerApi & Pick<Api, 'describe'>
   readonly isCluster?: true
   close?(): void | Promise<void>
 }

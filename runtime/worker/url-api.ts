@@ -1,6 +1,8 @@
 /** The verbs for workers, sent to the HTTP handler of a runtime. */
+
 import type { Clock } from '../../actors/clock.js'
 import { toErrorValue } from '../../actors/codec.js'
+import type { Api } from '../../actors/contract.js'
 import { UnavailableError } from '../../actors/errors.js'
 import type { Limits } from '../../actors/limits.js'
 import { refuseOption } from '../../actors/queues.js'
@@ -8,7 +10,6 @@ import { answeredBy } from '../api/answered-by.js'
 import type { WireReply, WireRequest } from '../api/control/connection.js'
 import { requestVerb } from '../api/control/control-api.js'
 import { MSGPACK } from '../api/http/places.js'
-import type { WorkerApi } from './queue-worker.js'
 
 export interface WorkerUrl {
   /** Where `runtime.handler` is mounted. */
@@ -18,7 +19,7 @@ export interface WorkerUrl {
 }
 
 /** @throws SetupError `InvalidDefinition` for anything but an HTTP URL. */
-export function urlApi({ url, headers }: WorkerUrl, clock: Clock, limits: Limits): WorkerApi {
+export function urlApi({ url, headers }: WorkerUrl, clock: Clock, limits: Limits): Api {
   if (!URL.canParse(url) || !/^https?:/i.test(url)) refuseOption('url', 'an http or https URL', url)
   const { origin, pathname, username, search } = new URL(url)
   if (username !== '' || search !== '')

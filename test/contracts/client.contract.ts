@@ -4,7 +4,7 @@ import { getEventListeners } from 'node:events'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { PerdureError } from '../../actors/errors.js'
-import { activity, type Client, defineActor } from '../../runtime/index.js'
+import { activity, type Client, defineActor, workflow } from '../../runtime/index.js'
 import { alarmMachine } from '../support/engine-alarm.js'
 import { type CounterEvent, counterMachine } from '../support/engine-counter.js'
 import { historyOf } from '../support/engine-world.js'
@@ -84,6 +84,7 @@ export function clientContract(name: string, world: WorldMaker): void {
     valuesContract(world)
     errorsContract(world)
     vainWaitsContract(world)
+    inputsContract(world)
     endsContract(world)
   })
 }
@@ -361,6 +362,61 @@ function errorsContract(world: WorldMaker): void {
         },
       )
     })
+}
+
+function inputsContract(world: WorldMaker): void {
+  const types = { events: {} as { type: 'PING'; url?: string } }
+  const PING = { type: 'PING' } as const
+
+  test('start: undefined starts an actor that declares no input, and no other', async () => {
+    const inbox = workflow({
+      type: 'inbox',
+      version: '1',
+      types,
+      *run({ receive }) {
+        return (yield* receive('PING')).type
+      },
+    })
+    const greeter = workflow({
+      type: 'greeter',
+      version: '1',
+      types,
+      *run({ receive }, name: string) {
+        yield* receive('PING')
+        return name
+      },
+    })
+    await using w = await world([inbox, greeter, errand, counter])
+    await assert.rejects(w.client.actor(inbox, 'sent').send(PING, {}), { code: 'NotFound' })
+    await w.client.actor(inbox, 'sent').send(PING, { start: undefined })
+    assert.equal(await w.client.actor(inbox, 'sent').output(), 'PING')
+    assert.equal(
+      (await w.client.actor(inbox, 'asked').ask(PING, { start: undefined })).snapshot.output,
+      'PING',
+    )
+    assert.equal(
+      (await w.client.actor(errand, 'one').ask({ type: 'PAY' }, { start: undefined })).handled,
+      true,
+    )
+    await assert.rejects(w.client.actor(greeter, 'one').send(PING, { start: undefined }), {
+      code: 'NotFound',
+    })
+    const created = await w.client.actor(counter, 'one').ask(add(2), { start: undefined })
+    assert.equal(created.snapshot.context.n, 2)
+  })
+
+  test('a schema that throws or rejects refuses the value', async () => {
+    const schemaOf = (validate: (value: unknown) => never | Promise<never>) => ({
+      '~standard': { version: 1 as const, vendor: 'test', validate },
+    })
+    const thrower = () => assert.fail(new TypeError('Invalid URL'))
+    const schemas = { input: schemaOf(thrower), events: { PING: schemaOf(async () => thrower()) } }
+    const link = workflow({ type: 'link', version: '1', types, schemas, *run() {} })
+    await using w = await world([link])
+    const refusal = { code: 'InvalidEvent', message: /the schema threw TypeError: Invalid URL/ }
+    await assert.rejects(w.client.actor(link, 'one').start(), refusal)
+    await assert.rejects(w.client.actor(link, 'one').send(PING), refusal)
+  })
 }
 
 function vainWaitsContract(world: WorldMaker): void {

@@ -13,6 +13,7 @@ const statusOf = {
   Timeout: 504,
   StepFailed: 500,
   Unavailable: 503,
+  JournalFull: 507,
 } satisfies Record<PerdureError['code'], number>
 
 /** The service with an embedded runtime; closing it stops the runtime. `settleMs`: how long an approval request waits. */

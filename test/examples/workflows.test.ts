@@ -20,12 +20,9 @@ import type { AnyDefinition } from '../../machines/index.js'
 const HOUR = 3_600_000
 const DAY = 24 * HOUR
 
-const quiet = { sendMail: async () => {}, notify: async () => {} }
+const quiet = async () => {}
 
-async function opened(
-  actors: readonly AnyDefinition[],
-  activities: TestRuntimeOptions['activities'] = quiet,
-) {
+async function opened(actors: readonly AnyDefinition[], activities?: TestRuntimeOptions['activities']) {
   const runtime = await createTestRuntime({ actors, activities })
   return Object.assign(runtime, {
     /** Advances time in steps, with a crash before each. Running activities have finished by then. */
@@ -41,7 +38,7 @@ async function opened(
 
 suite('the example workflows', () => {
   test('sequential', async () => {
-    await using runtime = await opened([onboarding])
+    await using runtime = await opened([onboarding], { sendMail: quiet })
     const actor = runtime.actor(onboarding, 'o')
     await actor.start({ email: 'a@b.c' })
     await runtime.pass(3 * DAY)
@@ -130,7 +127,7 @@ suite('the example workflows', () => {
   })
 
   test('approval', async () => {
-    await using runtime = await opened([approval])
+    await using runtime = await opened([approval], { notify: quiet })
     const [asked, ignored] = [runtime.actor(approval, 'a'), runtime.actor(approval, 'i')]
     for (const actor of [asked, ignored]) await actor.start({ who: 'ann', what: 'a new chair' })
     await runtime.pass(DAY)

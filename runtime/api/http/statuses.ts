@@ -1,11 +1,11 @@
 /** The HTTP status of each error code. */
-import type { AnyRequestErrorCode, SetupErrorCode } from '../../../actors/errors.js'
+import type { RequestErrorCode, SetupErrorCode } from '../../../actors/errors.js'
 
 /**
  * `StepFailed` is 422, not 500: the request was applied as a failed entry, and the server works. Proxies repeat requests after a 5xx by
  * themselves, which must not happen here.
  */
-export const requestStatuses: Readonly<Record<AnyRequestErrorCode, number>> = {
+export const requestStatuses: Readonly<Record<RequestErrorCode, number>> = {
   InvalidEvent: 400,
   NotFound: 404,
   AlreadyExists: 409,

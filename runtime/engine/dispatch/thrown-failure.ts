@@ -6,11 +6,11 @@ import { toErrorValue } from '../../../actors/codec.js'
 import type { Failure } from '../../../actors/command.js'
 import { classesOf, read, stackOf } from '../../../actors/error-value.js'
 import { limits } from '../../../actors/limits.js'
-import type { ActivityPolicy } from '../../../actors/logic.js'
+import type { ActivityPolicy, ErrorClass } from '../../../actors/logic.js'
 
 export function failureOf(
   thrown: unknown,
-  { nonRetryable }: Pick<ActivityPolicy, 'nonRetryable'>,
+  { nonRetryable, nonRetryableClasses = [] }: Pick<ActivityPolicy, 'nonRetryable' | 'nonRetryableClasses'>,
   heartbeat: unknown,
 ): Failure {
   const causes = causesOf(thrown)
@@ -18,7 +18,7 @@ export function failureOf(
   return {
     status: 'error',
     error: toErrorValue(thrown),
-    retry: nonRetryable.length === 0 || !causes.some(one => isNamed(one, nonRetryable)),
+    retry: !causes.some(one => isNamed(one, nonRetryable) || isInstance(one, nonRetryableClasses)),
     ...(heartbeat === undefined ? {} : { heartbeat }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
     stack: stackOf(thrown),
@@ -53,6 +53,15 @@ function isNamed(error: object, names: readonly string[]): boolean {
     ((typeof code === 'string' || typeof code === 'number') && names.includes(String(code))) ||
     classesOf(error).some(one => names.includes(one))
   )
+}
+
+function isInstance(error: object, classes: readonly ErrorClass[]): boolean {
+  try {
+    return classes.some(one => error instanceof one)
+  } catch {
+    // A revoked proxy, or one that throws.
+    return false
+  }
 }
 
 export function isWait(ms: unknown): ms is number {
