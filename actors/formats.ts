@@ -26,6 +26,7 @@
  * 5: rows of a workflow's state that name their rules (machines/workflow/recorded-steps.ts).
  *    `JournalEntry.error` of a step that ends its actor in an error.
  *    A store applies events that have a handler but no entry in its `schemas.events` (machines/store-logic.ts).
+ *    A misspelled name in the input of `starts` or `asks` fails the invocation (runtime/engine/step/linked-actors.ts).
  */
 export const CURRENT_FORMAT = 5
 

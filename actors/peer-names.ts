@@ -24,6 +24,8 @@ const PEER_NAMES: Readonly<Record<string, string>> = {
   where: 'filter attributes searchAttributes query',
   status: 'executionStatus',
   version: 'applicationVersion appVersion buildId',
+  input: 'args data payload params',
+  cancel: 'parentClosePolicy cancellationType',
   // Activities and consumers.
   attemptMs: 'timeout timeoutMs startToCloseTimeout attemptTimeout inactivityTimeout abortTimeout',
   overallMs: 'scheduleToCloseTimeout maxRetryTime maxRetryDuration maxDuration totalTimeout deadline',

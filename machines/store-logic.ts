@@ -36,23 +36,22 @@ type StoreEffect = ActorEvent | ((enqueue: object) => unknown)
 export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState> {
   const { instance, contextOf } = opened(store)
   // With schemas for events, `trigger` has only the types that have a schema.
-  const types = new Set(Object.keys(instance.trigger))
+  const listed = new Set(Object.keys(instance.trigger))
   const hasSchemas = (instance.schemas as { events?: object } | undefined)?.events !== undefined
-
-  /** An event without a schema. Before format 5 it was not applied. */
-  function applyUnlisted(state: StoreState, event: ActorEvent, context: StepContext) {
-    const mayHandle = isStore(store) ? !(event.type in Object.prototype) : Object.hasOwn(store.on, event.type)
-    if (!hasSchemas || !mayHandle || !mayUse(context, 5)) return { state, effects: [], handled: false }
-    const step = apply(state, event, context)
-    // A store that was created does not show its handlers, only what they did.
-    return { ...step, handled: !isStore(store) || step.state !== state || step.effects.length > 0 }
-  }
+  // A store that was created does not show its handlers, only what they did.
+  const mayHandle = (type: string) =>
+    isStore(store) ? !(type in Object.prototype) : Object.hasOwn(store.on, type)
+  const types = { has: (type: string) => listed.has(type) || (hasSchemas && mayHandle(type)) }
 
   function apply(state: StoreState, event: ActorEvent, context: StepContext) {
+    const isListed = listed.has(event.type)
+    // Before format 5 an event without a schema was not applied.
+    if (!isListed && !mayUse(context, 5)) return { state, effects: [], handled: false }
     const [next, effects] = runDeterministically(context, () =>
       instance.transition(state as never, event as never),
     ) as unknown as [StoreState, StoreEffect[]]
-    return { state: next, effects: effects.map(effect => effectOf(effect, next)), handled: true }
+    const handled = isListed || !isStore(store) || next !== state || effects.length > 0
+    return { state: next, effects: effects.map(effect => effectOf(effect, next)), handled }
   }
 
   return {
@@ -61,9 +60,9 @@ export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState>
       return { state: { ...instance.getInitialSnapshot(), context: made }, effects: [], handled: true }
     },
     step: (state, stimulus, context) => {
-      if (stimulus.type !== 'event' || isReservedType(stimulus.event.type))
-        return { state, effects: [], handled: false }
-      return (types.has(stimulus.event.type) ? apply : applyUnlisted)(state, stimulus.event, context)
+      const own = stimulus.type === 'event' && types.has(stimulus.event.type)
+      if (!own || isReservedType(stimulus.event.type)) return { state, effects: [], handled: false }
+      return apply(state, stimulus.event, context)
     },
     status: () => 'active',
     encode: state => codec.encode(state),

@@ -214,6 +214,26 @@ test('a call with a refused option changes nothing', async () => {
   assert.equal(await untouched.getSnapshot(), undefined)
 })
 
+test('a wrong name in the input of starts or asks fails the invocation', async () => {
+  const parent = workflow({
+    type: 'parent',
+    actors: { startJob: starts(job), askIdle: asks('idle', 'value') },
+    *run({ startJob, askIdle, allSettled }) {
+      const results = yield* allSettled([
+        startJob({ key: 'a', ...{ parentClosePolicy: 'abandon' } }),
+        askIdle({ key: 'a', event: EVENT, ...{ timeout: 1 } }),
+      ])
+      return results.map(result => result.status === 'rejected' && result.reason.message)
+    },
+  })
+  await using own = await testing.createTestRuntime({ actors: [parent, ...actors], logger })
+  await own.actor(parent, 'p').start()
+  assert.deepEqual(await own.actor(parent, 'p').output(), [
+    "the input of starts has no option 'parentClosePolicy': did you mean 'cancel'?",
+    "the input of asks has no option 'timeout': set 'timeoutMs' in the options of asks()",
+  ])
+})
+
 test('right options cause no warning', async () => {
   const before = warnings.length
   agents.agent({ type: 'agent', version: '1', model: 'model', instructions: 'Be brief.', retainMs: 1 })

@@ -15,12 +15,14 @@ import type {
 import type { Effect } from '../../../actors/effect.js'
 import type { ErrorValue } from '../../../actors/errors.js'
 import type { Source, TaskSource } from '../../../actors/logic.js'
+import { OptionNames } from '../../../actors/option-names.js'
 import type { Place } from '../../../actors/place.js'
 import { isQueued } from '../../../actors/queues.js'
 import type { Invocation, Task, Timer } from '../../../actors/record.js'
+import type { Question } from '../../../machines/index.js'
 import { carried } from './carried-trace.js'
 import type { Draft, Writable } from './draft.js'
-import { cancelLinked, startLinked } from './linked-actors.js'
+import { assertNames, cancelLinked, startLinked } from './linked-actors.js'
 
 /** @throws Error when an effect is malformed or exceeds a limit, which fails the step. */
 export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
@@ -189,6 +191,7 @@ export function beginTask(draft: Draft, invocation: Invocation, index: number, s
   const token = draft.token(invocation.id, invocation.epoch, index, task.attempt)
   try {
     const { key, event } = question(task.input)
+    assertNames(draft, QUESTION_NAMES, task.input)
     draft.send({
       kind: 'message',
       commandId: draft.mintCommandId(),
@@ -202,6 +205,13 @@ export function beginTask(draft: Draft, invocation: Invocation, index: number, s
     sendResult(draft, token, { status: 'error', error: toErrorValue(error), retry: false })
   }
 }
+
+const IN_ASKS = "set 'timeoutMs' in the options of asks()"
+const QUESTION_NAMES = new OptionNames<Question<ActorEvent>>(
+  'the input of asks',
+  { key: true, event: true },
+  { refused: { timeout: IN_ASKS }, ignored: { timeoutMs: IN_ASKS } },
+)
 
 function question(input: unknown): { key: string; event: ActorEvent } {
   const { key, event } = (typeof input === 'object' && input !== null ? input : {}) as {

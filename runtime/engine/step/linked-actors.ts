@@ -5,10 +5,13 @@
  * Invariant: a task stays `linked` while its actor may have to be cancelled. Meanwhile its input is replaced by the
  * actor's address.
  */
+
 import { type Address, addressOf } from '../../../actors/address.js'
 import { toErrorValue } from '../../../actors/codec.js'
 import type { StartSource } from '../../../actors/logic.js'
+import { OptionNames } from '../../../actors/option-names.js'
 import type { Invocation } from '../../../actors/record.js'
+import type { Start } from '../../../machines/index.js'
 import type { Draft } from './draft.js'
 import { replaceTask } from './replace-task.js'
 
@@ -33,6 +36,7 @@ export function startLinked(
   const link = draft.token(id, epoch, index, task.attempt)
   try {
     const { key, input, cancel } = requestIn(task.input)
+    assertNames(draft, START_NAMES, task.input)
     const target = addressOf(actorType, key)
     if (!draft.mayUse(3)) {
       replaceTask(draft, invocation, index, { ...task, state: 'waiting', dueAt: draft.at + FORMAT_WAIT_MS })
@@ -55,6 +59,18 @@ export function startLinked(
       outcome,
     })
   }
+}
+
+const START_NAMES = new OptionNames<Start<unknown>>('the input of starts', {
+  key: true,
+  input: true,
+  cancel: true,
+})
+
+/** Before format 5 wrong names in the input of a start or an ask were ignored. @throws TypeError */
+export function assertNames(draft: Draft, names: OptionNames<never>, input: unknown): void {
+  const problem = names.problem(input)
+  if (problem !== undefined && draft.mayUse(5)) throw new TypeError(problem.message)
 }
 
 const CANCEL = ['wait', 'request', 'abandon']
