@@ -100,6 +100,8 @@ export type OperatorOrder =
   | { readonly type: 'stop'; readonly epoch: number }
   /** From the actor that started this one: end, after any clean-up. */
   | { readonly type: 'cancel'; readonly token: InvocationToken }
+  /** From any actor: send a result without output to this invocation when this actor ends. Refused with `NotFound` if it is not active. */
+  | { readonly type: 'watch'; readonly token: InvocationToken }
   /**
    * An attempt begins: after the wait before a retry, or because its start must be known after a crash: of `once`, and of one that is suspected
    * of ending its process. A suspect begins together with `begunWith` others; the same order without that says that it is no longer a suspect.

@@ -110,6 +110,8 @@ export interface AskSource {
 export interface StartSource {
   readonly kind: 'start'
   readonly actorType: string
+  /** Only waits for the end of an actor that exists, and never cancels it. Format 5. */
+  readonly isWatch?: true
 }
 
 /** Runs one task for each item of an array. Its output is a settled result for each item, in order. */

@@ -40,6 +40,8 @@ export interface ActorRecord {
   readonly quarantine?: Quarantine
   /** Of a root that another actor started: the invocation that gets its end as a result. */
   readonly link?: InvocationToken
+  /** Invocations of other actors that wait for its end: the order `watch`. */
+  readonly watchers?: readonly InvocationToken[]
   /** What it is searched by, as its definition said when it was last stepped: no part of its state. */
   readonly attributes?: Attributes
 }

@@ -160,6 +160,7 @@ export const recordFields = fields<ActorRecord>()(
   'quarantine',
   'link',
   'attributes',
+  'watchers',
 )
 
 export const TARGET_AT = head.indexOf('target')

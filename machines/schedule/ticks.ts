@@ -1,9 +1,13 @@
 /**
- * Computes the ticks of a cron pattern in a time zone, and which of them start an actor. All times are milliseconds since
- * 1970.
+ * Computes the ticks of a cron pattern in a time zone. All times are milliseconds since 1970.
+ *
+ * When clocks go forward, the times that are skipped make one tick at the end of the gap. When clocks go back, a time that
+ * occurs twice is a tick the first time. A pattern for every hour follows the clock instead, and so keeps its interval; one with
+ * an interval in its minutes also ticks in both occurrences of a repeated hour.
  */
 import { Cron } from 'croner'
 import { defined } from '../../actors/defined.js'
+import { assertUnambiguous, type Calendar, calendarOf } from './pattern.js'
 
 export interface Pattern {
   /** Five fields, or six with seconds first. */
@@ -15,67 +19,168 @@ export interface Pattern {
 /** Which of the ticks that passed while no runtime was running are started. */
 export type Missed = 'last' | 'all' | 'skip'
 
+/** The ticks of a pattern after one time, up to and including another. */
+export interface Period {
+  readonly pattern: Pattern
+  readonly after: number
+  readonly until: number
+}
+
+/** The first tick after a time; undefined when there is none. */
+export type NextTick = (after: number) => number | undefined
+
 /** A tick that is handled more than this many milliseconds late counts as missed. */
 const LATE_MS_MAX = 60_000
-/** Maximum number of ticks in one plan; the others are planned afterwards. */
-const TICKS_MAX = 1_000
 const BACKFILL_TICKS_MAX = 10_000
+const DAY_MS = 86_400_000
 
-/** @throws Error that names the invalid part of the pattern or the time zone */
+/** @throws RangeError that names the invalid part of the pattern or the time zone */
 export function assertPattern(pattern: Pattern): void {
-  if (cronOf(pattern).nextRun(new Date(0)) === null) throw new Error(`'${pattern.cron}' has no tick at all`)
+  const { cron, timeZone } = pattern
+  if (typeof cron !== 'string') throw new RangeError(`cron: expected a string, found ${typeof cron}`)
+  if (typeof timeZone !== 'string' || timeZone === '') throw unknownZone(timeZone)
+  const next = nextTickOf(pattern)
+  assertUnambiguous(cron)
+  if (next(0) === undefined) throw new RangeError(`'${cron}' has no tick at all`)
 }
 
-export interface PlanRequest {
-  readonly pattern: Pattern
-  /** All ticks up to this time have been handled. */
-  readonly after: number
-  readonly now: number
-  readonly missed: Missed
-}
-
-export interface Planned {
-  /** Times of the ticks to start, in order. */
-  readonly due: readonly number[]
-  /** All ticks up to this time are handled by this plan. */
-  readonly after: number
-  /** Time of the next tick; absent when the pattern has no further ticks. */
-  readonly next?: number
-}
-
-export function plan({ pattern, after, now, missed }: PlanRequest): Planned {
-  const cron = cronOf(pattern)
-  const onTimeAfter = Math.max(after, now - LATE_MS_MAX)
-  const from = missed === 'all' ? after : onTimeAfter
-  const due = ticks(cron, from, now, TICKS_MAX)
-  const isWhole = due.length < TICKS_MAX
-  if (due.length === 0 && missed === 'last') {
-    const last = cron.previousRuns(1, new Date(onTimeAfter + 1))[0]?.getTime()
-    if (last !== undefined && last > after) due.push(last)
+/** @throws RangeError for an invalid pattern or time zone */
+export function nextTickOf({ cron, timeZone }: Pattern): NextTick {
+  const offsetAt = offsetsIn(timeZone)
+  if (/^\d{4}-\d\d-\d\d.*:/.test(cron)) {
+    const once = new Cron(cron, { timezone: timeZone }).nextRun(new Date(0))?.getTime() ?? 0
+    return after => (once > after ? once : undefined)
   }
-  const taken = isWhole ? now : due.at(-1)!
-  const next = cron.nextRun(new Date(taken))?.getTime()
-  return { due, after: taken, ...defined({ next }) }
+  const calendar = calendarOf(cron)
+  return after => nextIn(calendar, offsetAt, after)
 }
 
-/** The ticks of a period, both ends included. @throws Error when there are more than can be started at once */
-export function ticksOf(pattern: Pattern, from: number, to: number): readonly number[] {
-  const found = ticks(cronOf(pattern), from - 1, to, BACKFILL_TICKS_MAX + 1)
+/** The first `max` ticks of a period. */
+export function ticksOf({ pattern, after, until }: Period, max: number): number[] {
+  const next = nextTickOf(pattern)
+  const found: number[] = []
+  for (let tick = next(after); tick !== undefined && tick <= until; tick = next(tick))
+    if (found.push(tick) === max) break
+  return found
+}
+
+/** @throws RangeError when the period has more ticks than one backfill may start */
+export function backfillTicks(period: Period): number[] {
+  const found = ticksOf(period, BACKFILL_TICKS_MAX + 1)
   if (found.length > BACKFILL_TICKS_MAX)
     throw new RangeError(`more than ${BACKFILL_TICKS_MAX}: choose a shorter period`)
   return found
 }
 
-function ticks(cron: Cron, after: number, until: number, max: number): number[] {
-  const found: number[] = []
-  let tick = cron.nextRun(new Date(after))
-  while (tick !== null && tick.getTime() <= until && found.length < max) {
-    found.push(tick.getTime())
-    tick = cron.nextRun(tick)
-  }
-  return found
+/** A period that ends when its ticks are handled. */
+export interface PlanRequest extends Period {
+  readonly missed: Missed
 }
 
-function cronOf({ cron, timeZone }: Pattern): Cron {
-  return new Cron(cron, { timezone: timeZone })
+export interface Planned {
+  /** The ticks to start; absent when there are none. */
+  readonly due?: Period
+  /** Whether `missed: 'all'` catches up on them. */
+  readonly isCatchUp: boolean
+  readonly until: number
+  /** The first tick after the period; absent when the pattern has no further ticks. */
+  readonly next?: number
+}
+
+/** Applies `missed` to the ticks of a period. */
+export function plan({ pattern, after, until, missed }: PlanRequest): Planned {
+  const next = nextTickOf(pattern)
+  const hasTick = (from: number): boolean => (next(from) ?? Number.POSITIVE_INFINITY) <= until
+  const first = next(after)
+  const none = { isCatchUp: false, until, ...defined({ next: next(until) }) }
+  if (first === undefined || first > until) return none
+  const dueAfter = (from: number): Planned => ({ ...none, due: { pattern, after: from, until } })
+  const lateUntil = until - LATE_MS_MAX
+  if (missed === 'all') return { ...dueAfter(after), isCatchUp: first <= lateUntil || hasTick(first) }
+  if (first > lateUntil) return dueAfter(after)
+  if (hasTick(lateUntil)) return dueAfter(lateUntil)
+  return missed === 'skip' ? none : dueAfter(firstWhere(after, until, time => !hasTick(time)) - 1)
+}
+
+/** The time after `low`, and at most `high`, from which on a condition holds. */
+function firstWhere(low: number, high: number, holds: (time: number) => boolean): number {
+  let [before, from] = [Math.floor(low), Math.ceil(high)]
+  while (from - before > 1) {
+    const middle = Math.floor((before + from) / 2)
+    if (holds(middle)) from = middle
+    else before = middle
+  }
+  return from
+}
+
+/** How far the clocks of a zone are ahead of UTC at a time. */
+type Offsets = (time: number) => number
+
+/** Relies on a zone changing its offset at most once a day, and by at most a day. */
+function nextIn(calendar: Calendar, offsetAt: Offsets, after: number): number | undefined {
+  const isOnce = !calendar.isEveryHour && !calendar.hasMinuteInterval
+  let time = after
+  let offset = offsetAt(time)
+  for (;;) {
+    const wall = calendar.next(time + offset) ?? Number.POSITIVE_INFINITY
+    const tick = wall - offset
+    const horizon = Math.min(tick, time + DAY_MS)
+    const later = offsetAt(horizon)
+    if (later !== offset) {
+      const change = firstWhere(time, horizon, one => offsetAt(one) === later)
+      if (later > offset && wall < change + later && !calendar.isEveryHour) return change
+      time = change - 1
+      offset = later
+    } else if (tick === horizon) {
+      if (!(isOnce && isRepeated(tick, offsetAt))) return tick
+      time = tick
+    } else {
+      if (tick === Number.POSITIVE_INFINITY) return undefined
+      time = Math.max(horizon, tick - 2 * DAY_MS)
+      offset = offsetAt(time)
+    }
+  }
+}
+
+/** Whether the clocks have shown the same time before. */
+function isRepeated(time: number, offsetAt: Offsets): boolean {
+  const earlier = offsetAt(time - DAY_MS)
+  const setBack = earlier - offsetAt(time)
+  return setBack > 0 && offsetAt(time - setBack) === earlier
+}
+
+/** A formatter takes much longer to make than to use. The keys are valid names in lower case, so there are few. */
+const formats = new Map<string, Intl.DateTimeFormat>()
+
+function offsetsIn(timeZone: string): Offsets {
+  const format = formats.get(timeZone.toLowerCase()) ?? formatOf(timeZone)
+  formats.set(timeZone.toLowerCase(), format)
+  const exact: Offsets = time => {
+    const [, sign, hours = 0, minutes = 0, seconds = 0] =
+      /GMT([+−-])(\d+):(\d+)(?::(\d+))?/.exec(format.format(time)) ?? []
+    const size = ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1_000
+    return sign === '+' ? size : 0 - size
+  }
+  const days = new Map<number, number>()
+  const atStartOf = (day: number): number => days.get(day) ?? days.set(day, exact(day * DAY_MS)).get(day)!
+  return time => {
+    const day = Math.floor(time / DAY_MS)
+    return atStartOf(day) === atStartOf(day + 1) ? atStartOf(day) : exact(time)
+  }
+}
+
+function formatOf(timeZone: string): Intl.DateTimeFormat {
+  try {
+    // A stored schedule may have an empty zone, which is that of the process.
+    return new Intl.DateTimeFormat('en-US', { timeZone: timeZone || undefined, timeZoneName: 'longOffset' })
+  } catch {
+    throw unknownZone(timeZone)
+  }
+}
+
+function unknownZone(found: unknown): RangeError {
+  const shown = typeof found === 'string' ? `'${found}'` : String(found)
+  return new RangeError(
+    `the time zone ${shown} is unknown: expected an IANA name such as 'Europe/Berlin', or 'UTC'`,
+  )
 }

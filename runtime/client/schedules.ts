@@ -1,9 +1,11 @@
 /**
  * Handles on schedules, and the start of their actors. A schedule is an actor of a built-in type.
  */
+
+import { isDeepStrictEqual } from 'node:util'
 import type { AnyActorLogic, Snapshot } from 'xstate'
-import { type Address, addressOf } from '../../actors/address.js'
-import { behaviour } from '../../actors/definition.js'
+import { type Address, addressOf, idOf, parentOf, typeOf } from '../../actors/address.js'
+import { type Behaviour, behaviour } from '../../actors/definition.js'
 import {
   InvalidEventError,
   NotBornError,
@@ -12,12 +14,16 @@ import {
   UnavailableError,
   UnknownTypeError,
 } from '../../actors/errors.js'
+import { OptionNames } from '../../actors/option-names.js'
 import {
   assertPattern,
+  isPlan,
+  nextTickOf,
   SCHEDULE_TYPE,
   type ScheduleActor,
   type SchedulePlan,
   type ScheduleReach,
+  tickOf,
 } from '../../machines/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { LocalActorHandle } from './actor-handle.js'
@@ -27,6 +33,22 @@ import type { ActorService } from './service.js'
 import type { ActorHandle, ListedSchedule, Schedule, ScheduleOptions } from './types.js'
 
 type Handle = ActorHandle<ScheduleActor['machine'], ScheduleActor['selectors']>
+
+const BOUNDED = 'give the pattern a year as its seventh field, or pause or remove the schedule'
+const OPTIONS = new OptionNames<ScheduleOptions<AnyActorLogic>>(
+  'schedule',
+  { cron: true, timeZone: true, start: true, input: true, missed: true, overlap: true },
+  {
+    refused: {
+      ...Object.fromEntries(
+        ['startAt', 'endAt', 'startDate', 'endDate', 'stopAt'].map(name => [name, BOUNDED]),
+      ),
+      utcOffset: "give an IANA name as 'timeZone'",
+      paused: 'call pause(reason) on the schedule',
+      args: "give an object as 'input'",
+    },
+  },
+)
 
 /** @throws InvalidEventError for an invalid pattern, time zone or input; NotBornError if there is no such schedule */
 export async function scheduleOf<L extends AnyActorLogic>(
@@ -39,12 +61,14 @@ export async function scheduleOf<L extends AnyActorLogic>(
   if (options === undefined) {
     const found = await handle.getSnapshot()
     if (found === undefined || found.matches({ clock: 'removed' })) throw new NotBornError(address)
-    return new ScheduleHandle(id, handle)
+    return new ScheduleHandle(id, handle, service)
   }
+  OPTIONS.assertForCall(options, address, service.logger)
   const plan = await planOf(address, service, options)
+  await assertTicksAgain(address, plan, service)
   const isPlanned: Parameters<Handle['waitFor']>[0] = state => !state.matches({ clock: 'planning' })
   await handle.ask({ type: 'SET', plan }, { start: { id, plan }, until: isPlanned })
-  return new ScheduleHandle(id, handle)
+  return new ScheduleHandle(id, handle, service)
 }
 
 /** All that are not removed, in the order of their ids. */
@@ -68,7 +92,7 @@ export async function* schedulesOf(service: ActorService): AsyncGenerator<Listed
 
 async function planOf<L extends AnyActorLogic>(
   address: string,
-  { limits, types }: ActorService,
+  service: ActorService,
   options: ScheduleOptions<L>,
 ): Promise<SchedulePlan> {
   const { cron, timeZone = 'UTC', start, input, missed = 'last', overlap = 'skip' } = options
@@ -77,17 +101,92 @@ async function planOf<L extends AnyActorLogic>(
   } catch (error) {
     throw new InvalidEventError(address, 'a cron pattern and a time zone', (error as Error).message)
   }
+  if (start?.[behaviour] === undefined)
+    throw new InvalidEventError(
+      address,
+      "a definition as 'start'",
+      start === undefined ? 'none' : typeof start,
+    )
+  if (input !== undefined && (typeof input !== 'object' || Array.isArray(input)))
+    throw new InvalidEventError(
+      address,
+      "an object as 'input'",
+      Array.isArray(input) ? 'an array' : typeof input,
+    )
   const { type } = start
-  if (!types.includes(type)) throw new UnknownTypeError(type, types)
-  await admitInput(addressOf(type, 'key'), { ...input, at: 0 }, start[behaviour], limits)
-  return { pattern: { cron, timeZone }, type, input: { ...input }, missed, overlap }
+  if (!service.types.includes(type)) throw new UnknownTypeError(type, service.types)
+  const plan = { pattern: { cron, timeZone }, type, input: { ...input }, missed, overlap }
+  await assertStartable(address, plan, start[behaviour], service)
+  return plan
+}
+
+/** Checks the key and the input of a tick. */
+async function assertStartable(
+  schedule: Address,
+  { type, input }: SchedulePlan,
+  of: Behaviour,
+  { limits, clock }: ActorService,
+): Promise<void> {
+  const { key } = tickOf(idOf(schedule).key, 1)
+  await admitInput(addressOf(type, key), { ...input, at: Math.floor(clock.now()) }, of, limits)
+}
+
+/** The pattern that a schedule has already is accepted, so that a program can set it at each start, also after its last tick. */
+async function assertTicksAgain(
+  address: Address,
+  { pattern }: SchedulePlan,
+  service: ActorService,
+): Promise<void> {
+  if (nextTickOf(pattern)(service.clock.now()) !== undefined) return
+  const handle: Handle = new LocalActorHandle(address, scheduleBehaviour(), service)
+  if (isDeepStrictEqual((await handle.getSnapshot())?.context.plan.pattern, pattern)) return
+  throw new InvalidEventError(
+    address,
+    'a pattern with a tick in the future',
+    `'${pattern.cron}', whose ticks have all passed`,
+  )
+}
+
+/**
+ * Checks the plans in a request that starts or changes a schedule against this runtime's definitions. The process that takes the
+ * request does so, not the schedule's owner: during a deploy that may not have the type yet.
+ * @throws InvalidEventError
+ */
+export async function admitPlans(
+  request: Readonly<Record<string, unknown>>,
+  service: ActorService,
+  bindings: Bindings,
+): Promise<void> {
+  const { address, input, event, start } = request as RequestWithPlans
+  if (typeof address !== 'string' || typeOf(address) !== SCHEDULE_TYPE || parentOf(address) !== undefined)
+    return
+  for (const plan of [input?.plan, event?.type === 'SET' ? event.plan : undefined, start?.input?.plan]) {
+    // The schedule's schema refuses a malformed plan.
+    if (plan === undefined || isPlan(plan) !== undefined) continue
+    const { types } = service
+    if (!types.includes(plan.type))
+      throw new InvalidEventError(address, `a type of ${types.join(', ')}`, `'${plan.type}'`)
+    await assertStartable(address, plan, bindings.current(plan.type), service)
+    await assertTicksAgain(address, plan, service)
+  }
+}
+
+type WithPlan = { readonly type?: unknown; readonly plan?: SchedulePlan }
+
+interface RequestWithPlans {
+  readonly address?: unknown
+  readonly input?: WithPlan
+  readonly event?: WithPlan
+  readonly start?: { readonly input?: WithPlan }
 }
 
 class ScheduleHandle implements Schedule {
   readonly id: string
   readonly #actor: Handle
+  readonly #service: ActorService
 
-  constructor(id: string, actor: Handle) {
+  constructor(id: string, actor: Handle, service: ActorService) {
+    this.#service = service
     this.id = id
     this.#actor = actor
   }
@@ -118,12 +217,12 @@ class ScheduleHandle implements Schedule {
   async backfill(from: Date, to: Date): Promise<number> {
     if (!(from instanceof Date && to instanceof Date && from <= to))
       throw new InvalidEventError(this.#actor.id, 'two dates, the earlier first', `${from} and ${to}`)
-    const id = `${from.toISOString()}/${to.toISOString()}`
+    const id = this.#service.mintId()
     const event = { type: 'BACKFILL', id, from: from.getTime(), to: to.getTime() } as const
     const { snapshot, handled } = await this.#actor.ask(event, {
       until: state => state.context.backfills.every(one => one.id !== id),
     })
-    if (!handled) throw new NotBornError(this.#actor.id)
+    if (!handled || snapshot.matches({ clock: 'removed' })) throw new NotBornError(this.#actor.id)
     const { ticks, error } = snapshot.context.backfilled ?? {}
     if (ticks === undefined) throw new InvalidEventError(this.#actor.id, 'ticks to start', error ?? 'none')
     return ticks
@@ -136,12 +235,32 @@ class ScheduleHandle implements Schedule {
 
 /** Timeout of one wait for an actor to end, after which the wait is repeated. */
 const WAIT_MS = 3_600_000
+/**
+ * Actors for which a wait of format 4 has just ended at once. Its result lets the schedule go on in format 5, without an activity.
+ * Only a schedule that asks again has to stay in format 4.
+ */
+const answeredAtOnce = new WeakMap<ActorService, Set<Address>>()
 
 /** Implements the activities of schedules with the runtime's own client. */
 export function scheduleReach(service: ActorService, bindings: Bindings): ScheduleReach {
   const handleOf = (type: string, key: string) =>
     new LocalActorHandle(addressOf(type, key), bindings.current(type), service)
   return {
+    start: async ({ type, key }, input, id) => (await handleOf(type, key).start(input, { id })).created,
+    reopens: type => bindings.has(type) && bindings.current(type).reopen !== undefined,
+    async keys(type, after, limit, status) {
+      if (!bindings.has(type)) return []
+      const rows = Math.min(limit, service.limits.pageRowsMax)
+      const page = await service.list({
+        type,
+        roots: true,
+        after: addressOf(type, after),
+        limit: rows,
+        ...(status && { status }),
+      })
+      return page.map(({ address }) => idOf(address).key)
+    },
+    warn: (fields, message) => service.logger?.warn(fields, message),
     async begin({ type, key, input, unlessActive }) {
       if (unlessActive !== undefined) {
         const before = await handleOf(type, unlessActive).getSnapshot()
@@ -159,6 +278,11 @@ export function scheduleReach(service: ActorService, bindings: Bindings): Schedu
     async ended({ type, key }, signal) {
       const handle = handleOf(type, key)
       if ((await handle.getSnapshot()) === undefined) return true
+      const answered = answeredAtOnce.get(service) ?? new Set()
+      if (!answered.delete(handle.id)) {
+        answeredAtOnce.set(service, answered.add(handle.id))
+        return false
+      }
       try {
         await handle.waitFor(state => statusOf(state) !== 'active', { timeoutMs: WAIT_MS, signal })
         return true

@@ -25,13 +25,13 @@ export interface Schedule {
   readonly id: string
   /** The next tick; undefined while it is paused, and when there is none any more. */
   next(): Promise<Date | undefined>
-  /** Ticks from now on start nothing. */
+  /** Ticks from now on start nothing, and those that wait are held. */
   pause(reason: string): Promise<void>
   /** Goes on with the next tick; those of the pause start nothing. */
   resume(): Promise<void>
   /** Starts an actor now, whatever else is at work, and answers its key. */
   trigger(): Promise<string>
-  /** Starts an actor for each tick of a time gone by, both ends included, and answers how many. */
+  /** Starts an actor for each tick of a past period that has none, both ends included, as `overlap` allows. Returns their number. */
   backfill(from: Date, to: Date): Promise<number>
   /** Ends it. Actors it has started keep running. */
   remove(): Promise<void>

@@ -22,6 +22,7 @@ import { type About, LiveApi } from '../api/live-api.js'
 import type { OwnClient } from '../client/batches.js'
 import { builtInDefinitions } from '../client/built-in.js'
 import { LocalClient } from '../client/local-client.js'
+import { admitPlans } from '../client/schedules.js'
 import type { Runtime } from '../client/types.js'
 import type { AttemptOrder } from '../engine/dispatch/attempt-commands.js'
 import { Followers } from '../engine/dispatch/followers.js'
@@ -144,6 +145,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       onEnd: listener => this.service.onEnd(listener),
       metrics: () => this.metrics(),
       health: () => this.#health(),
+      admit: request => admitPlans(request, this.service, this.bindings),
     }
   }
 

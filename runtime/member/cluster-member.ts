@@ -18,6 +18,7 @@ import type {
 import { type HandlerDeps, type HttpHandler, httpHandler, metricsOff } from '../api/http/handler.js'
 import { RemoteClient } from '../client/remote/remote-client.js'
 import type { RemoteService } from '../client/remote/remote-service.js'
+import { admitPlans } from '../client/schedules.js'
 import type { Runtime } from '../client/types.js'
 import type { Endpoint } from '../embedded/embedded-runtime.js'
 import { CommitScheduler } from '../engine/commit/commit-scheduler.js'
@@ -175,7 +176,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
   }
 
   get handlerDeps(): HandlerDeps {
-    const { clock, limits, logger, service, storage } = this.#deps
+    const { bindings, clock, limits, logger, service, storage } = this.#deps
     return {
       clock,
       limits,
@@ -183,6 +184,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
       onEnd: listener => service.onEnd(listener),
       metrics: () => this.metrics(),
       health: () => memberHealth(this, storage),
+      admit: request => admitPlans(request, service, bindings),
     }
   }
 

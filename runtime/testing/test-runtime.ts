@@ -221,7 +221,9 @@ export class VirtualTimeRuntime implements TestRuntime {
         await new Promise<void>(resolve => this.#real.after(1, resolve))
         continue
       }
-      for (const key of running) this.#givenUp.add(key)
+      // The activities of a schedule wait for nothing but the runtime, so its ticks do not depend on the machine's speed.
+      for (const key of running) if (typeOf(key) !== SCHEDULE_TYPE) this.#givenUp.add(key)
+      await new Promise<void>(resolve => this.#real.after(1, resolve))
     }
   }
 }

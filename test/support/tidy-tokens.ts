@@ -126,7 +126,7 @@ const allowed: readonly Allowed[] = [
     because: 'it replaces them while a step runs, so it has to name them',
   },
   {
-    path: /^machines\/(schedule\/schedule-(machine|setup)|batch\/batch-workflow|agent\/format-3\/tool-answers)\.ts$/,
+    path: /^machines\/(schedule\/format-4-(machine|setup)|batch\/batch-workflow|agent\/format-3\/tool-answers)\.ts$/,
     kinds: ['clock'],
     because: "within a step `Date.now()` is the command's own time",
   },

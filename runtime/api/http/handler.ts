@@ -35,6 +35,8 @@ export interface HandlerDeps {
   metrics?(): Promise<string>
   /** The present health; healthy when absent. */
   health?(): Health
+  /** Checks the input of a verb against what only this process knows. @throws PerdureError */
+  admit?(input: Readonly<Record<string, unknown>>): Promise<void>
 }
 
 /** Problems, if there are any. */
@@ -105,6 +107,7 @@ async function answer(
   if (verb.waits || verb.stream !== undefined) input.signal = gone.signal
   if (verb.stream !== undefined && input.address !== undefined && input.after !== undefined)
     await assertReached(api, String(input.address), String(input.after))
+  if (body !== undefined) await deps.admit?.(input)
   const ids: string[] = []
   if (verb.stream !== undefined) input.onId = (id: string) => ids.push(id)
   const call = api[what] as (input: object) => unknown

@@ -213,6 +213,7 @@ async function backfill(id: string, from: number, to: number, flags: Flags): Pro
   await withApi(flags, async api => {
     const { snapshot } = await askSchedule(api, id, { type: 'BACKFILL', id: period, from, to })
     const view = await firstView(api, snapshot, ({ backfills }) => backfills.every(one => one.id !== period))
+    if (isRemoved(view)) throw new NotBornError(view.id)
     const { ticks, error } = contextOf(view).backfilled ?? {}
     if (ticks === undefined) throw new InvalidEventError(view.id, 'ticks to start', error ?? 'none')
     if (flags.json) return printJson({ handled: true, ticks, ...shownSchedule(view) })

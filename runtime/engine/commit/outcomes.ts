@@ -85,6 +85,7 @@ const OF_THE_ENGINE: ReadonlySet<OperatorOrder['type']> = new Set([
   'handOff',
   'claim',
   'unclaim',
+  'watch',
 ])
 
 /** Whether the engine regenerates this command from the record, so that it needs no dead letter. */
@@ -116,9 +117,10 @@ function attemptOf(command: Command): InvocationToken | undefined {
   return command.kind === 'operator' && command.order.type === 'beat' ? command.order.token : undefined
 }
 
-/** The token of the invocation that waits for this ask or linked start. */
+/** The token of the invocation that waits for this ask, watch or linked start. */
 export function waitingToken(command: Command): InvocationToken | undefined {
   if (command.kind === 'message') return command.ask?.replyTo
+  if (command.kind === 'operator' && command.order.type === 'watch') return command.order.token
   return command.kind === 'start' ? command.link : undefined
 }
 

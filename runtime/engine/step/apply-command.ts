@@ -14,6 +14,7 @@ import { stackOf } from '../../../actors/error-value.js'
 import {
   AlreadyStartedError,
   type ErrorValue,
+  NotBornError,
   NotHandledError,
   OverloadedError,
   type TracedErrorValue,
@@ -208,6 +209,8 @@ function subject(
 ): ActorInstance | Creation | Application {
   if (command.kind === 'operator' && command.order.type === 'spawn')
     return childCreation(before, command, deps)
+  if (command.kind === 'operator' && command.order.type === 'watch' && before?.record.status !== 'active')
+    return { kind: 'refused', error: new NotBornError(command.target), isKept: true }
   if (before === undefined) return rootCreation(command, deps)
   if (command.kind === 'start')
     return deps.isReplay === true || mayReopen(before.record, deps)

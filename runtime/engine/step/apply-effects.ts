@@ -306,8 +306,10 @@ function cancelTimer(draft: Draft, id: string): void {
   if (index !== -1) draft.timers = draft.timers.filter((_, at) => at !== index)
 }
 
-/** Cancels everything that an ended actor still has running. */
+/** Cancels everything that an ended actor still has running, and notifies its watchers. */
 export function release(draft: Draft): void {
+  for (const token of draft.watchers) sendResult(draft, token, { status: 'done', output: undefined })
+  draft.watchers = []
   draft.timers = []
   for (const invocation of draft.invocations) cancelLinked(draft, invocation)
   draft.invocations = []

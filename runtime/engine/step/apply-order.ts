@@ -25,7 +25,7 @@ import {
 import { currentTask } from './apply-result.js'
 import type { Draft } from './draft.js'
 import { applyClaim, applyElsewhere, isClaimable } from './elsewhere.js'
-import { startLinked } from './linked-actors.js'
+import { addWatcher, startLinked } from './linked-actors.js'
 import { afterLosses, isSuspect, lostTask, markTried, OUTCOME_UNKNOWN } from './lost-attempts.js'
 import { replaceTask } from './replace-task.js'
 
@@ -113,6 +113,8 @@ export function applyOrder(draft: Draft, order: OperatorOrder): void {
       return terminate(draft, order.reason)
     case 'cancel':
       return cancel(draft, order.token)
+    case 'watch':
+      return addWatcher(draft, order.token)
     case 'stop':
       return end(draft)
     case 'quarantine':

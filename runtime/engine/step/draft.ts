@@ -72,6 +72,7 @@ export class Draft implements FormatGate {
   epoch = 0
   timer = 0
   recent: readonly RecentCommand[] = NONE
+  watchers: readonly InvocationToken[] = NONE
   terminated: string | undefined
   quarantine: Quarantine | undefined
   /** Commands held in quarantine, once the actor is released. */
@@ -135,6 +136,7 @@ export class Draft implements FormatGate {
       this.epoch = record.epoch
       this.timer = record.timer
       this.recent = record.recent
+      this.watchers = record.watchers ?? NONE
       this.terminated = record.terminated
       this.quarantine = record.quarantine
       this.#attributes = record.attributes
@@ -344,6 +346,7 @@ export class Draft implements FormatGate {
     if (this.quarantine !== undefined) record.quarantine = this.quarantine
     if (this.link !== undefined) record.link = this.link
     if (this.#attributes !== undefined) record.attributes = this.#attributes
+    if (this.watchers.length > 0) record.watchers = this.watchers
     return { record, state: this.state, binding: this.binding, weight: this.#weight }
   }
 }

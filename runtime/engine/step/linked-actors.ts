@@ -8,6 +8,7 @@
 
 import { type Address, addressOf } from '../../../actors/address.js'
 import { toErrorValue } from '../../../actors/codec.js'
+import type { InvocationToken } from '../../../actors/command.js'
 import type { StartSource } from '../../../actors/logic.js'
 import { OptionNames } from '../../../actors/option-names.js'
 import type { Invocation } from '../../../actors/record.js'
@@ -29,7 +30,7 @@ export function startLinked(
   draft: Draft,
   { id, epoch }: Invocation,
   index: number,
-  { actorType }: StartSource,
+  { actorType, isWatch }: StartSource,
 ): void {
   const invocation = draft.invocations.find(one => one.epoch === epoch)!
   const task = invocation.tasks[index]!
@@ -42,10 +43,13 @@ export function startLinked(
       replaceTask(draft, invocation, index, { ...task, state: 'waiting', dueAt: draft.at + FORMAT_WAIT_MS })
       return
     }
-    const linked: LinkedActor = { address: target, isAbandoned: cancel === 'abandon' }
+    const linked: LinkedActor = { address: target, isAbandoned: isWatch ?? cancel === 'abandon' }
     replaceTask(draft, invocation, index, { input: linked, attempt: task.attempt, state: 'linked' })
     const { address: sender, at } = draft
-    draft.send({ kind: 'start', commandId: draft.mintCommandId(), sender, target, at, input, link })
+    const commandId = draft.mintCommandId()
+    if (isWatch)
+      draft.send({ kind: 'operator', commandId, sender, target, at, order: { type: 'watch', token: link } })
+    else draft.send({ kind: 'start', commandId, sender, target, at, input, link })
   } catch (error) {
     replaceTask(draft, invocation, index, { ...task, state: 'parked' })
     const commandId = draft.mintCommandId()
@@ -71,6 +75,12 @@ const START_NAMES = new OptionNames<Start<unknown>>('the input of starts', {
 export function assertNames(draft: Draft, names: OptionNames<never>, input: unknown): void {
   const problem = names.problem(input)
   if (problem !== undefined && draft.mayUse(5)) throw new TypeError(problem.message)
+}
+
+/** An actor watches with one invocation at a time, so its newest token replaces the one before. */
+export function addWatcher(draft: Draft, token: InvocationToken): void {
+  draft.mayUse(5)
+  draft.watchers = [...draft.watchers.filter(({ actor }) => actor !== token.actor), token]
 }
 
 const CANCEL = ['wait', 'request', 'abandon']

@@ -20,6 +20,7 @@ const APPLIED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set([
   'release',
   'terminate',
   'stop',
+  'watch',
   'recover',
   'away',
   'gone',

@@ -1,9 +1,11 @@
 /** A schedule in a cluster: a client sets it, each tick starts one actor, and it continues when its owner leaves. */
 import assert from 'node:assert/strict'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { shardOf } from '../../../cluster/shard-of.js'
 import { SCHEDULE_TYPE } from '../../../machines/index.js'
-import { connect, defineActor } from '../../../runtime/index.js'
+import { connect, defineActor, workflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { patient } from '../../support/patience.js'
 import { runningMember } from '../../support/running-member.js'
@@ -55,4 +57,48 @@ test("each tick starts one actor, across a change of the schedule's owner", asyn
     found.map((_, n) => found[0]! + n),
     'no tick is left out, none is there twice',
   )
+})
+
+test('a backfill waits for actors of other shards across a change of owner, and HTTP refuses an unknown type', async t => {
+  const job = workflow({
+    type: 'job',
+    version: '1',
+    types: { events: {} as { type: 'DONE' } },
+    *run({ receive }, _: { at: number }) {
+      yield* receive('DONE')
+    },
+  })
+  const server = await startNatsServer()
+  const cluster = { servers: server.url, shards: SHARDS, name: 'waiting' }
+  const members = await Promise.all(['a', 'b'].map(member => runningMember(t, [job], { ...cluster, member })))
+  const client = await connect({ ...cluster, actors: [job], limits: patient })
+  const http = createServer(members[0]!.handler)
+  await new Promise<void>(resolve => http.listen(0, '127.0.0.1', resolve))
+  t.after(async () => {
+    http.close().closeAllConnections()
+    await client.close()
+    await server.stop()
+  })
+  const pattern = { cron: '@yearly', timeZone: 'UTC' }
+  const plan = { pattern, type: 'jop', input: {}, missed: 'last', overlap: 'queue' }
+  const { port } = http.address() as AddressInfo
+  const refused = await fetch(`http://127.0.0.1:${port}/actors/${SCHEDULE_TYPE}/s/start`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ input: { id: 's', plan } }),
+  })
+  assert.match(`${refused.status} ${await refused.text()}`, /^400 .*a type of job.*jop/)
+
+  const schedule = await client.schedule('s', { ...pattern, start: job, input: {}, overlap: 'queue' })
+  assert.equal(await schedule.backfill(new Date('2001-01-01'), new Date('2006-01-01')), 6)
+  for (let count = 1; count <= 6; count++) {
+    const actor = client.actor(job, `s-${2000 + count}-01-01T00:00:00Z`)
+    await actor.waitFor('receive')
+    if (count === 3) {
+      const shard = shardOf(`${SCHEDULE_TYPE}/s`, SHARDS)
+      await (await until(() => members.find(member => member.owned.includes(shard)))).stop()
+    }
+    assert.equal(await client.count(job), count)
+    await actor.send({ type: 'DONE' })
+  }
 })

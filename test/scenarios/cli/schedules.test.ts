@@ -44,6 +44,7 @@ test('a schedule is set, triggered, paused and backfilled, and is listed without
     assert.match(result.said, says)
     assert.equal(result.code, code)
   }
+  assert.match((await run('set', 'x', '0 3 * * *', 'raport')).said, /a type of report.*raport/)
   await runtime.stop()
 
   const { said } = await run('list')

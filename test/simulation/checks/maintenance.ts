@@ -8,6 +8,7 @@ import {
   SCHEDULE_TYPE,
   type ScheduleContext,
 } from '../../../machines/index.js'
+import type { RunsContext } from '../../../machines/schedule/types.js'
 import { UNMIGRATABLE_NOTES } from '../machines/subscription.js'
 import { SCHEDULE } from '../maintenance.js'
 import { actorsOf, type Evidence, entriesOf } from './evidence.js'
@@ -93,14 +94,15 @@ function checkBills(evidence: Evidence, address: Address): void {
     evidence.fail(`${address} was billed ${bills} times: at most ${allowed} were asked for`)
 }
 
-/** Each tick up to the pause, and each trigger, has started one actor once. */
-function checkTicks(evidence: Evidence, { after }: ScheduleContext): void {
+/** Each trigger, and each tick up to the pause that the pause does not hold, has started one actor once. */
+function checkTicks(evidence: Evidence, { after, runs = [] }: ScheduleContext & Partial<RunsContext>): void {
   const entries = entriesOf(evidence, SCHEDULE).filter(one => one.outcome === 'applied')
   const triggers = entries.filter(
     ({ command }) => command.kind === 'message' && command.event.type === 'TRIGGER',
   )
-  const expected = new Set(triggers.map(({ at }) => at))
-  for (let at = (Math.floor(entries[0]!.at / 2_000) + 1) * 2_000; at <= after; at += 2_000) expected.add(at)
+  const expected = triggers.map(({ at }) => at)
+  for (let at = (Math.floor(entries[0]!.at / 2_000) + 1) * 2_000; at <= after; at += 2_000)
+    if (!runs.some(run => at > run.after && at <= run.until)) expected.push(at)
   const started = evidence
     .of(SCHEDULE)
     .truth.entries.flatMap(({ address, command }) =>

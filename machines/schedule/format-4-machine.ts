@@ -1,25 +1,15 @@
 /**
- * The machine of a schedule: it waits for the next tick of its pattern and starts an actor at each tick.
+ * The machine that steps a schedule in format 4 (schedule-actor.ts). Its steps must not change: stored entries are replayed by it.
  */
 
 import { assign, not, stateIn } from 'xstate'
-import { behaviour } from '../../actors/definition.js'
-import { defineActor } from '../define-actor.js'
-import { type ScheduleSetup, scheduleSchemas, scheduleSetup } from './schedule-setup.js'
+import { tickOf } from './activities.js'
+import { type ScheduleSetup, scheduleSetup } from './format-4-setup.js'
 import type { BeginRequest, SchedulePlan, ScheduleReach, Tick } from './types.js'
 
-/** Has a prefix, so that no user's type gets this name by accident. */
-export const SCHEDULE_TYPE = 'perdure:schedule'
-
-/**
- * What journals have stored for version 1. It stays the same while changes keep all stored states valid; any other change needs a new
- * version.
- */
-const FINGERPRINT = '4c3349a23c96da5af51e268f8aa7b96d'
-
-export function scheduleActor(reach: () => ScheduleReach) {
+export function format4Machine(reach: () => ScheduleReach) {
   const parts = scheduleSetup(reach)
-  const machine = parts.createMachine({
+  return parts.createMachine({
     id: 'schedule',
     type: 'parallel',
     context: ({ input: { id, plan } }) => ({
@@ -55,14 +45,7 @@ export function scheduleActor(reach: () => ScheduleReach) {
       backfills: backfills(parts),
     },
   })
-  const definition = defineActor({ type: SCHEDULE_TYPE, machine, version: '1', schemas: scheduleSchemas })
-  return {
-    ...definition,
-    [behaviour]: { ...definition[behaviour], fingerprint: FINGERPRINT },
-  } as typeof definition
 }
-
-export type ScheduleActor = ReturnType<typeof scheduleActor>
 
 /** Waits for the next tick, unless it is paused or removed. */
 function clock(parts: ScheduleSetup) {
@@ -220,15 +203,6 @@ function backfills(parts: ScheduleSetup) {
       },
     },
   })
-}
-
-/**
- * A tick always has the same key, so that repeated attempts start only one actor. The key contains no dot, which an address
- * would encode.
- */
-function tickOf(id: string, at: number): Tick {
-  const time = new Date(at).toISOString().replace('.000Z', 'Z').replace('.', ':')
-  return { at, key: `${id}-${time}` }
 }
 
 function beginning(

@@ -1,21 +1,13 @@
 /**
- * Types, actions and activities of the schedule machine. Everything that reads a calendar or other actors is an activity,
- * so that a step depends only on recorded values.
+ * Types, actions and activities of the machine of format 4.
  */
 
 import { isDeepStrictEqual } from 'node:util'
 import { assign, setup } from 'xstate'
-import {
-  asSchema,
-  type Check,
-  hasFields,
-  isNumber,
-  isObject,
-  isOneOf,
-  isText,
-} from '../../actors/field-checks.js'
+import { defined } from '../../actors/defined.js'
 import { activity } from '../activity.js'
-import { assertPattern, type Pattern, type Planned, type PlanRequest, plan, ticksOf } from './ticks.js'
+import { ATTEMPTS } from './activities.js'
+import { backfillTicks, nextTickOf, type Pattern, type PlanRequest, plan, ticksOf } from './ticks.js'
 import type {
   Backfill,
   BeginRequest,
@@ -27,43 +19,27 @@ import type {
 
 /** Further ticks are planned only while fewer than this wait to be started. */
 const QUEUED_MAX = 1_000
-/** Each crash uses up an attempt, and a tick is lost with the last. */
-const ATTEMPTS = 20
 
-const reading = activity<Planned, PlanRequest>(async ({ input }) => plan(input), {
-  retry: { attempts: ATTEMPTS },
-})
+type PlannedTicks = {
+  readonly due: readonly number[]
+  /** All ticks up to this time are handled by this plan. */
+  readonly after: number
+  readonly next?: number
+}
+
+const reading = activity<PlannedTicks, Omit<PlanRequest, 'until'> & { readonly now: number }>(
+  async ({ input: { now, ...request } }) => {
+    const period = plan({ ...request, until: now }).due
+    const due = period === undefined ? [] : ticksOf(period, QUEUED_MAX)
+    const after = due.length < QUEUED_MAX ? now : due.at(-1)!
+    return { due, after, ...defined({ next: nextTickOf(request.pattern)(after) }) }
+  },
+  { retry: { attempts: ATTEMPTS } },
+)
 const listing = activity<readonly number[], { readonly pattern: Pattern } & Backfill>(
-  async ({ input }) => ticksOf(input.pattern, input.from, input.to),
+  async ({ input: { pattern, from, to } }) => backfillTicks({ pattern, after: from - 1, until: to }),
   { retry: { attempts: ATTEMPTS, nonRetryable: ['RangeError'] } },
 )
-
-const isPattern: Check = pattern => {
-  try {
-    return hasFields({ cron: isText, timeZone: isText })(pattern) ?? void assertPattern(pattern as Pattern)
-  } catch (error) {
-    return (error as Error).message
-  }
-}
-
-const isPlan = hasFields({
-  pattern: isPattern,
-  type: isText,
-  input: isObject,
-  missed: isOneOf('last', 'all', 'skip'),
-  overlap: isOneOf('skip', 'queue', 'allow'),
-})
-
-export const scheduleSchemas = {
-  input: asSchema<{ readonly id: string; readonly plan: SchedulePlan }>(
-    hasFields({ id: isText, plan: isPlan }),
-  ),
-  events: {
-    SET: asSchema(hasFields({ type: isText, plan: isPlan })),
-    PAUSE: asSchema(hasFields({ type: isText, reason: isText })),
-    BACKFILL: asSchema(hasFields({ type: isText, id: isText, from: isNumber, to: isNumber })),
-  },
-}
 
 export function scheduleSetup(reach: () => ScheduleReach) {
   return setup({
