@@ -4,6 +4,7 @@
  */
 import type { Address, InstanceId } from './address.js'
 import type { ErrorValue } from './errors.js'
+import type { ListFilter } from './list-filter.js'
 import type { Place } from './place.js'
 
 /** An event as in XState: an object with a `type`. */
@@ -28,6 +29,8 @@ interface Envelope {
   readonly unheard?: true
   /** Id of the dead letter that it was, for a command that is stepped again; then its own id is not a duplicate. */
   readonly redriven?: string
+  /** It is refused unless the actor matches when its turn comes. Not in entries. */
+  readonly onlyIf?: ListFilter
 }
 
 /** Starts an actor from outside. If the actor exists, nothing changes, unless it has ended and its definition has `reopen`. */
@@ -84,6 +87,8 @@ export type OperatorOrder =
   | { readonly type: 'quarantine'; readonly reason: string }
   /** End the quarantine, and step the kept commands first. */
   | { readonly type: 'release' }
+  /** Begin the next attempt of every task that waits after a failure. */
+  | { readonly type: 'retry' }
   /** From a parent: start as its child, under this invocation. */
   | {
       readonly type: 'spawn'
@@ -125,6 +130,15 @@ export type OperatorOrder =
   | { readonly type: 'beat'; readonly token: InvocationToken; readonly details?: unknown }
   | LetterOrder
   | RevisionOrder
+
+/** The operation that a batch applies to each actor. */
+export type BatchOrder =
+  | { readonly send: ActorEvent }
+  | { readonly terminate: string }
+  /** Retries the actor's failed activities now. */
+  | { readonly retry: true }
+  /** Move it to the newest version. */
+  | { readonly upgrade: true }
 
 /** A session of a cluster's member: it ends when the lease is lost. `life` names it. */
 export interface MemberSession {

@@ -18,7 +18,9 @@
  */
 
 import type { Where } from './attributes.js'
+import type { BatchOrder } from './command.js'
 import { EventPage } from './event-log.js'
+import type { ListFilter } from './list-filter.js'
 import { LeasedTask, pollOptions, ReportedError, ReportResult, WorkerReport } from './queues.js'
 import type { RestorePoint } from './revision.js'
 import {
@@ -38,6 +40,7 @@ import {
   ActorView,
   AskReply,
   BackupReply,
+  type BatchOutcome,
   CompactReply,
   DeadLetterView,
   Description,
@@ -252,6 +255,25 @@ export const contract = {
     answer: AskReply,
     http: post(`${ACTOR}/upgrade`),
     isCommand: true,
+    answeredBy: 'owner',
+  },
+  applyIf: {
+    summary: 'Applies the operation of a batch, if the actor matches `onlyIf` in that step.',
+    input: object(
+      {
+        address,
+        id: text,
+        order: typed<BatchOrder>({ type: 'object' }),
+        onlyIf: typed<ListFilter>({ type: 'object' }),
+      },
+      { version: described(text, 'For an upgrade: a version that the runtime must have.') },
+    ),
+    answer: typed<BatchOutcome>({ type: 'string' }),
+    http: post(`${ACTOR}/apply-if`, {
+      ...body('applyIfBody', ['id', 'order', 'onlyIf', 'version']),
+      reply: 'outcome',
+      open: 'local',
+    }),
     answeredBy: 'owner',
   },
   /** @throws LaterEntryError for an entry that does not exist yet */

@@ -26,11 +26,9 @@
  * 5: rows of a workflow's state that name their rules (machines/workflow/recorded-steps.ts).
  *    `JournalEntry.error` of a step that ends its actor in an error.
  *    A store applies events that have a handler but no entry in its `schemas.events` (machines/store-logic.ts).
-<<<<<<< HEAD
  *    A misspelled name in the input of `starts` or `asks` fails the invocation (runtime/engine/step/linked-actors.ts).
-=======
  *    The order `watch` and `ActorRecord.watchers`; the state of a schedule with `runs` (machines/schedule/schedule-step.ts).
->>>>>>> ced63d9 (Make schedules keep their rules for ticks, overlap and pauses)
+ *    `Command.onlyIf`, the order `retry`, the request `applyIf` between members, and `skipped` in the state of a batch.
  */
 export const CURRENT_FORMAT = 5
 

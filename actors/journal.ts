@@ -5,9 +5,10 @@
  * fails.
  */
 import type { Address } from './address.js'
-import type { Attributes, Where } from './attributes.js'
+import type { Attributes } from './attributes.js'
 import type { Command } from './command.js'
 import type { Commit, DeadLetter, InboxPosition, JournalEntry, Loss, PublishedEvent } from './commit.js'
+import type { ListFilter } from './list-filter.js'
 import type { StateAt } from './logged-commit.js'
 import type { ActorStatus } from './logic.js'
 import type { ActorRecord } from './record.js'
@@ -188,23 +189,7 @@ export interface ListQuery extends ListFilter {
   readonly limit: number
 }
 
-export interface ListFilter {
-  /** Leave out children. */
-  readonly roots?: boolean
-  readonly type?: string
-  /** A state's path `a.b`; also matches states below it. */
-  readonly state?: string
-  readonly tag?: string
-  readonly status?: ActorStatus
-  readonly version?: string
-  /** Only quarantined actors, or only others. */
-  readonly quarantined?: boolean
-  /** Only actors with an activity that failed and will be retried, or only others. */
-  readonly retrying?: boolean
-  /** Last entry at or before that time, in ms since 1970. */
-  readonly idleSince?: number
-  readonly where?: Where
-}
+export type { ListFilter }
 
 export interface ListedActor {
   readonly address: Address

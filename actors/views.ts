@@ -356,3 +356,6 @@ export const components: Readonly<Record<string, Schema>> = {
   DeadLetterView,
   TypeView,
 }
+
+/** What the operation of a batch did to one actor. */
+export type BatchOutcome = 'applied' | 'unhandled' | 'skipped' | 'missing'

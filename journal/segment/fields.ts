@@ -35,6 +35,7 @@ export const commandFields = {
     'version',
     'unheard',
     'link',
+    'onlyIf',
   ),
   message: fields<Extract<Command, { kind: 'message' }>>()(
     ...head,
@@ -47,6 +48,7 @@ export const commandFields = {
     'unheard',
     'instance',
     'place',
+    'onlyIf',
   ),
   result: fields<Extract<Command, { kind: 'result' }>>()(
     ...head,
@@ -55,14 +57,23 @@ export const commandFields = {
     ...rest,
     'redriven',
     'unheard',
+    'onlyIf',
   ),
-  timer: fields<Extract<Command, { kind: 'timer' }>>()(...head, 'timer', ...rest, 'redriven', 'unheard'),
+  timer: fields<Extract<Command, { kind: 'timer' }>>()(
+    ...head,
+    'timer',
+    ...rest,
+    'redriven',
+    'unheard',
+    'onlyIf',
+  ),
   operator: fields<Extract<Command, { kind: 'operator' }>>()(
     ...head,
     'order',
     ...rest,
     'redriven',
     'unheard',
+    'onlyIf',
   ),
 } satisfies Record<Command['kind'], readonly string[]>
 

@@ -2,7 +2,7 @@
  * The workflow of a batch operation: applies one order to every actor that matches a query, page by page.
  *
  * Each page is recorded before anything is sent, so a retry sends the same commands to the same actors, which
- * deduplicate them.
+ * deduplicate them. Each actor is checked against the query again in the step that applies the order.
  */
 import { asSchema, type Check, filterFields, hasFields, isOneOf, isText } from '../../actors/field-checks.js'
 import { activity } from '../activity.js'
@@ -14,7 +14,9 @@ import type {
   BatchCounts,
   BatchInput,
   BatchReach,
+  FindReply,
   FindRequest,
+  StoredCounts,
 } from './types.js'
 
 /** The prefix avoids accidental collisions with user types. */
@@ -48,13 +50,14 @@ export function batchActor(reach: () => BatchReach) {
     version: '1',
     schemas: { input: asSchema<never>(isBatch) },
     types: { context: {} as BatchContext },
-    context: { matched: 0, applied: 0, failed: 0 },
+    context: { matched: 0, applied: 0, failed: 0 } as BatchContext,
     actors: {
-      find: activity<readonly string[], FindRequest>(({ input }) => reach().find(input), {
+      find: activity<FindReply, FindRequest>(({ input }) => reach().find(input), {
         retry: { attempts: 1_000, nonRetryable: ['NotFound', 'InvalidEvent'] },
       }),
       apply: activity<ApplyReply, ApplyRequest>(
-        ({ input, attempt, signal }) => reach().apply(input, { isLast: attempt >= ATTEMPTS, signal }),
+        ({ input, attempt, signal }) =>
+          reach().apply(input, { isRepeat: attempt > 1, isLast: attempt >= ATTEMPTS, signal }),
         { retry: { attempts: ATTEMPTS }, attemptMs: 600_000 },
       ),
     },
@@ -65,11 +68,20 @@ export function batchActor(reach: () => BatchReach) {
       const fitting = 'retry' in order ? { retrying: true, ...query } : query
       Object.assign(context, position?.counts)
       for (let page = 0; page < PAGES_MAX; page++) {
-        const found = yield* steps.find({ query: fitting, now, limit: PAGE_ACTORS, ...(after && { after }) })
+        const reply = yield* steps.find({ query: fitting, now, limit: PAGE_ACTORS, ...(after && { after }) })
+        const isChecked = 'actors' in reply
+        const found = isChecked ? reply.actors : reply
+        if (isChecked) context.skipped ??= 0
         if (found.length === 0) return countsOf(context)
         context.matched += found.length
-        const { applied, failed, failure } = yield* steps.apply({ batch: key, actors: found, order })
+        const { applied, skipped, failed, failure } = yield* steps.apply({
+          batch: key,
+          actors: found,
+          order,
+          ...(isChecked && { onlyIf: { query: fitting, now } }),
+        })
         context.applied += applied
+        if (skipped !== undefined) context.skipped += skipped
         context.failed += failed
         if (failure !== undefined) context.failure = failure
         after = found.at(-1)!
@@ -85,6 +97,6 @@ export function batchActor(reach: () => BatchReach) {
 
 export type BatchActor = ReturnType<typeof batchActor>
 
-function countsOf({ matched, applied, failed }: BatchContext): BatchCounts {
-  return { matched, applied, failed }
+function countsOf({ matched, applied, skipped, failed }: StoredCounts): BatchCounts {
+  return { matched, applied, ...(skipped !== undefined && { skipped }), failed } as BatchCounts
 }

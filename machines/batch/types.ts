@@ -1,7 +1,7 @@
 /** The stored types of a batch operation. */
 import type { Address } from '../../actors/address.js'
 import type { Where } from '../../actors/attributes.js'
-import type { ActorEvent } from '../../actors/command.js'
+import type { BatchOrder } from '../../actors/command.js'
 import type { ActorStatus } from '../../actors/logic.js'
 
 /** Selects the target actors. */
@@ -19,19 +19,14 @@ export interface BatchQuery {
   readonly where?: Where
 }
 
-/** The operation to apply to each actor. */
-export type BatchOrder =
-  | { readonly send: ActorEvent }
-  | { readonly terminate: string }
-  /** Retries the actor's failed activities now. */
-  | { readonly retry: true }
-  /** Move it to the newest version. */
-  | { readonly upgrade: true }
+export type { BatchOrder }
 
 export interface BatchCounts {
   /** Actors found so far. */
   matched: number
   applied: number
+  /** Actors that no longer matched when their turn came. */
+  skipped: number
   /** Actors that refused the order, had no transition for it, or were unreachable. */
   failed: number
 }
@@ -41,6 +36,9 @@ export interface BatchContext extends BatchCounts {
   failure?: string
 }
 
+/** As stored: `skipped` is there from the first page that is checked. */
+export type StoredCounts = Omit<BatchContext, 'skipped'> & { skipped?: number }
+
 export interface BatchInput {
   readonly query: BatchQuery
   readonly order: BatchOrder
@@ -49,7 +47,7 @@ export interface BatchInput {
     /** Start time of the batch, from which `idleMs` is measured. */
     readonly now: number
     readonly after: Address
-    readonly counts: BatchContext
+    readonly counts: StoredCounts
   }
 }
 
@@ -60,26 +58,35 @@ export interface FindRequest {
   readonly limit: number
 }
 
+/**
+ * Addresses in order. A bare list is the form before format 5, whose actors get the order without a check. The form of the
+ * recorded result decides, so that a replay does the same.
+ */
+export type FindReply = readonly Address[] | { readonly actors: readonly Address[] }
+
 export interface ApplyRequest {
   /** Key of the batch. */
   readonly batch: string
   readonly actors: readonly Address[]
   readonly order: BatchOrder
+  /** What each actor must still match in the step that applies the order. */
+  readonly onlyIf?: Pick<FindRequest, 'query' | 'now'>
 }
 
 export interface ApplyReply {
   readonly applied: number
+  /** Only for a request with `onlyIf`. */
+  readonly skipped?: number
   readonly failed: number
   readonly failure?: string
 }
 
 /** The operations that a batch needs from the runtime. */
 export interface BatchReach {
-  /** In address order. */
-  find(request: FindRequest): Promise<readonly Address[]>
+  find(request: FindRequest): Promise<FindReply>
   /** Throws for a retry while actors are unreachable. In the last attempt they count as failed instead. */
   apply(
     request: ApplyRequest,
-    attempt: { readonly isLast: boolean; readonly signal: AbortSignal },
+    attempt: { readonly isRepeat: boolean; readonly isLast: boolean; readonly signal: AbortSignal },
   ): Promise<ApplyReply>
 }

@@ -18,6 +18,7 @@ import type {
   ActorView,
   AskReply,
   BackupReply,
+  BatchOutcome,
   CompactReply,
   DeadLetterView,
   Description,
@@ -50,6 +51,7 @@ import type { EmbeddedService, Shard } from '../embedded/embedded-service.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { assertKnownState, matchesUntil, type Versioned, versionedChild } from '../engine/until.js'
+import { appliedIf } from './batch-order.js'
 import { counted, type ListingDeps, listed } from './listing.js'
 import { actorView, letterView, typeView } from './views.js'
 import { admitPoll, applyReports, releaseAll } from './worker-verbs.js'
@@ -180,6 +182,10 @@ export class LiveApi implements Api {
     const attempts = earlyRetries(instance)
     await Promise.all(attempts.map(attempt => this.#deps.service.submit(attempt)))
     return { begun: attempts.length }
+  }
+
+  async applyIf(request: Input<'applyIf'>): Promise<BatchOutcome> {
+    return appliedIf(this.#root(request.address), this.#deps.service.revisions, request)
   }
 
   async reset(request: Input<'reset'>): Promise<AskReply> {

@@ -7,6 +7,9 @@ import type { Api } from '../../actors/contract.js'
 import { defined } from '../../actors/defined.js'
 import { behaviour, type Definition } from '../../actors/definition.js'
 import { InvalidEventError, PerdureError } from '../../actors/errors.js'
+import { CURRENT_FORMAT } from '../../actors/formats.js'
+import type { ListFilter } from '../../actors/journal.js'
+import type { BatchOutcome } from '../../actors/views.js'
 import {
   type ApplyReply,
   BATCH_TYPE,
@@ -19,9 +22,10 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { LocalActorHandle } from './actor-handle.js'
 import { admitEvent, admitInput, admitReason } from './admission.js'
 import { batchBehaviour } from './built-in-behaviours.js'
+import { durableSnapshot } from './durable-snapshot.js'
 import { messageCommand, type Recipient, terminateCommand } from './sending.js'
-import type { ActorService } from './service.js'
-import type { ActorHandle, BatchHandle } from './types.js'
+import type { ActorService, SeenActor } from './service.js'
+import type { ActorHandle, BatchHandle, DurableSnapshot } from './types.js'
 
 /** A fixed command id, so that restarting a batch with a different query or order is refused. */
 export const BATCH_START_ID = 'batch'
@@ -39,6 +43,7 @@ export async function batchOf(
     address,
     batchBehaviour(),
     service,
+    withAllCounts,
   )
   // Before undefined fields are dropped: `{ customer: undefined }` must not match every actor.
   await admitInput(
@@ -51,6 +56,13 @@ export async function batchOf(
   const input = { query: { ...given, type: of.type }, order: await admitOrder(address, of, order, service) }
   await handle.start(input, { id: BATCH_START_ID })
   return handle
+}
+
+/** The stored state has no `skipped` before the first page is found. */
+function withAllCounts(seen: SeenActor): DurableSnapshot<BatchActor['machine']> {
+  const snapshot = durableSnapshot<BatchActor['machine']>(seen)
+  for (const counts of [snapshot.context, snapshot.output]) if (counts !== undefined) counts.skipped ??= 0
+  return snapshot
 }
 
 async function admitOrder(
@@ -69,65 +81,77 @@ async function admitOrder(
 export interface OwnClient {
   readonly service: ActorService
   readonly bindings: Bindings
-  readonly api: Pick<Api, 'retry'>
+  readonly api: Pick<Api, 'retry' | 'applyIf'>
+  /** The format that all members read. Absent: the current one. */
+  readonly format?: () => number
 }
 
+/** From this format on, the owner of every actor can check a query in the actor's step. */
+const CHECKING_FORMAT = 5
+
+/** What became of one actor. `again`: the page must be retried. */
+type Outcome = 'applied' | 'skipped' | { readonly failure: string } | { readonly again: unknown }
+
 /** Implements the activities of batches with the runtime's own client. */
-export function batchReach({ service, bindings, api }: OwnClient): BatchReach {
+export function batchReach({ service, bindings, api, format = () => CURRENT_FORMAT }: OwnClient): BatchReach {
   return {
-    async find({ query: { idleMs, ...query }, now, after, limit }) {
+    async find({ query, now, after, limit }) {
       // Throws for an unknown type, which would otherwise look like a successful empty batch.
       bindings.current(query.type)
-      const found = await service.list({
-        ...query,
-        status: query.status ?? 'active',
-        roots: true,
-        idleSince: idleMs === undefined ? undefined : now - idleMs,
-        after,
-        limit,
-      })
-      return found.map(({ address }) => address)
+      const found = await service.list({ ...filterOf(query, now), after, limit })
+      const actors = found.map(({ address }) => address)
+      return format() >= CHECKING_FORMAT ? { actors } : actors
     },
-    async apply({ batch, actors, order }, { isLast, signal }) {
-      const failures = await Promise.all(
-        actors.map(async address => {
-          const to = { address, behaviour: bindings.current(idOf(address).type), service }
+    async apply({ batch, actors, order, onlyIf }, { isRepeat, isLast, signal }) {
+      // Stable across attempts, so that the order is applied once.
+      const id = `${BATCH_TYPE}/${batch}`
+      const filter = onlyIf && filterOf(onlyIf.query, onlyIf.now)
+      const outcomes = await Promise.all(
+        actors.map(async (address): Promise<Outcome> => {
+          const behaviour = bindings.current(idOf(address).type)
           try {
-            if ('retry' in order) return void (await api.retry({ address }))
-            return await failureOf(to, order, `${BATCH_TYPE}/${batch}`)
+            const outcome = await (filter === undefined
+              ? appliedUnchecked({ address, behaviour, service }, api, order, id)
+              : api.applyIf({ address, id, order, onlyIf: filter, version: behaviour.version }))
+            return countedAs(outcome, address, order, isRepeat)
           } catch (error) {
             if (signal.aborted || (!isLast && isTransient(error))) return { again: error }
-            return toErrorValue(error).message
+            return { failure: toErrorValue(error).message }
           }
         }),
       )
-      return replyOf(failures)
+      return replyOf(outcomes, filter !== undefined)
     },
   }
 }
 
-/**
- * Sends the order. Returns the reason for a failure, or undefined.
- * @param id stable across attempts, so that the order is applied once
- */
-async function failureOf(
+function filterOf({ idleMs, status = 'active', ...query }: BatchQuery, now: number): ListFilter {
+  return { ...query, status, roots: true, ...(idleMs !== undefined && { idleSince: now - idleMs }) }
+}
+
+/** For a page that was found while a member of the cluster could not check queries. */
+async function appliedUnchecked(
   to: Recipient,
-  order: Exclude<BatchOrder, { retry: true }>,
+  api: OwnClient['api'],
+  order: BatchOrder,
   id: string,
-): Promise<string | undefined> {
-  if ('upgrade' in order)
-    return void (await to.service.revisions.upgrade({
-      address: to.address,
-      version: to.behaviour.version,
-      id,
-    }))
-  const command =
-    'send' in order
-      ? await messageCommand(to, order.send, { id })
-      : terminateCommand(to, order.terminate, { id })
-  const { handled } = await to.service.submit(command)
-  if (handled || !('send' in order)) return undefined
-  return `${to.address}: its state has no transition for ${order.send.type}`
+): Promise<BatchOutcome> {
+  const { address, behaviour, service } = to
+  if ('send' in order) {
+    const { handled } = await service.submit(await messageCommand(to, order.send, { id }))
+    return handled ? 'applied' : 'unhandled'
+  }
+  if ('retry' in order) await api.retry({ address })
+  else if ('upgrade' in order) await service.revisions.upgrade({ address, version: behaviour.version, id })
+  else await service.submit(terminateCommand(to, order.terminate, { id }))
+  return 'applied'
+}
+
+function countedAs(outcome: BatchOutcome, address: Address, order: BatchOrder, isRepeat: boolean): Outcome {
+  if (outcome === 'applied' || outcome === 'skipped') return outcome
+  // An earlier attempt may have ended the actor, and retention has removed it with its memory of the command.
+  if (outcome === 'missing') return isRepeat && !('upgrade' in order) ? 'applied' : 'skipped'
+  return { failure: `${address}: its state has no transition for ${'send' in order && order.send.type}` }
 }
 
 /** Quarantine is not transient: it lasts until an operator releases the actor. */
@@ -136,13 +160,17 @@ function isTransient(error: unknown): boolean {
 }
 
 /** @throws the first transient error, so that the page is retried */
-function replyOf(failures: readonly (string | undefined | { readonly again: unknown })[]): ApplyReply {
-  for (const one of failures) if (typeof one === 'object') throw one.again
-  const failed = failures.filter(one => typeof one === 'string')
-  const failure = failed.at(-1)
+function replyOf(outcomes: readonly Outcome[], isChecked: boolean): ApplyReply {
+  const failures = outcomes.flatMap(one => {
+    if (typeof one === 'string') return []
+    if ('again' in one) throw one.again
+    return [one.failure]
+  })
+  const count = (outcome: Outcome) => outcomes.filter(one => one === outcome).length
   return {
-    applied: failures.length - failed.length,
-    failed: failed.length,
-    ...defined({ failure }),
+    applied: count('applied'),
+    ...(isChecked && { skipped: count('skipped') }),
+    failed: failures.length,
+    ...defined({ failure: failures.at(-1) }),
   }
 }

@@ -13,7 +13,7 @@ import {
   UnavailableError,
 } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
-import type { Journal } from '../../actors/journal.js'
+import type { Journal, ListFilter } from '../../actors/journal.js'
 import type { ActorRecord, Child } from '../../actors/record.js'
 import { isWorkInProgress, type RestorePoint } from '../../actors/revision.js'
 import { admitCommandId, admitReason, admitWait } from '../client/admission.js'
@@ -63,7 +63,7 @@ export class OwnerRevisions implements Revisions {
   }
 
   /** While work is in progress that the new version cannot take over, it is tried again after each step of the actor. */
-  async upgrade(request: Input<'upgrade'>): Promise<AppliedCommand> {
+  async upgrade(request: Input<'upgrade'>, onlyIf?: ListFilter): Promise<AppliedCommand> {
     const { service, bindings } = this.#deps
     const { clock, limits } = service
     const { address, version: needed, timeoutMs = limits.askTimeoutMs } = request
@@ -81,7 +81,12 @@ export class OwnerRevisions implements Revisions {
       const record = this.#record(address)
       const start = record.version === version ? undefined : startOf(record, service.journal)
       try {
-        return await this.#submit(address, { type: 'upgrade', version, ...(start && { start }) }, request)
+        return await this.#submit(
+          address,
+          { type: 'upgrade', version, ...(start && { start }) },
+          request,
+          onlyIf,
+        )
       } catch (error) {
         const leftMs = deadline - clock.elapsed()
         if (!isWorkInProgress(error) || leftMs <= 0) throw error
@@ -153,6 +158,7 @@ export class OwnerRevisions implements Revisions {
     target: Address,
     order: RevisionOrder,
     { id, trace }: Pick<Input<'upgrade'>, 'id' | 'trace'>,
+    onlyIf?: ListFilter,
   ): Promise<AppliedCommand> {
     const { service } = this.#deps
     const commandId = id === undefined ? service.mintId() : admitCommandId(target, id, service.limits)
@@ -161,7 +167,7 @@ export class OwnerRevisions implements Revisions {
       commandId,
       target,
       order,
-      ...defined({ trace }),
+      ...defined({ trace, onlyIf }),
     })
   }
 }

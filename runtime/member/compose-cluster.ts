@@ -135,7 +135,7 @@ async function composed(
 }
 
 interface OwnService {
-  client?: Pick<OwnClient, 'service' | 'api'>
+  client?: Pick<OwnClient, 'service' | 'api' | 'format'>
 }
 
 type ConnectedParts = MemberParts & {
@@ -160,7 +160,7 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
     noRoom: () => storage.troubleWith('cluster'),
   })
   const { api, service } = clientOf(client, parts)
-  parts.own.client = { service, api }
+  parts.own.client = { service, api, format: () => membership.format }
   const metrics = await metricsOf(parts)
   const deps = { connection, layout, form: commitForm, clock, limits }
   const log = new ClusterCommitLog({ ...deps, member: id, storage, observer: metrics?.cluster })

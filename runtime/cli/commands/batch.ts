@@ -107,10 +107,10 @@ async function run(type: string, order: BatchOrder, flags: Flags): Promise<void>
       signal,
     ),
   )
-  const { matched, applied, failed, failure } = ended.context as BatchContext
+  const { matched, applied, skipped = 0, failed, failure } = ended.context as BatchContext
   if (ended.status !== 'done') throw new StepFailedError(address, ended.seq, whyOf(ended))
   if (failed > 0) process.exitCode = exitCodes.no
-  if (flags.json) return printJson({ id, matched, applied, failed, failure })
+  if (flags.json) return printJson({ id, matched, applied, skipped, failed, failure })
   printLine(countsText(ended))
 }
 
@@ -135,7 +135,8 @@ function whyOf({ status, error }: ActorView): string {
 }
 
 function countsText({ context }: ActorView): string {
-  const { matched, applied, failed, failure } = context as BatchContext
+  const { matched, applied, skipped = 0, failed, failure } = context as BatchContext
   const why = failure === undefined ? '' : `; the last: ${failure}`
-  return `${matched} matched, ${applied} applied, ${failed} failed${why}`
+  const left = skipped === 0 ? '' : `, ${skipped} skipped`
+  return `${matched} matched, ${applied} applied${left}, ${failed} failed${why}`
 }

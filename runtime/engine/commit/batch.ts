@@ -25,6 +25,7 @@ import type { Act } from '../step/draft.js'
 import { replacedBy } from '../step/reopen.js'
 import { assertKnownState, versionedChild } from '../until.js'
 import type { BatchDeps } from './batch-deps.js'
+import { unmetCondition, withoutCondition } from './conditions.js'
 import { type FailureReport, failuresIn } from './failure-report.js'
 import { awaitedAs, isAboutLetter, type LetterCommand, Letters, redrivenCommand } from './letters.js'
 import {
@@ -142,14 +143,35 @@ export class Batch {
     if (delivery !== undefined) this.consumeOffset(delivery)
     const refusal = delivery?.refusal ?? this.#refusedWait(delivery)
     if (refusal !== undefined) return this.reject(delivery!, refusal)
+    const unmet = given.onlyIf && this.#unmetCondition(given)
+    if (unmet !== undefined) return this.#refuse(given, unmet, delivery, false)
     this.countLosses(given)
     if (isAboutLetter(given)) return this.#settleLetter(given, delivery)
-    const command = this.#announce(given)
+    const command = this.#announce(withoutCondition(given))
     const { application, implicitStart } = this.#step(command)
     if (implicitStart !== undefined) this.#takeStart(implicitStart)
     const expectsReply = delivery !== undefined && delivery.wantsNoReply !== true
-    const taken = holdIfQuarantined(application, command, expectsReply, this.#stepAccess)
+    // A held command keeps its condition, which is checked again at the release.
+    const taken = holdIfQuarantined(
+      application,
+      given.onlyIf ? given : command,
+      expectsReply,
+      this.#stepAccess,
+    )
     this.#take(taken, command, delivery, implicitStart !== undefined)
+  }
+
+  #unmetCondition(command: Command): PerdureError | undefined {
+    const { cache, now, limits } = this.#deps
+    try {
+      return unmetCondition(
+        this.instances.get(command.target) ?? cache.get(command.target, now),
+        command,
+        limits,
+      )
+    } catch (error) {
+      return refusedBy(error, command.target).error
+    }
   }
 
   /** Refuses an `until` that names no state of the target child. Only its shard knows a child's states. */

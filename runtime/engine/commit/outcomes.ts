@@ -18,7 +18,7 @@ import { carried } from '../step/carried-trace.js'
 import { implicitStartIdOf } from '../step/create-actor.js'
 
 /** A refusal, not a failed step: the actor's definition or record is unavailable. */
-export function refusedBy(error: unknown, address: Address): Application {
+export function refusedBy(error: unknown, address: Address): Extract<Application, { kind: 'refused' }> {
   const refusal =
     error instanceof PerdureError ? error : new UnavailableError(toErrorValue(error).message, address, false)
   return { kind: 'refused', error: refusal }

@@ -52,6 +52,7 @@ export function concerns(instance: ActorInstance, order: OperatorOrder): boolean
       isClaimable(currentTask(instance.record.invocations, order.token), order)
     )
   if (order.type === 'recover') return instance.record.invocations.some(one => one.position <= order.until)
+  if (order.type === 'retry') return hasTask(instance, task => task.state === 'waiting')
   if (order.type === 'away') return hasTask(instance, task => isHere(task))
   if (order.type === 'gone') return hasTask(instance, task => isSame(task.away, order.at))
   if (order.type === 'quarantine') return instance.record.quarantine === undefined
@@ -90,6 +91,7 @@ const FROM_OUTSIDE: ReadonlySet<OperatorOrder['type']> = new Set([
   'terminate',
   'quarantine',
   'release',
+  'retry',
 ])
 
 /** Whether the command is an order that an operator gives to an actor. */
@@ -125,6 +127,8 @@ export function applyOrder(draft: Draft, order: OperatorOrder): void {
       return sendToChildren(draft, order)
     case 'attempt':
       return beginAttempt(draft, order)
+    case 'retry':
+      return beginWaitingAttempts(draft)
     case 'claim':
     case 'unclaim':
       return applyClaim(draft, order)
@@ -159,6 +163,13 @@ function beginAttempt(draft: Draft, { token, begunWith }: AttemptOrder): void {
   else if (task.state === 'waiting' && of !== undefined && startState(of, draft) === 'offered')
     begun = { ...task, state: 'offered', dueAt: draft.at }
   replaceTask(draft, invocation, token.task, begun)
+}
+
+function beginWaitingAttempts(draft: Draft): void {
+  for (const { id, epoch, tasks } of draft.invocations)
+    for (const [index, { state, attempt }] of tasks.entries())
+      if (state === 'waiting')
+        beginAttempt(draft, { type: 'attempt', token: draft.token(id, epoch, index, attempt) })
 }
 
 /** Assigns the attempt to the owner of the shard again. */

@@ -4,8 +4,9 @@ import { test } from 'node:test'
 import { setup } from 'xstate'
 import { shardOf } from '../../../cluster/shard-of.js'
 import { BATCH_TYPE } from '../../../machines/index.js'
-import { activity, connect, defineActor } from '../../../runtime/index.js'
+import { activity, connect, defineActor, workflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { gate } from '../../support/engine-world.js'
 import { patient } from '../../support/patience.js'
 import { runningMember } from '../../support/running-member.js'
 import { until } from '../../support/until.js'
@@ -54,7 +55,7 @@ test('a batch reaches each actor once across a change of owner, and retries on a
   // During a hand-over the shard has no owner.
   const owner = await until(() => members.find(member => member.owned.includes(shard)))
   await owner.stop()
-  assert.deepEqual(await batch.output(), { matched: ACTORS, applied: ACTORS, failed: 0 })
+  assert.deepEqual(await batch.output(), { matched: ACTORS, applied: ACTORS, skipped: 0, failed: 0 })
   const states = await Promise.all(handles.map(handle => handle.getSnapshot()))
   assert.deepEqual(new Set(states.map(state => state?.context.count)), new Set([1]))
 
@@ -63,6 +64,48 @@ test('a batch reaches each actor once across a change of owner, and retries on a
   await until(async () => (await client.count(job, { retrying: true })) === jobs.length || undefined)
   isDown = false
   const retried = await client.batch('up-again', job, {}, { retry: true })
-  assert.deepEqual(await retried.output(), { matched: jobs.length, applied: jobs.length, failed: 0 })
+  assert.deepEqual(await retried.output(), {
+    matched: jobs.length,
+    applied: jobs.length,
+    skipped: 0,
+    failed: 0,
+  })
   await Promise.all(jobs.map(handle => handle.waitFor('worked')))
+})
+
+test('a batch skips actors on all shards that leave its query after they were found', async t => {
+  const [reached, changed] = [gate(), gate()]
+  let checks = 0
+  // The first check is that of the batch's start. The others hold up its order.
+  const validate = async (value: unknown) => {
+    if (checks++ > 0) {
+      reached.open()
+      await changed.opened
+    }
+    return { value }
+  }
+  const ticket = workflow({
+    type: 'ticket',
+    version: '1',
+    schemas: { events: { EXPIRE: { '~standard': { version: 1, vendor: 'test', validate } } } } as never,
+    types: { events: {} as { type: 'EXPIRE' } },
+    *run({ receive }) {
+      yield* receive('EXPIRE')
+    },
+  })
+  const server = await startNatsServer()
+  const cluster = { servers: server.url, shards: SHARDS, name: 'skipping' }
+  await Promise.all(['a', 'b'].map(member => runningMember(t, [ticket], { ...cluster, member })))
+  const client = await connect({ ...cluster, actors: [ticket], limits: patient })
+  t.after(async () => {
+    await client.close()
+    await server.stop()
+  })
+  const tickets = Array.from({ length: 20 }, (_, n) => client.actor(ticket, `t-${n}`))
+  await Promise.all(tickets.map(handle => handle.start()))
+  const batch = await client.batch('expire', ticket, {}, { send: { type: 'EXPIRE' } })
+  await reached.opened
+  await Promise.all(tickets.slice(0, 8).map(handle => handle.terminate('solved')))
+  changed.open()
+  assert.deepEqual(await batch.output(), { matched: 20, applied: 12, skipped: 8, failed: 0 })
 })

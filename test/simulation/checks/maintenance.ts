@@ -43,8 +43,8 @@ export function checkMaintenance(evidence: Evidence, acknowledged: readonly stri
     checkBills(evidence, id)
   }
   for (const { id, key, status, context } of actorsOf<BatchContext>(evidence, BATCH_TYPE)) {
-    const { matched, applied, failed } = context
-    if (status !== 'done' || matched !== applied + failed)
+    const { matched, applied, skipped = 0, failed } = context
+    if (status !== 'done' || matched !== applied + skipped + failed)
       fail(`${id} is ${status}: ${JSON.stringify(context)}`)
     if (times(id) > matched || (key === 'note' && times(id) < applied))
       fail(`${id} made ${times(id)} entries: ${JSON.stringify(context)}`)

@@ -55,7 +55,7 @@ suite('upgrade', () => {
     for (const euros of [1, -1]) await startOld(rt, `order/o${euros}`, { euros })
     await rt.actor(order, 'o1').fork('copy')
     const batch = await rt.batch('to-2', order, { version: '1' }, { upgrade: true })
-    assert.deepEqual(await batch.output(), { matched: 3, applied: 2, failed: 1 })
+    assert.deepEqual(await batch.output(), { matched: 3, applied: 2, skipped: 0, failed: 1 })
     const refund = rt.actor(order, 'o-1')
     await assert.rejects(refund.upgrade(), { code: 'StepFailed', message: /changed nothing: a refund/ })
     const kept = await refund.getSnapshot()
