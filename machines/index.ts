@@ -10,9 +10,10 @@ export {
   type RetryOptions,
 } from './activity-policy.js'
 export { type AskOptions, asks, type Question } from './asks.js'
-export { BATCH_TYPE, type BatchActor, batchActor } from './batch/batch-workflow.js'
+export { BATCH_TYPE, type BatchActor, batchActor, queryOf } from './batch/batch-workflow.js'
 export type {
   ApplyReply,
+  ApplyRequest,
   BatchContext,
   BatchInput,
   BatchOrder,

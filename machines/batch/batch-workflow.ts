@@ -13,6 +13,7 @@ import type {
   BatchContext,
   BatchCounts,
   BatchInput,
+  BatchQuery,
   BatchReach,
   FindReply,
   FindRequest,
@@ -65,7 +66,7 @@ export function batchActor(reach: () => BatchReach) {
       const { context, key } = steps
       const now = position?.now ?? Date.now()
       let after = position?.after
-      const fitting = 'retry' in order ? { retrying: true, ...query } : query
+      const fitting = queryOf({ query, order })
       Object.assign(context, position?.counts)
       for (let page = 0; page < PAGES_MAX; page++) {
         const reply = yield* steps.find({ query: fitting, now, limit: PAGE_ACTORS, ...(after && { after }) })
@@ -81,7 +82,7 @@ export function batchActor(reach: () => BatchReach) {
           ...(isChecked && { onlyIf: { query: fitting, now } }),
         })
         context.applied += applied
-        if (skipped !== undefined) context.skipped += skipped
+        if (skipped !== undefined) context.skipped = (context.skipped ?? 0) + skipped
         context.failed += failed
         if (failure !== undefined) context.failure = failure
         after = found.at(-1)!
@@ -96,6 +97,11 @@ export function batchActor(reach: () => BatchReach) {
 }
 
 export type BatchActor = ReturnType<typeof batchActor>
+
+/** The query with the defaults of its order. */
+export function queryOf({ query, order }: BatchInput): BatchQuery {
+  return 'retry' in order ? { retrying: true, ...query } : query
+}
 
 function countsOf({ matched, applied, skipped, failed }: StoredCounts): BatchCounts {
   return { matched, applied, ...(skipped !== undefined && { skipped }), failed } as BatchCounts

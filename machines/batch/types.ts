@@ -59,8 +59,8 @@ export interface FindRequest {
 }
 
 /**
- * Addresses in order. A bare list is the form before format 5, whose actors get the order without a check. The form of the
- * recorded result decides, so that a replay does the same.
+ * Addresses in order. A bare list is the form before format 5, after which the batch stores neither `onlyIf` nor
+ * `skipped: 0`. The form of the recorded result decides, so that a replay does the same.
  */
 export type FindReply = readonly Address[] | { readonly actors: readonly Address[] }
 
@@ -75,7 +75,7 @@ export interface ApplyRequest {
 
 export interface ApplyReply {
   readonly applied: number
-  /** Only for a request with `onlyIf`. */
+  /** Absent if the actors were not checked. */
   readonly skipped?: number
   readonly failed: number
   readonly failure?: string

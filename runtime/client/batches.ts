@@ -12,11 +12,14 @@ import type { ListFilter } from '../../actors/journal.js'
 import type { BatchOutcome } from '../../actors/views.js'
 import {
   type ApplyReply,
+  type ApplyRequest,
   BATCH_TYPE,
   type BatchActor,
+  type BatchInput,
   type BatchOrder,
   type BatchQuery,
   type BatchReach,
+  queryOf,
 } from '../../machines/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { LocalActorHandle } from './actor-handle.js'
@@ -105,7 +108,8 @@ export function batchReach({ service, bindings, api, format = () => CURRENT_FORM
     async apply({ batch, actors, order, onlyIf }, { isRepeat, isLast, signal }) {
       // Stable across attempts, so that the order is applied once.
       const id = `${BATCH_TYPE}/${batch}`
-      const filter = onlyIf && filterOf(onlyIf.query, onlyIf.now)
+      const asked = onlyIf ?? (format() >= CHECKING_FORMAT ? await startedWith(service, batch) : undefined)
+      const filter = asked && filterOf(asked.query, asked.now)
       const outcomes = await Promise.all(
         actors.map(async (address): Promise<Outcome> => {
           const behaviour = bindings.current(idOf(address).type)
@@ -129,7 +133,21 @@ function filterOf({ idleMs, status = 'active', ...query }: BatchQuery, now: numb
   return { ...query, status, roots: true, ...(idleMs !== undefined && { idleSince: now - idleMs }) }
 }
 
-/** For a page that was found while a member of the cluster could not check queries. */
+/** The query for a page that was recorded without it, before format 5. Undefined if the batch's first entry is not kept here. */
+async function startedWith(service: ActorService, batch: string): Promise<ApplyRequest['onlyIf']> {
+  try {
+    for await (const { command, at } of service.entries(addressOf(BATCH_TYPE, batch), 0)) {
+      if (command.kind !== 'start') break
+      const input = command.input as BatchInput
+      return { query: queryOf(input), now: input.position?.now ?? at }
+    }
+  } catch (error) {
+    if (!(error instanceof PerdureError) || error.code !== 'NotFound') throw error
+  }
+  return undefined
+}
+
+/** While a member of the cluster cannot check queries. */
 async function appliedUnchecked(
   to: Recipient,
   api: OwnClient['api'],

@@ -127,11 +127,13 @@ test('an actor that a batch ended and that was deleted before the repeat counts 
   assert.deepEqual(await batch.output(), { matched: 2, applied: 2, skipped: 0, failed: 0 })
 })
 
-test('an order that was stored before its step is still checked by the next process', async () => {
+test('an order that was stored before its step is still checked by the next process', async t => {
   await using rt = await twoOrders()
   await approve(rt)
-  await rt.crash()
   // After a kill, commands are committed as pending before they are stepped.
+  const wasKilled = t.mock.getter(Object.getPrototypeOf(rt.engine.shard.journal), 'wasKilled', () => true)
+  await rt.crash()
+  wasKilled.mock.restore()
   const { journal, host } = rt.engine.shard
   const append = journal.append.bind(journal)
   const stored = new Promise<void>(resolve => {

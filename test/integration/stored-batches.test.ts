@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
+import { verifyJournal } from '../../runtime/engine/verify.js'
+import { createRuntime, defineActor } from '../../runtime/index.js'
+import { gate } from '../support/engine-world.js'
+import { temporaryDirectory } from '../support/journal-files.js'
+import { patient } from '../support/patience.js'
+import { sourceRoot } from '../support/source-root.js'
+
+// The archive is a data directory with 210 counters and two batches. One has ended; the other is in its second page.
+test('batches that were stored in format 4 end, and their histories replay', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const archive = join(sourceRoot(import.meta.dirname), 'test/support/released/batches-format-4.tar.gz')
+  execFileSync('tar', ['-xzf', archive, '-C', path])
+  const changed = gate()
+  // The second page waits until one of its actors has left the query.
+  const validate = (value: unknown) => changed.opened.then(() => ({ value }))
+  const counter = defineActor({
+    type: 'counter',
+    version: '1',
+    schemas: { events: { ADD: { '~standard': { version: 1, vendor: 'test', validate } } } } as never,
+    store: { context: { count: 0 }, on: { ADD: ({ count }: { count: number }) => ({ count: count + 1 }) } },
+  })
+  await using runtime = (await createRuntime({ actors: [counter], path, limits: patient })) as EmbeddedRuntime
+  const ended = await runtime.batch('ended', counter, { version: '0' }, { terminate: 'none' })
+  assert.deepEqual(await ended.output(), { matched: 0, applied: 0, skipped: 0, failed: 0 })
+  await runtime.actor(counter, 'c299').terminate('by hand')
+  changed.open()
+  const running = await runtime.batch('running', counter, {}, { send: { type: 'ADD' } })
+  assert.deepEqual(await running.output(), { matched: 210, applied: 209, skipped: 1, failed: 0 })
+  for (const key of ['c100', 'c250', 'c309'])
+    assert.equal((await runtime.actor(counter, key).getSnapshot())?.context.count, 1)
+  const { shard, bindings, service } = runtime
+  assert.deepEqual(verifyJournal(shard.journal, bindings, service.limits).differences, [])
+})
