@@ -29,6 +29,7 @@
  *    A misspelled name in the input of `starts` or `asks` fails the invocation (runtime/engine/step/linked-actors.ts).
  *    The order `watch` and `ActorRecord.watchers`; the state of a schedule with `runs` (machines/schedule/schedule-step.ts).
  *    `Command.onlyIf`, the order `retry`, the request `applyIf` between members, and `skipped` in the state of a batch.
+ *    Seeds of more than 32 bits in the rows of a workflow's state (machines/random.ts).
  */
 export const CURRENT_FORMAT = 5
 

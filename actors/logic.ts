@@ -28,7 +28,7 @@ export interface StepContext {
   readonly seq: number
   /** Milliseconds since 1970; the value of `Date` during the step. */
   readonly at: number
-  /** 32 bits from which `Math.random` and `crypto.randomUUID` derive during the step. */
+  /** An integer from which random values derive during the step (machines/random.ts). */
   readonly seed: number
   /**
    * Distinguishes the actor and its parent from others at their addresses (instance.ts), and the last epoch that was used. Absent: references contain

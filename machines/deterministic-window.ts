@@ -1,20 +1,29 @@
 /**
  * Makes clock and randomness deterministic while a step runs. `Date`, `Date.now`, `performance.now`, `Math.random`,
  * `crypto.randomUUID` and `crypto.getRandomValues` get their values from the command, so user code may call them and still
- * has the same result in a replay.
+ * has the same result in a replay. So do `node:crypto`, `Temporal.Now` and others (platform-sources.ts).
  *
- * Not covered: functions bound earlier (`import { randomUUID } from 'node:crypto'`), `process.hrtime`, `Intl` and the
- * environment; `verify` finds those. Invariants: outside a window the globals have their original values, also after a
+ * Not covered: functions that were copied earlier (`const { now } = Date`), asynchronous ones, and the environment;
+ * `verify` finds those. Invariants: outside a window the globals have their original values, also after a
  * throw. Windows may be nested. Inside a window time stands still at `at`; `performance.now` returns `at` too, so only its
  * differences are meaningful.
  */
-import { type RandomBits, randomBits, randomFraction, randomUuid } from './random.js'
+import { wrapPlatformSources } from './platform-sources.js'
+import {
+  fillRandom,
+  type RandomBits,
+  randomBits,
+  randomFraction,
+  randomUuid,
+  secondRandomBits,
+  seedWithActor,
+} from './random.js'
 
 /** Where a window gets its values from; a StepContext has these fields. */
 export interface WindowContext {
   /** Milliseconds since 1970. */
   readonly at: number
-  /** A 32-bit integer. */
+  /** An integer. `Math.random` and the global `crypto` use its lower 32 bits. */
   readonly seed: number
 }
 
@@ -28,10 +37,22 @@ const platformCrypto = globalThis.crypto
 const platformPerformance = globalThis.performance
 let current: WindowContext | undefined
 let bits: RandomBits | undefined
+/** For `node:crypto`. */
+let secondBits: RandomBits | undefined
+let actor: string | undefined
 
-/** Runs `task`, which must be synchronous, with the clock and randomness of `context`. */
-export function runDeterministically<Result>(context: WindowContext, task: () => Result): Result {
-  const outer = openWindow(context)
+wrapPlatformSources({ at: () => current?.at, bits: nextSecondBits })
+
+/**
+ * Runs `task`, which must be synchronous, with the clock and randomness of `context`.
+ * @param address makes the values of `node:crypto` the actor's own. Not for code that is run again from recorded seeds.
+ */
+export function runDeterministically<Result>(
+  context: WindowContext,
+  task: () => Result,
+  address?: string,
+): Result {
+  const outer = openWindow(context, address)
   try {
     return task()
   } finally {
@@ -43,6 +64,8 @@ export function runDeterministically<Result>(context: WindowContext, task: () =>
 export interface WindowFrame {
   readonly context: WindowContext | undefined
   readonly bits: RandomBits | undefined
+  readonly secondBits: RandomBits | undefined
+  readonly actor: string | undefined
   readonly date: DateConstructor
   readonly random: () => number
   readonly now: () => number
@@ -51,10 +74,12 @@ export interface WindowFrame {
 }
 
 /** `runDeterministically` in two parts, for frequently called code. Every open window must be closed, in a `finally`. */
-export function openWindow(context: WindowContext): WindowFrame {
+export function openWindow(context: WindowContext, address?: string): WindowFrame {
   const frame: WindowFrame = {
     context: current,
     bits,
+    secondBits,
+    actor,
     date: globalThis.Date,
     random: Math.random,
     now: platformPerformance.now,
@@ -63,6 +88,8 @@ export function openWindow(context: WindowContext): WindowFrame {
   }
   current = context
   bits = undefined
+  secondBits = undefined
+  actor = address
   globalThis.Date = WindowDate
   Math.random = random
   platformPerformance.now = elapsed
@@ -74,6 +101,8 @@ export function openWindow(context: WindowContext): WindowFrame {
 export function closeWindow(frame: WindowFrame): void {
   current = frame.context
   bits = frame.bits
+  secondBits = frame.secondBits
+  actor = frame.actor
   globalThis.Date = frame.date
   Math.random = frame.random
   platformPerformance.now = frame.now
@@ -93,6 +122,13 @@ function elapsed(): number {
 function nextBits(): RandomBits | undefined {
   if (current !== undefined) bits ??= randomBits(current.seed)
   return bits
+}
+
+function nextSecondBits(): RandomBits | undefined {
+  if (current === undefined) return undefined
+  const { seed, at } = current
+  secondBits ??= secondRandomBits(actor === undefined ? seed : seedWithActor(seed, actor), at)
+  return secondBits
 }
 
 function random(): number {
@@ -122,11 +158,7 @@ function values<View extends ArrayBufferView | null>(view: View): View {
     realValues.call(platformCrypto, view as never)
     return view
   }
-  let word = 0
-  for (let index = 0; index < bytes.length; index++) {
-    word = index % 4 === 0 ? next() : word >>> 8
-    bytes[index] = word & 0xff
-  }
+  fillRandom(next, bytes)
   return view
 }
 

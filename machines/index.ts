@@ -45,6 +45,7 @@ export {
 } from './group/group-state.js'
 export { machineLogic, referenceLogic } from './machine-logic.js'
 export { type Relocated, relocateMachine } from './migration/relocate.js'
+export { seedWithActor } from './random.js'
 export { type ReadableState, readableState } from './readable-state.js'
 export { ref } from './ref.js'
 export { isReservedType } from './reserved-events.js'

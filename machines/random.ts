@@ -6,6 +6,8 @@
 /** Returns the next 32 random bits, as an unsigned integer. */
 export type RandomBits = () => number
 
+const WORD = 2 ** 32
+
 /** The generator for a seed. Only the lower 32 bits of the seed count. */
 export function randomBits(seed: number): RandomBits {
   let mixed = seed | 0
@@ -52,4 +54,46 @@ export function randomUuid(bits: RandomBits): string {
 
 function rotate(word: number, by: number): number {
   return (word << by) | (word >>> (32 - by))
+}
+
+/**
+ * A generator that is independent of `randomBits(seed)`, so that using it shifts no number of that one. It also depends on the
+ * upper bits of the seed and on the time, since ids are made from it and 32 bits repeat within some 100,000 steps.
+ */
+export function secondRandomBits(seed: number, at: number): RandomBits {
+  const bySeed = randomBits(seed ^ 0x5bd1e995)
+  const byActor = randomBits(Math.floor(seed / WORD) ^ 0x27d4eb2f)
+  const byTime = randomBits(at)
+  return () => (bySeed() ^ rotate(byActor(), 11) ^ rotate(byTime(), 22)) >>> 0
+}
+
+/** The seed with a hash of the actor's address in its upper 21 bits. The lower ones repeat in every shard of a cluster. */
+export function seedWithActor(seed: number, address: string): number {
+  let hash = 0x811c9dc5
+  for (let index = 0; index < address.length; index++)
+    hash = Math.imul(hash ^ address.charCodeAt(index), 0x01000193)
+  return (seed >>> 0) + (Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) >>> 11) * WORD
+}
+
+/** Counts on in the lower 32 bits of a seed, and keeps the upper ones. */
+export function seedAfter(seed: number, count: number): number {
+  return seed - (seed >>> 0) + ((seed + count) >>> 0)
+}
+
+/** An integer in [0, range), each equally likely. */
+export function randomBelow(bits: RandomBits, range: number): number {
+  const limit = 2 ** 53 - (2 ** 53 % range)
+  for (;;) {
+    const drawn = randomFraction(bits) * 2 ** 53
+    if (drawn < limit) return drawn % range
+  }
+}
+
+export function fillRandom<Bytes extends Uint8Array>(bits: RandomBits, bytes: Bytes): Bytes {
+  let word = 0
+  for (let index = 0; index < bytes.length; index++) {
+    word = index % 4 === 0 ? bits() : word >>> 8
+    bytes[index] = word & 0xff
+  }
+  return bytes
 }

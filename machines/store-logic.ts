@@ -47,8 +47,10 @@ export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState>
     const isListed = listed.has(event.type)
     // Before format 5 an event without a schema was not applied.
     if (!isListed && !mayUse(context, 5)) return { state, effects: [], handled: false }
-    const [next, effects] = runDeterministically(context, () =>
-      instance.transition(state as never, event as never),
+    const [next, effects] = runDeterministically(
+      context,
+      () => instance.transition(state as never, event as never),
+      context.self,
     ) as unknown as [StoreState, StoreEffect[]]
     const handled = isListed || !isStore(store) || next !== state || effects.length > 0
     return { state: next, effects: effects.map(effect => effectOf(effect, next)), handled }
@@ -56,7 +58,7 @@ export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState>
 
   return {
     initial: (input, context) => {
-      const made = runDeterministically(context, () => contextOf(input))
+      const made = runDeterministically(context, () => contextOf(input), context.self)
       return { state: { ...instance.getInitialSnapshot(), context: made }, effects: [], handled: true }
     },
     step: (state, stimulus, context) => {

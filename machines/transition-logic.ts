@@ -30,8 +30,10 @@ export function transitionLogic(logic: LogicShape): ActorLogic<ReducerState> {
   return {
     initial(input, context) {
       const effects: Effect[] = []
-      const first = runDeterministically(context, () =>
-        logic.getInitialSnapshot(scopeOf(context, effects), input),
+      const first = runDeterministically(
+        context,
+        () => logic.getInitialSnapshot(scopeOf(context, effects), input),
+        context.self,
       ) as ReducerState
       // A static initial context would be shared by all actors.
       return { state: { context: normalise(first.context) }, effects, handled: true }
@@ -41,8 +43,10 @@ export function transitionLogic(logic: LogicShape): ActorLogic<ReducerState> {
       if (stimulus.type !== 'event' || isReservedType(stimulus.event.type))
         return { state, effects: [], handled: false }
       const effects: Effect[] = []
-      const next = runDeterministically(context, () =>
-        logic.transition(state, stimulus.event, scopeOf(context, effects)),
+      const next = runDeterministically(
+        context,
+        () => logic.transition(state, stimulus.event, scopeOf(context, effects)),
+        context.self,
       ) as ReducerState
       return { state: { context: next.context }, effects, handled: true }
     },

@@ -93,7 +93,7 @@ export class ReferenceLogic implements ActorLogic<OpenSnapshot> {
     const self = new SelfReference(context, this.#system)
     this.#scope.self = self
     this.#system.begin(context, self, before)
-    const window = openWindow(context)
+    const window = openWindow(context, context.self)
     try {
       return run(this.#scope) as OpenSnapshot
     } finally {

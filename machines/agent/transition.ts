@@ -128,7 +128,7 @@ export class Transition {
   }
 
   #enqueue(parts: Part[], id?: string): void {
-    const unique = `${this.#context.seq}-${this.#context.seed.toString(36)}`
+    const unique = `${this.#context.seq}-${(this.#context.seed >>> 0).toString(36)}`
     const message: UIMessage = { id: id || `message-${unique}`, role: 'user', parts }
     const queued = [...this.#data.queued, { answerId: `answer-${unique}`, message }]
     if (queued.length > QUEUED_MAX) throw new RangeError(`${QUEUED_MAX} messages wait for an answer already`)

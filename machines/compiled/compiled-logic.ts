@@ -126,7 +126,7 @@ export class CompiledLogic implements ActorLogic<MachineState> {
     const step = new RunningStep(event, self, system, from, configuration)
     const taken = new Macrostep(this.#compiled, step, configuration)
     system.begin(context, self, before)
-    const window = openWindow(context)
+    const window = openWindow(context, context.self)
     try {
       run(taken)
     } finally {

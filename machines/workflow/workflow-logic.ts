@@ -20,6 +20,7 @@ import type {
   Stimulus,
 } from '../../actors/logic.js'
 import { runDeterministically } from '../deterministic-window.js'
+import { seedAfter } from '../random.js'
 import { isReservedType } from '../reserved-events.js'
 import { Body, type BodyDefinition, CANCELLED, STOPPED } from './body.js'
 import { type Outcome, RecordedSteps } from './recorded-steps.js'
@@ -160,7 +161,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     if (beginning > BEGINNINGS_MAX)
       throw new WorkflowMistake(`continueAsNew ${BEGINNINGS_MAX} times without a step that waits in between`)
     // In a replay, the random numbers of each restart begin with the first.
-    const own = { ...context, seed: (context.seed + beginning - 1) >>> 0 }
+    const own = { ...context, seed: seedAfter(context.seed, beginning - 1) }
     return runDeterministically(own, () => {
       const running = this.#newBody(input, events, context, change => adoptsChange(change, context))
       running.body.run(context.at)

@@ -121,9 +121,9 @@ const allowed: readonly Allowed[] = [
     because: "they are users' programs",
   },
   {
-    path: /^machines\/deterministic-window\.ts$/,
-    kinds: ['clock', 'randomness', 'timers'],
-    because: 'it replaces them while a step runs, so it has to name them',
+    path: /^machines\/(deterministic-window|platform-sources)\.ts$/,
+    kinds: ['clock', 'randomness', 'timers', 'process'],
+    because: 'they replace them while a step runs, so they have to name them',
   },
   {
     path: /^machines\/(schedule\/format-4-(machine|setup)|batch\/batch-workflow|agent\/format-3\/tool-answers)\.ts$/,

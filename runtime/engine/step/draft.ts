@@ -21,7 +21,7 @@ import type {
   RecentCommand,
   Timer,
 } from '../../../actors/record.js'
-import { runDeterministically } from '../../../machines/index.js'
+import { runDeterministically, seedWithActor } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, keptState, weightOf } from './actor-instance.js'
 import { ChildList } from './child-list.js'
 
@@ -154,12 +154,20 @@ export class Draft implements FormatGate {
       parent: parentOf(this.address) ?? this.link?.actor,
       seq: this.seq,
       at: this.at,
-      seed: seedOf(this.incarnation, this.seq),
+      seed: this.#seed,
       incarnation: this.incarnation,
       parentIncarnation: (this.child?.token ?? this.link)?.incarnation,
       epoch: this.epoch,
       formats: this,
     }
+  }
+
+  /** A workflow, the logic that has `cancel`, runs again from recorded seeds, also in a fork. So its seed names the actor. */
+  get #seed(): number {
+    const seed = seedOf(this.incarnation, this.seq)
+    return this.binding.logic.cancel !== undefined && this.mayUse(5)
+      ? seedWithActor(seed, this.address)
+      : seed
   }
 
   get isStartEntry(): boolean {

@@ -1,0 +1,135 @@
+/**
+ * Wraps the sources of randomness and time that cannot be swapped for each step: a named import from `node:crypto` changes
+ * only by `syncBuiltinESMExports`, which is slow. They are wrapped once instead, and a step pays only when it calls one.
+ *
+ * Invariants: outside a step, and with a callback, the real function gives the result. Inside a step it still runs first, so
+ * that wrong arguments throw as they do elsewhere.
+ */
+import crypto from 'node:crypto'
+import { syncBuiltinESMExports } from 'node:module'
+import { fillRandom, type RandomBits, randomBelow, randomUuid } from './random.js'
+
+/** The running step. Both return undefined outside of one. */
+export interface StepSources {
+  at(): number | undefined
+  bits(): RandomBits | undefined
+}
+
+type AnyFunction = (this: unknown, ...parameters: unknown[]) => unknown
+
+/** Gives the result inside a step, from the step's source and the result and parameters of the real call. */
+type Replacement<Source> = (source: Source, real: never, parameters: never) => unknown
+
+export function wrapPlatformSources({ at, bits }: StepSources): void {
+  wrap(crypto, bits, {
+    randomUUID: next => randomUuid(next),
+    randomUUIDv7: next => uuidV7(next, at()!),
+    randomBytes: (next, bytes: Buffer) => fillRandom(next, bytes),
+    randomFillSync: fillPart,
+    randomInt: (next, _, [first, second]: [number, number?]) =>
+      second === undefined ? randomBelow(next, first) : first + randomBelow(next, second - first),
+  })
+  wrap(process.hrtime, at, { bigint: ms => BigInt(Math.floor(ms)) * 1_000_000n })
+  wrap(process, at, { hrtime: (ms, _, [since]: [[number, number]?]) => hrtime(ms, since) })
+  wrapTemporal(at)
+  wrapDateTimeFormat(at)
+  syncBuiltinESMExports()
+}
+
+/** Skips functions that this version of Node.js does not have. */
+function wrap<Source>(
+  owner: object,
+  source: () => Source | undefined,
+  replacements: Readonly<Record<string, Replacement<Source>>>,
+): void {
+  for (const [name, replace] of Object.entries(replacements)) {
+    const real = Reflect.get(owner, name) as AnyFunction | undefined
+    if (typeof real !== 'function') continue
+    const wrapper: AnyFunction = function (...parameters) {
+      const result = real.apply(this, parameters)
+      const found = source()
+      if (found === undefined || typeof parameters.at(-1) === 'function') return result
+      return replace(found, result as never, parameters as never)
+    }
+    Reflect.set(owner, name, Object.defineProperties(wrapper, ownProperties(real)))
+  }
+}
+
+function ownProperties(real: AnyFunction): PropertyDescriptorMap {
+  const { prototype: _, ...properties } = Object.getOwnPropertyDescriptors(real) as PropertyDescriptorMap
+  return properties
+}
+
+/** Offset and size count elements of a typed array, and bytes otherwise. */
+function fillPart(
+  next: RandomBits,
+  buffer: ArrayBuffer | (ArrayBufferView & { readonly BYTES_PER_ELEMENT?: number }),
+  [, offset = 0, size]: [unknown, number?, number?],
+): unknown {
+  const isView = ArrayBuffer.isView(buffer)
+  const all = isView
+    ? new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength)
+    : new Uint8Array(buffer)
+  const unit = (isView && buffer.BYTES_PER_ELEMENT) || 1
+  const from = Math.trunc(offset * unit)
+  fillRandom(next, all.subarray(from, size === undefined ? undefined : from + size * unit))
+  return buffer
+}
+
+function uuidV7(next: RandomBits, at: number): string {
+  const time = Math.floor(at).toString(16).padStart(12, '0')
+  return `${time.slice(0, 8)}-${time.slice(8)}-7${randomUuid(next).slice(15)}`
+}
+
+function hrtime(at: number, [seconds, nanoseconds] = [0, 0]): [number, number] {
+  const left = Math.floor(at % 1_000) * 1e6 - nanoseconds
+  const whole = Math.floor(at / 1_000) - seconds
+  return left < 0 ? [whole - 1, left + 1e9] : [whole, left]
+}
+
+interface Zoned {
+  toPlainDateTime(): unknown
+  toPlainDate(): unknown
+  toPlainTime(): unknown
+}
+
+/** What is used of `Temporal`, which older versions of Node.js lack. */
+interface TemporalGlobal {
+  readonly Now: { timeZoneId(): string }
+  readonly Instant: { fromEpochMilliseconds(ms: number): { toZonedDateTimeISO(zone: unknown): Zoned } }
+}
+
+function wrapTemporal(at: StepSources['at']): void {
+  const temporal = Reflect.get(globalThis, 'Temporal') as TemporalGlobal | undefined
+  if (temporal === undefined) return
+  const instant = (ms: number) => temporal.Instant.fromEpochMilliseconds(Math.floor(ms))
+  const inZone =
+    (convert: (zoned: Zoned) => unknown): Replacement<number> =>
+    (ms, _, [zone = temporal.Now.timeZoneId()]: [unknown?]) =>
+      convert(instant(ms).toZonedDateTimeISO(zone))
+  wrap(temporal.Now, at, {
+    instant,
+    zonedDateTimeISO: inZone(zoned => zoned),
+    plainDateTimeISO: inZone(zoned => zoned.toPlainDateTime()),
+    plainDateISO: inZone(zoned => zoned.toPlainDate()),
+    plainTimeISO: inZone(zoned => zoned.toPlainTime()),
+  })
+}
+
+/** Without a date, `format` and `formatToParts` read the system's clock. `format` is a getter of a bound function. */
+function wrapDateTimeFormat(at: StepSources['at']): void {
+  const { prototype } = Intl.DateTimeFormat
+  const { formatToParts } = prototype
+  const { get } = Object.getOwnPropertyDescriptor(prototype, 'format')!
+  const wrappers = new WeakMap<object, AnyFunction>()
+  Reflect.set(prototype, 'formatToParts', function (this: Intl.DateTimeFormat, date = at()) {
+    return formatToParts.call(this, date)
+  })
+  Reflect.defineProperty(prototype, 'format', {
+    get() {
+      const format = get!.call(this) as AnyFunction
+      if (!wrappers.has(format)) wrappers.set(format, (date = at()) => format(date))
+      return wrappers.get(format)
+    },
+  })
+}
