@@ -78,6 +78,13 @@ export class NotBornError extends PerdureError {
   }
 }
 
+/** An actor that was waited for is gone, or does not come. */
+export class RemovedError extends PerdureError {
+  constructor(actorId: string, why = 'was erased, or deleted by retention, during the wait') {
+    super('NotFound', `${actorId} ${why}`, { actorId })
+  }
+}
+
 /** An actor tried to start another under a key that is in use, or was used by an actor that has ended. */
 export class AlreadyStartedError extends PerdureError {
   constructor(actorId: string, status: string) {

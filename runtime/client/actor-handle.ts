@@ -1,11 +1,11 @@
 /** A handle on one actor: turns calls into commands and waits for their results. It holds no state of the actor. */
 
 import type { AnyActorLogic, EmittedFrom, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
-import { type Address, childAddress, parentOf } from '../../actors/address.js'
+import { type Address, childAddress, parentOf, rootOf } from '../../actors/address.js'
 import { toErrorValue } from '../../actors/codec.js'
 import type { MessageCommand, StartCommand } from '../../actors/command.js'
 import { type Behaviour, behaviour } from '../../actors/definition.js'
-import { InvalidEventError, NotBornError, StepFailedError } from '../../actors/errors.js'
+import { InvalidEventError, NotBornError, RemovedError, StepFailedError } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import type { ActorLogic } from '../../actors/logic.js'
 import type { OptionNames } from '../../actors/option-names.js'
@@ -13,6 +13,7 @@ import { ownCopy } from '../../actors/own-copy.js'
 import { stepFailed } from '../../actors/restored-error.js'
 import { isWorkInProgress } from '../../actors/revision.js'
 import type { ActorDefinition } from '../../machines/index.js'
+import { isErased } from '../embedded/erasure.js'
 import { assertKnownState, matchesUntil } from '../engine/until.js'
 import { eventsOf } from './actor-events.js'
 import { callOptions } from './call-options.js'
@@ -76,7 +77,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N> {
     const { logic, ...rest } = definition[behaviour]
     // Inputs and events of a child are checked by its own machine, not by a schema here.
-    const child = { ...rest, logic, checkEvent: () => undefined }
+    const child = { ...rest, logic, checkEvent: () => undefined, retainMs: this.#to.behaviour.retainMs }
     const show: Show<C> = seen => durableSnapshot<C>(readBy(logic, seen))
     return new LocalActorHandle<C, N>(childAddress(this.id, id), child, this.#service, show)
   }
@@ -172,7 +173,8 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   async waitFor(until: Until<L>, options: Wait = {}): Promise<DurableSnapshot<L>> {
     this.#assertNames(callOptions.waitFor, options)
     const sought = this.#soughtOf(until)!
-    return firstFromNow(this.id, this.#service, sought, waitForState(this.#to, options))
+    const isRetained = Number.isFinite(this.#to.behaviour.retainMs)
+    return firstFromNow(this.id, this.#service, sought, waitForState(this.#to, options), isRetained)
   }
 
   async output(options: Wait = {}): Promise<OutputFrom<L>> {
@@ -189,6 +191,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     }
     if (status === 'done') return output
     if (status === 'error') throw stepFailed(this.id, ended.seq, toErrorValue(error))
+    if (await isErased(rootOf(this.id), service)) throw new RemovedError(this.id)
     throw new StepFailedError(this.id, ended.seq, `it was ${status}`)
   }
 

@@ -5,8 +5,8 @@
  * Invariant: following begins before the history is read, so no state falls between the two. A state that arrives live and fits has to wait
  * until the history is judged, since an earlier one may fit.
  */
-import type { Address } from '../../actors/address.js'
-import type { PerdureError } from '../../actors/errors.js'
+import { type Address, rootOf } from '../../actors/address.js'
+import { type PerdureError, RemovedError, TimeoutError } from '../../actors/errors.js'
 import type { AppliedCommand } from '../../actors/inbox.js'
 import { neverAfter, type Versioned } from '../engine/until.js'
 import type { ActorService, SeenActor } from './service.js'
@@ -35,19 +35,67 @@ export function neverFor(
   }
 }
 
-/** The first state that fits, beginning with the present one. */
+/**
+ * The first state that fits, beginning with the present one. The actor may be started during the wait.
+ * @param isRetained whether its type has `retainMs`: then an actor that stays missing is taken for deleted
+ */
 export function firstFromNow<Found>(
   address: Address,
   service: ActorService,
   sought: Sought<Found>,
   waiting: WaitOptions,
+  isRetained = false,
 ): Promise<Found> {
-  return firstOf(sought, waiting, (listener, isEnough) => {
-    const { now, stop } = service.watch(address, listener)
-    const judged = now.then(seen => {
-      if (seen !== undefined) isEnough(seen)
+  const { askTimeoutMs } = service.limits
+  let presence: 'unknown' | 'missing' | 'seen' = 'unknown'
+  /** A child may begin late in the life of its root. */
+  const isDeleted = async () =>
+    isRetained && (await service.see(rootOf(address))) === undefined && presence === 'missing'
+  const deleted = () =>
+    new RemovedError(
+      address,
+      `does not exist after ${askTimeoutMs} ms: retention has deleted it, or it was never started`,
+    )
+  const first = firstOf(sought, waiting, (listener, isEnough, _, fail) => {
+    let cancelAlarm = () => {}
+    let isOver = false
+    const stillMissing = async () => {
+      if (await isDeleted()) fail(deleted())
+      else if (presence === 'missing' && !isOver)
+        service.logger?.warn(
+          { actor: address, waitedMs: askTimeoutMs },
+          'the awaited actor does not exist: the wait goes on until it is started',
+        )
+    }
+    const next = (seen: SeenActor) => {
+      presence = 'seen'
+      cancelAlarm()
+      listener(seen)
+    }
+    const { now, stop } = service.watch(address, next, () => {
+      if (presence === 'seen') fail(new RemovedError(address))
     })
-    return { stop, judged }
+    const judged = now.then(seen => {
+      if (seen !== undefined) {
+        presence = 'seen'
+        isEnough(seen)
+      } else if (presence === 'unknown') {
+        presence = 'missing'
+        if (!isOver && waiting.leftMs > askTimeoutMs)
+          cancelAlarm = service.clock.after(askTimeoutMs, () => void stillMissing().catch(fail))
+      }
+    })
+    const end = () => {
+      isOver = true
+      cancelAlarm()
+      stop()
+    }
+    return { stop: end, judged }
+  })
+  if (!isRetained || waiting.leftMs < askTimeoutMs) return first
+  // The default time-out ends the wait at the same moment.
+  return first.catch(async (error: unknown) => {
+    throw error instanceof TimeoutError && presence === 'missing' && (await isDeleted()) ? deleted() : error
   })
 }
 
@@ -59,8 +107,8 @@ export function firstSince<Found>(
   waiting: WaitOptions,
   applied: AppliedCommand & Pick<SeenActor, 'outline'>,
 ): Promise<Found> {
-  return firstOf(sought, waiting, (listener, isEnough, nothingAfter) => {
-    const stop = service.follow(address, listener)
+  return firstOf(sought, waiting, (listener, isEnough, nothingAfter, fail) => {
+    const stop = service.follow(address, listener, () => fail(new RemovedError(address)))
     const judge = async () => {
       let isLast = true
       for await (const seen of service.states(address, applied.seq)) {
@@ -82,6 +130,7 @@ type Begin = (
   listener: (seen: SeenActor) => void,
   isEnough: (seen: SeenActor) => boolean,
   nothingAfter: (seen: SeenActor) => void,
+  fail: (error: unknown) => void,
 ) => { stop(): void; readonly judged: Promise<void> }
 
 function firstOf<Found>(
@@ -117,9 +166,12 @@ function firstOf<Found>(
       end?.()
       return end !== undefined
     }
-    const { stop, judged } = begin(listener, isEnough, seen => {
+    const nothingAfter = (seen: SeenActor) => {
       const error = never(seen, waiting.commandId)
       if (error !== undefined) reject(error)
+    }
+    const { stop, judged } = begin(listener, isEnough, nothingAfter, error => {
+      if (held === undefined) reject(error)
     })
     judged.then(() => {
       isPastJudged = true

@@ -61,7 +61,7 @@ export type Revisions = {
 export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   readonly clock: Clock
   readonly limits: Limits
-  /** For warnings about the options of calls. */
+  /** For warnings about calls. */
   readonly logger?: WarningLogger | undefined
   readonly types: readonly string[]
   readonly revisions: Revisions
@@ -83,10 +83,11 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   /**
    * Calls the listener for each state committed from now on, in order, none left out. Returns a function that ends it. A later call of `see`,
    * `states` or `submit` shows every state that the listener does not get. Heartbeats make no new state, here and in `states`.
+   * @param onRemoved called when the actor was removed before its last states could be delivered, as during a lost connection
    */
-  follow(address: Address, listener: (seen: SeenActor) => void): () => void
+  follow(address: Address, listener: (seen: SeenActor) => void, onRemoved?: () => void): () => void
   /** `follow`, together with the actor as last committed, after which the listener's states begin. */
-  watch(address: Address, listener: (seen: SeenActor) => void): Watch
+  watch(address: Address, listener: (seen: SeenActor) => void, onRemoved?: () => void): Watch
   /** Calls the listener for each event that the actor publishes, and that its running activities emit. */
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void
   /** Calls the listener once when the runtime has ended or cannot be reached any more. Returns a function that removes it. */

@@ -40,3 +40,21 @@ export async function eraseActor(
   if (journal.hasErasure) await journal.compact()
   return { existed }
 }
+
+/** For a root that existed: whether it is gone, or was terminated to be erased. False if that cannot be read. */
+export async function isErased(
+  root: Address,
+  service: Pick<ActorService, 'see' | 'entries'>,
+): Promise<boolean> {
+  try {
+    const seen = await service.see(root)
+    if (seen?.snapshot.status !== 'stopped') return seen === undefined
+    for await (const { command } of service.entries(root, seen.seq - 1))
+      return (
+        command.kind === 'operator' && command.order.type === 'terminate' && command.order.reason === ERASED
+      )
+    return true
+  } catch {
+    return false
+  }
+}

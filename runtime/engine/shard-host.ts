@@ -154,6 +154,11 @@ export class ShardHost {
     return new UnavailableError(REFUSALS[this.#state])
   }
 
+  /** False once the shard may have another owner, so that what is read here may be out of date. */
+  get isOurs(): boolean {
+    return this.#options.isOurs?.() !== false
+  }
+
   get isOver(): boolean {
     return this.#state === 'stopped' || this.#state === 'failed'
   }

@@ -5,6 +5,7 @@
  */
 import type { Address } from '../../actors/address.js'
 import type { Clock } from '../../actors/clock.js'
+import { LaterEntryError } from '../../actors/errors.js'
 import type { Limits } from '../../actors/limits.js'
 import { hasFailedTimer } from '../../actors/views.js'
 import type { ActorService, SeenActor } from '../client/service.js'
@@ -24,6 +25,8 @@ export interface FeedDeps {
   readonly clock: Clock
   /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
   readonly limits: Limits
+  /** Whether this member still owns the shard. A former owner may lack the newest entries. */
+  readonly isOurs?: () => boolean
   send(message: Uint8Array): void
 }
 
@@ -74,6 +77,12 @@ export class Feed {
     const lastSeq = now?.seq ?? 0
     let afterSeq = lastSeq
     if (after === undefined) this.#sendState(now)
+    else if (after > lastSeq && this.#deps.isOurs?.() !== false) {
+      // The actor that had this entry was removed. A subscription goes on with the next one; `changes` fails as it does elsewhere.
+      if (this.#request.isBare !== true) throw new LaterEntryError(address, after, lastSeq)
+      this.#sendState(undefined)
+      afterSeq = 0
+    }
     // Only the history shows whether the last entry was a heartbeat, which makes no state, or a timer whose step threw.
     else if (now?.seq === after + 1 && now.heartbeats === undefined && !hasFailedTimer(now.waiting?.() ?? {}))
       this.#push(now)

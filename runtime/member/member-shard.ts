@@ -361,6 +361,7 @@ export class MemberShard {
       bindings,
       clock,
       limits,
+      logger: this.#deps.logger,
       mintId: () => this.#deps.mintId(),
       shard: () => shard,
       tracing: undefined,

@@ -51,7 +51,17 @@ export class ShardEndpoints {
       eraseCopies: this.#deps.eraseCopies,
       shard: () => shard,
     })
-    const verbs = new ShardVerbs(api, { service, queues: shard.host.queues, bindings, clock, limits, logger })
+    const { host } = shard
+    const isOurs = () => host.isOurs
+    const verbs = new ShardVerbs(api, {
+      service,
+      isOurs,
+      queues: host.queues,
+      bindings,
+      clock,
+      limits,
+      logger,
+    })
     const stop = client.requests.serve(verbsOf(number), (verb, body, asker) =>
       verbs.answer(verb, body, asker),
     )

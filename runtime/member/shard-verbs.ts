@@ -31,6 +31,7 @@ interface Asker {
 
 export interface ShardVerbsDeps {
   readonly service: FeedDeps['service']
+  readonly isOurs: FeedDeps['isOurs']
   readonly queues: Pick<ShardQueues, 'receive'>
   readonly bindings: Bindings
   readonly clock: Clock
@@ -73,9 +74,9 @@ export class ShardVerbs {
   }
 
   async #follow(request: FeedRequest, { subject, reply }: Asker): Promise<Uint8Array> {
-    const { service, bindings, clock, limits } = this.#deps
+    const { service, bindings, clock, limits, isOurs } = this.#deps
     bindings.current(idOf(request.address).type)
-    const feed = new Feed(request, { service, clock, limits, send: reply })
+    const feed = new Feed(request, { service, clock, limits, isOurs, send: reply })
     this.#feeds.set(subject, feed)
     try {
       await feed.run()

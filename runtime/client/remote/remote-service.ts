@@ -236,15 +236,15 @@ export class RemoteService implements ActorService {
   }
 
   /** @throws OverloadedError when this client follows too many actors. */
-  follow(address: Address, listener: (seen: SeenActor) => void): () => void {
-    const { stop } = this.watch(address, listener)
+  follow(address: Address, listener: (seen: SeenActor) => void, onRemoved?: () => void): () => void {
+    const { stop } = this.watch(address, listener, onRemoved)
     return stop
   }
 
   /** @throws OverloadedError as `follow` does. */
-  watch(address: Address, listener: (seen: SeenActor) => void): Watch {
+  watch(address: Address, listener: (seen: SeenActor) => void, onRemoved?: () => void): Watch {
     const subscription = this.#subscriptions.get(address) ?? this.#subscribe(address)
-    const watch = subscription.add(listener)
+    const watch = subscription.add(listener, onRemoved)
     this.#subscriptionBarrier.hold(address, watch.now)
     return watch
   }

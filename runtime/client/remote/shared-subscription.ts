@@ -10,7 +10,7 @@ import type { HostLogger } from '../../observe/observer.js'
 import type { SeenActor, Watch } from '../service.js'
 
 export interface WatchListener {
-  /** First the present state, undefined if the actor does not exist; then each state after it. */
+  /** First the present state, undefined if the actor does not exist; then each state after it, or undefined if it was removed. */
   next(seen: SeenActor | undefined): void
   failed(error: unknown): void
 }
@@ -27,6 +27,7 @@ export interface SubscriptionSource {
 
 interface Listener {
   readonly notify: (seen: SeenActor) => void
+  readonly onRemoved: (() => void) | undefined
   /** The listener gets states after this entry; undefined while that is not known. */
   after: number | undefined
   /** States held back until then, in order. */
@@ -51,8 +52,8 @@ export class SharedSubscription {
   }
 
   /** The listener gets every state after the one that `now` resolves to. */
-  add(notify: (seen: SeenActor) => void): Watch {
-    const listener: Listener = { notify, after: undefined, held: [] }
+  add(notify: (seen: SeenActor) => void, onRemoved?: () => void): Watch {
+    const listener: Listener = { notify, onRemoved, after: undefined, held: [] }
     const isFirst = this.#listeners.size === 0
     this.#listeners.add(listener)
     const now = isFirst ? this.#begin(listener) : this.#join(listener)
@@ -75,7 +76,7 @@ export class SharedSubscription {
       this.#giveUp = () => resolve(undefined)
       const stop = this.#source.watch({
         next: seen => {
-          if (!isBase) return seen && this.#receive(seen)
+          if (!isBase) return seen === undefined ? this.#removed() : this.#receive(seen)
           isBase = false
           listener.after = seen?.seq ?? 0
           resolve(seen)
@@ -104,6 +105,14 @@ export class SharedSubscription {
     for (const listener of [...this.#listeners]) {
       if (listener.after === undefined) listener.held.push(seen)
       else if (seen.seq > listener.after) this.#notify(listener, seen)
+    }
+  }
+
+  /** Another actor may get the address, and counts its entries from the beginning. */
+  #removed(): void {
+    for (const listener of [...this.#listeners]) {
+      if (listener.after !== undefined) listener.after = 0
+      listener.onRemoved?.()
     }
   }
 

@@ -2,6 +2,7 @@
 import type { Address } from '../../../actors/address.js'
 import type { Command } from '../../../actors/command.js'
 import type { Api } from '../../../actors/contract.js'
+import { PerdureError } from '../../../actors/errors.js'
 import type { AppliedCommand } from '../../../actors/inbox.js'
 import { type Outage, streamEnded } from './reconnecting.js'
 import type { StateView } from './remote-seen.js'
@@ -30,7 +31,7 @@ export interface RemoteApi extends Api {
   submit?(command: Command, until?: string): Promise<AppliedCommand>
   /**
    * Delivers the present state, undefined if the actor does not exist, and then each one after it; with `after`, only states after that
-   * entry. Returns a function that ends it. Absent: the state is read with `get` and followed with `changes`.
+   * entry, or undefined first if the actor that had it was removed. Returns a function that ends it. Absent: the state is read with `get` and followed with `changes`.
    */
   watch?(
     request: { readonly address: Address; readonly after?: number },
@@ -72,6 +73,10 @@ export function watchThroughRestarts(
     ended: subscribe,
     lost: error => {
       if (isOver) return
+      if (isRemoved(error, after)) {
+        resuming.next(undefined)
+        return subscribe()
+      }
       outage.waitOut(error).then(subscribe, reason => {
         if (!isOver) listener.failed(reason)
       })
@@ -82,6 +87,13 @@ export function watchThroughRestarts(
     isOver = true
     stop()
   }
+}
+
+/** Whether the error says that the address no longer has an entry that it had. */
+function isRemoved(error: unknown, after = 0): boolean {
+  return (
+    error instanceof PerdureError && error.code === 'NotFound' && after > 0 && error.details?.atSeq === after
+  )
 }
 
 /** For an `Api` without `watch`: reads the present state, then follows with `changes`. */
