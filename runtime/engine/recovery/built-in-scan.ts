@@ -54,10 +54,14 @@ export class BuiltInScan {
     if (this.#isArriving) {
       this.#cursor = undefined
       this.#isWanted = true
-    } else for (const stored of found) this.#begin(stored)
+    } else for (const stored of found) this.begin(stored)
   }
 
-  #begin(stored: StoredRecord): void {
+  /**
+   * Also for the scan of all actors. If that began an attempt by its mark, an order that is stored and not yet stepped would
+   * miss the loss of this attempt.
+   */
+  begin(stored: StoredRecord): void {
     const actor = this.#actorOf(stored)
     if (actor === undefined) return
     if (this.#lostAttempts.holds(actor)) this.#deps.submit(this.#lostAttempts.order(actor.record))

@@ -4,7 +4,7 @@
  *
  * Reads ahead a bounded number of records. Invariant: an actor is dispatched as last committed.
  */
-import type { Address } from '../../../actors/address.js'
+import { type Address, isBuiltIn } from '../../../actors/address.js'
 import { toErrorValue } from '../../../actors/codec.js'
 import type { Loss } from '../../../actors/commit.js'
 import type { StoredRecord, WorkCursor } from '../../../actors/journal.js'
@@ -149,6 +149,7 @@ export class PendingWorkScan {
   #begin(stored: StoredRecord): void {
     const { isMarking } = this.#lostAttempts
     if (this.#isRecovery && isMarking) this.#lostAttempts.begin(stored.record.address)
+    if (isBuiltIn(stored.record.address)) return this.#builtIn.begin(stored)
     const actor = this.#actorOf(stored)
     if (actor === undefined) return
     const counted = this.#lostAttempts.counted(actor)
