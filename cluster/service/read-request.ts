@@ -10,7 +10,14 @@ import type { Command } from '../../actors/command.js'
 import { InvalidEventError, PerdureError } from '../../actors/errors.js'
 import type { Limits } from '../../actors/limits.js'
 import { readBody } from '../wire/body.js'
-import { type HeaderFields, headerFields, type RawHeaders, textOf } from '../wire/header.js'
+import {
+  HEADER,
+  type HeaderFields,
+  headerFields,
+  meantHeader,
+  type RawHeaders,
+  textOf,
+} from '../wire/header.js'
 import { readCommand, targetOf } from '../wire/read-command.js'
 
 export const PUBLIC_VERBS = ['ask', 'get', 'history', 'done', 'beat', 'poll'] as const
@@ -95,6 +102,7 @@ const OPTIONS_OF: Readonly<Record<PublicVerb, readonly (keyof typeof OPTIONS)[]>
 /** @throws PerdureError `InvalidEvent` with what was expected and what was found. */
 export function readRequest(message: PublicMessage, deps: RequestDeps): PublicRequest {
   const fields = headerFields(message.headers)
+  assertHeaders(message, fields)
   if (isAboutAttempt(message.verb)) return aboutAttempt(message.verb, message, fields)
   if (message.verb === 'poll') return pollOf(message, fields)
   const options = optionsOf(message)
@@ -107,6 +115,19 @@ export function readRequest(message: PublicMessage, deps: RequestDeps): PublicRe
   if (message.verb === 'get')
     return { verb: 'get', address, ...number('after', 0), ...number('atSeq', 0), ...number('timeoutMs', 0) }
   return { verb: 'history', address, ...number('after', 0), ...number('limit', 1) }
+}
+
+/** Refuses a near miss of one of the verb's headers, and a child where the subject names no actor. */
+function assertHeaders({ verb, subject, headers }: PublicMessage, { child, misspelled }: HeaderFields): void {
+  if (misspelled !== undefined)
+    throw new InvalidEventError(subject, `the header ${meantHeader(misspelled)}`, `'${misspelled}'`)
+  if (child !== undefined && (verb === 'poll' || isAboutAttempt(verb)))
+    throw new InvalidEventError(subject, `no ${HEADER.child} with '${verb}'`, `'${child}'`)
+  const own: readonly string[] = OPTIONS_OF[verb].map(option => OPTIONS[option])
+  for (const [name] of headers ?? []) {
+    const meant = own.includes(name.toLowerCase()) ? undefined : meantHeader(name, own)
+    if (meant !== undefined) throw new InvalidEventError(subject, `the header ${meant}`, `'${name}'`)
+  }
 }
 
 function aboutAttempt(verb: 'done' | 'beat', message: PublicMessage, head: HeaderFields): PublicRequest {

@@ -4,6 +4,8 @@
  *
  * To add a header: name it here, write it in `command-message.ts`, read it in `read-command.ts`.
  */
+import { nearMiss } from '../../actors/similar-names.js'
+
 export const HEADER = {
   contentType: 'content-type',
   /** JetStream's own: within a time window a second message with the same id is not stored. */
@@ -32,7 +34,7 @@ export const MSGPACK_TYPE = 'application/msgpack'
 export type RawHeaders = Iterable<readonly [name: string, values: readonly string[]]>
 
 /** The headers known here. If one is given twice, the first counts. */
-export type HeaderFields = Readonly<Partial<Record<keyof typeof HEADER, string>>>
+export type HeaderFields = Readonly<Fields>
 
 /** Header names, as usually written and in lower case. */
 const FIELDS = new Map(
@@ -41,7 +43,8 @@ const FIELDS = new Map(
   ),
 )
 
-type Fields = Partial<Record<keyof typeof HEADER, string>>
+/** `misspelled`: the name of a header that is a near miss of one of these. */
+type Fields = Partial<Record<keyof typeof HEADER | 'misspelled', string>>
 
 export function headerFields(headers: RawHeaders | undefined): HeaderFields {
   const fields: Fields = {}
@@ -64,7 +67,21 @@ export function fieldsIn(text: string): HeaderFields {
 
 function put(fields: Fields, name: string, value: string): void {
   const field = FIELDS.get(name) ?? FIELDS.get(name.toLowerCase())
-  if (field !== undefined && value !== '') fields[field] ??= value
+  if (value === '') return
+  if (field !== undefined) fields[field] ??= value
+  else if (meantHeader(name) !== undefined) fields.misspelled ??= name
+}
+
+const PREFIX = 'perdure-'
+const OWN_HEADERS = Object.values(HEADER).filter(name => name.toLowerCase().startsWith(PREFIX))
+
+/** The header that `Perdure-…` is a near miss of. Only what follows the prefix is compared. */
+export function meantHeader(name: string, known: readonly string[] = OWN_HEADERS): string | undefined {
+  if (!/^perdure[-_].{1,64}$/i.test(name)) return undefined
+  const rest = (header: string) => header.slice(PREFIX.length).toLowerCase().replaceAll('-', '_')
+  const names = known.map(rest)
+  const meant = nearMiss(rest(name).replace(/^child(?:ren|_?id)$/, 'child'), names)
+  return meant === undefined ? undefined : known[names.indexOf(meant)]
 }
 
 export function headerText(text: string): string {

@@ -9,7 +9,7 @@ import type { ActorEvent, Command } from '../../actors/command.js'
 import { InvalidEventError, InvalidKeyError, PerdureError, TooLargeError } from '../../actors/errors.js'
 import { DELAY_MS_MAX, type Limits } from '../../actors/limits.js'
 import { readBody } from './body.js'
-import { type HeaderFields, JSON_TYPE, MSGPACK_TYPE, textOf } from './header.js'
+import { type HeaderFields, JSON_TYPE, MSGPACK_TYPE, meantHeader, textOf } from './header.js'
 
 /** A message as the stream stores it. */
 export interface StoredMessage {
@@ -130,7 +130,13 @@ function standIn(subject: string, limits: Limits): Address {
     .join('/')
 }
 
-function headersRefusal(address: Address, { headersError: found }: StoredMessage): PerdureError | undefined {
+function headersRefusal(
+  address: Address,
+  { headersError: found, fields }: StoredMessage,
+): PerdureError | undefined {
+  const { misspelled } = fields
+  if (misspelled !== undefined)
+    return new InvalidEventError(address, `the header ${meantHeader(misspelled)}`, `'${misspelled}'`)
   return found === undefined ? undefined : new InvalidEventError(address, 'headers as NATS has them', found)
 }
 

@@ -161,7 +161,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   async select<K extends keyof S>(name: K) {
-    return (await selected(this.#to, String(name))) as Selected<S, K>
+    return (await selected(this.#to, String(name), this.#show)) as Selected<S, K>
   }
 
   async getSnapshot(options: { atSeq?: number } = {}): Promise<DurableSnapshot<L> | undefined> {

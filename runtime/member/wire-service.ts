@@ -24,6 +24,7 @@ import {
 } from '../../cluster/index.js'
 import { MSGPACK } from '../api/http/places.js'
 import { requestStatuses, setupStatuses } from '../api/http/statuses.js'
+import { assertBodyNames } from '../api/parameters.js'
 import { releaseAll } from '../api/worker-verbs.js'
 import { Reconnecting } from '../client/remote/reconnecting.js'
 import type { HostLogger } from '../observe/observer.js'
@@ -93,6 +94,7 @@ export class WireService implements Answerer {
   /** Attempts that do not fit the answer return to the queue; one that does not fit alone fails. */
   async #polled({ queue, fields }: Asked<'poll'>, write: Write): Promise<Uint8Array> {
     const { api } = this.#deps
+    assertBodyNames('poll', fields)
     const leased = await api.poll({ ...fields, queue, signal: this.#deps.retired })
     for (let count = leased.length; ; count = Math.floor(count / 2)) {
       const body = write({ ok: true, tasks: leased.slice(0, count) })
@@ -115,6 +117,7 @@ export class WireService implements Answerer {
   /** Repeating it is safe: the result counts once, and later requests get the first answer. */
   async #completed({ verb, token, fields }: Asked<'done'>, write: Write): Promise<Uint8Array> {
     const { api } = this.#deps
+    assertBodyNames(verb === 'done' ? 'complete' : 'beat', fields)
     const { output, error, details } = fields as Omit<Input<'complete'>, 'token'> & { details?: unknown }
     const receipt = await this.#retry(undefined, () =>
       verb === 'done'

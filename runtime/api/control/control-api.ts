@@ -37,7 +37,7 @@ export function controlApi({ path, clock, limits }: ControlApiOptions): ControlA
   const forward = (name: VerbName, input: Input) =>
     verbOf(name).stream === undefined
       ? requestVerb(connection, limits, name, input)
-      : stream(connection, limits, verbOf(name), input)
+      : stream(connection, limits, name, input)
   return { ...(answeredBy(forward) as RemoteApi), close: () => connection.close() }
 }
 
@@ -48,7 +48,7 @@ export async function requestVerb(
   input: Input,
 ): Promise<unknown> {
   const verb = verbOf(name)
-  const { method, target, headers, body } = writeRequest(verb, input)
+  const { method, target, headers, body } = writeRequest(name, input)
   const { signal } = input
   const reply = await connection.request({
     method,
@@ -82,10 +82,10 @@ function isMissing(error: unknown, { address }: Input): boolean {
 async function* stream(
   connection: ControlConnection,
   limits: Limits,
-  verb: Verb,
+  name: VerbName,
   input: Input,
 ): AsyncGenerator<unknown> {
-  const { method, target } = writeRequest(verb, input)
+  const { method, target } = writeRequest(name, input)
   const { signal } = input
   try {
     const opened = await connection.stream({
@@ -94,7 +94,7 @@ async function* stream(
       headers: { accept: 'text/event-stream' },
       signal,
     })
-    yield* received(connection, limits, opened, verb.stream!.event, input)
+    yield* received(connection, limits, opened, verbOf(name).stream!.event, input)
   } catch (error) {
     // After an abort the stream just ends.
     if (signal?.aborted !== true) throw error

@@ -13,10 +13,8 @@ const PATIENCE = 8
  * @throws HttpRefusal 400, 413, 415
  */
 export async function bodyOf(request: IncomingMessage, limits: Limits): Promise<unknown> {
-  // A framework may have read and parsed the body already.
-  const { body } = request as { body?: unknown }
-  if (body !== undefined && request.readableEnded && !(body instanceof Uint8Array)) return body
-  const bytes = body instanceof Uint8Array ? body : await bytesOf(request, limits.requestBytesMax)
+  const bytes = await contentOf(request, limits)
+  if (!(bytes instanceof Uint8Array)) return bytes
   if (bytes.length === 0) return undefined
   const type = mediaType(request.headers['content-type'])
   try {
@@ -31,6 +29,33 @@ export async function bodyOf(request: IncomingMessage, limits: Limits): Promise<
     `expected a body of content-type ${expected.join(' or ')}, found ${type === '' ? 'none' : `'${type}'`}`,
     { expected, found: type },
   )
+}
+
+/**
+ * The body of a request whose verb takes none, so that the names in it can be checked: `child` in it would otherwise be lost.
+ * It is read as MessagePack, JSON or a form, and is undefined if it is none of these.
+ * @throws HttpRefusal 413
+ */
+export async function unexpectedBodyOf(request: IncomingMessage, limits: Limits): Promise<unknown> {
+  const { method, headers } = request
+  if (method !== 'POST' && !(Number(headers['content-length']) > 0)) return undefined
+  const content = await contentOf(request, limits)
+  if (!(content instanceof Uint8Array) && typeof content !== 'string') return content
+  if (content.length === 0) return undefined
+  const bytes = Buffer.from(content)
+  const type = mediaType(headers['content-type'])
+  try {
+    return type === MSGPACK ? decode(bytes) : JSON.parse(bytes.toString())
+  } catch {
+    return isReadable(type) ? undefined : Object.fromEntries(new URLSearchParams(bytes.toString()))
+  }
+}
+
+/** The bytes, or what a framework has parsed them to already. */
+function contentOf(request: IncomingMessage, limits: Limits): unknown {
+  const { body } = request as { body?: unknown }
+  const isRead = body instanceof Uint8Array || (body !== undefined && request.readableEnded)
+  return isRead ? body : bytesOf(request, limits.requestBytesMax)
 }
 
 async function bytesOf(request: IncomingMessage, bytesMax: number): Promise<Uint8Array> {
@@ -51,8 +76,13 @@ async function bytesOf(request: IncomingMessage, bytesMax: number): Promise<Uint
   return Buffer.concat(chunks)
 }
 
-function mediaType(header: string | undefined): string {
+export function mediaType(header: string | undefined): string {
   return (header ?? '').split(';', 1)[0]!.trim().toLowerCase()
+}
+
+/** Whether a body may have that media type. */
+export function isReadable(type: string): boolean {
+  return type === MSGPACK || isJson(type)
 }
 
 function isJson(type: string): boolean {

@@ -17,7 +17,8 @@ import {
 import type { Limits } from '../../../actors/limits.js'
 import type { Verb } from '../../../actors/verb.js'
 import { parseEventId } from '../resumed-events.js'
-import { bodyOf } from './body.js'
+import { bodyOf, unexpectedBodyOf } from './body.js'
+import { assertNotForged } from './cross-origin.js'
 import { placeOf } from './matching.js'
 import { openApiDocument } from './openapi.js'
 import { one, oneOf, readInput } from './read-input.js'
@@ -99,11 +100,12 @@ async function answer(
   if (what === 'healthz' || what === 'readyz')
     return reply(request, response, 200, { ok: true, status: healthStatus(what, deps) })
   const verb = verbOf(what)
+  if (verb.http.method !== 'GET') assertNotForged(request, response)
   const query = new URLSearchParams(search)
   const gone = new AbortController()
   response.once('close', () => gone.abort(new UnavailableError('the client has disconnected')))
-  const body = verb.http.body === undefined ? undefined : await bodyOf(request, deps.limits)
-  const input = readInput(verb, { params, search: query, headers: request.headers, body })
+  const body = await (verb.http.body === undefined ? unexpectedBodyOf : bodyOf)(request, deps.limits)
+  const input = readInput(what, { params, search: query, headers: request.headers, body })
   if (verb.waits || verb.stream !== undefined) input.signal = gone.signal
   if (verb.stream !== undefined && input.address !== undefined && input.after !== undefined)
     await assertReached(api, String(input.address), String(input.after))

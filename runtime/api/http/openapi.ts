@@ -3,8 +3,8 @@ import { type contract, verbNames, verbOf } from '../../../actors/contract.js'
 import type { Schema } from '../../../actors/schema.js'
 import type { Verb } from '../../../actors/verb.js'
 import { components, type Description, STATE_FIELD } from '../../../actors/views.js'
+import { queryFields } from '../parameters.js'
 import { MSGPACK } from './places.js'
-import { queryFields } from './read-input.js'
 
 type Types = Description['types']
 type Json = Readonly<Record<string, unknown>>

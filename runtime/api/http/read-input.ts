@@ -1,7 +1,10 @@
 /** Reads the input of a verb from an HTTP request; the contract says where each field is. */
 import type { IncomingHttpHeaders } from 'node:http'
+import { type VerbName, verbOf } from '../../../actors/contract.js'
 import type { Schema } from '../../../actors/schema.js'
+import { nearMiss } from '../../../actors/similar-names.js'
 import type { Verb } from '../../../actors/verb.js'
+import { assertBodyNames, assertQueryNames, assertTakesAddress, queryFields } from '../parameters.js'
 import { badRequest } from './refusal.js'
 import { addressIn } from './target.js'
 
@@ -15,13 +18,19 @@ export interface Asked {
   readonly body: unknown
 }
 
-/** @throws HttpRefusal 400, InvalidKeyError */
-export function readInput(verb: Verb, { params, search, headers, body }: Asked): Record<string, unknown> {
+/** @throws HttpRefusal 400, InvalidKeyError, PerdureError `InvalidEvent` */
+export function readInput(
+  verbName: VerbName,
+  { params, search, headers, body }: Asked,
+): Record<string, unknown> {
+  const verb = verbOf(verbName)
   const { http } = verb
+  assertQueryNames(verbName, search)
+  if (isObject(body) && !isBareEvent(verb, body)) assertBodyNames(verbName, body)
   const input: Record<string, unknown> = {}
   const { type, key } = params
-  if (type !== undefined && key !== undefined)
-    input.address = addressIn(type, key, http.takesChild && one(search, 'child'))
+  if (type !== undefined && key !== undefined) input.address = addressIn(type, key, one(search, 'child'))
+  if (typeof input.address === 'string') assertTakesAddress(verbName, input.address)
   if (http.id !== undefined) input[http.id] = params.id ?? params[http.id]
   for (const name of queryFields(verb)) {
     const given = one(search, name)
@@ -31,17 +40,6 @@ export function readInput(verb: Verb, { params, search, headers, body }: Asked):
   if (verb.stream !== undefined) resume(verb, input, headers)
   if (http.body !== undefined) Object.assign(input, readBody(verb, body))
   return input
-}
-
-/** Input fields that are query parameters: all that are nowhere else. */
-export function queryFields({ http, input, isCommand }: Verb): string[] {
-  const elsewhere = new Set([
-    'address',
-    http.id,
-    ...(http.body?.fields ?? []),
-    ...(isCommand ? ['id', 'trace'] : []),
-  ])
-  return Object.keys(input.properties).filter(name => !elsewhere.has(name))
 }
 
 /** @throws HttpRefusal 400 */
@@ -102,11 +100,12 @@ function resume(verb: Verb, input: Record<string, unknown>, headers: IncomingHtt
     input.after = readText("'Last-Event-ID'", seen, verb.input.properties.after!)
 }
 
-function readBody({ http, input }: Verb, given: unknown): Record<string, unknown> {
+function readBody(verb: Verb, given: unknown): Record<string, unknown> {
+  const { http, input } = verb
   const { fields, isOptional } = http.body!
   if (given === undefined && isOptional) return {}
   const body = fieldsOf(given)
-  if (fields.includes('event')) return messageIn(body)
+  if (fields.includes('event')) return isBareEvent(verb, body) ? { event: body } : messageIn(body)
   const read: Record<string, unknown> = {}
   for (const name of fields) {
     const schema = input.properties[name]!
@@ -117,17 +116,24 @@ function readBody({ http, input }: Verb, given: unknown): Record<string, unknown
   return read
 }
 
-/** The event itself, or `{ event, start }`. The event's contents are checked later, with its schema. */
-function messageIn(body: Record<string, unknown>): Record<string, unknown> {
-  if (Object.hasOwn(body, 'type') || !Object.hasOwn(body, 'event')) return { event: body }
-  const { event, start } = body
+/** Whether the body is the event itself and not `{ event, start }`. The event's contents are checked later, with its schema. */
+function isBareEvent({ http }: Verb, body: object): boolean {
+  if (http.body?.fields.includes('event') !== true) return false
+  if (Object.hasOwn(body, 'type')) return true
+  return !Object.keys(body).some(name => nearMiss(name, ['event']) !== undefined)
+}
+
+function messageIn({ event, start }: Record<string, unknown>): Record<string, unknown> {
   return start === undefined ? { event } : { event, start: { input: fieldsOf(start, "'start'").input } }
 }
 
 function fieldsOf(body: unknown, what = 'body'): Record<string, unknown> {
-  if (typeof body === 'object' && body !== null && !Array.isArray(body))
-    return body as Record<string, unknown>
+  if (isObject(body)) return body
   throw badRequest(what, 'an object', Array.isArray(body) ? 'an array' : body === null ? 'null' : typeof body)
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 function textOf(name: string, value: unknown): string {

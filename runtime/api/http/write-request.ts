@@ -1,7 +1,8 @@
 /** Writes a verb's input as an HTTP request; read-input.ts reads it. */
 import { type Address, rootOf } from '../../../actors/address.js'
+import { type VerbName, verbOf } from '../../../actors/contract.js'
 import type { Verb } from '../../../actors/verb.js'
-import { queryFields } from './read-input.js'
+import { assertTakesAddress, queryFields } from '../parameters.js'
 
 export interface WrittenRequest {
   readonly method: string
@@ -14,9 +15,12 @@ export interface WrittenRequest {
 
 type Input = Readonly<Record<string, unknown>>
 
-export function writeRequest(verb: Verb, input: Input): WrittenRequest {
+/** @throws InvalidEventError for a child that the verb does not take: an older runtime would act on its root. */
+export function writeRequest(verbName: VerbName, input: Input): WrittenRequest {
+  const verb = verbOf(verbName)
   const { http, isCommand } = verb
   const address = input.address as Address | undefined
+  if (address !== undefined) assertTakesAddress(verbName, address)
   const root = address === undefined ? '' : rootOf(address)
   const path = http.path
     .replace(':type/:key', () => root)

@@ -66,6 +66,17 @@ test('options come from headers, and those of other verbs are ignored', () => {
   })
 })
 
+test('a near miss of a header is refused with the right one, and so is a child where no actor is named', () => {
+  const end = { type: '$terminate', reason: 'r' }
+  for (const name of ['Perdure-Chlid', 'perdure-children', 'Perdure-Child-Id', 'Perdure_Child'])
+    assert.match(refused('ask', 'order.o-1', { [name]: 'pay' }, end), /the header Perdure-Child/)
+  assert.match(refused('get', 'order.o-1', { 'Perdure-Childs': 'pay' }), /the header Perdure-Child/)
+  assert.match(refused('get', 'order.o-1', { 'Perdure-AtSeq': '1' }), /the header perdure-at-seq/)
+  assert.match(refused('ask', 'order.o-1', { 'Perdure-Timeout-Ms': '1' }, end), /the header perdure-timeout/)
+  assert.match(refused('poll', 'mail', { 'Perdure-Child': 'pay' }), /no Perdure-Child with 'poll'/)
+  assert.equal(read('get', 'order.o-1', { 'Perdure-Tenant': 'a', Child: 'b' }).verb, 'get')
+})
+
 test('an invalid request is refused, and the error names the problem', () => {
   assert.match(refused('get', 'order.o-1', { 'Perdure-After': '1.5' }), /perdure-after .* found '1\.5'/)
   assert.match(refused('history', 'order.o-1', { 'Perdure-Limit': '0' }), /from 1 .* found '0'/)

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
+import { attemptToken } from '../../../actors/attempt-token.js'
 import { decode, encode } from '../../../actors/codec.js'
 import type { Api } from '../../../actors/contract.js'
 import { createRuntime } from '../../../runtime/compose.js'
@@ -267,4 +268,18 @@ test('requests over the limit are refused, and a closing service answers pending
   assert.equal((await held).body.ok, true)
   await closing
   await assert.rejects(requested(nc, 'busy.get.parcel.p-7'), /no responders/)
+})
+
+test('a near miss or a field of another request in a body is refused with the right name', async t => {
+  await publicWire(t, server.url, api, { name: 'names' })
+  const token = attemptToken({ actor: 'parcel/none', incarnation: 1, id: 'a', epoch: 1, task: 0, attempt: 1 })
+  for (const [subject, body, expected] of [
+    ['names.poll.mail', { timeout: 0 }, /did you mean 'timeoutMs'/],
+    [`names.done.${token}`, { ouput: 1 }, /did you mean 'output'/],
+    [`names.done.${token}`, { error: { message: 'm', retyr: false } }, /'error.retyr': did you mean 'retry'/],
+    [`names.beat.${token}`, { child: 'item' }, /'child' is a parameter of/],
+  ] as const)
+    assert.match(JSON.stringify((await requested(nc, subject, body)).body.error), expected)
+  const polled = await requested(nc, 'names.poll.mail', { max: 0, timeoutMs: 0, worker: 'w-1' })
+  assert.equal(polled.body.ok, true)
 })

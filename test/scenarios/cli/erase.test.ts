@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRuntime } from '../../../runtime/index.js'
+import { parcel } from '../../support/http-world.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { filesWith, person } from '../../support/person.js'
 import { perdure } from './terminal.js'
@@ -26,4 +27,21 @@ test('erase leaves nothing of an actor and says what it does not cover', async t
   })
   assert.deepEqual(filesWith(path, 'secret-bob'), [])
   assert.match((await perdure(path, 'compact')).stdout, /^compacted from \d{3},\d{3} to \d{3},\d{3} bytes\n$/)
+})
+
+test('commands for root actors refuse a child and leave its parent alone, with a runtime and without', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  await using runtime = await createRuntime({ actors: [parcel], path })
+  await runtime.actor(parcel, 'p').start({ to: 'Ann' })
+  const before = (await perdure(path, 'history', 'parcel/p', '--json')).stdout
+  const refuse = async (commands: readonly (readonly string[])[]) => {
+    for (const [name, ...rest] of commands)
+      assert.match((await perdure(path, name!, 'parcel/p/item.1', ...rest)).stderr, /a root actor/, name)
+    assert.equal((await perdure(path, 'history', 'parcel/p', '--json')).stdout, before)
+  }
+  const atRest = [['erase'], ['quarantine', 'why'], ['release']]
+  await refuse([...atRest, ['reset', '1', 'why'], ['fork', 'copy'], ['upgrade'], ['create']])
+  await runtime.stop()
+  await refuse(atRest)
 })
