@@ -19,6 +19,7 @@ export { type LostTail, LostTails } from './log/lost-tails.js'
 export { type LogSurvey, surveyLog } from './log/survey-log.js'
 export { verifyPosition } from './log/verify-position.js'
 export { type LongDisconnect, watchDisconnect } from './long-disconnect.js'
+export { ClusterNotes } from './members/cluster-notes.js'
 export type { MemberView } from './members/member-view.js'
 export { Membership } from './members/membership.js'
 export type { LastRelease } from './members/shard-table.js'
@@ -26,9 +27,15 @@ export type { ClusterObserver, LogAppendReport } from './observer.js'
 export { type Answerer, type PublicAnswer, PublicService } from './service/public-service.js'
 export { type PublicMessage, type PublicRequest, readRequest } from './service/read-request.js'
 export { shardOf } from './shard-of.js'
-export { type AccountUse, accountUse, streamsTrouble } from './streams/check-streams.js'
+export { type AccountUse, accountUse, streamInfo, streamsTrouble } from './streams/check-streams.js'
+export {
+  agreeOnIdentity,
+  identityFromLog,
+  readStoredCluster,
+  type StoredCluster,
+} from './streams/cluster-identity.js'
 export { NOTHING_STORED } from './streams/full.js'
-export { type ClusterShape, prepareStreams } from './streams/setup.js'
+export { type ClusterShape, DEFAULT_SHARDS, prepareStreams } from './streams/setup.js'
 export { StreamErasure, type StreamMarks } from './streams/stream-erasure.js'
 export type { ClusterLayout } from './streams/stream-plans.js'
 export { type ImageRow, readImages } from './view/read-images.js'

@@ -1,5 +1,6 @@
 /** Everything that the runtime may import from `journal/`. */
 export { restoreJournal } from './backup/backup.js'
+export { syncDirectory } from './files/directory.js'
 export { type Holder, holdJournals } from './files/hold.js'
 export { ImageFiles } from './image/image-files.js'
 export { MemoryJournal } from './memory-journal.js'

@@ -2,9 +2,8 @@
  * Notes which shards have lost the end of their log while a member's journal still holds it, in the bucket of shards. A member
  * whose journal is shorter than the note says must not continue the shard, or acknowledged commits would be lost silently.
  */
-import { type KV, Kvm } from '@nats-io/kv'
 import type { ClusterConnection } from '../connection.js'
-import { isRevisionConflict } from '../members/buckets.js'
+import { ClusterNotes } from '../members/cluster-notes.js'
 import type { Names } from '../names.js'
 
 export interface LostTail {
@@ -18,43 +17,24 @@ export interface LostTail {
 const key = (shard: number) => `lost.${shard}`
 
 export class LostTails {
-  readonly #connection: ClusterConnection
-  readonly #names: Names
-  #opened: Promise<KV> | undefined
+  readonly #notes: ClusterNotes
 
   constructor(connection: ClusterConnection, names: Names) {
-    this.#connection = connection
-    this.#names = names
+    this.#notes = new ClusterNotes(connection, names)
   }
 
-  async get(shard: number): Promise<LostTail | undefined> {
-    const entry = await (await this.#bucket()).get(key(shard))
-    return entry === null || entry.operation !== 'PUT' ? undefined : entry.json<LostTail>()
+  get(shard: number): Promise<LostTail | undefined> {
+    return this.#notes.get<LostTail>(key(shard))
   }
 
   /** Keeps the note of the longest journal. */
   async note(shard: number, tail: LostTail): Promise<void> {
-    const bucket = await this.#bucket()
-    const entry = await bucket.get(key(shard))
-    const known = entry === null || entry.operation !== 'PUT' ? undefined : entry.json<LostTail>()
-    if ((known?.position ?? 0) >= tail.position) return
-    try {
-      await bucket.put(key(shard), JSON.stringify(tail), { previousSeq: entry?.revision ?? 0 })
-    } catch (error) {
-      if (!isRevisionConflict(error)) throw error
-      await this.note(shard, tail)
-    }
+    await this.#notes.update<LostTail>(key(shard), known =>
+      (known?.position ?? 0) >= tail.position ? undefined : tail,
+    )
   }
 
-  async forget(shard: number): Promise<void> {
-    await (await this.#bucket()).delete(key(shard))
-  }
-
-  #bucket(): Promise<KV> {
-    this.#opened ??= new Kvm(this.#connection.js).open(this.#names.shardsBucket).catch((error: unknown) => {
-      this.#opened = undefined
-      throw error
-    })
-    return this.#opened
+  forget(shard: number): Promise<void> {
+    return this.#notes.delete(key(shard))
   }
 }

@@ -11,6 +11,8 @@ export interface MemberAbout {
   readonly program: string
   readonly host: string
   readonly pid: number
+  /** Identifies its data directory, whatever the member is called. Absent: its release does not identify directories. */
+  readonly directory?: string
   /** For each type, the version on which it starts new actors. */
   readonly versions: Readonly<Record<string, string>>
   /** The newest format it reads (actors/formats.ts). Absent: the first. */

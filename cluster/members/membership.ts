@@ -35,7 +35,7 @@ export interface MembershipDeps {
   readonly replicas: number
   readonly clock: Clock
   readonly limits: Limits
-  readonly about: Pick<MemberAbout, 'id' | 'program' | 'host' | 'pid' | 'versions'> & {
+  readonly about: Pick<MemberAbout, 'id' | 'program' | 'host' | 'pid' | 'versions' | 'directory'> & {
     readonly weight?: number
     readonly format?: number
   }
@@ -218,6 +218,18 @@ export class Membership {
     if (record?.owner === undefined || record.life === undefined) return undefined
     if (this.#failureDetector.isOver(record.owner, record.life)) return undefined
     return { member: record.owner, epoch: record.epoch }
+  }
+
+  /** Whether the table names an owner of the shard, present or past. */
+  wasOwned(shard: number): boolean {
+    return this.#table.get(shard) !== undefined
+  }
+
+  /** The names of all living members by the ids of their directories. A member without such an id stands under its name. */
+  directories(): Record<string, string> {
+    return Object.fromEntries(
+      this.#failureDetector.members.map(({ record: { directory, id } }) => [directory ?? id, id]),
+    )
   }
 
   /** The shards that this member should own and stand by for, among all members that are alive and not leaving. */

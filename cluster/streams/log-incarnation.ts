@@ -39,7 +39,8 @@ export async function incarnationOf(
     }
     if (known !== undefined && recreatedAbove === undefined) throw remade(names, known, journal)
     const last = known?.incarnation ?? (await lastIn(connection, names))
-    const above = last === 0 && recreatedAbove === 0 ? aboveAll(journal) : (recreatedAbove ?? 0)
+    const isForgotten = last === 0 && recreatedAbove !== undefined
+    const above = Math.max(recreatedAbove ?? 0, isForgotten ? aboveAll(journal) : 0)
     const next = {
       incarnation: known === undefined ? Math.max(last, above + 1) : Math.max(last, above) + 1,
       created: journal.created,
@@ -52,8 +53,8 @@ export async function incarnationOf(
 }
 
 /**
- * For a log that may have been recreated while no member here remembers the old one: a member that joins later with a journal of
- * the old log must find a newer incarnation. Seconds since 1970.
+ * For a recreated log when the servers do not remember the old one: a member that joins later must find an incarnation above that
+ * of its journals, which may be newer than those of the first member. Seconds since 1970.
  */
 function aboveAll({ created }: StreamInfo): number {
   return Math.floor(Date.parse(created) / 1000)

@@ -47,8 +47,10 @@ export interface ClusterShape extends Partial<StreamShape> {
   readonly recreatedAbove?: number
 }
 
+export const DEFAULT_SHARDS = 64
+
 const DEFAULTS: StreamShape = {
-  shards: 64,
+  shards: DEFAULT_SHARDS,
   replicas: 1,
   commandBytesMax: 1024 ** 3,
   duplicateWindowMs: 120_000,

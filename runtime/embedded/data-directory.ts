@@ -3,6 +3,7 @@ import type { Clock } from '../../actors/clock.js'
 import type { Journal } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
 import { type Durability, type Holder, type JournalThread, openJournal } from '../../journal/index.js'
+import { assertMode } from '../directory-mode.js'
 import type { HostLogger } from '../observe/observer.js'
 
 export interface DataDirectory {
@@ -37,6 +38,7 @@ export function openDataDirectory(options: DataDirectory): Journal {
     ownThread = false,
     sharedThread,
   } = options
+  assertMode('embedded', options)
   return openJournal({
     path,
     limits,

@@ -27,6 +27,7 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { queueNetwork } from './cluster-queues.js'
 import type { ColdStart } from './cold-start.js'
 import { DetachedAttempts } from './detached-attempts.js'
+import type { EmptyShards } from './empty-shards.js'
 import type { ImageKeeper } from './image-keeper.js'
 import type { MemberActors } from './member-actors.js'
 import { MemberCounts } from './member-counts.js'
@@ -55,6 +56,7 @@ export interface ClusterMemberDeps
     ShardEndpointsDeps {
   readonly shards: number
   readonly recreatedLog: RecreatedLog
+  readonly emptyShards: EmptyShards
   readonly membership: Membership
   readonly log: ClusterCommitLog
   readonly retention: CommandsRetention
@@ -235,8 +237,8 @@ export class ClusterMember extends RemoteClient implements Runtime {
       const to = meant.leaving.get(number)
       return to === undefined ? undefined : () => this.#handOver(number, to)
     }
-    const isLeft = isOrphan && meant.isWanted && recreatedLog.isLeftTo(shard)
-    if (meant.claimable.has(number) || isLeft) return () => this.#takeOver(number)
+    if (meant.claimable.has(number)) return () => this.#takeOver(number)
+    if (isOrphan && recreatedLog.mayContinue(number)) return () => this.#continueIfLongest(number)
     if (!meant.isWanted) return shard === undefined ? undefined : () => this.#drop(number)
     if (shard === undefined) return () => this.#standby(number)
     if (!meant.isOwn || isOrphan || shard.isReady || shard.isOfEarlierLog) return undefined
@@ -287,14 +289,6 @@ export class ClusterMember extends RemoteClient implements Runtime {
     })
     this.#shards.set(number, shard)
     shard.stand()
-    try {
-      if (shard.isOfEarlierLog && (await this.#deps.log.last(number)) === undefined)
-        await this.#deps.healing.announce(number, shard.journal?.position ?? 0)
-    } catch (error) {
-      // The next try must announce it again.
-      await this.#drop(number)
-      throw error
-    }
     return shard
   }
 
@@ -308,7 +302,15 @@ export class ClusterMember extends RemoteClient implements Runtime {
   }
 
   async #takeOver(number: number): Promise<boolean> {
-    return await this.#openings.before(this.#takeOverAt(number, await this.#standby(number)))
+    const { emptyShards, membership } = this.#deps
+    const shard = await this.#standby(number)
+    if (shard.readTo === undefined && shard.journal?.position === 0)
+      await emptyShards.assertNothingLost(number, membership.wasOwned(number))
+    return await this.#openings.before(this.#takeOverAt(number, shard))
+  }
+
+  async #continueIfLongest(number: number): Promise<boolean> {
+    return !(await this.#deps.recreatedLog.hasLongest(number)) || (await this.#takeOver(number))
   }
 
   /** Reads the end of the log and claims the shard in the table at the same time: the shard stands still meanwhile. */
@@ -343,8 +345,8 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const { log, healing } = this.#deps
     const [end, tail] = await Promise.all([log.last(number), healing.lostTail(number)])
     await shard.caughtUp(end === undefined ? 0 : end.sequence + end.chunks - 1)
-    // A journal that has caught up and is still of the earlier log has read nothing but claims.
-    const isEmpty = end === undefined || shard.isOfEarlierLog
+    // A journal that has caught up and is still empty, or of the earlier log, has read nothing but claims.
+    const isEmpty = end === undefined || shard.isOfEarlierLog || shard.journal?.logPosition === undefined
     await healing.assertWhole(number, { position: shard.journal?.position ?? 0, isEmpty, tail })
     return end
   }

@@ -37,6 +37,7 @@ import { commitForm, type Holder, holdJournals, ImageFiles, JournalThread } from
 import type { About } from '../api/live-api.js'
 import type { OwnClient } from '../client/batches.js'
 import { builtInDefinitions } from '../client/built-in.js'
+import { assertMode } from '../directory-mode.js'
 import type { VerifyOptions } from '../engine/shard-host-options.js'
 import { Bindings } from '../engine/step/bindings.js'
 import { assertVersioned } from '../engine/versions.js'
@@ -45,20 +46,22 @@ import type { EngineMetrics } from '../observe/metrics/engine-metrics.js'
 import type { HostLogger } from '../observe/observer.js'
 import { StorageHealth } from '../observe/storage-health.js'
 import type { Tracing } from '../observe/tracing/tracing.js'
+import { type AdmittedDirectory, admitDirectory } from './admit-directory.js'
 import { checkCommand } from './check-stream-command.js'
 import { clientOf } from './client-wire.js'
 import { ClusterErasure, type ClusterErasureDeps } from './cluster-erasure.js'
 import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
 import { ColdStart } from './cold-start.js'
+import { EmptyShards } from './empty-shards.js'
 import { ImageKeeper } from './image-keeper.js'
 import { openMemberEndpoints } from './member-endpoints.js'
 import { MemberMetrics } from './member-metrics.js'
 import type { ShardStreams } from './member-shard.js'
 import { viewsOf } from './member-views.js'
 import { RecreatedLog } from './recreated-log.js'
-import { highestIncarnation, openShard, setAside } from './shard-directory.js'
+import { openShard, setAside } from './shard-directory.js'
 import { ShardHealing } from './shard-healing.js'
-import { waitForStreams } from './wait-for-streams.js'
+import { waitForServers } from './wait-for-streams.js'
 import { watchStreams } from './watch-streams.js'
 import { withinBatch } from './within-batch.js'
 
@@ -71,6 +74,11 @@ export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'sha
    * recreated it is read from its beginning; commands that were applied before are recognised as long as actors remember their ids.
    */
   readonly acceptLogLoss?: boolean
+  /**
+   * Confirms, for one start, that actors may be lost: a shard of which neither the log nor any started member has anything starts empty,
+   * although it may have had actors.
+   */
+  readonly acceptShardLoss?: boolean
 }
 
 export interface MemberParts {
@@ -98,6 +106,7 @@ export interface MemberParts {
  */
 export async function createMember(given: MemberParts): Promise<ClusterMember> {
   assertForMember(given.limits)
+  assertMode('member', given)
   const hold = holdJournals(given.path, { ...given.holder, since: given.clock.now() })
   // One thread writes the journals of all shards.
   const sharedThread = new JournalThread()
@@ -123,11 +132,12 @@ async function composed(
   const id = cluster.member ?? memberId(holder, parts.mintId())
   const connection = await connectCluster(cluster, id, limits)
   try {
-    const layout = await waitForStreams(connection, cluster.name, shapeOf(parts), parts)
+    const admitted = await admitDirectory({ ...parts, member: id, connection })
+    const { layout } = admitted
     for (const warning of layout.warnings)
       logger.warn({ warning }, 'the cluster differs from what was requested')
     const within = withinBatch(limits, layout)
-    return await joined(id, { ...parts, limits: within, bindings, own, connection, layout }, release)
+    return await joined(id, { ...parts, limits: within, bindings, own, connection, ...admitted }, release)
   } catch (error) {
     await connection.close()
     throw error
@@ -138,13 +148,13 @@ interface OwnService {
   client?: Pick<OwnClient, 'service' | 'api' | 'format'>
 }
 
-type ConnectedParts = MemberParts & {
-  readonly own: OwnService
-  readonly sharedThread: JournalThread
-  readonly bindings: Bindings
-  readonly connection: ClusterConnection
-  readonly layout: ClusterLayout
-}
+type ConnectedParts = MemberParts &
+  AdmittedDirectory & {
+    readonly own: OwnService
+    readonly sharedThread: JournalThread
+    readonly bindings: Bindings
+    readonly connection: ClusterConnection
+  }
 
 async function joined(id: string, parts: ConnectedParts, release: () => void): Promise<ClusterMember> {
   const { clock, limits, logger, bindings, connection, layout } = parts
@@ -165,8 +175,10 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
   const deps = { connection, layout, form: commitForm, clock, limits }
   const log = new ClusterCommitLog({ ...deps, member: id, storage, observer: metrics?.cluster })
   const imaging = imagingOf({ ...parts, membership, client, shards: () => member.shards })
+  const recovery = await recoveryOf(id, parts, log)
   const member: ClusterMember = new ClusterMember({
     ...imaging,
+    ...recovery,
     bindings,
     clock,
     limits,
@@ -177,7 +189,6 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
     metrics,
     connection,
     shards: layout.shards,
-    recreatedLog: new RecreatedLog(layout, { clock, limits }),
     membership,
     format: () => membership.format,
     client,
@@ -190,7 +201,7 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
     queues: parts.queues,
     verbsOf: shard => layout.names.owner(shard, '*'),
     streamsOf: shard => streamsOf(shard, { ...parts, log, client }),
-    healing: healingOf({ ...parts, member: id }, imaging.coldStart),
+    healing: healingOf({ ...parts, member: id }, imaging.coldStart, recovery.emptyShards),
     openJournal: shard => openShard(shard, parts),
     isHere: (shard, address) => shardOf(address, layout.shards) === shard,
     watchDisconnect: ms => watchDisconnect(connection, clock, ms),
@@ -211,13 +222,30 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
   await member.join()
   const stopWatching = watchStreams({ connection, layout, clock, limits, storage, membership })
   member.addEndpoint({ retire: stopWatching, close: async () => {} })
+  member.addEndpoint(parts.directory.follow(member, parts))
   return member
 }
 
-function membershipOf(
-  id: string,
-  parts: MemberParts & { bindings: Bindings; connection: ClusterConnection; layout: ClusterLayout },
-): Membership {
+/** If the log was recreated, tells the other members what this member's directory holds. */
+async function recoveryOf(
+  member: string,
+  parts: ConnectedParts,
+  log: ClusterCommitLog,
+): Promise<Pick<ClusterMemberDeps, 'recreatedLog' | 'emptyShards'>> {
+  const { connection, layout, cluster, copies } = parts
+  const deps = { ...parts, member, log, lostTails: new LostTails(connection, layout.names) }
+  const recreatedLog = new RecreatedLog(deps)
+  const emptyShards = new EmptyShards({ ...deps, acceptShardLoss: cluster.acceptShardLoss === true })
+  if (layout.incarnation > 1)
+    await waitForServers(parts, async () => {
+      // In this order: whoever finds the report finds the journals announced.
+      await recreatedLog.announce(copies())
+      await emptyShards.report(parts.directory, copies())
+    })
+  return { recreatedLog, emptyShards }
+}
+
+function membershipOf(id: string, parts: ConnectedParts): Membership {
   const { cluster, clock, limits, logger, holder, bindings, connection, layout } = parts
   return new Membership({
     connection,
@@ -227,7 +255,7 @@ function membershipOf(
     replicas: layout.durability.replicas,
     clock,
     limits,
-    about: { id, ...holder, versions: versionsOf(bindings) },
+    about: { id, ...holder, directory: parts.directory.id, versions: versionsOf(bindings) },
     foundedMs: Date.parse(layout.journalCreated),
     onTrouble: message => logger.warn({ member: id }, message),
   })
@@ -285,15 +313,6 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
   }
 }
 
-function shapeOf({ cluster, path, limits }: MemberParts): ClusterShape {
-  const { shards, replicas, acceptLogLoss } = cluster
-  return {
-    shards,
-    replicas,
-    ...(acceptLogLoss === true ? { recreatedAbove: highestIncarnation(path, limits) } : {}),
-  }
-}
-
 function imagingOf(
   parts: MemberParts & {
     connection: ClusterConnection
@@ -344,6 +363,7 @@ function healingOf(
     member: string
   },
   coldStart: ColdStart,
+  emptyShards: EmptyShards,
 ): ShardHealing {
   const { connection, layout, clock, limits, logger, member, cluster } = parts
   const deps = { connection, layout, clock, limits, form: commitForm }
@@ -354,6 +374,7 @@ function healingOf(
     lostTails: new LostTails(connection, layout.names),
     logger,
     acceptLogLoss: cluster.acceptLogLoss === true,
+    wasStartedEmpty: shard => emptyShards.wasStartedEmpty(shard),
     openJournal: shard => openShard(shard, parts),
     survey: (shard, own) => surveyLog(deps, shard, own),
     beginWithImage: (shard, found, makeRoom) => coldStart.begin(shard, found, makeRoom),

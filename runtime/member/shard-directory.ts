@@ -6,9 +6,9 @@ import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { toErrorValue } from '../../actors/codec.js'
 import { SetupError, type SetupErrorCode } from '../../actors/errors.js'
-import type { Journal } from '../../actors/journal.js'
-import type { Limits } from '../../actors/limits.js'
+import type { Journal, LogPosition } from '../../actors/journal.js'
 import { openJournal } from '../../journal/index.js'
+import { shardsIn } from '../directory-mode.js'
 import { type DataDirectory, openDataDirectory } from '../embedded/data-directory.js'
 
 /** Errors of a damaged copy. The cluster's log still has its contents. */
@@ -49,18 +49,42 @@ export function setAside(shard: number, why: string | number, deps: ShardDirecto
   }
 }
 
-/** The newest incarnation of the log in any journal of a member; 0 for none. */
-export function highestIncarnation(path: string, limits: Limits): number {
-  const shards = readdirSync(path).filter(name => /^shard-\d+$/.test(name))
-  return shards.reduce((highest, name) => {
-    if (!existsSync(join(path, name, 'journal.db'))) return highest
-    const journal = openJournal({ path: join(path, name), readOnly: true, limits })
+/** The end of a shard's journal in a member's directory. */
+export interface ShardCopy {
+  readonly shard: number
+  readonly position: number
+  readonly logPosition: LogPosition | undefined
+}
+
+/** The shards that have a journal in a member's directory, except those whose journal is damaged. */
+export function readCopies(deps: ShardDirectoryDeps): ShardCopy[] {
+  return shardsIn(deps.path).flatMap(shard => {
     try {
-      return Math.max(highest, journal.logPosition?.incarnation ?? 0)
-    } finally {
+      const journal = openToRead(shard, deps)
+      const { position, logPosition } = journal
       journal.close()
+      return { shard, position, logPosition }
+    } catch (error) {
+      if (error instanceof SetupError && DAMAGED.includes(error.code)) return []
+      throw error
     }
-  }, 0)
+  })
+}
+
+/** Changes nothing, except that a journal of an older schema is migrated. */
+export function openToRead(shard: number, deps: ShardDirectoryDeps): Journal {
+  const path = shardDirectory(shard, deps)
+  try {
+    return openJournal({ path, readOnly: true, limits: deps.limits })
+  } catch (error) {
+    if (!(error instanceof SetupError) || error.code !== 'JournalTooOld') throw error
+    return openDataDirectory({ ...deps, path, durability: 'normal' })
+  }
+}
+
+/** The shards of which a journal was set aside. */
+export function shardsSetAside(path: string): number[] {
+  return readdirSync(path).flatMap(name => /^shard-(\d+)\.set-aside-/.exec(name)?.slice(1).map(Number) ?? [])
 }
 
 /** Whether this member has a journal of the shard. */

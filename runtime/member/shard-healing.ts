@@ -3,8 +3,8 @@
  * from the log, or from an image when the log does not begin with the shard. If the journal may hold what the log has lost, it stays, and
  * the shard is stopped.
  *
- * Invariants: nothing is deleted; the longer of two histories is never given up without an operator's consent; whatever is given up is
- * logged with its positions.
+ * Invariants: nothing is deleted; the longer of two histories is never given up without an operator's consent, and no journal ever for a
+ * shard that began again from nothing; whatever is given up is logged with its positions.
  */
 
 import type { Commit } from '../../actors/commit.js'
@@ -22,6 +22,8 @@ export interface ShardHealingDeps {
   readonly logger: HostLogger
   /** Whether an operator has accepted that data is lost which the log no longer has, even if a journal has it. */
   readonly acceptLogLoss: boolean
+  /** Whether the shard was started empty in this incarnation of the log, after a loss. */
+  wasStartedEmpty(shard: number): Promise<boolean>
   openJournal(shard: number): Journal
   /** @throws LogMismatchError when the log has been replaced. */
   survey(shard: number, own: ReturnType<Journal['commits']>): Promise<LogSurvey>
@@ -41,6 +43,9 @@ const OF_LOST_COMMANDS =
   'restore the servers from a backup that holds it; or start with cluster.acceptLogLoss to read the present stream from its beginning'
 const OF_AN_EMPTY_LOG =
   'restore the servers from a backup that holds it; or delete the streams and start with cluster.acceptLogLoss to continue from the journals; or move the directory of the shard away'
+
+const OF_ANOTHER_HISTORY =
+  'the journal stays as it is. To continue from the journals, stop all members, delete the streams, remove the newer copies of the shard and start with cluster.acceptLogLoss; to continue from the log, move the directory of the shard away'
 
 /** What is known about a shard before it is taken over. */
 export interface LogCheck {
@@ -76,8 +81,17 @@ export class ShardHealing {
   async #repair(shard: number, mismatch: LogMismatchError): Promise<void> {
     const { stream, logger, acceptLogLoss, lostTails } = this.#deps
     if (mismatch.details.stream !== stream) throw withAdvice(mismatch, shard)
-    const { position, survey } = await this.#held(shard)
+    const { position, isOfEarlierLog, survey } = await this.#held(shard)
     const { first, last, agreed } = survey
+    // With `another state` the log was found to hold the journal's last commit.
+    const sharesNothing = first === 1 && agreed === 0 && mismatch.kind !== 'another state'
+    if (position > 0 && (sharesNothing || (isOfEarlierLog && (await this.#deps.wasStartedEmpty(shard)))))
+      throw new LogMismatchError(
+        'another stream',
+        { stream, shard },
+        `a log that continues the journal here, which ends at position ${position}`,
+        `a shard that was started empty (${mismatch.message}); ${OF_ANOTHER_HISTORY}`,
+      )
     // An empty log is not this shard's log, so nothing is given up for it.
     const mayGiveUp = acceptLogLoss && first !== undefined
     const isLonger = last < position || (mismatch.kind === 'gone backwards' && agreed === position)
@@ -124,11 +138,6 @@ export class ShardHealing {
     )
   }
 
-  /** Tells other members about a journal from the former log: the shard must continue from the longest. */
-  async announce(shard: number, position: number): Promise<void> {
-    await this.#deps.lostTails.note(shard, { member: this.#deps.member, position, logPosition: 0 })
-  }
-
   /** @throws UnavailableError while another member has what the log has lost of the shard, and this one does not. */
   async assertWhole(shard: number, { position, isEmpty, tail }: LogCheck): Promise<void> {
     const { lostTails, acceptLogLoss, logger } = this.#deps
@@ -154,10 +163,14 @@ export class ShardHealing {
     })
   }
 
-  async #held(shard: number): Promise<{ readonly position: number; readonly survey: LogSurvey }> {
+  async #held(
+    shard: number,
+  ): Promise<{ readonly position: number; readonly isOfEarlierLog: boolean; readonly survey: LogSurvey }> {
     const journal = this.#deps.openJournal(shard)
     try {
-      return { position: journal.position, survey: await this.#deps.survey(shard, journal.commits(0)) }
+      const { position, logPosition } = journal
+      const isOfEarlierLog = logPosition !== undefined && logPosition.incarnation < this.#deps.incarnation
+      return { position, isOfEarlierLog, survey: await this.#deps.survey(shard, journal.commits(0)) }
     } finally {
       journal.close()
     }

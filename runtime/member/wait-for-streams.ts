@@ -19,11 +19,19 @@ export function waitForStreams(
   connection: ClusterConnection,
   name: string | undefined,
   shape: ClusterShape,
-  { clock, limits }: { readonly clock: Clock; readonly limits: Limits },
+  deps: { readonly clock: Clock; readonly limits: Limits },
 ): Promise<ClusterLayout> {
+  return waitForServers(deps, () => prepareStreams(connection, name, shape))
+}
+
+/** Repeats requests to the servers in the same way. */
+export function waitForServers<Result>(
+  { clock, limits }: { readonly clock: Clock; readonly limits: Limits },
+  request: () => Promise<Result>,
+): Promise<Result> {
   return new Reconnecting(clock, limits).retry(async () => {
     try {
-      return await prepareStreams(connection, name, shape)
+      return await request()
     } catch (error) {
       if (error instanceof PerdureError || error instanceof SetupError) throw error
       throw new UnavailableError(`the servers did not answer in time: ${toErrorValue(error).message}`)

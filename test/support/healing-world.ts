@@ -34,6 +34,7 @@ export class HealingWorld {
   readonly #running = new Map<string, ClusterMember>()
   /** Errors of all members. */
   readonly errors: Logged[] = []
+  readonly warnings: Logged[] = []
 
   private constructor(server: NatsServer, directory: string, actors: readonly AnyDefinition[]) {
     this.server = server
@@ -67,7 +68,10 @@ export class HealingWorld {
       cluster: { servers: this.server.url, shards: SHARDS, member: id, ...settings },
       clock: new SystemClock(),
       limits: limitsWith({ ...LIMITS, ...limits }),
-      logger: { warn() {}, error: (facts, message) => this.errors.push({ facts: { ...facts }, message }) },
+      logger: {
+        warn: (facts, message) => this.warnings.push({ facts: { ...facts }, message }),
+        error: (facts, message) => this.errors.push({ facts: { ...facts }, message }),
+      },
       about: { perdure: '0.0.1', path, pid: process.pid },
       holder: thisProcess(),
       versionsRequired: false,

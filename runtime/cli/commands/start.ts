@@ -27,6 +27,7 @@ interface Flags extends ClusterFlags {
   readonly shards?: number
   readonly replicas?: number
   readonly acceptLogLoss?: boolean
+  readonly acceptShardLoss?: boolean
   readonly http?: number
   readonly metrics?: boolean
   readonly queues?: QueueSettings
@@ -63,6 +64,10 @@ export function startCommand(): Command {
       .option(
         '--accept-log-loss',
         "continue after streams were lost or recreated, from the members' journals; commits that none of them has are lost",
+      )
+      .option(
+        '--accept-shard-loss',
+        'start shards empty of which neither the log nor a started member has a copy; their actors are lost',
       )
       .addOption(new Option('--dev', 'as `dev` starts it').hideHelp())
       .action(start),
@@ -167,13 +172,14 @@ async function memberClusterOptions(flags: Flags, path: string) {
       { path, servers },
     )
   const { clusterOf } = await import('../cluster/in-cluster.js')
-  const { member, shards, replicas, acceptLogLoss } = flags
+  const { member, shards, replicas, acceptLogLoss, acceptShardLoss } = flags
   return {
     ...clusterOf(flags),
     member,
     shards,
     replicas,
     acceptLogLoss,
+    acceptShardLoss,
   }
 }
 

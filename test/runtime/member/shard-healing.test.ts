@@ -17,6 +17,7 @@ async function healingWith(survey: () => Promise<void>) {
     lostTails: { get: async () => undefined, note: async () => {}, forget: async () => {} },
     logger: { warn() {}, error() {} },
     acceptLogLoss: false,
+    wasStartedEmpty: async () => false,
     openJournal: () => journal,
     survey: async () => {
       await survey()

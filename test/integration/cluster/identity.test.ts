@@ -1,0 +1,257 @@
+/** After NATS has lost its data, or with the wrong directory, no actor begins again from nothing. */
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { readFile, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { shardOf } from '../../../cluster/index.js'
+import { createRuntime } from '../../../runtime/index.js'
+import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
+import { add, HealingWorld, totalOf } from '../../support/healing-world.js'
+import { strict } from '../../support/http-world.js'
+import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { until } from '../../support/until.js'
+
+const accepting = { acceptLogLoss: true }
+/** Members that start later than this are late. */
+const noWait = { logRemadeWaitMs: 1 }
+const two = { shards: 2 }
+
+const keyIn = (shard: number, shards: number) =>
+  Array.from({ length: 99 }, (_, n) => `s-${n}`).find(
+    key => shardOf(`${strict.type}/${key}`, shards) === shard,
+  )!
+
+async function open(t: TestContext) {
+  const world = await HealingWorld.open(t)
+  const jsm = await managerOf(await connectionTo(t, world.server.url))
+  const streams = () => jsm.streams.names().next()
+  const lose = async (which = /./) => {
+    for (const name of await streams()) if (which.test(name)) await jsm.streams.delete(name)
+  }
+  const file = (id: string) => join(world.path(id), 'cluster.json')
+  return {
+    world,
+    jsm,
+    streams,
+    lose,
+    identityOf: async (id: string) => JSON.parse(await readFile(file(id), 'utf8')).cluster,
+    /** Leaves directories and streams as a release without identities wrote them. */
+    forgetIdentity: async (...ids: string[]) => {
+      for (const id of ids) await rm(file(id))
+      await jsm.streams.purge('KV_perdure_shards', { filter: '$KV.perdure_shards.cluster' })
+    },
+    /** Resolves once a member has refused to take a shard for that reason. */
+    refusal: (reason: RegExp) =>
+      until(async () => world.warnings.find(({ facts }) => reason.test(JSON.stringify(facts)))),
+  }
+}
+
+const owning = (member: ClusterMember, shards: number) =>
+  until(async () => member.owned.length === shards || undefined)
+
+test('after NATS lost its data a member is refused and creates nothing, with or without an identity', async t => {
+  const { world, streams, lose, forgetIdentity } = await open(t)
+  await world.live('m1')
+  await world.live('old')
+  await forgetIdentity('old')
+  await lose()
+  for (const id of ['m1', 'old'])
+    await assert.rejects(world.start(id), {
+      code: 'StreamMismatch',
+      message: /PERDURE_JOURNAL is missing, and .* has run before.*--accept-log-loss/,
+    })
+  assert.deepEqual(await streams(), [])
+})
+
+test('a new member creates no log where other streams show that the cluster has run', async t => {
+  const { world, lose } = await open(t)
+  await world.live('m1')
+  await lose(/_JOURNAL|_shards/)
+  await assert.rejects(world.start('new'), {
+    code: 'StreamMismatch',
+    message: /the servers hold .*PERDURE_EVENTS/,
+  })
+})
+
+test('journals are not given up for a cluster that a new member created after the loss', async t => {
+  const { world, lose, forgetIdentity, identityOf } = await open(t)
+  await world.live('m1')
+  await world.live('old')
+  const identity = await identityOf('m1')
+  await forgetIdentity('old')
+  await lose()
+  await add(await world.start('new'), 's-1', 20)
+  for (const [id, settings] of [
+    ['m1', {}],
+    ['m1', accepting],
+    ['old', accepting],
+  ] as const) {
+    await assert.rejects(world.start(id, settings, { clusterLagMsMax: 1 }), {
+      code: 'StreamMismatch',
+      message: /belongs to .*, but the servers hold cluster 'perdure' with id \w+/,
+    })
+    assert.deepEqual(await world.aside(id), [])
+  }
+  // What the message says to do. A directory without an identity comes first.
+  await world.stop('new')
+  await lose()
+  const old = await world.start('old', accepting, noWait)
+  assert.equal(await add(old, 's-1', 1), 11)
+  await world.stop('old')
+  assert.notEqual(await identityOf('old'), await identityOf('new'))
+  assert.equal(await identityOf('m1'), identity)
+})
+
+test('the directory of another cluster is refused, and disturbs neither', async t => {
+  const { world } = await open(t)
+  await add(await world.start('other', { name: 'other' }), 's-1', 7)
+  await world.stop('other')
+  await world.live('m1')
+  await assert.rejects(world.start('other', accepting), {
+    code: 'StreamMismatch',
+    message: /belongs to cluster 'other' with id \w+, but the servers hold cluster 'perdure'/,
+  })
+  assert.equal(await add(await world.start('m1'), 's-1', 1), 6)
+  assert.equal(await add(await world.start('other', { name: 'other' }), 's-1', 1), 8)
+})
+
+test('directories and streams without an identity get one, which outlives the bucket and the log', async t => {
+  const { world, lose, forgetIdentity, identityOf } = await open(t)
+  await world.live('m1')
+  await world.live('m2')
+  await forgetIdentity('m1', 'm2')
+  await world.live('m1')
+  const identity = await identityOf('m1')
+  assert.match(identity, /^\w{16}$/)
+  await lose()
+  await world.start('m2', accepting, { logRemadeWaitMs: 600_000 })
+  assert.equal(await add(await world.start('m1', accepting, noWait), 's-1', 1), 16)
+  await world.stopAll()
+  await lose(/_shards/)
+  await world.live('m1')
+  await world.start('new')
+  assert.deepEqual([await identityOf('m1'), await identityOf('new')], [identity, identity])
+})
+
+test('a shard waits for a late member with its journal, however late', async t => {
+  const { world, lose, refusal } = await open(t)
+  await world.live('m1')
+  await lose()
+  const empty = await world.start('new', accepting, noWait)
+  await refusal(/shard 0 does not start empty.*--accept-shard-loss/)
+  assert.deepEqual(empty.owned, [])
+  await world.start('m1', accepting, noWait)
+  assert.equal(await add(empty, 's-1', 1), 6)
+  assert.deepEqual(await world.aside('m1'), [])
+})
+
+test('an empty journal proves that a shard had no actors only when all members are back', async t => {
+  const { world, lose, refusal } = await open(t)
+  await owning(await world.start('m1', two), 2)
+  const second = await world.start('m2', two)
+  await until(async () => second.shards.length === 2 || undefined)
+  await world.stop('m1')
+  await add(second, keyIn(0, 2), 5)
+  await world.stop('m2')
+  await lose()
+  // The number of shards comes from the directory.
+  const settings = { ...accepting, shards: undefined }
+  const first = await world.start('m1', settings, noWait)
+  for (const shard of [0, 1]) await refusal(new RegExp(`shard ${shard} does not start empty.*not back.*: m2`))
+  await world.start('m2', settings, noWait)
+  assert.deepEqual([await add(first, keyIn(0, 2), 1), await add(first, keyIn(1, 2), 1)], [6, 1])
+})
+
+test('a shard continues on the member with its journal, although others are assigned to it', async t => {
+  const { world, lose } = await open(t)
+  const shards = 4
+  const keys = Array.from({ length: shards }, (_, shard) => keyIn(shard, shards))
+  const before = await world.start('m1', { shards })
+  for (const key of keys) await add(before, key, 1)
+  await world.stop('m1')
+  await lose()
+  for (const id of ['new-1', 'new-2']) await world.start(id, { ...accepting, shards }, noWait)
+  // Under this name it is neither owner nor standby of some shard.
+  const member = await world.start('m1', { ...accepting, shards, member: 'renamed' }, noWait)
+  const { own, standby } = member.membership.wanted()
+  assert.ok(own.size + standby.size < shards)
+  for (const key of keys) assert.equal(await add(member, key, 1), 2)
+})
+
+test('a shard whose journal is gone too starts empty with acceptShardLoss, and a journal found later is kept', async t => {
+  const { world, lose, refusal } = await open(t)
+  await world.live('late')
+  await world.live('m1')
+  await rm(world.shard('m1'), { recursive: true })
+  await lose()
+  await world.start('m1', accepting, noWait)
+  await refusal(/journal of the shard is missing/)
+  await world.stop('m1')
+  assert.equal(await add(await world.start('m1', { acceptShardLoss: true }, noWait), 's-1', 9), 9)
+  assert.match(world.errors[0]?.message ?? '', /a shard starts empty/)
+  const late = await world.start('late', accepting, noWait)
+  assert.match(String(await until(async () => late.broken.get(0))), /a shard that was started empty/)
+  assert.deepEqual(await world.aside('late'), [])
+})
+
+test('a journal is kept when the servers went back to before its first commit and the shard began again', async t => {
+  const { world } = await open(t)
+  await owning(await world.start('m1'), 1)
+  await world.stop('m1')
+  await world.keepServer()
+  await world.live('m1')
+  await world.restoreServer()
+  await add(await world.start('new'), 's-1', 9)
+  const member = await world.start('m1', accepting)
+  assert.match(String(await until(async () => member.broken.get(0))), /a shard that was started empty/)
+  assert.deepEqual(await world.aside('m1'), [])
+})
+
+test('a shard whose log was purged entirely does not start empty on a new member', async t => {
+  const { world, jsm, refusal } = await open(t)
+  await world.live('m1')
+  await jsm.streams.purge('PERDURE_JOURNAL')
+  const member = await world.start('new')
+  await refusal(/PERDURE_JOURNAL was purged/)
+  assert.deepEqual(member.owned, [])
+})
+
+test('journals do not continue with another number of shards', async t => {
+  const { world, streams, lose, forgetIdentity } = await open(t)
+  for (const id of ['m1', 'old']) {
+    await add(await world.start(id, two), keyIn(1, 2), 1)
+    await world.stop(id)
+  }
+  await forgetIdentity('old')
+  await lose()
+  for (const id of ['m1', 'old'])
+    await assert.rejects(world.start(id, { ...accepting, shards: 1 }), {
+      code: 'StreamMismatch',
+      message: /shards, not 1: start with the --shards/,
+    })
+  assert.deepEqual(await streams(), [])
+})
+
+test('adding or removing `cluster` is refused on a directory with actors, and only there', async t => {
+  const { world } = await open(t)
+  const embedded = (id: string) => createRuntime({ actors: [strict], path: world.path(id) })
+  const runtime = await embedded('alone')
+  await runtime.actor(strict, 's-1').ask({ type: 'ADD', n: 1 })
+  await runtime.stop()
+  await assert.rejects(world.start('alone'), {
+    code: 'InvalidDefinition',
+    message: /holds the journal of an embedded runtime.*start without 'cluster'/,
+  })
+  await owning(await world.start('unused'), 1)
+  await world.stop('unused')
+  await (await embedded('unused')).stop()
+  assert.equal(await totalOf(await world.start('unused'), 's-1'), 0)
+  await world.stop('unused')
+  await world.live('m1')
+  await assert.rejects(embedded('m1'), {
+    code: 'InvalidDefinition',
+    message: /directory of a cluster's member.*start with 'cluster'/,
+  })
+  assert.equal(existsSync(join(world.path('m1'), 'journal.db')), false)
+})
