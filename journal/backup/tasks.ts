@@ -11,9 +11,9 @@ import { SetupError } from '../../actors/errors.js'
 import type { BackedUp } from '../../actors/journal.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
 import { HighWaterFile, type HighWaterMark, readHighWater } from '../files/high-water.js'
-import { contentsOf } from '../segment/segment.js'
 import { type Connection, connect } from '../sqlite/database.js'
-import { checkHighWater, endOf, unmaterializedSegments } from '../sqlite/load.js'
+import { assertSound, assertWhole } from '../sqlite/integrity.js'
+import { checkHighWater, endOf } from '../sqlite/load.js'
 import { SegmentTable } from '../sqlite/segment-table.js'
 import { readManifest, writeManifest } from './manifest.js'
 
@@ -110,26 +110,6 @@ async function copyPages(db: Connection, file: string, { stepPages, syncBytes }:
       return stepPages
     },
   })
-}
-
-/** Verifies the whole hash chain, and that all segments not yet materialized are readable. */
-function assertWhole(db: Connection, files: JournalFiles, end: HighWaterMark): void {
-  const segments = new SegmentTable(db, files.journal)
-  let number = segments.base()?.number ?? 0
-  for (const { stub } of segments.walkFrom(1)) number = stub.number
-  if (number !== end.number)
-    throw new SetupError(
-      'JournalCorrupt',
-      `${files.journal} ends with commit ${number}: expected ${end.number}`,
-      { file: files.journal },
-    )
-  for (const segment of unmaterializedSegments(db, segments)) contentsOf(segment)
-}
-
-function assertSound(db: Connection): void {
-  const [found] = db.pragma('quick_check(1)') as { quick_check: string }[]
-  if (found?.quick_check !== 'ok')
-    throw new SetupError('JournalCorrupt', `${db.name} is damaged: ${found?.quick_check}`, { file: db.name })
 }
 
 function writeMark(files: JournalFiles, end: HighWaterMark): void {

@@ -19,13 +19,11 @@ import type { JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { inWorker } from '../threads/in-worker.js'
 import { readingThreads } from '../threads/reading-threads.js'
 import { type CompactTask, inUse } from './compact-copy.js'
-import type { FileSpace } from './file-space.js'
+import { compactionBytes, type FileSpace } from './file-space.js'
 import { releaseFile, syncWhileWriting } from './paced-io.js'
 
 const PREFIX = 'compacting-'
 const RETRY_MS = 60_000
-/** Free disk space that is required, as a multiple of the live data: commits need room too. */
-const SPACE_FACTOR = 1.2
 
 export interface CompactionDeps {
   readonly files: JournalFiles
@@ -212,9 +210,8 @@ export class Compaction {
 
   #assertSpace(): void {
     const { directory, journal: file } = this.#deps.files
-    const { bytes, freeBytes } = this.#deps.space()
     const { bavail, bsize } = statfsSync(directory)
-    const [needed, available] = [Math.ceil((bytes - freeBytes) * SPACE_FACTOR), bavail * bsize]
+    const [needed, available] = [compactionBytes(this.#deps.space()), bavail * bsize]
     if (available >= needed) return
     const message = `no room to compact ${file}: its copy needs ${needed} bytes, the disk has ${available}`
     throw new SetupError('JournalFull', message, { file, needed, available })

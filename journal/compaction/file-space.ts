@@ -6,6 +6,8 @@ export const ERASURE_FACT = 'erasure'
 /** Name of the fact that holds the time of the first materialized commit that removed actors after the last erasure. */
 export const REMOVAL_FACT = 'removal'
 
+const SPACE_FACTOR = 1.2
+
 export interface FileSpace {
   readonly bytes: number
   readonly freeBytes: number
@@ -15,6 +17,11 @@ export function fileSpace(db: Connection): FileSpace {
   const read = (name: string) => db.pragma(name, { simple: true }) as number
   const pageBytes = read('page_size')
   return { bytes: read('page_count') * pageBytes, freeBytes: read('freelist_count') * pageBytes }
+}
+
+/** Free disk space that a compaction requires: more than the live data, since commits need room too. */
+export function compactionBytes({ bytes, freeBytes }: FileSpace): number {
+  return Math.ceil((bytes - freeBytes) * SPACE_FACTOR)
 }
 
 export function hasErasureMark(db: Connection): boolean {

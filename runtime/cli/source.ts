@@ -89,7 +89,7 @@ export async function withApi<Result>(
 }
 
 /** The runtime that uses the directory, if it answers. A killed runtime may have left its files behind. */
-async function findRuntime(path: string, clock: Clock): Promise<ControlApi | undefined> {
+export async function findRuntime(path: string, clock: Clock): Promise<ControlApi | undefined> {
   if (findControl(path) === undefined) return undefined
   const live = controlApi({ path, clock, limits })
   try {

@@ -1,25 +1,32 @@
 /**
- * `perdure doctor`: checks a cluster for problems.
+ * `perdure doctor`: checks a data directory or a cluster for problems.
  */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { Command, Option } from 'commander'
-import { SetupError } from '../../../actors/errors.js'
-import { each } from '../arguments.js'
+import { SetupError, UnavailableError } from '../../../actors/errors.js'
+import { each, someText } from '../arguments.js'
 import type { CheckUpFlags } from '../cluster/check-up.js'
 import type { Finding } from '../cluster/shard-reports.js'
-import { withClusterOptions } from '../cluster-flags.js'
+import { serversOf, withClusterOptions } from '../cluster-flags.js'
 import { exitCodes } from '../exit-codes.js'
 import { printJson, printLine, printTable } from '../output.js'
+import { dataDirectory } from '../source.js'
 import { withHelp } from '../with-help.js'
 
 interface Flags extends CheckUpFlags {
+  readonly path?: string
+  readonly actors?: string
   readonly json?: boolean
 }
 
 export function doctorCommand(): Command {
   const command = new Command('doctor')
-    .summary('check a cluster for problems')
+    .summary('check a data directory or a cluster')
     .description(
-      'Check a cluster: versions, replicas and disk writes of its servers, free space in its streams, clocks, members, shards ' +
+      'Check a data directory (--path), with its runtime running or stopped: whether the journal is intact, free disk space, dead ' +
+        'letters, quarantined and failed actors, retrying activities, and missing versions. ' +
+        'Or check a cluster (--nats): versions, replicas and disk writes of its servers, free space in its streams, clocks, members, shards ' +
         "without an owner, whether members' journals agree with the log and with each other, the age of the shards' " +
         "images, and the length of the log. Changes nothing. The exit code is 1 when a finding is 'bad'.",
     )
@@ -29,8 +36,19 @@ export function doctorCommand(): Command {
         "a server's monitoring port, which says whether it syncs before it acknowledges; repeatable",
       ).argParser(each(String)),
     )
+    .addOption(
+      new Option(
+        '--path <dir>',
+        'check this data directory; without it, PERDURE_PATH or ./data is checked if no cluster is named and none is at the default address',
+      ).argParser(someText),
+    )
+    .option(
+      '--actors <module>',
+      "definitions to compare with the directory's actors; default: those of the running runtime",
+    )
     .action(doctor)
   return withHelp(withClusterOptions(command), [
+    'doctor --path ./data --actors ./orders.ts',
     'doctor --nats nats://nats-1:4222',
     `doctor --json | jq -r 'select(.verdict == "bad") | .about'`,
   ])
@@ -45,12 +63,46 @@ function goneFindings(error: unknown): readonly Finding[] {
   ]
 }
 
-async function doctor(flags: Flags): Promise<void> {
+async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
   const [{ withCluster }, { checkUp }] = await Promise.all([
     import('../cluster/in-cluster.js'),
     import('../cluster/check-up.js'),
   ])
-  const findings = await withCluster(flags, cluster => checkUp(cluster, flags)).catch(goneFindings)
+  return withCluster(flags, cluster => checkUp(cluster, flags)).catch(goneFindings)
+}
+
+async function ofDirectory(path: string, { actors }: Flags): Promise<readonly Finding[]> {
+  const { directoryFindings } = await import('../directory-findings.js')
+  return directoryFindings(dataDirectory(path), actors)
+}
+
+/** The cluster comes first. The directory counts only if it is that of an embedded runtime, so a cluster that is down stays an error. */
+export async function ofClusterOrDirectory(flags: Flags, path: string): Promise<readonly Finding[]> {
+  try {
+    return await ofCluster(flags)
+  } catch (error) {
+    const isAbsent =
+      error instanceof UnavailableError || (error instanceof SetupError && error.details.field === 'it')
+    const directory = dataDirectory(path)
+    if (!isAbsent || !existsSync(join(directory, 'journal.db'))) throw error
+    const found = `${directory}, since no cluster was found at the default address`
+    return [{ about: 'directory', verdict: 'note', found }, ...(await ofDirectory(path, flags))]
+  }
+}
+
+/** Options on the command line take precedence over NATS_URL. If they name both a directory and a cluster, both are checked. */
+async function findingsOf(flags: Flags, command: Command): Promise<readonly Finding[]> {
+  const isGiven = (name: string) => command.getOptionValueSource(name) === 'cli'
+  const hasServers = serversOf(flags) !== undefined
+  const namesCluster = (hasServers && isGiven('nats')) || isGiven('clusterName') || isGiven('monitor')
+  const path = flags.path ?? (process.env.PERDURE_PATH || './data')
+  if (isGiven('path') || isGiven('actors'))
+    return [...(namesCluster ? await ofCluster(flags) : []), ...(await ofDirectory(path, flags))]
+  return namesCluster || hasServers ? ofCluster(flags) : ofClusterOrDirectory(flags, path)
+}
+
+async function doctor(flags: Flags, command: Command): Promise<void> {
+  const findings = await findingsOf(flags, command)
   if (findings.some(one => one.verdict === 'bad')) process.exitCode = exitCodes.no
   if (flags.json) return findings.forEach(printJson)
   printTable(

@@ -1,0 +1,80 @@
+/** Checks that a journal holds what was written: the hash chain of its commits, SQLite's own structures, and the records of actors. */
+import type { Address } from '../../actors/address.js'
+import { SetupError } from '../../actors/errors.js'
+import { compactionBytes, fileSpace } from '../compaction/file-space.js'
+import { type JournalFiles, journalFiles } from '../files/directory.js'
+import type { HighWaterMark } from '../files/high-water.js'
+import { contentsOf } from '../segment/segment.js'
+import { ActorTable } from './actor-table.js'
+import { type Connection, connect, translating } from './database.js'
+import { endOf, unmaterializedSegments } from './load.js'
+import { SegmentTable } from './segment-table.js'
+
+export interface JournalIntegrity {
+  /** Position of the last entry that was checked. */
+  readonly position: number
+  /** Actors whose record does not match its checksum. */
+  readonly damagedRecords: readonly Address[]
+  /** Free disk space that a compaction needs. */
+  readonly compactionBytes: number
+}
+
+const RECORDS_AT_ONCE = 1_000
+
+/**
+ * Reads all of a journal of the present schema as of one commit, whether or not a runtime writes to it.
+ * @throws SetupError `JournalCorrupt`
+ */
+export function checkIntegrity(directory: string): JournalIntegrity {
+  const files = journalFiles(directory)
+  return translating(files.journal, () => {
+    const db = connect(files.journal, { readOnly: true, durability: 'full', bytesMax: undefined })
+    try {
+      db.exec('BEGIN')
+      const end = endOf(new SegmentTable(db, files.journal).newest())
+      assertSound(db)
+      assertWhole(db, files, end)
+      const damagedRecords = findDamagedRecords(db, files)
+      return { position: end.position, damagedRecords, compactionBytes: compactionBytes(fileSpace(db)) }
+    } finally {
+      db.close()
+    }
+  })
+}
+
+function findDamagedRecords(db: Connection, files: JournalFiles): Address[] {
+  const damaged: Address[] = []
+  const table = new ActorTable(db, files.journal, ({ what, address }) => {
+    if (what === 'record' && address !== undefined) damaged.push(address)
+  })
+  let page = table.addresses('', RECORDS_AT_ONCE)
+  for (; page.length > 0; page = table.addresses(page.at(-1)!, RECORDS_AT_ONCE))
+    for (const address of page)
+      try {
+        table.read(address)
+      } catch (error) {
+        // The record was reported, and has no snapshot to fall back to.
+        if (damaged.at(-1) !== address) throw error
+      }
+  return damaged
+}
+
+/** Verifies the whole hash chain, and that all segments not yet materialized are readable. */
+export function assertWhole(db: Connection, files: JournalFiles, end: HighWaterMark): void {
+  const segments = new SegmentTable(db, files.journal)
+  let number = segments.base()?.number ?? 0
+  for (const { stub } of segments.walkFrom(1)) number = stub.number
+  if (number !== end.number)
+    throw new SetupError(
+      'JournalCorrupt',
+      `${files.journal} ends with commit ${number}: expected ${end.number}`,
+      { file: files.journal },
+    )
+  for (const segment of unmaterializedSegments(db, segments)) contentsOf(segment)
+}
+
+export function assertSound(db: Connection): void {
+  const [found] = db.pragma('quick_check(1)') as { quick_check: string }[]
+  if (found?.quick_check !== 'ok')
+    throw new SetupError('JournalCorrupt', `${db.name} is damaged: ${found?.quick_check}`, { file: db.name })
+}
