@@ -293,12 +293,16 @@ export class ClusterMember extends RemoteClient implements Runtime {
   }
 
   /** Asks the living owner of a shard for it. Only when it could be taken over at once and no other shard must be opened first. */
-  async #makeReady(number: number): Promise<void> {
+  async #makeReady(number: number): Promise<boolean> {
     const shard = await this.#standby(number)
+    // Until the longest journal has written to a recreated log, an empty one looks complete.
+    if (shard.journal?.position === 0 && (await this.#deps.healing.lostTail(number)) !== undefined)
+      return false
     await shard.caughtUp()
     await this.#openings.over()
     shard.isReady = true
     this.#deps.membership.ready(number)
+    return true
   }
 
   async #takeOver(number: number): Promise<boolean> {
