@@ -74,9 +74,16 @@ export class EmptyShards {
   async assertNothingLost(shard: number, wasOwned: boolean): Promise<void> {
     const { layout, log, lostTails, notes, logger, acceptShardLoss } = this.#deps
     const { incarnation } = layout
-    if ((incarnation === 1 && !wasOwned) || (await log.last(shard)) !== undefined) return
+    const [last, { messages, last_seq: written }] = await Promise.all([
+      log.last(shard),
+      this.#logState(shard),
+    ])
+    if (last !== undefined || (incarnation === 1 && !wasOwned)) return
+    // Without a purge, the former owner has ended before its first write.
     const doubt =
-      (wasOwned ? await this.#doubtAfterPurge() : undefined) ?? (await this.#doubtAfterLoss(shard))
+      wasOwned && messages < written
+        ? `it has had an owner, and stream ${layout.names.journalStream} was purged of all its messages`
+        : await this.#doubtAfterLoss(shard)
     // Read after the reports, which follow the announcements of journals.
     const longest = await lostTails.get(shard)
     if (longest !== undefined)
@@ -98,12 +105,15 @@ export class EmptyShards {
     return note?.incarnation === this.#deps.layout.incarnation
   }
 
-  /** An owner that ended before its first write has left nothing in the log either. */
-  async #doubtAfterPurge(): Promise<string | undefined> {
-    const { journalStream } = this.#deps.layout.names
-    const info = await streamInfo(this.#deps.connection, journalStream)
-    if (info !== 'gone' && info.state.messages === info.state.last_seq) return undefined
-    return `it has had an owner, and stream ${journalStream} was purged of all its messages`
+  /** @throws UnavailableError when the log was lost while this member ran: the new one says nothing about the shard. */
+  async #logState(shard: number): Promise<{ readonly messages: number; readonly last_seq: number }> {
+    const { connection, layout } = this.#deps
+    const info = await streamInfo(connection, layout.names.journalStream)
+    if (info !== 'gone' && info.created === layout.journalCreated) return info.state
+    throw new UnavailableError(
+      `shard ${shard} does not start empty: stream ${layout.names.journalStream} was deleted or recreated since this member started. ` +
+        'Restart the member',
+    )
   }
 
   async #doubtAfterLoss(shard: number): Promise<string | undefined> {

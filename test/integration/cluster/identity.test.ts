@@ -5,6 +5,7 @@ import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { shardOf } from '../../../cluster/index.js'
+import { assign } from '../../../cluster/members/assignment.js'
 import { createRuntime } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { add, HealingWorld, totalOf } from '../../support/healing-world.js'
@@ -146,11 +147,31 @@ test('a shard waits for a late member with its journal, however late', async t =
   assert.deepEqual(await world.aside('m1'), [])
 })
 
+test('a member without a copy that ran through the loss does not start the shard in the new log', async t => {
+  const { world, lose, refusal } = await open(t)
+  const ids = ['m1', 'm2', 'm3']
+  const { owner, standby } = assign(
+    ids.map(id => ({ id })),
+    1,
+  )[0]!
+  await add(await world.start(owner!), 's-1', 5)
+  await world.start(standby!)
+  const third = await world.start(ids.find(id => id !== owner && id !== standby)!)
+  await lose(/_JOURNAL/)
+  await world.stop(standby!)
+  await world.stop(owner!)
+  // Its name makes it the standby.
+  await world.start(owner!, { ...accepting, member: 'm7' }, { logRemadeWaitMs: 600_000 })
+  await refusal(/was deleted or recreated since this member started/)
+  assert.deepEqual(third.owned, [])
+})
+
 test('an empty journal proves that a shard had no actors only when all members are back', async t => {
   const { world, lose, refusal } = await open(t)
-  await owning(await world.start('m1', two), 2)
+  const founder = await world.start('m1', two)
+  await owning(founder, 2)
   const second = await world.start('m2', two)
-  await until(async () => second.shards.length === 2 || undefined)
+  await until(async () => founder.membership.members().length === 2 || undefined)
   await world.stop('m1')
   await add(second, keyIn(0, 2), 5)
   await world.stop('m2')
