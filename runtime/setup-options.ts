@@ -24,6 +24,7 @@ export const CLUSTER_OPTIONS = new OptionNames<ClusterSettings>('cluster', {
   replicas: true,
   member: true,
   acceptLogLoss: true,
+  acceptShardLoss: true,
 })
 
 export const INSPECT_OPTIONS = new OptionNames<InspectOptions>('inspect', {
