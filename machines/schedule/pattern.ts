@@ -52,21 +52,16 @@ export function calendarOf(cron: string): Calendar {
   }
 }
 
-/**
- * Quartz counts weekdays from 1 = Sunday and Spring from 0 = Sunday, in patterns that look the same.
- * @throws RangeError for such a pattern with a weekday as a number
- */
-export function assertUnambiguous(cron: string): void {
+/** Quartz counts weekdays from 1 = Sunday and Spring from 0 = Sunday, in patterns that look the same. Says so for such a pattern. */
+export function ambiguityOf(cron: string): string | undefined {
   const fields = cron.trim().split(/\s+/)
-  if (fields.length < 6 || fields[3] !== '?') return
+  if (fields.length < 6 || fields[3] !== '?') return undefined
   const days = (fields[5]!.match(VALUE) ?? []).map(Number)
+  const [day] = days
   // Quartz has no weekday 0.
-  if (days.length === 0 || days.includes(0)) return
-  const [day] = days as [number]
+  if (day === undefined || days.includes(0)) return undefined
   const [quartz, usual] = [day - 1, day].map(one => WEEKDAYS[one % 7]!.slice(0, 3))
-  throw new RangeError(
-    `'${cron}': the weekday ${day} is ${quartz} in Quartz and ${usual} in other schedulers: write the name of the day`,
-  )
+  return `'${cron}': the weekday ${day} is ${quartz} in Quartz and ${usual} in other schedulers: write the name of the day`
 }
 
 /** Six or seven fields, seconds first, with weekdays from 0 = Sunday. */

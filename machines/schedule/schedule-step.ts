@@ -140,10 +140,11 @@ export class ScheduleStep {
     return true
   }
 
+  /** Triggers that were accepted are still started. */
   #remove(): true {
     this.#stopWatching()
     this.effects.push({ type: 'stop', id: 'countTicks' })
-    this.#set({ next: undefined, queue: [], backfills: [], runs: [], unplanned: [] })
+    this.#set({ next: undefined, backfills: [], runs: [], unplanned: [] })
     this.#clock = 'removed'
     this.#isCounting = false
     this.#mustPlan = true

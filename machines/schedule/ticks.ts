@@ -7,7 +7,7 @@
  */
 import { Cron } from 'croner'
 import { defined } from '../../actors/defined.js'
-import { assertUnambiguous, type Calendar, calendarOf } from './pattern.js'
+import { ambiguityOf, type Calendar, calendarOf } from './pattern.js'
 
 export interface Pattern {
   /** Five fields, or six with seconds first. */
@@ -39,9 +39,13 @@ export function assertPattern(pattern: Pattern): void {
   const { cron, timeZone } = pattern
   if (typeof cron !== 'string') throw new RangeError(`cron: expected a string, found ${typeof cron}`)
   if (typeof timeZone !== 'string' || timeZone === '') throw unknownZone(timeZone)
-  const next = nextTickOf(pattern)
-  assertUnambiguous(cron)
-  if (next(0) === undefined) throw new RangeError(`'${cron}' has no tick at all`)
+  if (nextTickOf(pattern)(0) === undefined) throw new RangeError(`'${cron}' has no tick at all`)
+}
+
+/** Why a schedule may keep a valid pattern, but not be given it. */
+export function problemOfNew(pattern: Pattern, now: number): string | undefined {
+  const isOver = nextTickOf(pattern)(now) === undefined
+  return isOver ? `'${pattern.cron}', whose ticks have all passed` : ambiguityOf(pattern.cron)
 }
 
 /** @throws RangeError for an invalid pattern or time zone */

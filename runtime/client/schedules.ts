@@ -18,7 +18,8 @@ import { OptionNames } from '../../actors/option-names.js'
 import {
   assertPattern,
   isPlan,
-  nextTickOf,
+  type Pattern,
+  problemOfNew,
   SCHEDULE_TYPE,
   type ScheduleActor,
   type SchedulePlan,
@@ -65,7 +66,7 @@ export async function scheduleOf<L extends AnyActorLogic>(
   }
   OPTIONS.assertForCall(options, address, service.logger)
   const plan = await planOf(address, service, options)
-  await assertTicksAgain(address, plan, service)
+  await admitPatternOf(address, plan, service)
   const isPlanned: Parameters<Handle['waitFor']>[0] = state => !state.matches({ clock: 'planning' })
   await handle.ask({ type: 'SET', plan }, { start: { id, plan }, until: isPlanned })
   return new ScheduleHandle(id, handle, service)
@@ -131,19 +132,29 @@ async function assertStartable(
   await admitInput(addressOf(type, key), { ...input, at: Math.floor(clock.now()) }, of, limits)
 }
 
-/** The pattern that a schedule has already is accepted, so that a program can set it at each start, also after its last tick. */
-async function assertTicksAgain(
+/**
+ * The pattern that a schedule has already is always accepted, so that a program can set it at each start.
+ * @param current reads that pattern
+ * @throws InvalidEventError
+ */
+export async function admitPattern(
   address: Address,
-  { pattern }: SchedulePlan,
-  service: ActorService,
+  pattern: Pattern,
+  now: number,
+  current: () => Promise<Pattern | undefined>,
 ): Promise<void> {
-  if (nextTickOf(pattern)(service.clock.now()) !== undefined) return
+  const problem = problemOfNew(pattern, now)
+  if (problem !== undefined && !isDeepStrictEqual(await current(), pattern))
+    throw new InvalidEventError(address, 'a pattern with one meaning and a tick in the future', problem)
+}
+
+function admitPatternOf(address: Address, { pattern }: SchedulePlan, service: ActorService): Promise<void> {
   const handle: Handle = new LocalActorHandle(address, scheduleBehaviour(), service)
-  if (isDeepStrictEqual((await handle.getSnapshot())?.context.plan.pattern, pattern)) return
-  throw new InvalidEventError(
+  return admitPattern(
     address,
-    'a pattern with a tick in the future',
-    `'${pattern.cron}', whose ticks have all passed`,
+    pattern,
+    service.clock.now(),
+    async () => (await handle.getSnapshot())?.context.plan.pattern,
   )
 }
 
@@ -167,7 +178,7 @@ export async function admitPlans(
     if (!types.includes(plan.type))
       throw new InvalidEventError(address, `a type of ${types.join(', ')}`, `'${plan.type}'`)
     await assertStartable(address, plan, bindings.current(plan.type), service)
-    await assertTicksAgain(address, plan, service)
+    await admitPatternOf(address, plan, service)
   }
 }
 

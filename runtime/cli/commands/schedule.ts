@@ -15,6 +15,8 @@ import {
   type ScheduleContext,
   type SchedulePlan,
 } from '../../../machines/index.js'
+import { admitPattern } from '../../client/schedules.js'
+import { SystemClock } from '../../system-clock.js'
 import { payload, someText } from '../arguments.js'
 import { printJson, printLine, printTable } from '../output.js'
 import { pagesOf } from '../pages.js'
@@ -121,6 +123,10 @@ async function set(
     const { types } = await api.describe()
     if (!types.some(one => one.type === type))
       throw new InvalidEventError(address, `a type of ${types.map(one => one.type).join(', ')}`, `'${type}'`)
+    await admitPattern(address, pattern, new SystemClock().now(), async () => {
+      const view = await api.get({ address })
+      return view && contextOf(view).plan.pattern
+    })
     return (await api.ask({ address, event: { type: 'SET', plan }, start: { input: { id, plan } } })).snapshot
   })
   if (flags.json) return printJson(shownSchedule(snapshot))

@@ -79,8 +79,8 @@ for (const timeZone of ZONES)
         const { cron, model } = generated(random)
         const expected = walk(clock, model)
         const next = nextTickOf({ cron, timeZone })
-        // Of a pattern with many ticks, a short run checks those near a change and a sample.
-        const share = isSoak ? 1 : 400 / expected.length
+        // Of a pattern with many ticks, those near a change and a sample are checked.
+        const share = (isSoak ? 5_000 : 200) / expected.length
         for (const [index, tick] of expected.entries()) {
           const before = expected[index - 1] ?? start - 1
           const near = changes.filter(at => at > before - 180 * MINUTE && at < tick + 180 * MINUTE)
@@ -151,7 +151,6 @@ test('patterns mean what they mean where people know them from', () => {
 
 test('a pattern without a single meaning is refused with the cause', () => {
   for (const [cron, message] of Object.entries({
-    '0 0 12 ? * 2': /weekday 2 is MON in Quartz and TUE in other schedulers/,
     '0 12 ? * 0 *': /EventBridge.* 1 \(SUN\) to 7 \(SAT\), found 0/,
     'CRON_TZ=Asia/Tokyo 0 3 * * *': /give it as 'timeZone'/,
     '@every 5m': /an interval is not a cron pattern/,

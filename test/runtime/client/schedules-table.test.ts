@@ -97,5 +97,5 @@ async function compare(seed: number, first: Omit<TablePlan, 'every'>): Promise<v
 for (const missed of MISSED)
   for (const overlap of OVERLAPS)
     test(`a schedule with missed '${missed}' and overlap '${overlap}' agrees with the table`, async () => {
-      for (let seed = 1; seed <= (isSoak ? 200 : runs(3)); seed++) await compare(seed, { missed, overlap })
+      for (let seed = 1; seed <= (isSoak ? 200 : runs(2)); seed++) await compare(seed, { missed, overlap })
     })

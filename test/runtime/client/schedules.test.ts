@@ -184,6 +184,7 @@ suite('a schedule', () => {
       [{ cron: '0 3 * * *', endDate: '2030-01-01' }, /no option 'endDate'/],
       [{ cron: '0 3 * * *', start: 'report' as never }, /a definition as 'start'/],
       [{ cron: '0 0 0 1 1 * 2020' }, /ticks have all passed/],
+      [{ cron: '0 0 12 ? * 2' }, /weekday 2 is MON in Quartz and TUE in other schedulers/],
     ] as const)
       await assert.rejects(runtime.schedule('wrong', { ...given, ...wrong }), {
         code: 'InvalidEvent',
@@ -312,6 +313,16 @@ suite('triggers and backfills', () => {
     await runtime.advance(HOUR)
     const keys = await Promise.all([1, 2, 3, 4, 5].map(() => schedule.trigger()))
     assert.deepEqual(await keysOf(runtime), [...keys, 's-2026-01-01T01:00:00Z'])
+  })
+
+  test('triggers that come just before the removal start their actors', async () => {
+    await using runtime = await engineWorld([report])
+    const schedule = await runtime.schedule('s', hourly)
+    const [keys] = await Promise.all([
+      Promise.all([schedule.trigger(), schedule.trigger()]),
+      schedule.remove(),
+    ])
+    assert.deepEqual(await keysOf(runtime), keys)
   })
 
   test("a trigger's actor that has ended does not hide an earlier one that is active", async () => {

@@ -45,6 +45,7 @@ test('a schedule is set, triggered, paused and backfilled, and is listed without
     assert.equal(result.code, code)
   }
   assert.match((await run('set', 'x', '0 3 * * *', 'raport')).said, /a type of report.*raport/)
+  assert.match((await run('set', 'x', '0 0 12 ? * 2', 'report')).said, /MON in Quartz/)
   await runtime.stop()
 
   const { said } = await run('list')
