@@ -47,7 +47,7 @@ test('a batch sends to or terminates the matching actors, and prints the counts'
   const ended = await run('terminate', 'counter', 'bob left', '--where', 'owner=bob', '--json')
   assert.equal(ended.code, 0)
   const { id: _, ...counts } = JSON.parse(ended.stdout)
-  assert.deepEqual(counts, { matched: 1, applied: 1, failed: 0 })
+  assert.deepEqual(counts, { matched: 1, applied: 1, skipped: 0, failed: 0 })
   assert.equal((await runtime.actor(counter, 'c-3').getSnapshot())?.status, 'stopped')
 
   const toAll = await run('send', 'counter', 'ADD', '{"by":1}')
