@@ -29,7 +29,7 @@
  *    A misspelled name in the input of `starts` or `asks` fails the invocation (runtime/engine/step/linked-actors.ts).
  *    The order `watch` and `ActorRecord.watchers`; the state of a schedule with `runs` (machines/schedule/schedule-step.ts).
  *    `Command.onlyIf`, the order `retry`, the request `applyIf` between members, and `skipped` in the state of a batch.
- *    Seeds of more than 32 bits in the rows of a workflow's state (machines/random.ts).
+ *    Seeds of more than 32 bits in the rows of a workflow's state (machines/random.ts); values of the global `crypto` that depend on the actor.
  *    `MemberAbout.directory`, and the keys `cluster`, `recovery` and `empty.N` of the bucket of shards. Older members ignore them, so they are
  *    written at once.
  */

@@ -8,14 +8,17 @@
  * throw. Windows may be nested. Inside a window time stands still at `at`; `performance.now` returns `at` too, so only its
  * differences are meaningful.
  */
+import type { FormatGate } from '../actors/formats.js'
 import { wrapPlatformSources } from './platform-sources.js'
 import {
   fillRandom,
+  hasActor,
   type RandomBits,
   randomBits,
   randomFraction,
   randomUuid,
   secondRandomBits,
+  seedAfter,
   seedWithActor,
 } from './random.js'
 
@@ -25,6 +28,7 @@ export interface WindowContext {
   readonly at: number
   /** An integer. `Math.random` and the global `crypto` use its lower 32 bits. */
   readonly seed: number
+  readonly formats?: FormatGate
 }
 
 const RealDate = Date
@@ -131,13 +135,27 @@ function nextSecondBits(): RandomBits | undefined {
   return secondBits
 }
 
+/**
+ * For ids from the global `crypto`. The numbers of `nextBits` repeat in every shard of a cluster, so from format 5 on they are
+ * combined with the actor and the time. As many of them are used as before.
+ */
+function nextIdBits(): RandomBits | undefined {
+  const next = nextBits()
+  if (next === undefined) return undefined
+  const { seed, at, formats } = current!
+  const own = actor !== undefined && formats?.mayUse(5) === true ? seedWithActor(seed, actor) : seed
+  if (!hasActor(own)) return next
+  const mask = secondRandomBits(seedAfter(own, 1 << 30), at)
+  return () => (next() ^ mask()) >>> 0
+}
+
 function random(): number {
   const next = nextBits()
   return next === undefined ? realRandom() : randomFraction(next)
 }
 
 function uuid(): ReturnType<typeof crypto.randomUUID> {
-  const next = nextBits()
+  const next = nextIdBits()
   return next === undefined
     ? realUuid.call(platformCrypto)
     : (randomUuid(next) as ReturnType<typeof crypto.randomUUID>)
@@ -153,7 +171,7 @@ function values<View extends ArrayBufferView | null>(view: View): View {
       `crypto.getRandomValues fills at most ${RANDOM_BYTES_MAX} bytes, not ${view.byteLength}`,
     )
   const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
-  const next = nextBits()
+  const next = nextIdBits()
   if (next === undefined) {
     realValues.call(platformCrypto, view as never)
     return view

@@ -75,6 +75,10 @@ export function seedWithActor(seed: number, address: string): number {
   return (seed >>> 0) + (Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d) >>> 11) * WORD
 }
 
+export function hasActor(seed: number): boolean {
+  return seed >= WORD
+}
+
 /** Counts on in the lower 32 bits of a seed, and keeps the upper ones. */
 export function seedAfter(seed: number, count: number): number {
   return seed - (seed >>> 0) + ((seed + count) >>> 0)

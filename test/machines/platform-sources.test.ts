@@ -54,12 +54,13 @@ test('a workflow has the same values after a crash and in a fork, and its activi
 })
 
 test('machines, stores and workflows replay, and actors at the same position and time get different ids', async () => {
+  const twoIds = () => `${randomUUID()} ${globalThis.crypto.randomUUID()}`
   const machine = createMachine({
     id: 'machine',
     context: { id: '' },
-    entry: assign({ id: () => randomUUID() }),
+    entry: assign({ id: () => twoIds() }),
   })
-  const store = { context: () => ({ id: randomUUID() }), on: {} }
+  const store = { context: () => ({ id: twoIds() }), on: {} }
   const definitions = [
     defineActor({ machine, version: '1' }),
     defineActor({ type: 'store', version: '1', store }),
@@ -68,7 +69,7 @@ test('machines, stores and workflows replay, and actors at the same position and
       version: '1',
       context: { id: '' },
       *run({ context, sleep }) {
-        context.id = randomUUID()
+        context.id = twoIds()
         yield* sleep(1)
       },
     }),
@@ -79,11 +80,17 @@ test('machines, stores and workflows replay, and actors at the same position and
     await using rt = await engineWorld(definitions, { digestEvery: 1 })
     for (const definition of definitions) {
       const { snapshot } = await rt.actor(definition as AnyDefinition, key).start(undefined)
-      ids.add((snapshot as unknown as { context: { id: string } }).context.id)
+      for (const id of (snapshot as unknown as { context: { id: string } }).context.id.split(' ')) ids.add(id)
     }
     assertRefolds(rt)
   }
-  assert.equal(ids.size, 6)
+  assert.equal(ids.size, 12)
+})
+
+test('a step of an older format has the values of the global crypto that it had', () => {
+  const formats = { mayUse: (format: number) => format <= 4, adoptsChange: () => false }
+  const id = runDeterministically({ ...context, formats }, () => globalThis.crypto.randomUUID(), 'order/o')
+  assert.equal(id, '275d943d-d9b9-4ab4-84a1-304e36411021')
 })
 
 test('node:crypto shifts no value of Math.random or the global crypto', () => {
