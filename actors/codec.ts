@@ -6,6 +6,7 @@
  * twice is decoded as two; holes in arrays become undefined; class and stack of an error are not kept.
  */
 import { Packr } from 'msgpackr'
+import { unpackerOf } from './byte-order-mark.js'
 import { cycleFrom } from './cycle.js'
 import { describe, errorValueOf, stackOf } from './error-value.js'
 import { type ErrorValue, type TracedErrorValue, UnserialisableError } from './errors.js'
@@ -30,6 +31,8 @@ const packr = new Packr({
   // Documented by msgpackr but missing in its types.
   int64AsType: 'auto' as 'number',
 })
+
+const unpack = unpackerOf(packr)
 
 /** First byte of an encoding with special values; MessagePack never begins with it. */
 const SPECIAL = 0xc1
@@ -106,9 +109,9 @@ function specialBytes(value: unknown, levels: number): Uint8Array {
 export function decode(bytes: Uint8Array): unknown {
   if (bytes[0] === SPECIAL) {
     // Unpacked from a Buffer, byte strings become Buffers, which tells them from objects.
-    return revive(packr.unpack(Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.byteLength - 1)))
+    return revive(unpack(Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.byteLength - 1)))
   }
-  return packr.unpack(bytes)
+  return unpack(bytes)
 }
 
 /**

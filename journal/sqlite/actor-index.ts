@@ -11,6 +11,7 @@ import type { AttributeOrder, SortKey } from '../../actors/list-order.js'
 import type { ActorStatus } from '../../actors/logic.js'
 import { matches } from '../query.js'
 import { type AddressSource, addressesIn, type IndexRange, SecondaryIndex } from './address-source.js'
+import { unorderedFrom } from './attribute-text.js'
 import type { Connection, Statement } from './database.js'
 
 /**
@@ -98,6 +99,7 @@ export class ActorIndex {
     { type = '', where = {} }: ListFilter,
     { attribute, isDescending, after }: AttributeOrder,
   ): Iterable<readonly SortKey[]> {
+    if (!attribute.isWellFormed()) return withoutIndex()
     const { in: _, ...bounds } = Object.hasOwn(where, attribute) ? comparisonOf(where[attribute]!) : {}
     const position = after && (isDescending ? { to: highest(after.value) } : { from: lowest(after.value) })
     const range = { name: `${encodeToken(type)}/${attribute}`, ...rangesOf(bounds)[0]!, ...position }
@@ -125,7 +127,8 @@ export class ActorIndex {
   /** One for each attribute of the filter. Attributes are indexed by type, so there is none without a type. */
   #pathsByAttribute({ type, where = {} }: ListFilter, sizeMax: number): AccessPath[] {
     if (type === undefined) return []
-    return Object.entries(where).map(([attribute, condition]) => {
+    const indexed = Object.entries(where).filter(([attribute]) => attribute.isWellFormed())
+    return indexed.map(([attribute, condition]) => {
       const name = `${encodeToken(type)}/${attribute}`
       const ranges = rangesOf(comparisonOf(condition)).map(range => ({ name, ...range }))
       return { size: this.#byAttribute.count(ranges, sizeMax), source: this.#byAttribute.source(ranges) }
@@ -151,6 +154,11 @@ export class ActorIndex {
   }
 }
 
+/** For a name that SQLite cannot be given. It never ends, so the list is made by sorting the actors that match. */
+function* withoutIndex(): Generator<readonly SortKey[]> {
+  for (;;) yield []
+}
+
 function sum(sizes: readonly number[]): number {
   return sizes.reduce((all, size) => all + size, 0)
 }
@@ -161,7 +169,12 @@ function isOfAnyState({ tags }: KindRow): boolean {
 
 /** Ranges that contain all values that match, and possibly others. */
 function rangesOf({ in: these, gt, gte, lt, lte }: Comparison): Omit<IndexRange, 'name'>[] {
-  if (these !== undefined) return these.map(one => ({ from: lowest(one), to: highest(one) }))
+  if (these !== undefined)
+    return these.map(one =>
+      typeof one === 'string' && one.isWellFormed()
+        ? { from: one, to: one }
+        : { from: lowest(one), to: highest(one) },
+    )
   const [low, high] = [gt ?? gte, lt ?? lte]
   const like = low ?? high
   if (like === undefined) return [{ from: Number.NEGATIVE_INFINITY, to: AFTER_ALL_TEXT }]
@@ -178,14 +191,20 @@ const AFTER_ALL_TEXT = Buffer.alloc(0)
 /** SQLite may read the decimal digits of a fraction as the neighbouring number. */
 const FRACTION_OFF = 2 ** -50
 
+/** A bound whose end, from where the index's order cannot be relied on, is replaced. */
+function widened(bound: string, end: string): string {
+  const at = unorderedFrom(bound)
+  return at === -1 ? bound : bound.slice(0, at) + end
+}
+
 function lowest(value: AttributeValue): number | string {
   const one = comparable(value)
-  if (typeof one === 'string') return one
+  if (typeof one === 'string') return widened(one, '\ud7ff')
   return Number.isSafeInteger(Number(one)) ? Number(one) : Number(one) - Math.abs(Number(one)) * FRACTION_OFF
 }
 
 function highest(value: AttributeValue): number | string {
   const one = comparable(value)
-  if (typeof one === 'string') return one
+  if (typeof one === 'string') return widened(one, '\u{10ffff}'.repeat(one.length + 1))
   return Number.isSafeInteger(Number(one)) ? Number(one) : Number(one) + Math.abs(Number(one)) * FRACTION_OFF
 }

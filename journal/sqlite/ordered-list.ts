@@ -5,6 +5,7 @@
 import type { Address } from '../../actors/address.js'
 import type { ListedActor, Shares } from '../../actors/journal.js'
 import type { AttributeOrder, SortKey } from '../../actors/list-order.js'
+import { unorderedFrom } from './attribute-text.js'
 
 export interface OrderedSources {
   /** Rows of the attribute's index in the order of their values; those with equal values in any order. */
@@ -51,7 +52,7 @@ function* readIndex(
       const { last } = page
       if (last !== undefined && order.compareValues(row.value, last.value) > 0 && !isNear(row, last)) return
       const isOutside = !order.isAfterPosition(row) || (last !== undefined && order.compare(row, last) > 0)
-      if (isOutside && (typeof row.value === 'string' || Number.isSafeInteger(row.value))) continue
+      if (isOutside && isExact(row)) continue
       page.add(matching(row.address))
       if (++read % SHARE_ACTORS === 0) yield
     }
@@ -59,8 +60,17 @@ function* readIndex(
   }
 }
 
-/** The index may have a fraction as its neighbouring number. */
+/** The index returns half a surrogate pair as U+FFFD, or joined with the character after it. */
+function isExact({ value }: SortKey): boolean {
+  return typeof value === 'string' ? unorderedFrom(value) === -1 : Number.isSafeInteger(value)
+}
+
+/** Whether the index may have the two in another order. It may have a fraction as its neighbouring number. */
 function isNear({ value: one }: SortKey, { value: other }: SortKey): boolean {
+  if (typeof one === 'string' && typeof other === 'string') {
+    const at = unorderedFrom(one)
+    return at !== -1 && at === unorderedFrom(other) && other.startsWith(one.slice(0, at))
+  }
   return (
     typeof one === 'number' && typeof other === 'number' && Math.abs(one - other) <= Math.abs(one) * 2 ** -50
   )
