@@ -11,7 +11,7 @@
 import { closeSync, mkdtempSync, openSync, readdirSync, rmSync, statfsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { SetupError, UnavailableError } from '../../actors/errors.js'
+import { isJournalFull, SetupError, UnavailableError } from '../../actors/errors.js'
 import type { AttributesEntry, Compacted } from '../../actors/journal.js'
 import { type JournalFiles, journalFiles } from '../files/directory.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
@@ -19,7 +19,7 @@ import type { JournalWriter } from '../sqlite/writer/journal-writer.js'
 import { inWorker } from '../threads/in-worker.js'
 import { readingThreads } from '../threads/reading-threads.js'
 import { type CompactTask, inUse } from './compact-copy.js'
-import { compactionBytes, type FileSpace } from './file-space.js'
+import { compactionBytes, type FileSpace, megabytes } from './file-space.js'
 import { releaseFile, syncWhileWriting } from './paced-io.js'
 
 const PREFIX = 'compacting-'
@@ -147,12 +147,23 @@ export class Compaction {
         lastCopy = copy.catch(() => {})
         await copy
       }
+    } catch (error) {
+      this.#assertRunning()
+      throw this.#withSpaceNeeded(error)
     } finally {
       this.#attributes = undefined
       this.#assertRunning()
       writing.endCompaction()
     }
     return { bytesBefore, bytesAfter: this.#deps.space().bytes }
+  }
+
+  /** The writer's errors say how much space is needed; those of the copy get it here. */
+  #withSpaceNeeded(error: unknown): unknown {
+    if (!isJournalFull(error) || error.details?.bytesToCompact !== undefined) return error
+    const bytesToCompact = compactionBytes(this.#deps.space()) + 2 * this.#deps.limits.walBytesMax
+    const message = `${error.message}. Erase and compact need ${megabytes(bytesToCompact)} of free space`
+    return new SetupError('JournalFull', message, { ...error.details, bytesToCompact }, error)
   }
 
   async #clean(upTo: number): Promise<void> {

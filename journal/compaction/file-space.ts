@@ -24,6 +24,11 @@ export function compactionBytes({ bytes, freeBytes }: FileSpace): number {
   return Math.ceil((bytes - freeBytes) * SPACE_FACTOR)
 }
 
+/** For messages: in MB, rounded up. */
+export function megabytes(bytes: number): string {
+  return `${Math.ceil(bytes / 1_000_000)} MB`
+}
+
 export function hasErasureMark(db: Connection): boolean {
   return db.prepare('SELECT 1 FROM fact WHERE name = ?').get(ERASURE_FACT) !== undefined
 }

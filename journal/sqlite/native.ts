@@ -15,7 +15,9 @@ export function openDatabase(file: string, options: Database.Options): Database.
   const { node } = process.versions
   if (majorOf(node) < NODE_MIN_OF_13) assertFits(node, installedVersion())
   try {
-    return new Database(file, options)
+    const db = new Database(file, options)
+    // On macOS a plain fsync leaves the data in the drive's cache, where a power failure loses it. Other systems ignore these.
+    return db.exec('PRAGMA fullfsync = ON; PRAGMA checkpoint_fullfsync = ON')
   } catch (error) {
     if (
       !/locate the bindings|better_sqlite3\.node|__dirname|ERR_DLOPEN_FAILED|NODE_MODULE_VERSION/.test(

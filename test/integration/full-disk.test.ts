@@ -52,6 +52,44 @@ ssize_t write(int fd, const void *from, size_t size) {
 }
 `
 
+/** A preload library that fails a write with ENOSPC if the files in DATA would exceed the bytes in the file QUOTA. */
+const SMALL_DISK = `
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+static __thread long long used;
+static int add(const char *name, const struct stat *of, int kind) {
+  if (kind == FTW_F) used += of->st_size;
+  return 0;
+}
+static int fails(int fd, long long end) {
+  struct stat of;
+  long long quota;
+  if (fstat(fd, &of) != 0 || end <= of.st_size) return 0;
+  FILE *file = fopen(getenv("QUOTA"), "r");
+  if (file == NULL) return 0;
+  int found = fscanf(file, "%lld", &quota);
+  fclose(file);
+  used = 0;
+  ftw(getenv("DATA"), add, 4);
+  if (found != 1 || used + end - of.st_size <= quota) return 0;
+  errno = ENOSPC;
+  return 1;
+}
+#define PWRITE(NAME) \\
+  ssize_t NAME(int fd, const void *from, size_t size, off64_t at) { \\
+    if (fails(fd, at + size)) return -1; \\
+    return ((ssize_t (*)(int, const void *, size_t, off64_t))dlsym(RTLD_NEXT, #NAME))(fd, from, size, at); \\
+  }
+PWRITE(pwrite)
+PWRITE(pwrite64)
+`
+
 function directory(t: TestContext): string {
   const path = mkdtempSync(join(tmpdir(), 'perdure-full-'))
   t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
@@ -93,3 +131,16 @@ test('a disk quota is used up', t => {
   const env = { LD_PRELOAD: at('quota.so'), FULL: at('full') }
   assertTold([at('data'), at('full')], env, /^counter\/a: .*no room for .*journal\.db.*EDQUOT/)
 })
+
+for (const goal of ['continue', 'erase'])
+  test(`the free space that the error of a full disk names suffices to ${goal}`, t => {
+    const path = directory(t)
+    const at = (name: string) => join(path, name)
+    writeFileSync(at('disk.c'), SMALL_DISK)
+    const compiled = spawnSync('cc', ['-shared', '-fPIC', '-o', at('disk.so'), at('disk.c'), '-ldl'])
+    if (process.platform !== 'linux' || compiled.status !== 0) return t.skip('needs Linux and a C compiler')
+    const env = { ...process.env, LD_PRELOAD: at('disk.so'), DATA: at('data'), QUOTA: at('quota') }
+    const script = fileURLToPath(new URL('../support/small-disk-program.js', import.meta.url))
+    const { status, stderr } = spawnSync(process.execPath, [script, goal], { encoding: 'utf8', env })
+    assert.equal(status, 0, stderr)
+  })

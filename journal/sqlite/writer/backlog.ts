@@ -47,6 +47,9 @@ export type BacklogLimits = Pick<
 const REMOVED_DUE = 512
 const REMOVED_MAX = 16_384
 
+/** An actor's columns and index entries, besides its record. */
+const ACTOR_ROW_BYTES = 512
+
 interface Materializing {
   readonly memTable: MemTable
   readonly actors: readonly MemTableActor[]
@@ -100,6 +103,11 @@ export class Backlog {
     return this.#materializing === undefined && this.#active.segments.length === 0
   }
 
+  /** A generous estimate of the bytes that the rows of both memtables take: a history as JSON is larger than its segments. */
+  get rowBytes(): number {
+    return rowBytesOf(this.#active) + (this.#materializing ? rowBytesOf(this.#materializing.memTable) : 0)
+  }
+
   /** Whether materialization must begin before more commits are added. */
   get isFull(): boolean {
     return this.#fill >= 1 || (!this.isMaterializing && this.#active.removed.size >= REMOVED_DUE)
@@ -141,11 +149,11 @@ export class Backlog {
     this.#materializing = { memTable, actors, steps, stepsBefore: removals.length, cursor }
   }
 
-  /** Writes rows for about `settleSliceEntriesMax` entries. Call it in a transaction, and `materialized` after that. */
-  materialize(materializer: Materializer): Progress {
+  /** Writes rows for about `entriesMax` entries. Call it in a transaction, and `materialized` after that. */
+  materialize(materializer: Materializer, entriesMax = this.#limits.settleSliceEntriesMax): Progress {
     const { memTable, actors, steps, stepsBefore, cursor } = this.#materializing!
     let { step, actor: at, entry, numbers } = cursor
-    let budget = this.#limits.settleSliceEntriesMax
+    let budget = entriesMax
     const stepUpTo = (end: number) => {
       while (step < end && budget > 0) {
         const { rows, isDone } = steps[step]!()
@@ -184,4 +192,10 @@ export class Backlog {
     this.#materializing = undefined
     return materializing.memTable.segments.at(-1)?.number
   }
+}
+
+function rowBytesOf(memTable: MemTable): number {
+  const entriesBytes = memTable.segments.reduce((sum, { entries }) => sum + entries.length, 0)
+  const recordsBytes = Math.max(memTable.bytes - entriesBytes, memTable.statesBytes)
+  return 2 * entriesBytes + recordsBytes + memTable.keptActors().length * ACTOR_ROW_BYTES
 }

@@ -8,9 +8,9 @@
  * full.
  */
 
-import { isJournalFull } from '../../../actors/errors.js'
-import { clearErasureMark } from '../../compaction/file-space.js'
-import { syncFile } from '../../files/directory.js'
+import { isJournalFull, SetupError } from '../../../actors/errors.js'
+import { clearErasureMark, compactionBytes, fileSpace, megabytes } from '../../compaction/file-space.js'
+import { fileBytes, syncFile } from '../../files/directory.js'
 import { HighWaterFile } from '../../files/high-water.js'
 import type { JournalMetadata } from '../../journal-metadata.js'
 import { type PackedSegment, type Segment, sealSegment } from '../../segment/segment.js'
@@ -33,6 +33,9 @@ import { WriteAheadLog } from './write-ahead-log.js'
 
 /** Segments loaded into the backlog per step after opening: a few milliseconds of work. */
 const SEGMENTS_READ_AT_ONCE = 2
+
+/** Entries in a slice after the disk was full: a slice must fit in the WAL as a whole. */
+const SHORT_SLICE_ENTRIES = 32
 
 export interface WriterDeps {
   readonly db: Connection
@@ -78,6 +81,8 @@ export class Writer {
   #synchronous: Durability
   /** The disk was full. Background work stops until `materialize` is called again. */
   #isStalled = false
+  /** The disk was full, and the backlog of that time is not materialized yet. Meanwhile the WAL is kept short. */
+  #isShortOfSpace = false
   /** `materialize` was called: use the idle time to materialize everything. */
   #isIdle = false
 
@@ -112,7 +117,9 @@ export class Writer {
         this.#materializer.writeAll(memTable)
       },
     ).immediate
-    this.#materializeSlice = db.transaction(() => this.#backlog.materialize(this.#materializer)).immediate
+    this.#materializeSlice = db.transaction(() =>
+      this.#backlog.materialize(this.#materializer, this.#isShortOfSpace ? SHORT_SLICE_ENTRIES : undefined),
+    ).immediate
     this.#synchronous = durability
     this.#unread = unmaterializedSegments(db, this.#segments)
     this.#end = endOf(this.#segments.newest())
@@ -128,10 +135,15 @@ export class Writer {
   commit(packed: readonly PackedSegment[], metadata: JournalMetadata | undefined): void {
     // The caller does not know yet that this commit is durable, so idle work must not materialize it.
     this.#isIdle = false
-    if (this.#unread === undefined) this.#rotateIfFull()
     const segments = this.#sealed(packed)
-    this.#setSynchronous(this.#deps.durability)
-    this.#insert(segments, metadata)
+    try {
+      if (this.#unread === undefined) this.#rotateIfFull()
+      this.#releaseWal()
+      this.#setSynchronous(this.#deps.durability)
+      this.#insert(segments, metadata)
+    } catch (error) {
+      throw this.#withSpaceNeeded(error, packed)
+    }
     this.#end = endOf(segments.at(-1))
     if (this.#deps.durability === 'full') this.#markEnd()
     this.#deps.notify({ kind: 'committed', number: this.#end.number })
@@ -205,6 +217,14 @@ export class Writer {
    * @throws SetupError `JournalFull`; work then stops until `materialize` is called again.
    */
   work(): boolean {
+    try {
+      return this.#work()
+    } catch (error) {
+      throw this.#withSpaceNeeded(error)
+    }
+  }
+
+  #work(): boolean {
     if (this.#isStalled) return false
     if (this.#unread !== undefined) {
       this.#loadMore()
@@ -331,6 +351,7 @@ export class Writer {
   }
 
   #slice(): void {
+    this.#releaseWal()
     this.#setSynchronous('normal')
     const number = this.#backlog.materialized(this.#rows(this.#materializeSlice))
     if (number !== undefined) this.#noteMaterialized(number)
@@ -338,6 +359,8 @@ export class Writer {
 
   #noteMaterialized(number: number): void {
     this.#materialized = number
+    if (this.#isShortOfSpace && this.#backlog.rowBytes < this.#deps.limits.walBytesMax)
+      this.#isShortOfSpace = false
     this.#deps.notify({ kind: 'materialized', number })
   }
 
@@ -391,6 +414,31 @@ export class Writer {
       this.#kinds.forget()
       throw error
     }
+  }
+
+  /**
+   * Adds to an error of a full disk how much free space suffices. To continue, that is room for the checkpoint of the WAL,
+   * and for the backlog's rows and the refused commits, each once in the WAL and once in the database.
+   */
+  #withSpaceNeeded(thrown: unknown, refused: readonly PackedSegment[] = []): unknown {
+    const { db, journal, limits } = this.#deps
+    const error = translated(thrown, journal)
+    if (!isJournalFull(error)) return thrown
+    this.#isShortOfSpace = true
+    while (this.#unread !== undefined) this.#loadMore()
+    const space = fileSpace(db)
+    const refusedBytes = refused.reduce((sum, one) => sum + one.entries.length + one.records.length, 0)
+    const added = this.#backlog.rowBytes + 3 * refusedBytes
+    const bytesToContinue = Math.max(0, space.bytes - fileBytes(journal)) + 2 * added + limits.walBytesMax
+    const bytesToCompact = bytesToContinue + compactionBytes({ ...space, bytes: space.bytes + added })
+    const advice = `Free ${megabytes(bytesToContinue)} to continue, or ${megabytes(bytesToCompact)} to erase or compact`
+    const details = { ...error.details, bytesToContinue, bytesToCompact }
+    return new SetupError('JournalFull', `${error.message}. ${advice}`, details, error.cause)
+  }
+
+  /** Otherwise all rows of a memtable would be in the WAL at once, and many of its pages several times. */
+  #releaseWal(): void {
+    if (this.#isShortOfSpace && this.#wal.needsIdleCheckpoint) this.#checkpoint()
   }
 
   #ignoringDiskFull(work: () => void): void {

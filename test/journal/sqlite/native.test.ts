@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { assertFits } from '../../../journal/sqlite/native.js'
+import { assertFits, openDatabase } from '../../../journal/sqlite/native.js'
 
 suite('the SQLite binding', () => {
   test('that would crash on this Node is refused before it is loaded, with what to install', () => {
@@ -17,4 +17,11 @@ suite('the SQLite binding', () => {
     ] as const)
       assertFits(node, installed)
   })
+})
+
+test("every connection flushes the drive's cache on macOS, in commits and in checkpoints", t => {
+  const db = openDatabase(':memory:', {})
+  t.after(() => db.close())
+  for (const name of ['fullfsync', 'checkpoint_fullfsync'])
+    assert.equal(db.pragma(name, { simple: true }), 1, name)
 })
