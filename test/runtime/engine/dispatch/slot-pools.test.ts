@@ -13,7 +13,7 @@ const bulk = workflow({
     yield* hang(undefined)
   },
 })
-const tick = workflow({ type: 'tick', version: '1', *run() {} })
+const tick = workflow({ type: 'tick', version: '1', *run(_, _tick: object) {} })
 const few = { activitiesRunningMax: 2, dispatchQueueMax: 4, dueActorsPageMax: 4 }
 
 type World = Awaited<ReturnType<typeof engineWorld>>
@@ -52,7 +52,7 @@ suite('while activities of users fill all slots and the queue', () => {
     await using rt = await engineWorld([bulk, tick], few)
     await fillSlots(rt)
     assert.equal(rt.calls('hang').length, 2)
-    await rt.schedule('s', { cron: '* * * * *', start: tick, input: () => undefined })
+    await rt.schedule('s', { cron: '* * * * *', start: tick, input: {} })
     await rt.advance(3 * 60_000 + 1)
     assert.equal(await rt.count(tick), 3)
     await rt.batch('stop', bulk, {}, { terminate: 'the service is down' })
@@ -86,7 +86,7 @@ test('batches that wait take no slot of users or schedules, and all end though t
   for (let n = 0; n < 8; n++) batches.push(await rt.batch(`b${n}`, tick, {}, { terminate: 'none is active' }))
   await fillSlots(rt)
   assert.equal(rt.calls('hang').length, 1)
-  await rt.schedule('s', { cron: '* * * * *', start: tick, input: () => undefined })
+  await rt.schedule('s', { cron: '* * * * *', start: tick, input: {} })
   await rt.advance(60_001)
   assert.equal(await rt.count(tick), 1)
   slow.open()
