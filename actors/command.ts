@@ -101,8 +101,8 @@ export type OperatorOrder =
       /** See place.ts. Set where the parent sets timers later in the same step. */
       readonly place?: Place
     }
-  /** From a parent: end, if this is still the child of that epoch. */
-  | { readonly type: 'stop'; readonly epoch: number }
+  /** From a parent: end, if this is still the child of that epoch. `cleansUp`: like `cancel`; otherwise at once. */
+  | { readonly type: 'stop'; readonly epoch: number; readonly cleansUp?: true }
   /** From the actor that started this one: end, after any clean-up. */
   | { readonly type: 'cancel'; readonly token: InvocationToken }
   /** From any actor: send a result without output to this invocation when this actor ends. Refused with `NotFound` if it is not active. */
@@ -234,6 +234,8 @@ export interface Failure {
    * Absent: the result of one task, which may be repeated or collected by its `each`.
    */
   readonly ends?: 'invocation' | 'actor'
+  /** Set by an actor that failed after it was cancelled. */
+  readonly isOfCleanUp?: true
 }
 
 export type Outcome =

@@ -97,6 +97,10 @@ const message = {
   delayMs: ms('Milliseconds to keep the event before it is stepped.'),
 }
 const reason = text
+const newKeys = described(
+  truth,
+  'Allows the reset although actors were started after that entry: their keys will not be started again.',
+)
 const rerun = described(
   truth,
   'Whether activities and children that were in progress at that entry may run again.',
@@ -217,9 +221,9 @@ export const contract = {
   },
   reset: {
     summary: 'Lets the actor continue from its state after entry `toSeq`. Its history stays.',
-    input: object({ address, toSeq: whole, reason }, { ...command, rerun }),
+    input: object({ address, toSeq: whole, reason }, { ...command, rerun, newKeys }),
     answer: AskReply,
-    http: post(`${ACTOR}/reset`, body('resetBody', ['toSeq', 'reason', 'rerun'])),
+    http: post(`${ACTOR}/reset`, body('resetBody', ['toSeq', 'reason', 'rerun', 'newKeys'])),
     isCommand: true,
     answeredBy: 'owner',
   },

@@ -28,7 +28,7 @@ export type Effect =
     }
   /**
    * End what runs under `id`: cancel the activity, or stop the child. No effect if there is nothing. `isAwaited`: only ask the
-   * actor that was started under `id` to end, and still report its end.
+   * child or started actor under `id` to end, and still report its end.
    */
   | { readonly type: 'stop'; readonly id: string; readonly isAwaited?: true }
   /** Give `event` to `to` (default: the actor itself) `delayMs` after the command's `at`. A second timer with the same `id` is added to the first. */

@@ -226,7 +226,10 @@ export interface BackedUp {
   readonly bytes: number
 }
 
-export type EndedActor = Pick<ActorRecord, 'address' | 'at' | 'position'>
+export interface EndedActor extends Pick<ActorRecord, 'address' | 'at' | 'position'> {
+  /** Whether a child, or one of its children, still runs its clean-up. */
+  readonly hasActiveChild: boolean
+}
 
 export interface CommitEvents {
   /** Position of the commit's last entry. */

@@ -13,7 +13,7 @@ export type Stimulus =
   | { readonly type: 'event'; readonly event: ActorEvent }
   /** The result of the invocation or child `id`. */
   | { readonly type: 'done'; readonly id: string; readonly output: unknown }
-  | { readonly type: 'error'; readonly id: string; readonly error: ErrorValue }
+  | { readonly type: 'error'; readonly id: string; readonly error: ErrorValue; readonly isOfCleanUp?: true }
   | { readonly type: 'snapshot'; readonly id: string; readonly snapshot: unknown }
   /** An error that the logic's own code cannot handle: the actor ends with it. */
   | { readonly type: 'fatal'; readonly error: ErrorValue }
@@ -63,6 +63,10 @@ export interface ActorLogic<State = unknown> {
   step(state: State, stimulus: Stimulus, context: StepContext): Step<State>
   /** Asks the actor to end after any clean-up. Without this method it ends at once. */
   cancel?(state: State, context: StepContext): Step<State>
+  /** Whether `cancel` was applied to that state or an earlier one. */
+  isCancelled?(state: State): boolean
+  /** Whether it runs the clean-up of a cancellation or of a stopped part, which an upgrade would drop. May run user code. */
+  isCleaningUp?(state: State, self: Address): boolean
   status(state: State): ActorStatus
   /** @throws UnserialisableError when the state contains something that cannot be encoded. */
   encode(state: State): Uint8Array
@@ -124,6 +128,13 @@ export interface EachSource {
 export interface ChildSource {
   readonly kind: 'child'
   readonly logic: ActorLogic
+  /** That of the child's definition. */
+  readonly cancelEvent?: ActorEvent | undefined
+}
+
+/** Whether a child that is stopped may run code before it ends. */
+export function isCancellable({ logic, cancelEvent }: Omit<ChildSource, 'kind'>): boolean {
+  return logic.cancel !== undefined || cancelEvent !== undefined
 }
 
 /** The argument of an activity's function. */

@@ -44,6 +44,8 @@ export interface ActorRecord {
   readonly watchers?: readonly InvocationToken[]
   /** What it is searched by, as its definition said when it was last stepped: no part of its state. */
   readonly attributes?: Attributes
+  /** Of a child that cleans up: the order `spawn` of the next child at its address, and the messages for that one. */
+  readonly successor?: readonly Command[]
 }
 
 /** Whether an activity has failed and waits for its next attempt. */

@@ -252,15 +252,16 @@ export class MemoryJournal implements Journal {
   }
 
   ended(type: string, until: number, limit: number, from = Number.NEGATIVE_INFINITY): readonly EndedActor[] {
-    return [...this.#actors.values()]
-      .map(({ change }) => change.record)
+    const records = [...this.#actors.values()].map(({ change }) => change.record)
+    const busy = new Set(records.filter(one => one.status === 'active').map(one => rootOf(one.address)))
+    return records
       .filter(
         ({ address, status, at }) =>
           status !== 'active' && at >= from && at <= until && isRootOf(type, address),
       )
       .sort((a, b) => a.at - b.at || byAddress(a, b))
       .slice(0, limit)
-      .map(({ address, at, position }) => ({ address, at, position }))
+      .map(({ address, at, position }) => ({ address, at, position, hasActiveChild: busy.has(address) }))
   }
 
   #remove({ roots, bases }: Removals): void {

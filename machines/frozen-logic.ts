@@ -33,6 +33,7 @@ class FrozenLogic implements ActorLogic {
   readonly source: ActorLogic['source']
   readonly canonical: ActorLogic['canonical']
   readonly cancel?: ActorLogic['cancel'] & {}
+  readonly isCancelled?: ActorLogic['isCancelled'] & {}
 
   constructor(logic: ActorLogic) {
     this.#logic = logic
@@ -43,6 +44,7 @@ class FrozenLogic implements ActorLogic {
     this.source = src => logic.source(src)
     this.canonical = state => logic.canonical(state)
     if (logic.cancel !== undefined) this.cancel = (state, context) => logic.cancel!(state, context)
+    if (logic.isCancelled !== undefined) this.isCancelled = state => logic.isCancelled!(state)
   }
 
   get sourceNames(): ActorLogic['sourceNames'] {

@@ -172,6 +172,7 @@ export const recordFields = fields<ActorRecord>()(
   'link',
   'attributes',
   'watchers',
+  'successor',
 )
 
 export const TARGET_AT = head.indexOf('target')

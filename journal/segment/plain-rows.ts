@@ -115,8 +115,8 @@ export function isTargetImplied({ address, command }: JournalEntry): boolean {
 }
 
 export function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean {
-  const { terminated, quarantine, link, attributes, watchers } = record
-  const isUsual = (terminated ?? quarantine ?? link ?? attributes ?? watchers) === undefined
+  const { terminated, quarantine, link, attributes, watchers, successor } = record
+  const isUsual = (terminated ?? quarantine ?? link ?? attributes ?? watchers ?? successor) === undefined
   const length = isUsual ? RECENT_AT + 1 : lengthOf(recordFields, record)
   to.list(length)
   return (

@@ -161,13 +161,20 @@ export class ActorTable {
   }
 
   /** Root actors of a type that ended at or before `until`, oldest first, without shadowed rows. */
-  ended(type: string, until: number, limit: number, from: number): EndedActor[] {
+  ended(type: string, until: number, limit: number, from: number): Omit<EndedActor, 'hasActiveChild'>[] {
     return this.#prepare(
       `SELECT address, at, position FROM actor
        WHERE substr(address, 1, instr(address, '/')) = ? AND at BETWEEN ? AND ?
          AND status <> 'active' AND ${IS_ROOT} AND ${VISIBLE}
        ORDER BY at LIMIT ?`,
     ).all(`${encodeToken(type)}/`, from, until, limit) as EndedActor[]
+  }
+
+  /** The descendants of a root whose rows are active. */
+  activeBelow(root: Address): Address[] {
+    // '0' is the character after '/'.
+    const sql = "SELECT address FROM actor WHERE address > ? AND address < ? AND +status = 'active'"
+    return this.#prepare(sql).pluck().all(`${root}/`, `${root}0`) as Address[]
   }
 
   /** The record after the last pruned entry, if that is at or before `seq`. */

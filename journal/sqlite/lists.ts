@@ -4,7 +4,7 @@
  * read.
  */
 
-import { type Address, idOf, parentOf } from '../../actors/address.js'
+import { type Address, idOf, parentOf, rootOf } from '../../actors/address.js'
 import type {
   ActorCount,
   EndedActor,
@@ -85,10 +85,21 @@ export class Lists {
   ended(type: string, until: number, limit: number, from: number): EndedActor[] {
     const recent = this.#memTables().hasEnded(until) ? [...this.#memTables().actors()] : []
     const inMemory = recent.filter(actor => actor.at >= from && hasEnded(actor, type, until))
+    // A child that is not in the tables yet was started by an actor that is active there, or whose end is not there either.
+    const busy = new Set(
+      inMemory.length === 0 ? [] : recent.filter(isActiveChild).map(one => rootOf(one.address)),
+    )
+    const hasActiveChild = (root: Address): boolean =>
+      busy.has(root) || this.#table.activeBelow(root).some(child => this.#now(child)?.status === 'active')
     return [...inMemory, ...this.#table.ended(type, until, limit, from)]
       .sort((a, b) => a.at - b.at || byAddress(a, b))
       .slice(0, limit)
-      .map(({ address, at, position }) => ({ address, at, position }))
+      .map(({ address, at, position }) => ({
+        address,
+        at,
+        position,
+        hasActiveChild: hasActiveChild(address),
+      }))
   }
 
   /** Calls `take` with each matching actor, in address order, until it returns false. */
@@ -143,6 +154,10 @@ export class Lists {
     }
     return count
   }
+}
+
+function isActiveChild({ address, status }: MemTableActor): boolean {
+  return status === 'active' && parentOf(address) !== undefined
 }
 
 function hasEnded({ address, status, at }: MemTableActor, type: string, until: number): boolean {

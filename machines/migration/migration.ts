@@ -5,7 +5,7 @@ import type { Behaviour, Migration, OldActor, Resumed } from '../../actors/defin
 import { InvalidEventError } from '../../actors/errors.js'
 import type { ActorLogic, StepContext } from '../../actors/logic.js'
 import type { Timer } from '../../actors/record.js'
-import type { StartInput } from '../../actors/revision.js'
+import { type StartInput, WorkInProgressError } from '../../actors/revision.js'
 import type { AnyDefinition } from '../definition-types.js'
 import { RecordedSteps } from '../workflow/recorded-steps.js'
 import { readWorkflowState } from '../workflow/stored-workflow.js'
@@ -33,6 +33,7 @@ export function migrationOf(
         throw new InvalidEventError(address, "a 'migrate' in the definition of the new version", 'none')
       if (kind !== 'machine' || old.behaviour.kind !== 'machine')
         assertNotRunning(address, [...invocations, ...children])
+      assertNoCleanUp(old)
       const migrated = migrate(oldSnapshot(old, start) as never)
       if (migrated instanceof Promise) {
         migrated.catch(() => {})
@@ -53,6 +54,18 @@ export function migrationOf(
       return { state: bytes, invocations: [], timers: delayedEvents(old), effects: [] }
     },
   }
+}
+
+/** A workflow that began again would skip the rest of its `finally` blocks, and forget that it was cancelled. */
+function assertNoCleanUp(old: OldActor): void {
+  const { logic } = old.behaviour
+  const { address, state } = old.record
+  if (logic.isCleaningUp?.(logic.decode(state), address) !== true) return
+  throw new WorkInProgressError(
+    address,
+    workflowIn(old)?.seen.waits ?? [],
+    names => `it runs the finally blocks of a cancellation or a stopped branch, and waits for ${names}`,
+  )
 }
 
 function workflowIn({ behaviour, record }: OldActor): ReturnType<typeof readWorkflowState> | undefined {

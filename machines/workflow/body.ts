@@ -1,23 +1,29 @@
 /**
  * The body of a workflow in memory: its generator and, for each `all` and `race`, the generators of its branches.
  *
- * Deterministic: branches continue in the order in which their results arrive, so that the same outcomes in the same order
- * lead to the same state. Does not store anything: it receives outcomes and provides its effects, its pending waits and the
- * events it has consumed.
+ * Deterministic: branches take turns in the order in which they became ready, until all of them wait. Only then is the oldest
+ * event that has a receiver delivered, and so on. So the same outcomes in the same order lead to the same state. Does not
+ * store anything: it receives outcomes and provides its effects, its pending waits and its mailbox.
  */
 import { copyKnown, normalise } from '../../actors/codec.js'
 import type { ActorEvent } from '../../actors/command.js'
 import type { Effect } from '../../actors/effect.js'
+import type { ErrorValue } from '../../actors/errors.js'
 import { Reference } from '../../actors/reference.js'
 import { errorOf } from '../../actors/restored-error.js'
-import type { Outcome } from './recorded-steps.js'
+import { Join, type JoinRequest } from './join.js'
+import type { Claim, Mailbox } from './mailbox.js'
+import type { Outcome, Recorded, Rules } from './recorded-steps.js'
 import { type Request, StepMaker, WorkflowMistake } from './steps.js'
 import type { Step, StepRequest } from './types.js'
+import { type Progress, resume, type Settled, STOPPED, Unwinding } from './unwinding.js'
+
+/** A task of the workflow itself, a root actor to start, or a child actor that ends at once or after its clean-up. */
+export type ActorKind = 'task' | 'start' | 'child' | 'cancellable child'
 
 export interface BodyDefinition {
   readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>
-  /** For each name, whether it is a child actor, a root actor to start, or a task of the workflow itself. */
-  readonly actors: ReadonlyMap<string, 'child' | 'start' | 'task'>
+  readonly actors: ReadonlyMap<string, ActorKind>
 }
 
 export interface BodyStart {
@@ -25,24 +31,27 @@ export interface BodyStart {
   /** The workflow's context, which the body may change. */
   readonly context: unknown
   readonly key: string
-  /** Events that arrived before a `receive` for them, oldest first. */
-  readonly events: readonly ActorEvent[]
+  readonly mailbox: Mailbox
   /** Whether the workflow runs with a change of its code. */
   patched(change: string): boolean
 }
 
-type Settled =
-  | { readonly ok: true; readonly value: unknown }
-  | { readonly ok: false; readonly error: unknown }
-
 /** A sequence of steps that runs by itself: the body, or a branch of an `all` or a `race`. */
 interface Branch {
   readonly steps: Step<unknown>
-  readonly ended: (result: Settled) => void
+  /** Whether it is a single step, without code of the workflow. */
+  readonly isPlain: boolean
+  readonly ended: (result: Settled, claims: readonly Claim[]) => void
   /** What the branch is waiting for. */
-  waits: Waiting | Join | undefined
+  waits: Waiting | Join<Branch> | undefined
+  /** The events within the result of its last step, until code of the workflow gets that result. */
+  claims: readonly Claim[]
   /** Set when the branch is stopped: a turn scheduled before that is skipped. */
   isStopping: boolean
+  /** Set once its generators were asked to end. */
+  unwinding: Unwinding | undefined
+  /** The error of a clean-up that it has waited for, until its code gets that error. */
+  cleanUpFailure: Settled | undefined
 }
 
 interface Waiting {
@@ -50,75 +59,76 @@ interface Waiting {
   readonly branch: Branch
   /** The event types of a `receive`. */
   readonly types?: readonly string[]
-  readonly hasTimer: boolean
-  readonly isInvoked: boolean
+  /** For a `receive` with `timeoutMs: 0`. */
+  readonly isPoll?: boolean
+  readonly timer?: Effect | undefined
+  /** For the call of an actor. */
+  readonly kind?: ActorKind | undefined
   /** For a started actor: whether to wait until it has ended after it was cancelled. */
   readonly endsLate?: boolean
   /** Whether it was cancelled. */
   isEnding?: boolean
 }
 
-interface Join {
-  /** Stops all branches. The branch that waits for them continues when they have ended. */
-  stop(): void
-}
-
-type Resumption = Settled | 'stop'
-
 interface Turn {
   readonly branch: Branch
-  readonly how: Resumption
+  readonly how: Settled | 'stop'
   /** Whether the branch was already stopping. */
   readonly wasStopping: boolean
 }
 
 /** Which event completed a wait by itself; the other ways to complete it are then cancelled. */
-type EndedBy = 'result' | 'timer' | 'event' | 'nothing' | 'replay'
+type EndedBy = 'result' | 'timer' | 'nothing'
 
 const BEGIN: Settled = { ok: true, value: undefined }
+const NO_CLAIMS: readonly Claim[] = []
 
+/** The id of the outcome that records the start, with the input as output. */
+export const BEGINNING = ''
 /** The id of the outcome that records a cancellation of the workflow. No step can have this id. */
 export const CANCELLED = '\0cancelled'
-
-/** The result of a cancelled workflow, unless its body returns a value. */
-export const STOPPED = Symbol('stopped')
 
 /** Maximum number of branch turns in one entry; each begins or ends a step. */
 const TURNS_MAX = 100_000
 
 export class Body {
   readonly context: unknown
+  readonly mailbox: Mailbox
   readonly #actors: BodyDefinition['actors']
   readonly #maker = new StepMaker()
   /** Pending waits by id, in the order in which they began. */
   readonly #waiting = new Map<string, Waiting>()
+  /** The pending `receive`s for each type, in the same order. */
+  #receivers: Map<string, Set<Waiting>> | undefined
+  #polls: Set<Waiting> | undefined
   /** How often each name was used: the second `charge` gets the id `charge.2`. */
   readonly #uses = new Map<string, number>()
   readonly #turns: Turn[] = []
+  #turnsTaken = 0
   readonly #main: Branch
-  #events: readonly ActorEvent[]
+  /** Branches that were stopped and have not ended. */
+  #stopping: Set<Branch> | undefined
+  #rules: Rules = 1
   #at = 0
-  /** During a replay: events that a `receive` found already waiting, by the id of the step. */
-  #again: ReadonlyMap<string, Outcome> | undefined
+  /** Set during a replay, whose effects were carried out before and whose events have left the mailbox already. */
+  #replayed: Recorded | undefined
   #effects: Effect[] = []
   #outcomes: Outcome[] = []
   #result: Settled | undefined
   #next: { readonly input: unknown } | undefined
 
-  constructor({ run, actors }: BodyDefinition, { input, context, key, events, patched }: BodyStart) {
+  constructor({ run, actors }: BodyDefinition, { input, context, key, mailbox, patched }: BodyStart) {
     this.#actors = actors
-    this.#events = events
+    this.mailbox = mailbox
     this.context = context
     const steps = run(this.#stepsOf(key, patched), input)
     if (typeof steps?.next !== 'function')
       throw new WorkflowMistake(
         `run: expected a generator function (*run), found one that gives ${typeof steps}`,
       )
-    const ended = (result: Settled) => {
+    this.#main = this.#branch(steps, false, result => {
       this.#result = result
-    }
-    this.#main = { steps, ended, waits: undefined, isStopping: false }
-    this.#turn(this.#main, BEGIN)
+    })
   }
 
   /** The result of the body; undefined while it runs. */
@@ -128,12 +138,7 @@ export class Body {
 
   /** The input of the next run, when the body has called `continueAsNew`. */
   get next(): { readonly input: unknown } | undefined {
-    return this.#next
-  }
-
-  /** Events that are not received yet. */
-  get events(): readonly ActorEvent[] {
-    return this.#events
+    return this.#result === undefined ? this.#next : undefined
   }
 
   /** Pending waits, in the order in which they began. */
@@ -141,56 +146,74 @@ export class Body {
     return [...this.#waiting.values()]
   }
 
-  /**
-   * Starts the body, or continues it after `settle` and `take`, until all its branches wait.
-   * @param again set in a replay, whose effects were carried out before: the events that were already waiting then
-   */
-  run(at: number, again?: ReadonlyMap<string, Outcome>): void {
+  /** Whether a branch, or the whole body, was stopped and has not ended yet. */
+  get isCleaningUp(): boolean {
+    return (this.#stopping?.size ?? 0) > 0
+  }
+
+  /** Whether an event in the mailbox has a receiver. */
+  get hasBacklog(): boolean {
+    return this.#receivers !== undefined && this.mailbox.has(this.#receiverOf)
+  }
+
+  /** The number of effects since the last `takeEffects`. */
+  get effectCount(): number {
+    return this.#effects.length
+  }
+
+  /** Begins an entry, and in the first one the body. Like the methods that follow, it returns when all branches wait. */
+  open(at: number, rules: Rules): void {
     this.#at = at
-    this.#again = again
-    this.#maker.isReplay = again !== undefined
-    for (let turn = 0; turn < this.#turns.length && this.#next === undefined; turn++) {
-      if (turn > TURNS_MAX)
-        throw new WorkflowMistake(
-          `more than ${TURNS_MAX} steps that wait for nothing: it would never come to an end`,
-        )
-      const { branch, how, wasStopping } = this.#turns[turn]!
-      if (wasStopping === branch.isStopping) this.#proceed(branch, how)
-    }
-    this.#turns.length = 0
-    this.#again = undefined
+    this.#turnsTaken = 0
+    const isChange = rules !== this.#rules
+    this.#rules = rules
+    if (isChange) for (const branch of [...(this.#stopping ?? [])]) this.#stopIfEscaped(branch)
+    this.#run()
   }
 
-  /** Passes an outcome to the step that waits for it. Returns whether there was one. */
-  settle(outcome: Outcome, by: EndedBy = 'nothing'): boolean {
-    if (outcome.id === CANCELLED) {
-      this.#outcomes.push(outcome)
-      this.#stop(this.#main)
-      return true
-    }
-    const waiting = this.#waiting.get(outcome.id)
-    if (waiting === undefined) return false
-    if (by !== 'replay') this.#outcomes.push(outcome)
-    this.#leave(waiting, by)
-    // A copy, since the body may change the value.
-    if (waiting.isEnding === true) this.#turn(waiting.branch, 'stop')
-    else if ('error' in outcome) this.#turn(waiting.branch, { ok: false, error: errorOf(outcome.error) })
-    else {
-      // In a replay no other code has a reference to the value.
-      const value = by === 'replay' ? outcome.output : copyKnown(outcome.output)
-      this.#turn(waiting.branch, { ok: true, value })
-    }
-    return true
+  /** Passes the result of an actor to the step that waits for it. @param isOfCleanUp whether it failed after it was cancelled */
+  settle(outcome: Outcome, isOfCleanUp = false): void {
+    const isDropped = this.#rules > 1 && this.#waiting.get(outcome.id)?.isEnding === true && !isOfCleanUp
+    this.#settle(isDropped ? { id: outcome.id, output: undefined } : outcome, 'result')
   }
 
-  /** Passes an external event to a `receive`, or keeps it until one asks for it. */
-  take(event: ActorEvent): void {
-    for (const { id, types } of this.#waiting.values())
-      if (types?.includes(event.type)) {
-        this.settle({ id, output: event }, 'event')
-        return
-      }
-    this.#events = [...this.#events, event]
+  /** Ends a `sleep`, or a `receive` for which no event has arrived. */
+  timeOut(id: string): void {
+    const types = this.#rules > 1 ? this.#waiting.get(id)?.types : undefined
+    const claim = types && this.mailbox.claim(type => (types.includes(type) ? id : undefined))
+    this.#settle({ id, output: claim?.event }, 'timer')
+  }
+
+  cancel(): void {
+    this.#settle({ id: CANCELLED, output: undefined }, 'nothing')
+  }
+
+  /** Passes the oldest event that has a receiver to the `receive` that began first. Returns whether there was one. */
+  deliver(): boolean {
+    const claim = this.#receivers && this.mailbox.claim(this.#receiverOf)
+    if (claim !== undefined) this.#settle({ id: claim.id, output: claim.event }, 'nothing')
+    return claim !== undefined
+  }
+
+  /** Ends the oldest `receive` that does not wait. Returns whether there was one. */
+  endPoll(): boolean {
+    const [poll] = this.#polls ?? []
+    if (poll !== undefined) this.#settle({ id: poll.id, output: undefined }, 'nothing')
+    return poll !== undefined
+  }
+
+  /** Repeats an entry. Returns the id of the first outcome that no step waits for, if any. */
+  replay(recorded: Recorded): string | undefined {
+    const { at, rules, outcomes } = recorded
+    this.#replayed = recorded
+    this.#maker.isReplay = true
+    this.open(at, rules)
+    // By the first rules, a `receive` takes one of the further outcomes when it begins.
+    for (const outcome of rules > 1 ? outcomes : outcomes.slice(0, 1))
+      if (outcome.id !== BEGINNING && !this.#settle(outcome, 'nothing')) return outcome.id
+    this.#replayed = undefined
+    this.#maker.isReplay = false
+    return undefined
   }
 
   /** The effects since the last call. */
@@ -207,18 +230,70 @@ export class Body {
     return outcomes
   }
 
-  #proceed(branch: Branch, how: Resumption): void {
-    let next: IteratorResult<StepRequest, unknown>
-    try {
-      next = how === 'stop' ? branch.steps.return(STOPPED) : resumed(branch.steps, how)
-    } catch (error) {
-      if (error instanceof WorkflowMistake) throw error
-      this.#maker.assertAllTaken(error)
-      return branch.ended({ ok: false, error })
+  /** Returns whether something waited for the outcome. */
+  #settle(outcome: Outcome, by: EndedBy): boolean {
+    const waiting = this.#waiting.get(outcome.id)
+    if (waiting === undefined && outcome.id !== CANCELLED) return false
+    if (this.#replayed === undefined) this.#outcomes.push(outcome)
+    if (waiting === undefined) this.#stopBody()
+    else {
+      this.#leave(waiting, by)
+      this.#pass(outcome, waiting)
     }
-    this.#maker.assertAllTaken()
-    if (next.done === true) branch.ended({ ok: true, value: next.value })
-    else this.#begin(branch, next.value as Request)
+    this.#run()
+    return true
+  }
+
+  #pass(outcome: Outcome, { id, branch, types, isEnding }: Waiting): void {
+    if (isEnding === true) {
+      if ('error' in outcome && this.#rules > 1) branch.cleanUpFailure = failureOf(outcome.error)
+      return this.#turn(branch, 'stop')
+    }
+    if ('error' in outcome) return this.#turn(branch, failureOf(outcome.error))
+    const event = types && (outcome.output as ActorEvent | undefined)
+    if (event !== undefined) branch.claims = [{ id, event }]
+    if (this.#rules === 1) this.#consume(branch.claims)
+    // A copy, since the body may change the value. In a replay no other code has a reference to a result.
+    const value = this.#replayed === undefined ? copyKnown(outcome.output) : outcome.output
+    this.#turn(branch, { ok: true, value })
+  }
+
+  #run(): void {
+    for (let turn = 0; turn < this.#turns.length && this.#next === undefined; turn++) {
+      if (this.#turnsTaken++ > TURNS_MAX)
+        throw new WorkflowMistake(
+          `more than ${TURNS_MAX} steps that wait for nothing: it would never come to an end`,
+        )
+      const { branch, how, wasStopping } = this.#turns[turn]!
+      if (wasStopping === branch.isStopping) this.#proceed(branch, how)
+    }
+    this.#turns.length = 0
+  }
+
+  #proceed(branch: Branch, how: Settled | 'stop'): void {
+    if (how !== 'stop' && !how.ok) branch.cleanUpFailure = undefined
+    if (!branch.isPlain) {
+      if (this.#rules > 1) this.#consume(branch.claims)
+      branch.claims = NO_CLAIMS
+    }
+    const progress = this.#resume(branch, how)
+    if ('request' in progress) {
+      this.#maker.assertAllTaken()
+      return this.#begin(branch, progress.request as Request)
+    }
+    this.#maker.assertAllTaken(progress.ok ? undefined : progress.error)
+    this.#stopping?.delete(branch)
+    branch.ended(progress, branch.claims)
+  }
+
+  #resume(branch: Branch, how: Settled | 'stop'): Progress {
+    const { steps, unwinding, cleanUpFailure } = branch
+    if (how !== 'stop')
+      return unwinding !== undefined && this.#rules > 1 ? unwinding.resume(how) : resume(steps, how)
+    branch.cleanUpFailure = undefined
+    if (branch.isPlain) return cleanUpFailure ?? { ok: true, value: STOPPED }
+    branch.unwinding = new Unwinding(steps, cleanUpFailure)
+    return this.#rules > 1 ? branch.unwinding.start() : branch.unwinding.startAsBefore()
   }
 
   #begin(branch: Branch, request: Request): void {
@@ -236,6 +311,7 @@ export class Body {
       case 'continueAsNew':
         for (const waiting of [...this.#waiting.values()]) this.#leave(waiting, 'nothing')
         this.#next = { input: request.input }
+        if (this.#main.isStopping) this.#stopBody()
         return
       default:
         throw new WorkflowMistake(
@@ -249,83 +325,87 @@ export class Body {
     const given = stored(`the input of '${id}'`, input)
     const kind = this.#actors.get(name)
     this.#do(
-      kind === 'child'
-        ? { type: 'spawn', id, src: name, input: given, syncSnapshot: false }
-        : { type: 'invoke', id, src: name, input: given },
+      kind === 'task' || kind === 'start'
+        ? { type: 'invoke', id, src: name, input: given }
+        : { type: 'spawn', id, src: name, input: given, syncSnapshot: false },
     )
-    const endsLate = kind === 'start' && isWaitedFor(input)
-    this.#wait({ id, branch, hasTimer: false, isInvoked: true, endsLate })
+    this.#wait({ id, branch, kind, endsLate: kind === 'start' && isWaitedFor(input) })
   }
 
   #sleep(branch: Branch, until: number | Date): void {
     const delayMs = typeof until === 'number' ? until : until.getTime() - this.#at
     const id = this.#idOf('sleep')
-    this.#do({ type: 'timer', id, delayMs, event: { type: id } })
-    this.#wait({ id, branch, hasTimer: true, isInvoked: false })
+    this.#wait({ id, branch, timer: this.#setTimer(id, delayMs) })
   }
 
   #receive(branch: Branch, types: readonly string[], timeoutMs: number | undefined): void {
     const id = this.#idOf('receive')
-    const hasTimer = timeoutMs !== undefined && timeoutMs > 0
-    this.#wait({ id, branch, types, hasTimer, isInvoked: false })
-    const again = this.#again?.get(id) as { readonly output: ActorEvent | undefined } | undefined
-    const found =
-      this.#again === undefined ? this.#events.find(event => types.includes(event.type)) : again?.output
-    if (found === undefined && again === undefined && (timeoutMs !== 0 || this.#again !== undefined)) {
-      if (hasTimer) this.#do({ type: 'timer', id, delayMs: timeoutMs, event: { type: id } })
-      return
+    const isPoll = timeoutMs === 0
+    const early = this.#rules === 1 ? this.#earlyOutcome(id, types, isPoll) : undefined
+    if (early !== undefined) {
+      if (this.#replayed === undefined) this.#outcomes.push(early)
+      return this.#pass(early, { id, branch, types })
     }
-    if (this.#again === undefined) this.#events = this.#events.filter(event => event !== found)
-    this.#outcomes.push({ id, output: found })
-    this.#waiting.delete(id)
-    branch.waits = undefined
-    this.#turn(branch, { ok: true, value: copyKnown(found) })
+    const timer = timeoutMs === undefined || isPoll ? undefined : this.#setTimer(id, timeoutMs)
+    const waiting: Waiting = { id, branch, types, isPoll, timer }
+    this.#wait(waiting)
+    this.#receivers ??= new Map()
+    for (const type of types) this.#receivers.set(type, (this.#receivers.get(type) ?? new Set()).add(waiting))
+    if (isPoll) this.#polls = (this.#polls ?? new Set<Waiting>()).add(waiting)
   }
 
-  /** Starts the branches in order, as many at once as allowed; completes when none is running. */
-  #join(branch: Branch, request: Extract<Request, { kind: 'all' | 'allSettled' | 'race' }>): void {
-    const { kind, steps, names, concurrency } = request
-    const under = new Set<Branch>()
-    const results: unknown[] = new Array(steps.length)
-    let begun = 0
-    let ended = 0
-    let decided: Resumption | undefined = steps.length === 0 ? { ok: true, value: results } : undefined
-    const proceed = () => {
-      if (under.size > 0 || decided === undefined) return
-      branch.waits = undefined
-      this.#turn(branch, decided)
+  /** By the first rules, a `receive` takes an event from the mailbox as soon as it begins. */
+  #earlyOutcome(id: string, types: readonly string[], isPoll: boolean): Outcome | undefined {
+    if (this.#replayed !== undefined) return this.#replayed.outcomes.find(outcome => outcome.id === id)
+    const claim = this.mailbox.claim(type => (types.includes(type) ? id : undefined))
+    return claim !== undefined || isPoll ? { id, output: claim?.event } : undefined
+  }
+
+  readonly #receiverOf = (type: string): string | undefined => {
+    const [first] = this.#receivers?.get(type) ?? []
+    return first?.id
+  }
+
+  #join(branch: Branch, request: JoinRequest): void {
+    const join = new Join<Branch>(request, {
+      begin: (steps, isPlain, ended) => this.#branch(steps, isPlain, ended),
+      stop: other => this.#stop(other),
+      release: claims => this.#release(claims),
+      ended: (result, claims, cleanUpFailure) => {
+        branch.waits = undefined
+        if (this.#rules > 1 && cleanUpFailure !== undefined) {
+          branch.cleanUpFailure = cleanUpFailure
+          this.#release(claims)
+          return this.#turn(branch, result === 'stop' ? result : cleanUpFailure)
+        }
+        branch.claims = claims
+        this.#turn(branch, result)
+      },
+    })
+    branch.waits = join
+    join.start()
+  }
+
+  /** A new branch, which begins in its turn. */
+  #branch(steps: Step<unknown>, isPlain: boolean, ended: Branch['ended']): Branch {
+    const branch: Branch = {
+      steps,
+      isPlain,
+      ended,
+      waits: undefined,
+      claims: NO_CLAIMS,
+      isStopping: false,
+      unwinding: undefined,
+      cleanUpFailure: undefined,
     }
-    const decide = (result: Resumption) => {
-      decided = result
-      for (const other of under) this.#stop(other)
-    }
-    const begin = () => {
-      const index = begun++
-      const own: Branch = {
-        steps: steps[index]!,
-        waits: undefined,
-        isStopping: false,
-        ended: result => {
-          under.delete(own)
-          if (decided === undefined) {
-            ended++
-            if (kind === 'allSettled') results[index] = settledResult(result)
-            else if (!result.ok) decide(result)
-            else if (kind === 'race')
-              decide({ ok: true, value: { first: names![index], value: result.value } })
-            else results[index] = result.value
-            if (decided === undefined && ended === steps.length) decided = { ok: true, value: results }
-            else if (decided === undefined && begun < steps.length) begin()
-          }
-          proceed()
-        },
-      }
-      under.add(own)
-      this.#turn(own, BEGIN)
-    }
-    branch.waits = { stop: () => decide('stop') }
-    while (begun < Math.min(concurrency, steps.length)) begin()
-    proceed()
+    this.#turn(branch, BEGIN)
+    return branch
+  }
+
+  /** A cancelled workflow does not continue as new. */
+  #stopBody(): void {
+    if (this.#next === undefined) return this.#stop(this.#main)
+    if (this.#rules > 1) this.#result = { ok: true, value: STOPPED }
   }
 
   /**
@@ -333,11 +413,14 @@ export class Body {
    * interrupt.
    */
   #stop(branch: Branch): void {
-    if (branch.isStopping) return
+    if (branch.isStopping || (branch === this.#main && this.#result !== undefined)) return
     branch.isStopping = true
+    this.#stopping = (this.#stopping ?? new Set<Branch>()).add(branch)
+    this.#release(branch.claims)
+    branch.claims = NO_CLAIMS
     const { waits } = branch
-    if (waits !== undefined && 'stop' in waits) return waits.stop()
-    if (waits?.endsLate === true) {
+    if (waits instanceof Join) return waits.stop()
+    if (waits?.endsLate === true || (waits?.kind === 'cancellable child' && this.#rules > 1)) {
       waits.isEnding = true
       return this.#do({ type: 'stop', id: waits.id, isAwaited: true })
     }
@@ -345,7 +428,23 @@ export class Body {
     this.#turn(branch, 'stop')
   }
 
-  #turn(branch: Branch, how: Resumption): void {
+  /** By the first rules, the caller of a stopped generator may have continued. */
+  #stopIfEscaped(branch: Branch): void {
+    if (branch.unwinding === undefined || branch.unwinding.adopt()) return
+    branch.unwinding = undefined
+    branch.isStopping = false
+    this.#stop(branch)
+  }
+
+  #consume(claims: readonly Claim[]): void {
+    if (claims.length > 0 && this.#replayed === undefined) this.mailbox.consume(claims)
+  }
+
+  #release(claims: readonly Claim[]): void {
+    if (claims.length > 0 && this.#replayed === undefined && this.#rules > 1) this.mailbox.release(claims)
+  }
+
+  #turn(branch: Branch, how: Settled | 'stop'): void {
     this.#turns.push({ branch, how, wasStopping: branch.isStopping })
   }
 
@@ -354,16 +453,33 @@ export class Body {
     this.#waiting.set(waiting.id, waiting)
   }
 
-  #leave({ id, branch, hasTimer, isInvoked }: Waiting, by: EndedBy): void {
+  #leave(waiting: Waiting, by: EndedBy): void {
+    const { id, branch, types, timer, kind } = waiting
     this.#waiting.delete(id)
     branch.waits = undefined
-    if (by === 'replay') return
-    if (hasTimer && by !== 'timer') this.#do({ type: 'cancel', id })
-    if (isInvoked && by !== 'result') this.#do({ type: 'stop', id })
+    if (types !== undefined) {
+      for (const type of types) this.#receivers!.get(type)!.delete(waiting)
+      this.#polls?.delete(waiting)
+    }
+    if (timer !== undefined && by !== 'timer') this.#cancelTimer(id, timer)
+    if (kind !== undefined && by !== 'result') this.#do({ type: 'stop', id })
+  }
+
+  #setTimer(id: string, delayMs: number): Effect {
+    const timer: Effect = { type: 'timer', id, delayMs, event: { type: id } }
+    this.#do(timer)
+    return timer
+  }
+
+  /** A timer of this entry is not set at all, so that working off a backlog takes no effects. */
+  #cancelTimer(id: string, timer: Effect): void {
+    const index = this.#rules > 1 ? this.#effects.lastIndexOf(timer) : -1
+    if (index === -1) this.#do({ type: 'cancel', id })
+    else this.#effects.splice(index, 1)
   }
 
   #do(effect: Effect): void {
-    if (this.#again === undefined) this.#effects.push(effect)
+    if (this.#replayed === undefined) this.#effects.push(effect)
   }
 
   #idOf(name: string): string {
@@ -396,19 +512,13 @@ export class Body {
   }
 }
 
-function resumed(steps: Step<unknown>, how: Settled): IteratorResult<StepRequest, unknown> {
-  return how.ok ? steps.next(how.value) : steps.throw(how.error)
+function failureOf(error: ErrorValue): Settled {
+  return { ok: false, error: errorOf(error) }
 }
 
 /** Whether to wait for the end of a cancelled actor; see `starts`. */
 function isWaitedFor(input: unknown): boolean {
   return ((input as { cancel?: unknown } | undefined)?.cancel ?? 'wait') === 'wait'
-}
-
-function settledResult(result: Settled): PromiseSettledResult<unknown> {
-  return result.ok
-    ? { status: 'fulfilled', value: result.value }
-    : { status: 'rejected', reason: result.error }
 }
 
 function recipient(actor: unknown): Pick<Extract<Effect, { type: 'send' }>, 'to' | 'instance'> {

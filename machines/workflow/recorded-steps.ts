@@ -18,9 +18,23 @@ export interface Recorded extends WindowContext {
   readonly outcomes: readonly Outcome[]
   /** The code changes that the body asked for here and runs with. */
   readonly patches: readonly string[]
+  readonly rules: Rules
 }
 
-type Row = [at: number, seed: number, outcomes: [string, unknown, ErrorValue?][], patches?: readonly string[]]
+/**
+ * The rules by which a body runs, named by the format that brought them. A row is replayed by the rules that it was
+ * recorded with. Those of format 1 lose the events of stopped branches and the errors of their `finally` blocks, and stop
+ * only the innermost generator that has a step in such a block.
+ */
+export type Rules = 1 | 5
+
+type Row = [
+  at: number,
+  seed: number,
+  outcomes: [string, unknown, ErrorValue?][],
+  patches?: readonly string[],
+  rules?: Rules,
+]
 
 const LENGTH_BYTES = 4
 const FIRST_BYTES = 512
@@ -49,11 +63,13 @@ export class RecordedSteps {
     return this.#shared.buffer.subarray(0, this.length)
   }
 
-  with({ at, seed, outcomes, patches }: Recorded): RecordedSteps {
+  with({ at, seed, outcomes, patches, rules }: Recorded): RecordedSteps {
     const rows: Row[2] = outcomes.map(one =>
       'error' in one ? [one.id, null, one.error] : [one.id, one.output],
     )
-    const row: Row = patches.length === 0 ? [at, seed, rows] : [at, seed, rows, patches]
+    const row: Row = [at, seed, rows]
+    if (patches.length > 0 || rules > 1) row.push(patches)
+    if (rules > 1) row.push(rules)
     const bytes = encode(row)
     const length = this.length + LENGTH_BYTES + bytes.length
     const shared = this.#room(length)
@@ -75,11 +91,13 @@ export class RecordedSteps {
     const all: Recorded[] = []
     for (let start = 0; start < bytes.length; ) {
       const end = start + LENGTH_BYTES + bytes.readUInt32LE(start)
-      const [at, seed, rows, patches = []] = decode(bytes.subarray(start + LENGTH_BYTES, end)) as Row
+      const [at, seed, rows, patches = [], rules = 1] = decode(
+        bytes.subarray(start + LENGTH_BYTES, end),
+      ) as Row
       const outcomes = rows.map(([id, output, error]) =>
         error === undefined ? { id, output } : { id, error },
       )
-      all.push({ at, seed, outcomes, patches })
+      all.push({ at, seed, outcomes, patches, rules })
       start = end
     }
     return all

@@ -4,6 +4,7 @@
  */
 import { inspect } from 'node:util'
 import type { ErrorValue } from '../../actors/errors.js'
+import { OptionNames } from '../../actors/option-names.js'
 import type { JoinOptions, Step, StepRequest } from './types.js'
 
 export type Request =
@@ -14,6 +15,8 @@ export type Request =
   | {
       readonly kind: 'all' | 'allSettled' | 'race'
       readonly steps: readonly Step<unknown>[]
+      /** For each step, whether it was made here and so has no code of the workflow in it. */
+      readonly arePlain: readonly boolean[]
       /** For a race: the names of its steps. */
       readonly names?: readonly string[]
       readonly concurrency: number
@@ -32,6 +35,11 @@ export function isWorkflowMistake({ name }: ErrorValue): boolean {
 
 /** Steps that get a stack before the first of them starts, so that a list for `all` stays cheap. */
 const STACKS_MAX = 8
+
+const JOIN_OPTIONS = {
+  all: new OptionNames<JoinOptions>('all', { concurrency: true }),
+  allSettled: new OptionNames<JoinOptions>('allSettled', { concurrency: true }),
+}
 
 export class StepMaker {
   /** Steps that are not started yet, with their names and where they were made. */
@@ -52,20 +60,22 @@ export class StepMaker {
   }
 
   join(kind: 'all' | 'allSettled', steps: readonly Step<unknown>[], options: JoinOptions = {}): Step<never> {
+    const problem = JOIN_OPTIONS[kind].problem(options)
+    if (problem !== undefined) throw new WorkflowMistake(problem.message)
     const { concurrency = Number.POSITIVE_INFINITY } = options
     if (!Array.isArray(steps)) throw new TypeError(`${kind} expects an array of steps, found ${typeof steps}`)
     if (!(concurrency >= 1))
       throw new TypeError(`${kind}: expected a concurrency of 1 or more, found ${concurrency}`)
-    for (const [index, step] of steps.entries()) this.#take(step, `${kind}, item ${index}`)
-    return this.make(kind, { kind, steps: [...steps], concurrency })
+    const arePlain = Array.from(steps, (step, index) => this.#take(step, `${kind}, item ${index}`))
+    return this.make(kind, { kind, steps: [...steps], arePlain, concurrency })
   }
 
   race(steps: Readonly<Record<string, Step<unknown>>>): Step<never> {
     const names = Object.keys(steps)
     if (names.length === 0) throw new TypeError('race expects at least one step, found none')
-    for (const name of names) this.#take(steps[name], `race, '${name}'`)
+    const arePlain = names.map(name => this.#take(steps[name], `race, '${name}'`))
     const all = names.map(name => steps[name]!)
-    return this.make('race', { kind: 'race', names, steps: all, concurrency: all.length })
+    return this.make('race', { kind: 'race', names, steps: all, arePlain, concurrency: all.length })
   }
 
   sleep(until: number | Date): Step<never> {
@@ -90,14 +100,15 @@ export class StepMaker {
     })
   }
 
-  #take(step: unknown, place: string): void {
+  /** Returns whether the step was made here. */
+  #take(step: unknown, place: string): boolean {
     if (typeof step === 'function')
       throw new WorkflowMistake(
         `${place}: expected a step, found a function: call it, as in ${step.name || 'work'}()`,
       )
     if (typeof (step as Step<unknown> | undefined)?.next !== 'function')
       throw new TypeError(`${place}: expected a step, as an actor's function makes one, found ${typeof step}`)
-    this.#untaken.delete(step)
+    return this.#untaken.delete(step)
   }
 
   /**

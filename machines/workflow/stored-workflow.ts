@@ -7,6 +7,7 @@ import { decode, encode } from '../../actors/codec.js'
 import type { ActorEvent } from '../../actors/command.js'
 import type { ErrorValue } from '../../actors/errors.js'
 import type { ActorSnapshot, ActorStatus } from '../../actors/logic.js'
+import type { HeldEvent } from './mailbox.js'
 
 /** The data of a workflow that can be read without its code. */
 export interface SeenWorkflow {
@@ -18,6 +19,8 @@ export interface SeenWorkflow {
   readonly context: unknown
   /** Events that are not received yet, oldest first. */
   readonly events: readonly ActorEvent[]
+  /** Those among them that a pending `all` or `race` holds; absent if there are none. */
+  readonly held?: readonly HeldEvent[]
   readonly output?: unknown
   readonly error?: ErrorValue
 }
@@ -30,6 +33,7 @@ type Row = [
   events: readonly ActorEvent[],
   output?: unknown,
   error?: ErrorValue | null,
+  held?: readonly HeldEvent[],
 ]
 
 /** A MessagePack extension type that is used for nothing else here. */
@@ -37,10 +41,12 @@ const MARK = Buffer.from([0xd4, 0x77])
 const LENGTH_BYTES = 4
 
 export function writeWorkflowState(recorded: Uint8Array, seen: SeenWorkflow): Uint8Array {
-  const { status, waits, receives, context, events, output, error } = seen
+  const { status, waits, receives, context, events, held, output, error } = seen
   const row: Row = [status, waits, receives, context, events]
   if (output !== undefined || error !== undefined) row.push(output)
   if (error !== undefined) row.push(error)
+  // Only an active workflow holds events, and it has neither output nor error.
+  if (held !== undefined) row.push(undefined, null, held)
   const tail = encode(row)
   const bytes = Buffer.allocUnsafeSlow(MARK.length + recorded.length + tail.length + LENGTH_BYTES)
   bytes.set(MARK)
@@ -61,7 +67,9 @@ export function readWorkflowState(bytes: Uint8Array): {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const end = bytes.length - LENGTH_BYTES
   const start = end - view.getUint32(end, true)
-  const [status, waits, receives, context, events, output, error] = decode(bytes.subarray(start, end)) as Row
+  const [status, waits, receives, context, events, output, error, held] = decode(
+    bytes.subarray(start, end),
+  ) as Row
   return {
     recorded: bytes.subarray(MARK.length, start),
     seen: {
@@ -70,6 +78,7 @@ export function readWorkflowState(bytes: Uint8Array): {
       receives,
       context,
       events,
+      ...(held !== undefined && { held }),
       // Also when it is undefined, as in the state before it was stored: digests tell the two apart.
       ...(status === 'done' && { output }),
       ...(error !== undefined && error !== null && { error }),

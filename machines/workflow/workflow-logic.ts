@@ -9,21 +9,25 @@
 import { decodeToken } from '../../actors/address.js'
 import * as codec from '../../actors/codec.js'
 import type { ActorEvent } from '../../actors/command.js'
+import type { Effect } from '../../actors/effect.js'
 import type { ErrorValue } from '../../actors/errors.js'
-import type {
-  ActorLogic,
-  ActorSnapshot,
-  ActorStatus,
-  Source,
-  Step,
-  StepContext,
-  Stimulus,
+import { mayUse } from '../../actors/formats.js'
+import {
+  type ActorLogic,
+  type ActorSnapshot,
+  type ActorStatus,
+  isCancellable,
+  type Source,
+  type Step,
+  type StepContext,
+  type Stimulus,
 } from '../../actors/logic.js'
 import { runDeterministically } from '../deterministic-window.js'
 import { seedAfter } from '../random.js'
 import { isReservedType } from '../reserved-events.js'
-import { Body, type BodyDefinition, CANCELLED, STOPPED } from './body.js'
-import { type Outcome, RecordedSteps } from './recorded-steps.js'
+import { type ActorKind, BEGINNING, Body, type BodyDefinition, CANCELLED } from './body.js'
+import { Mailbox } from './mailbox.js'
+import { type Outcome, RecordedSteps, type Rules } from './recorded-steps.js'
 import { WorkflowMistake } from './steps.js'
 import {
   readWorkflowState,
@@ -31,6 +35,7 @@ import {
   WorkflowSnapshot,
   writeWorkflowState,
 } from './stored-workflow.js'
+import { STOPPED } from './unwinding.js'
 
 export interface WorkflowState {
   readonly recorded: RecordedSteps
@@ -45,13 +50,25 @@ export interface WorkflowDefinition extends Pick<BodyDefinition, 'run'> {
 
 /** Maximum number of events kept until the body receives them. */
 const EVENTS_MAX = 1_000
-/** Maximum number of restarts by `continueAsNew` in one step, to stop workflows that never wait. */
+/** Maximum number of restarts by `continueAsNew` in one step without an event in between, to stop workflows that never wait. */
 const BEGINNINGS_MAX = 100
+/** A step delivers no more events once it has that many deliveries and effects. The timer `RESUME` continues with the rest. */
+const BACKLOG_SHARE_MAX = 100
+const RESUME = 'xstate.resume'
+const RESUMING: readonly Effect[] = [
+  { type: 'cancel', id: RESUME },
+  { type: 'timer', id: RESUME, delayMs: 0, event: { type: RESUME } },
+]
 
-const NONE_FOUND: ReadonlyMap<string, Outcome> = new Map()
-
-/** The start is recorded as an outcome with this empty id, with the input as output. */
-const BEGINNING = ''
+/** What one step has done, over all the runs that `continueAsNew` began in it. */
+interface Progress {
+  readonly rules: Rules
+  readonly effects: Effect[]
+  deliveries: number
+  /** The number of the present run, and of the run that had the last delivery. */
+  beginning: number
+  deliveredIn: number
+}
 
 interface Running {
   readonly body: Body
@@ -68,19 +85,17 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 
   constructor(definition: WorkflowDefinition) {
     this.#definition = definition
-    const kinds = [...definition.sources].map(
-      ([name, { kind }]) => [name, kind === 'child' || kind === 'start' ? kind : 'task'] as const,
-    )
+    const kinds = [...definition.sources].map(([name, source]) => [name, kindOf(source)] as const)
     this.#body = { run: definition.run, actors: new Map(kinds) }
   }
 
   initial(input: unknown, context: StepContext): Step<WorkflowState> {
-    return this.#begin(input, [], context)
+    return this.restart(input, [], context)
   }
 
   /** Begins with events that an older version has not received. */
   restart(input: unknown, events: readonly ActorEvent[], context: StepContext): Step<WorkflowState> {
-    return this.#begin(input, events, context)
+    return this.#begin({ input, events }, context, firstProgress(context))
   }
 
   step(state: WorkflowState, stimulus: Stimulus, context: StepContext): Step<WorkflowState> {
@@ -93,14 +108,28 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     if (event !== undefined && !this.#receives(state, event, context)) return this.#kept(state, event)
     return this.#proceed(state, context, body => {
       if (event === undefined) settle(body, stimulus)
-      else body.take(event)
+      else body.mailbox.add(event)
     })
   }
 
   /** Stops the body's steps like those that lose a race: `finally` blocks run completely. */
   cancel(state: WorkflowState, context: StepContext): Step<WorkflowState> {
     if (state.seen.status !== 'active') return { state, effects: [], handled: false }
-    return this.#proceed(state, context, body => body.settle({ id: CANCELLED, output: undefined }))
+    return this.#proceed(state, context, body => body.cancel())
+  }
+
+  isCancelled({ recorded }: WorkflowState): boolean {
+    return recorded.read().some(({ outcomes }) => outcomes.some(({ id }) => id === CANCELLED))
+  }
+
+  isCleaningUp(state: WorkflowState, self: string): boolean {
+    try {
+      return this.isCancelled(state) || this.#runAgain(state, { self }).body.isCleaningUp
+    } catch (error) {
+      // Code that no longer fits its recorded steps cannot finish a clean-up.
+      if (error instanceof WorkflowMistake) return false
+      throw error
+    }
   }
 
   #proceed(state: WorkflowState, context: StepContext, give: (body: Body) => void): Step<WorkflowState> {
@@ -108,11 +137,16 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     // The body continues and then belongs to the next state.
     this.#bodies.delete(state)
     running.adoptsChange = change => adoptsChange(change, context)
-    return runDeterministically(context, () => {
-      give(running.body)
-      running.body.run(context.at)
-      return this.#after(running, state.recorded, context)
+    const { body } = running
+    const progress = firstProgress(context)
+    const step = runDeterministically(context, () => {
+      body.open(context.at, progress.rules)
+      give(body)
+      return this.#finish(running, state.recorded, [], context, progress)
     })
+    if (step !== undefined) return step
+    progress.beginning++
+    return this.#begin({ input: body.next!.input, events: body.mailbox.events }, context, progress)
   }
 
   /**
@@ -138,7 +172,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   /** Keeps an event that the body is not waiting for. */
   #kept(state: WorkflowState, event: ActorEvent): Step<WorkflowState> {
     const { recorded, seen } = state
-    if (seen.events.length >= EVENTS_MAX)
+    if (seen.events.length - (seen.held?.length ?? 0) >= EVENTS_MAX)
       throw new Error(
         `${EVENTS_MAX} events wait to be received already: the workflow does not ask for '${event.type}'`,
       )
@@ -146,50 +180,61 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const running = this.#bodies.get(state)
     if (running !== undefined) {
       this.#bodies.delete(state)
-      running.body.take(event)
+      running.body.mailbox.add(event)
       this.#bodies.set(next, running)
     }
     return { state: next, effects: [], handled: true }
   }
 
+  /** Runs the body from its beginning, again for each `continueAsNew`. */
   #begin(
-    input: unknown,
-    events: readonly ActorEvent[],
+    first: { readonly input: unknown; readonly events: readonly ActorEvent[] },
     context: StepContext,
-    beginning = 1,
+    progress: Progress,
   ): Step<WorkflowState> {
-    if (beginning > BEGINNINGS_MAX)
-      throw new WorkflowMistake(`continueAsNew ${BEGINNINGS_MAX} times without a step that waits in between`)
-    // In a replay, the random numbers of each restart begin with the first.
-    const own = { ...context, seed: seedAfter(context.seed, beginning - 1) }
-    return runDeterministically(own, () => {
-      const running = this.#newBody(input, events, context, change => adoptsChange(change, context))
-      running.body.run(context.at)
-      return this.#after(running, RecordedSteps.none(), own, { input, number: beginning })
-    })
+    let { input, events } = first
+    for (let own = context; ; progress.beginning++) {
+      if (progress.beginning - progress.deliveredIn > BEGINNINGS_MAX)
+        throw new WorkflowMistake(
+          `continueAsNew ${BEGINNINGS_MAX} times without a step that waits in between`,
+        )
+      // In a replay, the random numbers of each restart begin with the first.
+      own = { ...own, seed: seedAfter(own.seed, progress.beginning - 1) }
+      const step = runDeterministically(own, () => {
+        const running = this.#newBody(input, new Mailbox(events), own, change => adoptsChange(change, own))
+        const { body } = running
+        body.open(own.at, progress.rules)
+        const finished = this.#finish(
+          running,
+          RecordedSteps.none(),
+          [{ id: BEGINNING, output: input }],
+          own,
+          progress,
+        )
+        if (finished === undefined) [input, events] = [body.next!.input, body.mailbox.events]
+        return finished
+      })
+      if (step !== undefined) return step
+    }
   }
 
-  /** The next state and the effects, after the body has run until all its branches wait. */
-  #after(
+  /** Delivers the events that have a receiver, and returns the next state with the effects. Undefined after `continueAsNew`. */
+  #finish(
     running: Running,
     before: RecordedSteps,
-    context: StepContext,
-    begun?: { readonly input: unknown; readonly number: number },
-  ): Step<WorkflowState> {
+    first: readonly Outcome[],
+    { at, seed }: StepContext,
+    progress: Progress,
+  ): Step<WorkflowState> | undefined {
     const { body, patches } = running
-    const effects = body.takeEffects()
-    if (body.next !== undefined) {
-      const next = this.#begin(body.next.input, body.events, context, (begun?.number ?? 1) + 1)
-      return { ...next, effects: [...effects, ...next.effects] }
-    }
-    const { at, seed } = context
-    const first: readonly Outcome[] = begun === undefined ? [] : [{ id: BEGINNING, output: begun.input }]
-    const recorded = before.with({
-      at,
-      seed,
-      outcomes: [...first, ...body.takeOutcomes()],
-      patches: patches.splice(0),
-    })
+    const isWorkedOff = deliverEvents(body, progress)
+    const { rules, effects } = progress
+    // First, so that it fires before other timers that are due at once.
+    if (!isWorkedOff) effects.unshift(...RESUMING)
+    for (const effect of body.takeEffects()) effects.push(effect)
+    if (body.next !== undefined) return undefined
+    const outcomes = [...first, ...body.takeOutcomes()]
+    const recorded = before.with({ at, seed, outcomes, patches: patches.splice(0), rules })
     const state = { recorded, seen: seenOf(body) }
     if (body.result === undefined) this.#bodies.set(state, running)
     return { state, effects, handled: true, ...(body.result?.ok === false && { thrown: body.result.error }) }
@@ -197,7 +242,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 
   #newBody(
     input: unknown,
-    events: readonly ActorEvent[],
+    mailbox: Mailbox,
     { self }: Pick<StepContext, 'self'>,
     adoptsChange: Running['adoptsChange'],
   ): Running {
@@ -212,7 +257,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     }
     const start = {
       input: codec.normalise(input),
-      events,
+      mailbox,
       key: decodeToken(self.slice(self.lastIndexOf('/') + 1)),
       context: codec.normalise(this.#definition.context),
       patched,
@@ -222,26 +267,24 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   /** Restores the body by a replay. @throws WorkflowMistake when the code asks for other steps than those recorded */
-  #runAgain({ recorded, seen }: WorkflowState, context: StepContext): Running {
+  #runAgain({ recorded, seen }: WorkflowState, context: Pick<StepContext, 'self'>): Running {
     const groups = recorded.read()
     const patches = new Set(groups.flatMap(one => one.patches))
     const { output: input } = groups[0]!.outcomes[0] as { readonly output: unknown }
-    const running = this.#newBody(input, seen.events, context, change => patches.has(change))
+    const running = this.#newBody(input, new Mailbox(seen.events, seen.held), context, change =>
+      patches.has(change),
+    )
     const { body } = running
-    for (const { at, seed, outcomes } of groups) {
-      const [first, ...found] = outcomes as [Outcome, ...Outcome[]]
-      runDeterministically({ at, seed }, () => {
-        if (first.id !== BEGINNING && !body.settle(first, 'replay')) throw changed(first.id, body)
-        body.run(at, found.length === 0 ? NONE_FOUND : new Map(found.map(one => [one.id, one])))
-      })
+    for (const group of groups) {
+      const unexpected = runDeterministically(group, () => body.replay(group))
+      if (unexpected !== undefined) throw changed(unexpected, body)
     }
     const waits = body.waiting.map(one => one.id)
     const missing = seen.waits.find((id, index) => id !== waits[index])
     if (missing !== undefined || waits.length > seen.waits.length)
       throw changed(missing ?? 'nothing more', body)
-    // These effects were carried out before.
+    // Effects from a `run` that is no generator itself.
     body.takeEffects()
-    body.takeOutcomes()
     running.patches.length = 0
     return running
   }
@@ -275,32 +318,56 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 /** The external event of a stimulus, sent directly or after a delay. Undefined for results of the workflow's own steps. */
 function eventIn(stimulus: Stimulus, { waits }: SeenWorkflow): ActorEvent | undefined {
   if (stimulus.type === 'event') return stimulus.event
-  return stimulus.type === 'timer' && !waits.includes(stimulus.id) ? stimulus.event : undefined
+  const isDelayed = stimulus.type === 'timer' && stimulus.id !== RESUME && !waits.includes(stimulus.id)
+  return isDelayed ? stimulus.event : undefined
 }
 
 /** Children of workflows do not report snapshots, so there are none. */
 function settle(body: Body, stimulus: Stimulus): void {
-  if (stimulus.type === 'timer') body.settle({ id: stimulus.id, output: undefined }, 'timer')
-  if (stimulus.type === 'done') body.settle({ id: stimulus.id, output: stimulus.output }, 'result')
-  if (stimulus.type === 'error') body.settle({ id: stimulus.id, error: stimulus.error }, 'result')
+  if (stimulus.type === 'timer') body.timeOut(stimulus.id)
+  if (stimulus.type === 'done') body.settle({ id: stimulus.id, output: stimulus.output })
+  if (stimulus.type === 'error') body.settle({ id: stimulus.id, error: stimulus.error }, stimulus.isOfCleanUp)
+}
+
+function firstProgress(context: StepContext): Progress {
+  return { rules: mayUse(context, 5) ? 5 : 1, effects: [], deliveries: 0, beginning: 1, deliveredIn: 0 }
+}
+
+/** Returns false if it has left events that have a receiver, so that a backlog cannot exceed the limits of one step. */
+function deliverEvents(body: Body, progress: Progress): boolean {
+  for (;;) {
+    const size = progress.deliveries + progress.effects.length + body.effectCount
+    if (progress.deliveries > 0 && size >= BACKLOG_SHARE_MAX && body.hasBacklog) return false
+    if (body.deliver()) {
+      progress.deliveries++
+      if (progress.rules > 1) progress.deliveredIn = progress.beginning
+    } else if (!body.endPoll()) return true
+  }
+}
+
+function kindOf(source: Source): ActorKind {
+  if (source.kind === 'child') return isCancellable(source) ? 'cancellable child' : 'child'
+  return source.kind === 'start' ? 'start' : 'task'
 }
 
 function seenOf(body: Body): SeenWorkflow {
-  const { waiting, events, result } = body
+  const { waiting, mailbox, result } = body
+  const held = result === undefined ? mailbox.held : []
   const isStopped = result?.ok === true && result.value === STOPPED
   return {
     status: result === undefined ? 'active' : isStopped ? 'stopped' : result.ok ? 'done' : 'error',
     waits: waiting.map(one => one.id),
     receives: [...new Set(waiting.flatMap(one => one.types ?? []))],
     context: codec.normalise(body.context),
-    events: result === undefined ? events : [],
+    events: result === undefined ? mailbox.events : [],
+    ...(held.length > 0 && { held }),
     ...(result?.ok === true && !isStopped && { output: codec.normalise(result.value) }),
     ...(result?.ok === false && { error: codec.toErrorValue(result.error) }),
   }
 }
 
 /** Ends the workflow without running its body; the engine cancels what it has started. */
-function endedIn(error: ErrorValue, { recorded, seen }: WorkflowState): WorkflowState {
+function endedIn(error: ErrorValue, { recorded, seen: { held: _, ...seen } }: WorkflowState): WorkflowState {
   return { recorded, seen: { ...seen, status: 'error', waits: [], receives: [], events: [], error } }
 }
 

@@ -3,9 +3,10 @@
 import { types } from 'node:util'
 import { type AnyActorLogic, createMachine, type EventObject, type MachineContext } from 'xstate'
 import type { AttributesSaid } from '../../actors/attributes.js'
+import type { ActorEvent } from '../../actors/command.js'
 import { behaviour } from '../../actors/definition.js'
 import { SetupError } from '../../actors/errors.js'
-import type { ActorLogic, Source } from '../../actors/logic.js'
+import type { ActorLogic, ChildSource, Source } from '../../actors/logic.js'
 import { OptionNames } from '../../actors/option-names.js'
 import { checkOptions } from '../checks/options.js'
 import { Problems } from '../checks/problems.js'
@@ -161,7 +162,11 @@ export function workflow<
     'workflow',
     type,
     options as Loose,
-    machineOf(type, logic, structure),
+    machineOf(
+      type,
+      { kind: 'child', logic, cancelEvent: (options as Loose).cancelEvent as ActorEvent },
+      structure,
+    ),
     { logic, readsInput: run.length > 1 },
     structure,
   ) as never
@@ -179,7 +184,7 @@ type Loose = DefinitionOptions<never, EventObject> & {
 
 function sourceIn(type: string, name: string, actor: AnyActorLogic | AnyDefinition): Source {
   const defined = (actor as Partial<AnyDefinition> | undefined)?.[behaviour]
-  if (defined !== undefined) return { kind: 'child', logic: defined.logic }
+  if (defined !== undefined) return { kind: 'child', logic: defined.logic, cancelEvent: defined.cancelEvent }
   if (typeof actor !== 'object' || actor === null)
     throw new SetupError(
       'InvalidDefinition',
@@ -207,7 +212,7 @@ function pictureOf(id: string, names: readonly string[]) {
 }
 
 /** The logic by which other machines and workflows invoke it. It does not run under plain `createActor`. */
-function machineOf(type: string, logic: ActorLogic, structure: object): AnyActorLogic {
+function machineOf(type: string, source: ChildSource, structure: object): AnyActorLogic {
   const refuse = () => {
     throw new Error(
       `workflow '${type}' needs a Perdure runtime: createRuntime, or createTestRuntime in a test`,
@@ -219,5 +224,5 @@ function machineOf(type: string, logic: ActorLogic, structure: object): AnyActor
     getPersistedSnapshot: refuse,
     restoreSnapshot: refuse,
   }
-  return tagged(whole as unknown as AnyActorLogic, { kind: 'child', logic }, structure)
+  return tagged(whole as unknown as AnyActorLogic, source, structure)
 }

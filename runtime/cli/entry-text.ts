@@ -39,7 +39,7 @@ function outcome({ outcome, error }: JournalEntry): string {
   if (outcome === 'failed')
     return `  FAILED: ${error === undefined ? 'no reason is known' : explained(error)}`
   if (error !== undefined) return `  ENDED WITH ${error.name}: ${explained(error)}`
-  if (outcome === 'held') return '  (held: quarantined)'
+  if (outcome === 'held') return '  (held)'
   return outcome === 'unhandled' ? '  (not handled)' : ''
 }
 

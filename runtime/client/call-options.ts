@@ -65,7 +65,13 @@ export const callOptions = {
       refused: { child: 'it erases the root with all its children', dryRun: 'it would erase the actor' },
     },
   ),
-  reset: new OptionNames<OptionsOf<'reset'>>('reset', { toSeq: true, reason: true, rerun: true, id: true }),
+  reset: new OptionNames<OptionsOf<'reset'>>('reset', {
+    toSeq: true,
+    reason: true,
+    rerun: true,
+    newKeys: true,
+    id: true,
+  }),
   fork: new OptionNames<OptionsOf<'fork'>>('fork', { atSeq: true, rerun: true, id: true }),
   upgrade: new OptionNames<OptionsOf<'upgrade'>>('upgrade', { timeoutMs: true, id: true }),
   list: new OptionNames<Query>('list', {

@@ -208,10 +208,17 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   pending(): Promise<readonly PendingWork[]>
   /**
    * Continues from the state after entry `toSeq`, also if the actor has ended. Later entries stay in the history; what they started is stopped.
-   * @throws PerdureError `NotHandled` when work that was in progress at that entry would run a second time and `rerun` is not set;
+   * @throws PerdureError `NotHandled` when work that was in progress at that entry would run a second time and `rerun` is not set,
+   * or when it has started actors since and `newKeys` does not confirm that it will not start their keys again;
    * `NotFound` for an entry that does not exist or is not kept
    */
-  reset(to: { toSeq: number; reason: string; rerun?: boolean; id?: string }): Promise<Applied<L>>
+  reset(to: {
+    toSeq: number
+    reason: string
+    rerun?: boolean
+    newKeys?: boolean
+    id?: string
+  }): Promise<Applied<L>>
   /**
    * Starts another actor of this type with this one's state, now or after entry `atSeq`.
    * @throws PerdureError as `reset`; `AlreadyExists` when the key is in use

@@ -1,5 +1,5 @@
 /** Erases an actor in the shard that owns it: ends it, removes it by a commit, and compacts the journal. Each step may be repeated. */
-import { type Address, parentOf } from '../../actors/address.js'
+import { type Address, parentOf, rootOf, typeOf } from '../../actors/address.js'
 import { InvalidEventError } from '../../actors/errors.js'
 import type { Journal } from '../../actors/journal.js'
 import type { EraseReply } from '../../actors/views.js'
@@ -7,6 +7,7 @@ import type { ActorService } from '../client/service.js'
 import type { ShardHost } from '../engine/shard-host.js'
 
 export const ERASED = 'erased'
+const CHILDREN_PAGE = 100
 
 /** @throws InvalidEventError for a child, whose data is also in its parent's history. */
 export function assertErasable(address: Address): void {
@@ -22,18 +23,28 @@ export function assertErasable(address: Address): void {
 export async function eraseActor(
   address: Address,
   { host, journal }: { readonly host: ShardHost; readonly journal: Journal },
-  service: Pick<ActorService, 'submit' | 'mintId'>,
+  service: Pick<ActorService, 'submit' | 'mintId' | 'list'>,
 ): Promise<EraseReply> {
   assertErasable(address)
   host.retention.assertCanErase(address)
   // Through the inbox, so that it follows the commands sent before. It stops activities and tells those who wait for the actor.
   const order = { type: 'terminate', reason: ERASED } as const
-  await service
-    .submit({ kind: 'operator', commandId: service.mintId(), target: address, order })
-    .catch((error: unknown) => {
-      // An actor that cannot be loaded, for lack of its version or of a whole record, runs nothing.
-      if (host.isOver || host.read(address)?.record.status === 'active') throw error
-    })
+  const terminate = (target: Address) =>
+    service
+      .submit({ kind: 'operator', commandId: service.mintId(), target, order })
+      .catch((error: unknown) => {
+        // An actor that cannot be loaded, for lack of its version or of a whole record, runs nothing.
+        if (host.isOver || host.read(target)?.record.status === 'active') throw error
+      })
+  await terminate(address)
+  // Children that were stopped before may still run their clean-up.
+  for (let after = `${address}/`; ; ) {
+    const page = await service.list({ type: typeOf(address), status: 'active', after, limit: CHILDREN_PAGE })
+    const children = page.map(one => one.address).filter(one => rootOf(one) === address)
+    await Promise.all(children.map(terminate))
+    if (children.length < CHILDREN_PAGE) break
+    after = children.at(-1)!
+  }
   if (host.refusal !== undefined) throw host.refusal
   const existed = journal.stateOf(address) !== undefined
   await host.retention.erase(address)

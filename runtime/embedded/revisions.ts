@@ -15,12 +15,13 @@ import {
 import type { AppliedCommand } from '../../actors/inbox.js'
 import type { Journal, ListFilter } from '../../actors/journal.js'
 import type { ActorRecord, Child } from '../../actors/record.js'
-import { isWorkInProgress, type RestorePoint } from '../../actors/revision.js'
+import { isWorkInProgress, type RestorePoint, WorkInProgressError } from '../../actors/revision.js'
 import { admitCommandId, admitReason, admitWait } from '../client/admission.js'
 import type { ActorService, Revisions } from '../client/service.js'
 import { startOf } from '../engine/commit/first-entry.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import { startedSince } from './started-actors.js'
 
 interface RevisionDeps {
   readonly service: ActorService & { readonly journal: Journal }
@@ -37,16 +38,43 @@ export class OwnerRevisions implements Revisions {
     this.#deps = deps
   }
 
-  async reset({ toSeq, rerun = false, ...request }: Input<'reset'>): Promise<AppliedCommand> {
+  async reset({
+    toSeq,
+    rerun = false,
+    newKeys = false,
+    ...request
+  }: Input<'reset'>): Promise<AppliedCommand> {
     const { address } = request
     const reason = admitReason(address, request.reason, this.#deps.service.limits)
     assertSeq(address, 'toSeq', toSeq)
     const { incarnation } = this.#record(address)
     const { start: _, ...point } = await this.restorePoint({ address, atSeq: toSeq, rerun })
+    if (typeof newKeys !== 'boolean')
+      throw new InvalidEventError(address, "true or false for 'newKeys'", typeof newKeys)
+    if (!newKeys) await this.#assertKeysAreFree(address, toSeq, request.id)
     return this.#submit(
       address,
       { type: 'reset', toSeq, reason, incarnation, rerun, ...carried(point) },
       request,
+    )
+  }
+
+  async #assertKeysAreFree(address: Address, toSeq: number, id: string | undefined): Promise<void> {
+    const { service, bindings } = this.#deps
+    const now = this.#record(address)
+    const isRepeated = now.recent.some(({ commandId }) => commandId === id)
+    const then = isRepeated || toSeq === now.seq ? undefined : await this.#deps.instanceAt(address, toSeq)
+    if (then === undefined) return
+    const { journal, limits } = service
+    const entries = service.entries.bind(service)
+    const started = await startedSince(then, now, { journal, bindings, limits, entries })
+    if (started.length === 0) return
+    throw new WorkInProgressError(
+      address,
+      started,
+      names =>
+        `it has started ${names} after entry ${toSeq}, and a key cannot be started twice: choose a later entry, ` +
+        "or set 'newKeys' if it will start other keys or none",
     )
   }
 

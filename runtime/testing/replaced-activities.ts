@@ -63,7 +63,9 @@ function logicWith(logic: ActorLogic, activities: ActivityReplacements): ActorLo
     canonical: state => logic.canonical(state),
     source: src => sourceWith(logic.source(src), activities[src], activities),
     sourceNames: logic.sourceNames,
-    ...(logic.cancel !== undefined && { cancel: logic.cancel.bind(logic) }),
+    cancel: logic.cancel?.bind(logic),
+    isCancelled: logic.isCancelled?.bind(logic),
+    isCleaningUp: logic.isCleaningUp?.bind(logic),
   }
   const machine = machineOf(logic)
   if (machine !== undefined) rememberMachine(replaced, machine)
@@ -75,7 +77,7 @@ function sourceWith(
   run: ActivityReplacements[string] | undefined,
   activities: ActivityReplacements,
 ): Source | undefined {
-  if (source?.kind === 'child') return { kind: 'child', logic: logicWith(source.logic, activities) }
+  if (source?.kind === 'child') return { ...source, logic: logicWith(source.logic, activities) }
   if (run === undefined) return source
   if (source?.kind === 'activity') return { ...source, run }
   return source?.kind === 'each' && source.of.kind === 'activity'

@@ -3,12 +3,17 @@
  * journal, verification by replay).
  */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
 import type { KeptLetter } from '../../actors/journal.js'
 import type { Limits } from '../../actors/limits.js'
 import { verifyJournal } from '../../runtime/engine/verify.js'
 import type { AnyDefinition, HistoryEntry } from '../../runtime/index.js'
 import type { HostLogger } from '../../runtime/observe/observer.js'
 import { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
+import { temporaryDirectory } from './journal-files.js'
+import { sourceRoot } from './source-root.js'
 
 /** Activities of these tests answer at once or hang. */
 const patienceMs = 100
@@ -20,6 +25,26 @@ export async function engineWorld(
   logger: HostLogger = silent,
 ): Promise<VirtualTimeRuntime> {
   return new VirtualTimeRuntime({ actors, limits, patienceMs, logger })
+}
+
+/** The same on a data directory from an archive in `test/support/released`, with the clock `laterMs` after its usual start. */
+export async function releasedWorld(
+  archive: string,
+  actors: readonly AnyDefinition[],
+  laterMs: number,
+): Promise<VirtualTimeRuntime> {
+  const runtime = await engineWorld(actors)
+  const [empty, { path }] = [runtime.directory, temporaryDirectory()]
+  execFileSync('tar', [
+    '-xzf',
+    join(sourceRoot(import.meta.dirname), 'test/support/released', archive),
+    '-C',
+    path,
+  ])
+  Object.assign(runtime, { directory: path })
+  await crashFor(runtime, laterMs)
+  rmSync(empty, { recursive: true })
+  return runtime
 }
 
 /** Most failures in these tests are intended, so nothing is logged. */

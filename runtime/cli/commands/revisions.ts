@@ -1,7 +1,9 @@
 /** `perdure reset`, `perdure fork` and `perdure upgrade`. */
+
 import { Command } from 'commander'
 import type { Address } from '../../../actors/address.js'
 import type { Api } from '../../../actors/contract.js'
+import { defined } from '../../../actors/defined.js'
 import type { AskReply } from '../../../actors/views.js'
 import { address, someText, wholeNumberFrom1 } from '../arguments.js'
 import { printAnswer, printLine, printText } from '../output.js'
@@ -14,6 +16,7 @@ interface Flags extends SourceFlags {
   readonly id?: string
   readonly at?: number
   readonly rerun?: boolean
+  readonly newKeys?: true
   readonly json?: boolean
 }
 
@@ -28,10 +31,18 @@ export function resetCommand(): Command {
     .argument('<seq>', "the number of the entry, as 'history' shows it", wholeNumberFrom1)
     .argument('<reason>', 'kept in its history', someText)
     .option(...RERUN)
+    .option('--new-keys', 'reset although it has started actors since: it will start other keys, or none')
     .option(...ID)
     .action((actor: Address, toSeq: number, reason: string, flags: Flags) =>
       run(flags, `is reset to entry ${toSeq}`, (api, id) =>
-        api.reset({ address: actor, toSeq, reason, rerun: flags.rerun === true, id }),
+        api.reset({
+          address: actor,
+          toSeq,
+          reason,
+          rerun: flags.rerun === true,
+          id,
+          ...defined({ newKeys: flags.newKeys }),
+        }),
       ),
     )
   return withHelp(withSourceOptions(command), [`reset order/o-1 3 'cancelled by mistake'`])

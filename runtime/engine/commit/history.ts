@@ -138,6 +138,7 @@ export function pinned(entry: JournalEntry, journal: Pick<Journal, 'read'>): Jou
 
 export function isStartEntry(entry: JournalEntry): boolean {
   const { command } = entry
+  if (entry.outcome === 'held') return false
   if (command.kind !== 'operator') return command.kind === 'start'
   return command.order.type === 'spawn' || command.order.type === 'fork'
 }

@@ -182,7 +182,7 @@ export class Retention {
       this.#unread ??= firstUnread(this.#deps)
       const unread = this.#unread.get(type) ?? Number.POSITIVE_INFINITY
       this.#reached.set(type, (ended.find(({ position }) => position >= unread) ?? ended.at(-1)!).at)
-      return ended.filter(({ position }) => position < unread).map(({ address }) => address)
+      return ended.filter(one => one.position < unread && !one.hasActiveChild).map(({ address }) => address)
     })
   }
 }

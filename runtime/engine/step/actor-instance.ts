@@ -6,6 +6,7 @@
  * state that a step keeps is compared with the record, and decoded again if it differs.
  */
 import { encode } from '../../../actors/codec.js'
+import type { ActorEvent } from '../../../actors/command.js'
 import type { Behaviour } from '../../../actors/definition.js'
 import type { ActorLogic, ActorSnapshot } from '../../../actors/logic.js'
 import type { ActorRecord } from '../../../actors/record.js'
@@ -25,6 +26,8 @@ export interface ActorInstance {
 export interface Binding {
   readonly behaviour: Behaviour
   readonly logic: ActorLogic
+  /** The event by which this actor is cancelled. */
+  readonly cancelEvent?: ActorEvent | undefined
 }
 
 /** Makes an instance from its record. Runs no user code. */
@@ -57,11 +60,13 @@ export function snapshotOf({ record, state, binding }: ActorInstance): ActorSnap
   return Object.create(snapshot, { status: { value: record.status, enumerable: true } })
 }
 
-/** Bytes of the record's fields that may be large: state, timers, invocations and commands held in quarantine. */
+/** Bytes of the record's fields that may be large: state, timers, invocations and held commands. */
 export function weightOf(
-  record: Pick<ActorRecord, 'state' | 'timers' | 'invocations' | 'quarantine'>,
+  record: Pick<ActorRecord, 'state' | 'timers' | 'invocations' | 'quarantine' | 'successor'>,
 ): number {
-  const { state, timers, invocations, quarantine } = record
+  const { state, timers, invocations, quarantine, successor } = record
+  if (successor !== undefined)
+    return state.length + encode([timers, invocations, quarantine, successor]).length
   if (quarantine !== undefined) return state.length + encode([timers, invocations, quarantine]).length
   if (timers.length === 0 && invocations.length === 0) return state.length
   return state.length + encode([timers, invocations]).length

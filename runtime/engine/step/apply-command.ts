@@ -37,6 +37,7 @@ import { failed } from './failed-step.js'
 import { duringQuarantine, hold } from './quarantine.js'
 import { remember, repetition, withoutId } from './recent-commands.js'
 import { mayReopen } from './reopen.js'
+import { isForSuccessor } from './successor.js'
 import { isOwnTimer } from './timer-command.js'
 
 export function applyCommand(
@@ -47,6 +48,8 @@ export function applyCommand(
   const repeated = before === undefined ? undefined : repetition(before, command)
   if (repeated !== undefined) return repeated
   if (isRevision(command)) return applyRevision(before, command, deps)
+  if (before !== undefined && deps.format >= 5 && isForSuccessor(before.record, command))
+    return holdCommand(before, command, deps)
   const of = subject(before, command, deps)
   if ('kind' in of) return of
   const at = stamp(of, command, deps)
@@ -123,7 +126,7 @@ export function failCommand(
   return { kind: 'stillborn', error, deadLetter, sends: [] }
 }
 
-/** Holds a command for a quarantined actor until its release. @throws TooLargeError */
+/** Holds a command until a quarantined actor is released, or a child has ended its clean-up. @throws TooLargeError */
 export function holdCommand(before: ActorInstance, command: Command, deps: StepDeps): Application {
   return hold(before, command, stamp(before, command, deps), deps)
 }

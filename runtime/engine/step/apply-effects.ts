@@ -18,7 +18,7 @@ import type { Source, TaskSource } from '../../../actors/logic.js'
 import { OptionNames } from '../../../actors/option-names.js'
 import type { Place } from '../../../actors/place.js'
 import { isQueued } from '../../../actors/queues.js'
-import type { Invocation, Task, Timer } from '../../../actors/record.js'
+import type { Child, Invocation, Task, Timer } from '../../../actors/record.js'
 import type { Question } from '../../../machines/index.js'
 import { carried } from './carried-trace.js'
 import type { Draft, Writable } from './draft.js'
@@ -259,18 +259,33 @@ function sendOrder(draft: Draft, child: string, order: OperatorOrder): void {
   })
 }
 
-export function stop(draft: Draft, id: string): void {
+/** @param cleansUp whether a child may run its clean-up */
+export function stop(draft: Draft, id: string, cleansUp = true): void {
   if (draft.invocations.length > 0 && draft.invocations.some(one => one.id === id)) {
-    askToEnd(draft, id)
+    cancelStarted(draft, id)
     draft.invocations = draft.invocations.filter(one => one.id !== id)
   }
   const child = draft.children.get(id)
   if (child === undefined) return
   draft.children.remove(child)
-  sendOrder(draft, id, { type: 'stop', epoch: child.epoch })
+  sendStop(draft, child, cleansUp)
+}
+
+function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
+  sendOrder(
+    draft,
+    id,
+    cleansUp && draft.mayUse(5) ? { type: 'stop', epoch, cleansUp } : { type: 'stop', epoch },
+  )
 }
 
 function askToEnd(draft: Draft, id: string): void {
+  const child = draft.children.get(id)
+  if (child === undefined) cancelStarted(draft, id)
+  else sendStop(draft, child, true)
+}
+
+function cancelStarted(draft: Draft, id: string): void {
   for (const invocation of draft.invocations) if (invocation.id === id) cancelLinked(draft, invocation)
 }
 
@@ -307,13 +322,15 @@ function cancelTimer(draft: Draft, id: string): void {
 }
 
 /** Cancels everything that an ended actor still has running, and notifies its watchers. */
-export function release(draft: Draft): void {
+export function release(draft: Draft, cleansUp = true): void {
   for (const token of draft.watchers) sendResult(draft, token, { status: 'done', output: undefined })
   draft.watchers = []
   draft.timers = []
   for (const invocation of draft.invocations) cancelLinked(draft, invocation)
   draft.invocations = []
-  for (const child of draft.children.toArray()) stop(draft, child.id)
+  for (const child of draft.children.toArray()) stop(draft, child.id, cleansUp)
+  if (draft.successor !== undefined) draft.released = [...draft.released, ...draft.successor]
+  draft.successor = undefined
 }
 
 /** Sends the outcome to the parent, or to the actor that started this one. */
@@ -323,16 +340,25 @@ function reportOutcome(draft: Draft): void {
   const seen = draft.binding.logic.snapshot(draft.state)
   const report = (outcome: Outcome) => sendResult(draft, token, outcome, draft.at)
   if (draft.status === 'done') report({ status: 'done', output: draft.stored('its output', seen.output) })
-  else if (draft.status === 'error')
-    report({ status: 'error', error: toErrorValue(seen.error), retry: false })
-  else if (draft.status === 'stopped') reportTerminated(draft, 'it was cancelled')
+  else if (draft.status === 'error') {
+    const isOfCleanUp = draft.binding.logic.isCancelled?.(draft.state) === true && draft.mayUse(5)
+    report({
+      status: 'error',
+      error: toErrorValue(seen.error),
+      retry: false,
+      ...(isOfCleanUp && { isOfCleanUp }),
+    })
+  } else if (draft.status === 'stopped') reportTerminated(draft, 'it was cancelled')
   else if (draft.child?.syncSnapshot === true)
     report({ status: 'snapshot', snapshot: draft.stored('its snapshot', plainSnapshot(seen)) })
 }
 
 /** An actor that was terminated or stopped is reported as an error to the actor that waits for it. */
-export function reportTerminated(draft: Draft, reason: string): void {
-  const token = draft.child?.token ?? draft.link
+export function reportTerminated(
+  draft: Draft,
+  reason: string,
+  token = draft.child?.token ?? draft.link,
+): void {
   if (token === undefined) return
   const error: ErrorValue = { name: 'Terminated', message: reason, code: 'Terminated' }
   sendResult(draft, token, { status: 'error', error, retry: false })

@@ -28,13 +28,17 @@ import { applyClaim, applyElsewhere, isClaimable } from './elsewhere.js'
 import { addWatcher, startLinked } from './linked-actors.js'
 import { afterLosses, isSuspect, lostTask, markTried, OUTCOME_UNKNOWN } from './lost-attempts.js'
 import { replaceTask } from './replace-task.js'
+import { successorToken } from './successor.js'
 
 type AttemptOrder = Extract<OperatorOrder, { type: 'attempt' }>
 
 /** Whether the order would change the actor; if not, it is dropped. */
 export function concerns(instance: ActorInstance, order: OperatorOrder): boolean {
   if (instance.record.status !== 'active') return false
-  if (order.type === 'stop') return instance.record.child?.token.epoch === order.epoch
+  if (order.type === 'stop')
+    return [instance.record.child?.token, successorToken(instance.record)].some(
+      one => one?.epoch === order.epoch,
+    )
   if (order.type === 'cancel') return isLinkedBy(instance.record.link, order.token)
   if (order.type === 'attempt')
     return (
@@ -112,13 +116,14 @@ export function applyOrder(draft: Draft, order: OperatorOrder): void {
       draft.place = order.place
       return applyEffects(draft, draft.begin(order.input))
     case 'terminate':
-      return terminate(draft, order.reason)
+      return terminate(draft, order.reason, false)
     case 'cancel':
-      return cancel(draft, order.token)
+      if (!cleanUp(draft)) terminate(draft, `cancelled by ${order.token.actor}, which started it`, true)
+      return
     case 'watch':
       return addWatcher(draft, order.token)
     case 'stop':
-      return end(draft)
+      return stopChild(draft, order)
     case 'quarantine':
       draft.quarantine = { reason: order.reason, since: draft.at, held: [] }
       return sendToChildren(draft, order)
@@ -198,28 +203,36 @@ function endQuarantine(draft: Draft): void {
   draft.quarantine = undefined
 }
 
-function end(draft: Draft): void {
+/** @param cleansUp whether its children may run their clean-up */
+function end(draft: Draft, cleansUp: boolean): void {
   draft.status = 'stopped'
   endQuarantine(draft)
-  release(draft)
+  release(draft, cleansUp)
 }
 
-function terminate(draft: Draft, reason: string): void {
+function terminate(draft: Draft, reason: string, cleansUp: boolean): void {
   draft.terminated = reason
   reportTerminated(draft, reason)
-  end(draft)
+  end(draft, cleansUp)
 }
 
-/**
- * Cancels the actor by the event that its definition names, else by the clean-up of its logic, else by terminating
- * it.
- */
-function cancel(draft: Draft, { actor }: InvocationToken): void {
-  const { behaviour, logic } = draft.binding
-  if (behaviour.cancelEvent !== undefined)
-    applyEffects(draft, draft.step({ type: 'event', event: behaviour.cancelEvent }))
+function stopChild(draft: Draft, { epoch, cleansUp }: Extract<OperatorOrder, { type: 'stop' }>): void {
+  const successor = successorToken(draft)
+  if (successor?.epoch === epoch) {
+    draft.successor = undefined
+    reportTerminated(draft, 'it was cancelled before it started', successor)
+    if (cleansUp) return
+  }
+  if (!(cleansUp && cleanUp(draft))) end(draft, cleansUp === true)
+}
+
+/** Cancels the actor by the event that its definition names, or by the clean-up of its logic. Returns false if it has neither. */
+function cleanUp(draft: Draft): boolean {
+  const { cancelEvent, logic } = draft.binding
+  if (cancelEvent !== undefined) applyEffects(draft, draft.step({ type: 'event', event: cancelEvent }))
   else if (logic.cancel !== undefined) applyEffects(draft, draft.cancel())
-  else terminate(draft, `cancelled by ${actor}, which started it`)
+  else return false
+  return true
 }
 
 /**

@@ -3,6 +3,7 @@
  * drops a result for which `awaits` is false.
  */
 import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../actors/command.js'
+import { defined } from '../../../actors/defined.js'
 import type { ErrorValue } from '../../../actors/errors.js'
 import type { ActivityPolicy, Source, Stimulus } from '../../../actors/logic.js'
 import type { Invocation, Task } from '../../../actors/record.js'
@@ -84,7 +85,7 @@ function endAll(draft: Draft, { id, epoch }: InvocationToken, { error, ends }: F
 
 function ended(id: string, outcome: Outcome): Stimulus {
   return outcome.status === 'error'
-    ? { type: 'error', id, error: outcome.error }
+    ? { type: 'error', id, error: outcome.error, ...defined({ isOfCleanUp: outcome.isOfCleanUp }) }
     : { type: 'done', id, output: (outcome as { output: unknown }).output }
 }
 

@@ -4,7 +4,7 @@
 import { idOf } from '../../../actors/address.js'
 import { type Behaviour, behaviour, type Definition } from '../../../actors/definition.js'
 import { SetupError, UnavailableError, UnknownTypeError } from '../../../actors/errors.js'
-import type { ActorLogic } from '../../../actors/logic.js'
+import type { ActorLogic, ChildSource } from '../../../actors/logic.js'
 import type { ActorRecord } from '../../../actors/record.js'
 import { frozenLogic } from '../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
@@ -72,7 +72,7 @@ export class Bindings {
   #bindRoot(type: string, version: string): Binding | undefined {
     const one = this.#versions.get(`${type}@${version}`)
     if (one?.type !== type) return undefined
-    const binding = { behaviour: one, logic: this.#guarded(one.logic) }
+    const binding = { behaviour: one, logic: this.#guarded(one.logic), cancelEvent: one.cancelEvent }
     this.#roots.set(type, (this.#roots.get(type) ?? new Map<string, Binding>()).set(version, binding))
     return binding
   }
@@ -115,7 +115,8 @@ export class Bindings {
     const path = `${name}/${srcs.join('/')}`
     const known = this.#children.get(path)
     if (known !== undefined) return known
-    const found = { behaviour: root, logic: this.#guarded(childLogic(root, srcs, address)) }
+    const { logic, cancelEvent } = childSource(root, srcs, address)
+    const found = { behaviour: root, logic: this.#guarded(logic), cancelEvent }
     this.#children.set(path, found)
     return found
   }
@@ -125,17 +126,17 @@ export class Bindings {
   }
 }
 
-function childLogic(root: Behaviour, srcs: readonly string[], address: string) {
-  let logic = root.logic
+function childSource(root: Behaviour, srcs: readonly string[], address: string): ChildSource {
+  let found: ChildSource = { kind: 'child', logic: root.logic }
   for (const src of srcs) {
-    const source = logic.source(src)
+    const source = found.logic.source(src)
     if (source?.kind !== 'child')
       throw new UnavailableError(
         `${root.type}@${root.version} has no child logic '${srcs.join("' / '")}'`,
         address,
         false,
       )
-    logic = source.logic
+    found = source
   }
-  return logic
+  return found
 }

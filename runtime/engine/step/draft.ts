@@ -7,6 +7,7 @@ import { type Attributes, storedAttributes } from '../../../actors/attributes.js
 import { copyKnown, encodedLength, takePayload } from '../../../actors/codec.js'
 import type { ActorEvent, Command, InvocationToken } from '../../../actors/command.js'
 import type { JournalEntry, PublishedEvent } from '../../../actors/commit.js'
+import { defined } from '../../../actors/defined.js'
 import type { Effect } from '../../../actors/effect.js'
 import { TooLargeError } from '../../../actors/errors.js'
 import { FIRST_FORMAT, type FormatGate } from '../../../actors/formats.js'
@@ -75,7 +76,8 @@ export class Draft implements FormatGate {
   watchers: readonly InvocationToken[] = NONE
   terminated: string | undefined
   quarantine: Quarantine | undefined
-  /** Commands held in quarantine, once the actor is released. */
+  successor: readonly Command[] | undefined
+  /** Commands to step next: those held in quarantine once the actor is released, and those of its successor once it ends. */
   released: readonly Command[] = NONE
   /** Effects of the step. Most steps have few kinds, so each list is allocated when it gets its first item. */
   effects: readonly Effect[] = NONE
@@ -139,6 +141,7 @@ export class Draft implements FormatGate {
       this.watchers = record.watchers ?? NONE
       this.terminated = record.terminated
       this.quarantine = record.quarantine
+      this.successor = record.successor
       this.#attributes = record.attributes
       this.#weight = of.weight
     } else {
@@ -271,12 +274,12 @@ export class Draft implements FormatGate {
   assertFits(): void {
     const { recordBytesMax } = this.limits
     if (this.#weight <= recordBytesMax) return
-    const { bytes: state, timers, invocations, quarantine } = this
+    const { bytes: state, timers, invocations, quarantine, successor } = this
     this.#weight = weightOf({
       state,
       timers,
       invocations,
-      ...(quarantine === undefined ? {} : { quarantine }),
+      ...defined({ quarantine, successor }),
     })
     if (this.#weight > recordBytesMax)
       throw new TooLargeError(this.address, 'its record', this.#weight, recordBytesMax)
@@ -355,6 +358,7 @@ export class Draft implements FormatGate {
     if (this.link !== undefined) record.link = this.link
     if (this.#attributes !== undefined) record.attributes = this.#attributes
     if (this.watchers.length > 0) record.watchers = this.watchers
+    if (this.successor !== undefined) record.successor = this.successor
     return { record, state: this.state, binding: this.binding, weight: this.#weight }
   }
 }

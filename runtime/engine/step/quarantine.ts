@@ -10,10 +10,12 @@
 import type { Command, OperatorOrder } from '../../../actors/command.js'
 import { QuarantinedError } from '../../../actors/errors.js'
 import type { Limits } from '../../../actors/limits.js'
-import type { ActorInstance } from './actor-instance.js'
+import { isCancellable } from '../../../actors/logic.js'
+import type { ActorInstance, Binding } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
 import { parkResult } from './apply-result.js'
 import { Draft } from './draft.js'
+import { isForSuccessor } from './successor.js'
 
 /** Orders that are applied during quarantine: they end the actor, or only update its record. */
 const APPLIED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set([
@@ -32,14 +34,21 @@ const APPLIED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set([
 const DROPPED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set(['attempt', 'claim', 'quarantine'])
 
 /** The result of a command to a quarantined actor; undefined when the command is applied as usual. */
-export function duringQuarantine({ record }: ActorInstance, command: Command): Application | undefined {
+export function duringQuarantine(
+  { record, binding }: ActorInstance,
+  command: Command,
+): Application | undefined {
   if (record.quarantine === undefined) return undefined
   if (command.kind === 'timer') return { kind: 'dropped' }
   if (command.kind === 'operator') {
-    if (APPLIED_ORDERS.has(command.order.type)) return undefined
+    if (APPLIED_ORDERS.has(command.order.type) && !runsCleanUp(command.order, binding)) return undefined
     if (DROPPED_ORDERS.has(command.order.type)) return { kind: 'dropped' }
   }
   return { kind: 'refused', error: new QuarantinedError(record.address, record.quarantine.reason) }
+}
+
+function runsCleanUp(order: OperatorOrder, binding: Binding): boolean {
+  return order.type === 'stop' && order.cleansUp === true && isCancellable(binding)
 }
 
 /** Whether to hold a refused command. @param expectsReply whether a sender waits for the answer. */
@@ -57,12 +66,13 @@ export function isToHold(
   return quarantine.held.length < limits.heldCommandsMax
 }
 
-/** Adds the command to the actor's record. @throws TooLargeError when the record would exceed its limit. */
+/** Adds the command to the actor's record, for its release or its successor. @throws TooLargeError when the record would exceed its limit. */
 export function hold(before: ActorInstance, command: Command, at: number, deps: StepDeps): Application {
   const draft = new Draft(before, { ...deps, at, trace: command.trace })
   const { attempts: _, ...kept } = command
-  const quarantine = before.record.quarantine!
-  draft.quarantine = { ...quarantine, held: [...quarantine.held, kept] }
+  const { quarantine, successor = [] } = before.record
+  if (isForSuccessor(before.record, command) && draft.mayUse(5)) draft.successor = [...successor, kept]
+  else draft.quarantine = { ...quarantine!, held: [...quarantine!.held, kept] }
   draft.weigh(kept)
   // The result is now stored in the record, so the attempt must not run again.
   if (command.kind === 'result') parkResult(draft, command.token)

@@ -1,13 +1,8 @@
 /** Schedules that were stored in format 4 go on under the present rules, and their histories replay. */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { rmSync } from 'node:fs'
-import { join } from 'node:path'
 import { test } from 'node:test'
 import { workflow } from '../../../machines/index.js'
-import { assertRefolds, deadLetters, engineWorld } from '../../support/engine-world.js'
-import { temporaryDirectory } from '../../support/journal-files.js'
-import { sourceRoot } from '../../support/source-root.js'
+import { assertRefolds, deadLetters, releasedWorld } from '../../support/engine-world.js'
 
 const HOUR = 3_600_000
 const job = workflow({
@@ -28,15 +23,7 @@ const job = workflow({
  * - filling: daily, killed while it started the second tick of a backfill from 20 to 31 December
  */
 test('schedules of format 4 go on: idle, paused, with queued ticks and in the middle of a backfill', async () => {
-  await using runtime = await engineWorld([job])
-  const { path } = temporaryDirectory()
-  const archive = join(sourceRoot(import.meta.dirname), 'test/support/released/schedules-format-4.tar.gz')
-  execFileSync('tar', ['-xzf', archive, '-C', path])
-  const empty = runtime.directory
-  Object.assign(runtime, { directory: path })
-  runtime.clock.moveTo(runtime.clock.now() + 3.6 * HOUR)
-  await runtime.crash()
-  rmSync(empty, { recursive: true })
+  await using runtime = await releasedWorld('schedules-format-4.tar.gz', [job], 3.6 * HOUR)
   assert.ok(assertRefolds(runtime) > 50)
 
   const ticksOf = async (id: string, status?: 'active') => {

@@ -1,0 +1,258 @@
+/**
+ * Stops a generator and those that it has called by `yield*`: their `finally` blocks run, from the innermost outwards and
+ * with steps of their own, and no other code does.
+ *
+ * `return()` on the outermost is not enough. When an inner `finally` block yields, its caller later continues as if the call
+ * had returned, and an error from a `finally` block can reach a `catch` block that forgets the stop. So each generator is
+ * ended by itself, and an error is thrown into it only if its clean-up code handles that error.
+ */
+import { WorkflowMistake } from './steps.js'
+import { contains, type GeneratorSource, sourceOfGenerator, type TryStatement } from './try-statements.js'
+import type { Step, StepRequest } from './types.js'
+
+export type Settled =
+  | { readonly ok: true; readonly value: unknown }
+  | { readonly ok: false; readonly error: unknown }
+
+/** A generator that was resumed has either ended or requested a step. */
+export type Progress = Settled | { readonly request: StepRequest }
+
+/** The result of a stopped generator, unless a `finally` block returns a value. */
+export const STOPPED = Symbol('stopped')
+
+export function resume(generator: Step<unknown>, how: Settled | 'stop'): Progress {
+  if (how === 'stop') return attempt(() => generator.return(STOPPED))
+  return attempt(() => (how.ok ? generator.next(how.value) : generator.throw(how.error)))
+}
+
+function attempt(run: () => IteratorResult<StepRequest, unknown>): Progress {
+  try {
+    const next = run()
+    return next.done === true ? { ok: true, value: next.value } : { request: next.value }
+  } catch (error) {
+    if (error instanceof WorkflowMistake) throw error
+    return { ok: false, error }
+  }
+}
+
+/** A generator that is suspended in a `yield*`. */
+interface Frame {
+  readonly generator: Step<unknown>
+  /** What it has called. */
+  readonly delegate: Step<unknown>
+  readonly site: NodeJS.CallSite | undefined
+}
+
+/** How often a generator may leave its `finally` blocks and continue before it is abandoned. */
+const ESCAPES_MAX = 100
+
+export class Unwinding {
+  /** The generators that have not ended, outermost first, as they were suspended when the stop came. */
+  readonly #frames: Frame[] = []
+  /** The progress of the innermost generator, which the constructor has stopped. */
+  readonly #first: Progress
+  /** Resumed with the result of the pending step. */
+  #running: Step<unknown>
+  /** Where the last of the frames waits for `#running` in a `finally` block. */
+  #cleanUp: Frame | undefined
+  /** Offsets of `finally` blocks of the last frame: the one that has last yielded, and the last that must not run again. */
+  #blockStart = 0
+  #finishedStart = 0
+  #escapes = 0
+  /** The error that was last thrown into the last frame. */
+  #handled: Settled | undefined
+  #failure: Settled | undefined
+  /** Whether an older release began the stop, so that the code may have continued by no fault of its own. */
+  #isInherited = false
+
+  /** Stops the innermost generator, usually that of a step. @param failure of a clean-up within that step */
+  constructor(outermost: Step<unknown>, failure: Settled | undefined) {
+    this.#failure = failure
+    this.#running = outermost
+    let found = frameOf(outermost)
+    for (; 'delegate' in found; found = frameOf(found.delegate)) {
+      this.#frames.push(found)
+      this.#running = found.delegate
+    }
+    this.#first = found
+  }
+
+  /** Begins with the `finally` blocks. */
+  start(): Progress {
+    return this.#continueFrom(this.#first)
+  }
+
+  /** Stops the generators by the rules before format 5: the outermost is asked to return, and is then resumed as usual. */
+  startAsBefore(): Progress {
+    const [outermost] = this.#frames
+    if (outermost === undefined || 'request' in this.#first) return this.#first
+    return resume(outermost.generator, this.#first.ok ? 'stop' : this.#first)
+  }
+
+  /** Continues the `finally` blocks with the result of their step. */
+  resume(how: Settled): Progress {
+    return this.#continueFrom(resume(this.#running, how))
+  }
+
+  /**
+   * Takes over a stop that was continued by the rules before format 5. Returns false if the pending step is not one of a
+   * `finally` block: then the generator has escaped its stop.
+   */
+  adopt(): boolean {
+    for (const [depth, { generator, delegate }] of this.#frames.entries()) {
+      const now = suspended(generator)
+      if (now.delegate === delegate) continue
+      this.#frames.length = depth + 1
+      this.#isInherited = true
+      return this.#source() !== undefined && this.#waitIn(now)
+    }
+    return true
+  }
+
+  /** @param progress of `#running` */
+  #continueFrom(progress: Progress): Progress {
+    if ('request' in progress) return progress
+    let result = progress
+    let how: Settled | 'stop' = this.#cleanUp === undefined ? 'stop' : result
+    if (!result.ok && (this.#cleanUp === undefined || !this.#handles(this.#cleanUp))) {
+      this.#failure = result
+      how = 'stop'
+    } else if (!result.ok) this.#handled = result
+    for (let frame = this.#frames.at(-1); frame !== undefined; frame = this.#frames.at(-1)) {
+      const next = this.#escapes > ESCAPES_MAX ? ENDED : this.#leaveDelegate(frame.generator, how)
+      how = 'stop'
+      if ('request' in next) {
+        if (this.#waitIn(suspended(frame.generator))) return next
+        this.#escaped()
+      } else {
+        result = this.#resultOf(next)
+        this.#endFrame()
+      }
+    }
+    return this.#failure ?? result
+  }
+
+  /** Resumes a generator as if its delegate had ended so, without running the delegate again. */
+  #leaveDelegate(generator: Step<unknown>, how: Settled | 'stop'): Progress {
+    if (how !== 'stop' && !how.ok) return resume(generator, how)
+    const ended = () => ({ done: true as const, value: how === 'stop' ? STOPPED : how.value })
+    // `yield*` looks these two up at each call, unlike `next`.
+    Object.assign(this.#running, { return: ended, throw: ended })
+    return resume(generator, how === 'stop' ? how : { ok: false, error: undefined })
+  }
+
+  /** Notes where the last frame waits. Returns whether that is in a `finally` block that the stop has to run. */
+  #waitIn(frame: Frame): boolean {
+    this.#cleanUp = frame
+    this.#running = frame.delegate
+    const source = this.#source()
+    if (source === undefined) return true
+    const offset = source.offsetOf(frame.site!)
+    const block = this.#pending(source).find(one => contains(one.finally, offset))?.finally
+    if (block === undefined || block.start <= this.#finishedStart) return false
+    this.#blockStart = block.start
+    return true
+  }
+
+  /** The last frame has left a `finally` block by an error that it caught, or by `break` or `continue`. */
+  #escaped(): void {
+    const [innermost] = this.#pending(this.#source()!)
+    this.#finishedStart = Math.max(this.#blockStart, innermost?.finally?.start ?? 0)
+    if (this.#escapes++ > 0 || this.#isInherited) return
+    const error = new Error(
+      'a stopped generator left its finally block and continued: an error from that block was caught outside of it, ' +
+        'or the block used break or continue',
+    )
+    this.#failure = this.#handled ?? { ok: false, error }
+  }
+
+  /** What the last frame has ended with. A value that no `finally` block has returned shows that it escaped. */
+  #resultOf(result: Settled): Settled {
+    if (!result.ok) this.#failure = result
+    if (!result.ok || result.value === STOPPED) return result
+    const source = this.#source()
+    if (source === undefined || this.#pending(source).some(one => one.finally?.hasReturn)) return result
+    this.#escaped()
+    return ENDED
+  }
+
+  #endFrame(): void {
+    this.#running = this.#frames.pop()!.generator
+    this.#cleanUp = undefined
+    this.#handled = undefined
+    this.#blockStart = 0
+    this.#finishedStart = 0
+    this.#escapes = 0
+    this.#isInherited = false
+  }
+
+  /** Whether an error at that place is caught by a `try` statement that began after the stop. */
+  #handles({ site }: Frame): boolean {
+    const source = this.#source()
+    if (source === undefined) return false
+    const [at, stoppedAt] = [source.offsetOf(site!), source.offsetOf(this.#frames.at(-1)!.site!)]
+    return source.statements.some(
+      one => one.catch !== undefined && contains(one.try, at) && !contains(one.try, stoppedAt),
+    )
+  }
+
+  /** The statements of the last frame whose `finally` blocks the stop has to run, in that order. */
+  #pending(source: GeneratorSource): readonly TryStatement[] {
+    const stoppedAt = source.offsetOf(this.#frames.at(-1)!.site!)
+    return source.statements.filter(
+      one => one.finally !== undefined && (contains(one.try, stoppedAt) || contains(one.catch, stoppedAt)),
+    )
+  }
+
+  #source(): GeneratorSource | undefined {
+    const { generator, site } = this.#frames.at(-1)!
+    return site && sourceOfGenerator(generator, site)
+  }
+}
+
+const ENDED: Settled = { ok: true, value: STOPPED }
+const PROBE: StepRequest = { kind: 'probe' }
+
+function suspended(generator: Step<unknown>): Frame {
+  const found = frameOf(generator)
+  if ('delegate' in found) return found
+  throw new WorkflowMistake('a finally block yielded without an asterisk: write yield* before a step')
+}
+
+/**
+ * Finds what a generator has called, without running it: `yield*` passes a call of `return` on, which is intercepted here.
+ * A generator that is not suspended in a `yield*` of another generator is stopped instead.
+ */
+function frameOf(generator: Step<unknown>): Frame | Progress {
+  if (generator[Symbol.toStringTag as never] !== 'Generator') return resume(generator, 'stop')
+  // Not a constant, because each realm has its own.
+  let prototype: Step<unknown> = generator
+  while (!Object.hasOwn(prototype, 'return')) prototype = Object.getPrototypeOf(prototype)
+  const original = prototype.return
+  let frame: Frame | undefined
+  // The generator itself gets the original method, and only what it calls gets this one.
+  prototype.return = function intercept(this: Step<unknown>) {
+    frame = { generator, delegate: this, site: callerOf(intercept) }
+    return { done: false, value: PROBE }
+  }
+  try {
+    const progress = attempt(() => original.call(generator, STOPPED))
+    return 'request' in progress && progress.request === PROBE ? frame! : progress
+  } finally {
+    prototype.return = original
+  }
+}
+
+function callerOf(callee: (...parameters: never[]) => unknown): NodeJS.CallSite | undefined {
+  const { prepareStackTrace, stackTraceLimit } = Error
+  const holder: { stack?: NodeJS.CallSite[] } = {}
+  try {
+    Error.prepareStackTrace = (_, sites) => sites
+    Error.stackTraceLimit = 1
+    Error.captureStackTrace(holder, callee)
+    return Array.isArray(holder.stack) ? holder.stack[0] : undefined
+  } finally {
+    Error.prepareStackTrace = prepareStackTrace
+    Error.stackTraceLimit = stackTraceLimit
+  }
+}

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Random } from '../../simulation/random.js'
+import { isFull, runs } from '../../support/effort.js'
+import { CANCEL, compareSeed, nextInput } from './model/compare.js'
+import { bindingsOf, EngineWorld } from './model/engine-world.js'
+import { generateProgram } from './model/programs.js'
+
+const SEEDS = isFull ? 500 : 40
+
+test('generated workflows agree with the reference interpreter, with a crash and a cancellation at every point', () => {
+  for (let seed = 1; seed <= SEEDS; seed++) compareSeed(seed)
+})
+
+test('a workflow that began by the rules of format 4 continues the same with and without crashes', () => {
+  for (let seed = 1; seed <= runs(450); seed++) {
+    const program = generateProgram(new Random(seed))
+    const bindings = bindingsOf(program)
+    const random = new Random(seed, 'inputs')
+    const worlds = [false, true].map(crashes => new EngineWorld(program, bindings, () => crashes, 4))
+    const cancelAt = random.between(0, 8)
+    const upgradeAt = cancelAt + random.between(0, 3)
+    for (let number = 0; number < 20; number++) {
+      const [warm, cold] = worlds.map(world => ({ log: world.takeLog(), states: world.states() }))
+      assert.deepEqual(cold, warm, `seed ${seed}, input ${number}`)
+      const actors = worlds[0]!.actors()
+      if (actors.length === 0) break
+      const input = number === cancelAt ? CANCEL : nextInput(actors, random, number)
+      for (const world of worlds) {
+        if (number === upgradeAt) world.format = 5
+        input.give(world)
+      }
+    }
+  }
+})

@@ -1,0 +1,161 @@
+/** Runs a generated program as real workflows, through the engine's step function. */
+import assert from 'node:assert/strict'
+import { decode, encode } from '../../../../actors/codec.js'
+import type { Command, InvocationToken } from '../../../../actors/command.js'
+import { CURRENT_FORMAT } from '../../../../actors/formats.js'
+import { limits } from '../../../../actors/limits.js'
+import type { ActorRecord } from '../../../../actors/record.js'
+import { readWorkflowState } from '../../../../machines/workflow/stored-workflow.js'
+import { type ActorInstance, revive } from '../../../../runtime/engine/step/actor-instance.js'
+import { applyCommand } from '../../../../runtime/engine/step/apply-command.js'
+import { Bindings } from '../../../../runtime/engine/step/bindings.js'
+import { timerCommand } from '../../../../runtime/engine/step/timer-command.js'
+import { type AnyDefinition, activity, starts, workflow } from '../../../../runtime/index.js'
+import type { ActorView, Event, World } from './interpreter.js'
+import { type Program, sourceOf } from './programs.js'
+
+const work = activity(async () => {})
+const STARTER: InvocationToken = {
+  actor: 'starter/s',
+  incarnation: 1,
+  id: 's',
+  epoch: 1,
+  task: 0,
+  attempt: 1,
+}
+
+export function bindingsOf(root: Program): Bindings {
+  const all: AnyDefinition[] = []
+  const define = (program: Program): AnyDefinition => {
+    const actors: Record<string, unknown> = { work }
+    for (const child of program.children) {
+      const definition = define(child)
+      Object.assign(actors, { [child.name]: definition, [`start_${child.name}`]: starts(definition) })
+    }
+    const run = new Function(`return ${sourceOf(program)}`)()
+    all.push(workflow({ type: program.name, version: '1', actors: actors as never, run }))
+    return all.at(-1)!
+  }
+  define(root)
+  return new Bindings(all)
+}
+
+export class EngineWorld implements World {
+  readonly #bindings: Bindings
+  readonly #crashes: () => boolean
+  readonly #root: string
+  readonly #instances = new Map<string, ActorInstance>()
+  /** In the order in which they began. */
+  readonly #active = new Set<string>()
+  readonly #pending: Command[] = []
+  readonly #log: string[] = []
+  #position = 0
+  format: number
+
+  /** @param crashes whether the actor has lost all that is not in its record before the next step */
+  constructor({ name }: Program, bindings: Bindings, crashes: () => boolean, format = CURRENT_FORMAT) {
+    this.#bindings = bindings
+    this.#crashes = crashes
+    this.#root = `${name}/root`
+    this.format = format
+    this.#handle({ kind: 'start', target: this.#root, input: 0, link: STARTER })
+  }
+
+  actors(): ActorView[] {
+    return [...this.#active].map((_, index) => {
+      const record = this.#record(index)
+      return {
+        name: nameOf(record),
+        activities: activitiesOf(record).map(({ tasks }) => tasks[0]!.input),
+        timers: record.timers.length,
+        events: readWorkflowState(record.state).seen.events.map(({ number }) => number as number),
+      }
+    })
+  }
+
+  /** The stored states of all actors. */
+  states(): string[] {
+    return [...this.#instances.values()].map(({ record }) => Buffer.from(record.state).toString('hex'))
+  }
+
+  takeLog(): string[] {
+    return this.#log.splice(0)
+  }
+
+  send(actor: number, event: Event): void {
+    this.#handle({ kind: 'message', target: this.#record(actor).address, event: { ...event } })
+  }
+
+  finish(actor: number, activity: number, result: { output: string } | { error: string }): void {
+    const record = this.#record(actor)
+    const { address, incarnation } = record
+    const { id, epoch } = activitiesOf(record)[activity]!
+    const outcome =
+      'error' in result
+        ? { status: 'error', error: { name: 'Error', message: result.error }, retry: false }
+        : { status: 'done', output: result.output }
+    const token = { actor: address, incarnation, id, epoch, task: 0, attempt: 1 }
+    this.#handle({ kind: 'result', target: address, token, outcome })
+  }
+
+  fire(actor: number, timer: number): void {
+    const record = this.#record(actor)
+    this.#handle(timerCommand(record, record.timers[timer]!))
+  }
+
+  cancel(): void {
+    this.#handle({ kind: 'operator', target: this.#root, order: { type: 'cancel', token: STARTER } })
+  }
+
+  #record(actor: number): ActorRecord {
+    return this.#instances.get([...this.#active][actor]!)!.record
+  }
+
+  #handle(command: object): void {
+    this.#pending.push({ commandId: `c${this.#position}`, ...command } as Command)
+    for (let next = this.#pending.shift(); next !== undefined; next = this.#pending.shift()) this.#apply(next)
+  }
+
+  #apply(command: Command): void {
+    const { target } = command
+    let before = this.#instances.get(target)
+    if (before !== undefined && this.#crashes())
+      before = revive(decode(encode(before.record)) as ActorRecord, before.binding)
+    const application = applyCommand(before, command, {
+      position: ++this.#position,
+      now: 0,
+      limits,
+      bindings: this.#bindings,
+      format: this.format,
+      sendsMax: Number.POSITIVE_INFINITY,
+      sendsBytesMax: Number.POSITIVE_INFINITY,
+      digest: false,
+    })
+    if (application.kind === 'dropped') return
+    if (application.kind !== 'applied')
+      assert.fail(`${target}: ${application.kind} ${JSON.stringify(application)}`)
+    const { instance, entry, published, sends, released } = application
+    assert.notEqual(entry.outcome, 'failed', entry.error?.stack)
+    const { record } = instance
+    this.#instances.set(target, instance)
+    for (const { event } of published) this.#log.push(`${nameOf(record)} ${event.label} ${event.value}`)
+    if (record.status === 'active') this.#active.add(target)
+    else {
+      const { output, error } = readWorkflowState(record.state).seen
+      this.#log.push(`${nameOf(record)} ${record.status} ${JSON.stringify(error?.message ?? output)}`)
+      this.#active.delete(target)
+    }
+    this.#pending.push(...sends)
+    for (const held of released) this.#apply(held)
+    const resume = record.timers.find(({ id }) => id === 'xstate.resume')
+    if (resume !== undefined) this.#apply(timerCommand(record, resume))
+  }
+}
+
+function nameOf({ address, child }: ActorRecord): string {
+  return child?.srcs.at(-1) ?? address.slice(0, address.indexOf('/'))
+}
+
+function activitiesOf({ invocations }: ActorRecord) {
+  return invocations.filter(({ src }) => src === 'work')
+}

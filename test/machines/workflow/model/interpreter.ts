@@ -1,0 +1,457 @@
+/**
+ * What workflows must do, by an interpreter with explicit stacks. It shares no code with the product and uses no
+ * generators.
+ */
+import { type Block, type Operation, type Program, ROUNDS, type Statement } from './programs.js'
+
+/** What both the product and this interpreter offer to the test. */
+export interface World {
+  /** The actors that are active, in the order in which they began. */
+  actors(): ActorView[]
+  /** What all actors have logged, and how they ended, since the last call. */
+  takeLog(): string[]
+  send(actor: number, event: Event): void
+  finish(actor: number, activity: number, outcome: { output: string } | { error: string }): void
+  fire(actor: number, timer: number): void
+  /** Cancels the first actor. */
+  cancel(): void
+}
+
+export interface ActorView {
+  name: string
+  /** The inputs of those in progress, in the order in which they began. */
+  activities: unknown[]
+  timers: number
+  /** The numbers of the events that no code has received. */
+  events: number[]
+}
+
+export interface Event {
+  type: string
+  number: number
+}
+
+/** `events` are those in the value that no code has seen. */
+type Completion =
+  | { type: 'normal' | 'return'; value: unknown; events?: Event[] }
+  | { type: 'throw'; error: string }
+  | { type: 'stop' }
+
+type Frame = { isStopped?: boolean } & (
+  | { kind: 'block'; block: Block; next: number }
+  | { kind: 'log'; label: string }
+  | { kind: 'function' }
+  | { kind: 'try' | 'catch'; statement: Extract<Statement, { kind: 'try' }> }
+  | { kind: 'finally'; after: Completion }
+)
+
+interface Thread {
+  stack: Frame[]
+  /** What it begins with in its first turn. */
+  first: Operation | undefined
+  /** What it continues with in its next turn. */
+  resumed: Completion | undefined
+  wait: Wait | Group | undefined
+  isStopped: boolean
+  /** The error of a clean-up, which comes out when the thread ends. */
+  failure: string | undefined
+  /** Whether `resumed` is such an error. */
+  isFailureDue: boolean
+  parent: Group | undefined
+}
+
+interface Wait {
+  thread: Thread
+  operation: Operation
+  child?: Actor
+  isCancelled?: boolean
+}
+
+interface Group {
+  thread: Thread
+  operation: Extract<Operation, { of: Operation[] }>
+  members: Thread[]
+  ended: Map<Thread, Completion>
+  decision: Completion | undefined
+  failure: string | undefined
+  events: Event[]
+}
+
+const NORMAL: Completion = { type: 'normal', value: undefined }
+
+export class ReferenceWorld implements World {
+  readonly active: Actor[] = []
+  readonly messages: (() => void)[] = []
+  log: string[] = []
+  readonly #root: Actor
+
+  constructor(program: Program) {
+    this.#root = new Actor(this, program, () => {})
+    this.#handle(() => this.#root.start(0))
+  }
+
+  actors(): ActorView[] {
+    return this.active.map(actor => actor.view())
+  }
+
+  takeLog(): string[] {
+    return this.log.splice(0)
+  }
+
+  send(actor: number, event: Event): void {
+    this.#handle(() => this.active[actor]!.take(event))
+  }
+
+  finish(actor: number, activity: number, outcome: { output: string } | { error: string }): void {
+    const target = this.active[actor]!
+    const completion: Completion =
+      'error' in outcome ? { type: 'throw', error: outcome.error } : { type: 'normal', value: outcome.output }
+    this.#handle(() => target.complete(target.activities[activity]!, completion))
+  }
+
+  fire(actor: number, timer: number): void {
+    const target = this.active[actor]!
+    this.#handle(() => target.complete(target.timers[timer]!, NORMAL))
+  }
+
+  cancel(): void {
+    this.#handle(() => this.#root.cancel())
+  }
+
+  #handle(first: () => void): void {
+    for (let next: (() => void) | undefined = first; next !== undefined; next = this.messages.shift()) next()
+  }
+}
+
+class Actor {
+  readonly #world: ReferenceWorld
+  readonly #program: Program
+  readonly #report: (completion: Completion, isOfCleanUp: boolean) => void
+  /** The last child under each id. An id is used again after `continueAsNew`. */
+  readonly #children = new Map<string, Actor>()
+  #uses = new Map<string, number>()
+  #status: 'new' | 'active' | 'ended' = 'new'
+  /** The child that starts when this one has ended. */
+  #successor: Actor | undefined
+  #predecessor: Actor | undefined
+  #round = 0
+  #main!: Thread
+  #ready: Thread[] = []
+  #waits: Wait[] = []
+  /** Events that no code has received; `#free` are those that no result holds. */
+  readonly #unreceived = new Set<Event>()
+  #free: Event[] = []
+
+  constructor(
+    world: ReferenceWorld,
+    program: Program,
+    report: (end: Completion, isOfCleanUp: boolean) => void,
+  ) {
+    this.#world = world
+    this.#program = program
+    this.#report = report
+  }
+
+  get activities(): Wait[] {
+    return this.#waits.filter(({ operation }) => operation.kind === 'activity')
+  }
+
+  get timers(): Wait[] {
+    return this.#waits.filter(
+      ({ operation: one }) => one.kind === 'sleep' || (one.kind === 'receive' && one.timeoutMs),
+    )
+  }
+
+  view(): ActorView {
+    return {
+      name: this.#program.name,
+      activities: this.activities.map(({ operation }) => (operation as { label: string }).label),
+      timers: this.timers.length,
+      events: [...this.#unreceived].map(({ number }) => number),
+    }
+  }
+
+  start(round: number): void {
+    this.#status = 'active'
+    this.#world.active.push(this)
+    this.#beginRound(round)
+    this.#run()
+  }
+
+  take(event: Event): void {
+    this.#unreceived.add(event)
+    this.#free.push(event)
+    this.#run()
+  }
+
+  complete(wait: Wait, completion: Completion, isOfCleanUp = false): void {
+    if (!this.#waits.includes(wait)) return
+    if (wait.isCancelled && isOfCleanUp && completion.type === 'throw') wait.thread.failure = completion.error
+    this.#resume(wait, wait.isCancelled ? { type: 'stop' } : completion)
+    this.#run()
+  }
+
+  cancel(): void {
+    if (this.#status === 'new') {
+      this.#predecessor!.#successor = undefined
+      this.#status = 'ended'
+      this.#report({ type: 'stop' }, false)
+    }
+    if (this.#status !== 'active') return
+    this.#stop(this.#main)
+    this.#run()
+  }
+
+  #beginRound(round: number): void {
+    this.#round = round
+    this.#uses = new Map()
+    this.#free = [...this.#unreceived]
+    this.#ready = []
+    this.#main = this.#thread({ kind: 'call', block: this.#program.block }, undefined)
+  }
+
+  #thread(first: Operation, parent: Group | undefined): Thread {
+    const unset = { resumed: undefined, wait: undefined, failure: undefined }
+    const thread: Thread = { ...unset, stack: [], first, parent, isStopped: false, isFailureDue: false }
+    this.#ready.push(thread)
+    return thread
+  }
+
+  /** Threads take turns until all wait. Then the oldest event is received, or else a `receive` without a wait ends. */
+  #run(): void {
+    while (this.#status === 'active') {
+      const thread = this.#ready.shift()
+      if (thread !== undefined) this.#turn(thread)
+      else if (!this.#deliver()) return
+    }
+  }
+
+  #deliver(): boolean {
+    const receives = this.#waits.flatMap(wait =>
+      wait.operation.kind === 'receive' ? { wait, ...wait.operation } : [],
+    )
+    for (const event of this.#free.toSorted((one, other) => one.number - other.number)) {
+      const receiver = receives.find(({ types }) => types.includes(event.type))
+      if (receiver === undefined) continue
+      this.#free = this.#free.filter(other => other !== event)
+      this.#resume(receiver.wait, { type: 'normal', value: event, events: [event] })
+      return true
+    }
+    const poll = receives.find(({ timeoutMs }) => timeoutMs === 0)
+    if (poll !== undefined) this.#resume(poll.wait, NORMAL)
+    return poll !== undefined
+  }
+
+  #resume(wait: Wait, completion: Completion): void {
+    this.#waits = this.#waits.filter(other => other !== wait)
+    this.#schedule(wait.thread, completion)
+  }
+
+  #schedule(thread: Thread, completion: Completion): void {
+    thread.wait = undefined
+    thread.resumed = completion
+    this.#ready = [...this.#ready.filter(other => other !== thread), thread]
+  }
+
+  #turn(thread: Thread): void {
+    const { first, resumed } = thread
+    thread.first = thread.resumed = undefined
+    thread.isFailureDue = false
+    let completion = resumed ?? this.#perform(thread, first!)
+    while (completion !== undefined) {
+      const frame = thread.stack.pop()
+      if (frame === undefined) return this.#ended(thread, completion)
+      completion = this.#leave(thread, frame, completion)
+    }
+  }
+
+  /** Passes a completion to a frame. Returns the completion for the next frame, or undefined if the thread waits. */
+  #leave(thread: Thread, frame: Frame, given: Completion): Completion | undefined {
+    let completion = given
+    if (frame.isStopped && completion.type === 'throw') {
+      thread.failure = completion.error
+      completion = { type: 'stop' }
+    }
+    switch (frame.kind) {
+      case 'block':
+        if (completion.type !== 'normal' || frame.next === frame.block.length) return completion
+        thread.stack.push({ ...frame, next: frame.next + 1 })
+        return this.#execute(thread, frame.block[frame.next]!)
+      case 'log':
+        if (completion.type !== 'normal') return completion
+        for (const event of completion.events ?? []) this.#unreceived.delete(event)
+        this.#log(frame.label, completion.value)
+        return NORMAL
+      case 'function':
+        if (completion.type !== 'return') return completion
+        return frame.isStopped && thread.stack.length > 0
+          ? { type: 'stop' }
+          : { ...completion, type: 'normal' }
+      case 'finally':
+        return completion.type === 'normal' ? frame.after : completion
+      default: {
+        const { statement } = frame
+        if (frame.kind === 'try' && completion.type === 'throw' && statement.catch !== undefined) {
+          this.#log(statement.label, completion.error)
+          return enter(thread, { kind: 'catch', statement }, statement.catch)
+        }
+        return statement.finally
+          ? enter(thread, { kind: 'finally', after: completion }, statement.finally)
+          : completion
+      }
+    }
+  }
+
+  #execute(thread: Thread, statement: Statement): Completion | undefined {
+    switch (statement.kind) {
+      case 'await':
+        thread.stack.push({ kind: 'log', label: statement.label })
+        return this.#perform(thread, statement.operation)
+      case 'throw':
+        return { type: 'throw', error: statement.label }
+      case 'return':
+        return { type: 'return', value: statement.label }
+      case 'try':
+        return enter(thread, { kind: 'try', statement }, statement.block)
+      case 'twice':
+        thread.stack.push({ kind: 'block', block: [...statement.block, ...statement.block], next: 0 })
+        return NORMAL
+      case 'continueAsNew':
+        if (this.#round >= ROUNDS) return NORMAL
+        for (const wait of this.#waits.splice(0)) this.#cancelChild(wait)
+        if (this.#main.isStopped) this.#end({ type: 'stop' })
+        else this.#beginRound(this.#round + 1)
+        return undefined
+    }
+  }
+
+  #perform(thread: Thread, operation: Operation): Completion | undefined {
+    if (operation.kind === 'call') return enter(thread, { kind: 'function' }, operation.block)
+    if ('of' in operation) {
+      const unset = { decision: undefined, failure: undefined }
+      const group: Group = { ...unset, thread, operation, members: [], ended: new Map(), events: [] }
+      thread.wait = group
+      for (const one of operation.of.slice(0, operation.concurrency))
+        group.members.push(this.#thread(one, group))
+      return undefined
+    }
+    const wait: Wait = { thread, operation }
+    thread.wait = wait
+    this.#waits.push(wait)
+    if ('program' in operation) this.#startChild(wait, operation)
+    return undefined
+  }
+
+  #startChild(wait: Wait, { kind, program }: Extract<Operation, { program: Program }>): void {
+    const { messages } = this.#world
+    const child = new Actor(this.#world, program, (end, isOfCleanUp) => {
+      messages.push(() => this.complete(wait, end, isOfCleanUp))
+    })
+    wait.child = child
+    this.#uses.set(program.name, (this.#uses.get(program.name) ?? 0) + 1)
+    const id = `${program.name} ${this.#uses.get(program.name)}`
+    const holders = this.#children
+    messages.push(() => {
+      const holder = kind === 'child' ? holders.get(id) : undefined
+      const current = holder && holder.#status === 'ended' && holder.#successor ? holder.#successor : holder
+      if (current !== undefined && current.#status === 'active') {
+        holders.set(id, current)
+        current.#successor = child
+        child.#predecessor = current
+      } else {
+        holders.set(id, child)
+        child.start(ROUNDS - 1)
+      }
+    })
+  }
+
+  #cancelChild({ child, operation }: Wait): void {
+    const isAbandoned = operation.kind === 'start' && operation.cancel === 'abandon'
+    if (child !== undefined && !isAbandoned) this.#world.messages.push(() => child.cancel())
+  }
+
+  #stop(thread: Thread): void {
+    if (thread.isStopped) return
+    thread.isStopped = true
+    for (const frame of thread.stack) frame.isStopped = true
+    const { wait, resumed } = thread
+    if (wait !== undefined && 'members' in wait) return this.#decide(wait, { type: 'stop' })
+    if (resumed?.type === 'normal') this.#free.push(...(resumed.events ?? []))
+    if (resumed?.type === 'throw' && thread.isFailureDue) thread.failure = resumed.error
+    if (wait === undefined) return this.#schedule(thread, { type: 'stop' })
+    const { operation } = wait
+    this.#cancelChild(wait)
+    wait.isCancelled =
+      operation.kind === 'child' || (operation.kind === 'start' && operation.cancel === 'wait')
+    if (!wait.isCancelled) this.#resume(wait, { type: 'stop' })
+  }
+
+  #decide(group: Group, decision: Completion): void {
+    group.decision = decision
+    if (decision.type !== 'normal') this.#free.push(...group.events.splice(0))
+    for (const member of group.members) if (!group.ended.has(member)) this.#stop(member)
+  }
+
+  #ended(thread: Thread, given: Completion): void {
+    const completion: Completion =
+      thread.failure === undefined ? given : { type: 'throw', error: thread.failure }
+    const group = thread.parent
+    if (group === undefined) return this.#end(completion)
+    const { kind, of } = group.operation
+    group.ended.set(thread, completion)
+    if (group.decision !== undefined) {
+      if (completion.type === 'throw') group.failure = completion.error
+    } else if (completion.type === 'throw' && kind !== 'allSettled') this.#decide(group, completion)
+    else {
+      if (completion.type === 'normal') group.events.push(...(completion.events ?? []))
+      const first = `b${group.members.indexOf(thread)}`
+      if (kind === 'race')
+        this.#decide(group, { type: 'normal', value: { first, value: valueIn(completion) } })
+      else if (group.members.length < of.length)
+        group.members.push(this.#thread(of[group.members.length]!, group))
+    }
+    if (group.ended.size === group.members.length) this.#endGroup(group)
+  }
+
+  #endGroup({ thread, operation, members, ended, decision, failure, events }: Group): void {
+    if (failure !== undefined) this.#free.push(...events)
+    if (decision?.type === 'stop') {
+      thread.failure = failure
+      return this.#schedule(thread, decision)
+    }
+    thread.isFailureDue = failure !== undefined
+    if (failure !== undefined) return this.#schedule(thread, { type: 'throw', error: failure })
+    if (decision?.type === 'throw') return this.#schedule(thread, decision)
+    const ends = members.map(member => ended.get(member)!)
+    const results = ends.map(operation.kind === 'all' ? valueIn : settledIn)
+    this.#schedule(thread, { type: 'normal', value: decision ? valueIn(decision) : results, events })
+  }
+
+  #end(completion: Completion): void {
+    this.#status = 'ended'
+    const world = this.#world
+    world.active.splice(world.active.indexOf(this), 1)
+    const status = { normal: 'done', return: 'done', throw: 'error', stop: 'stopped' }[completion.type]
+    this.#log(status, completion.type === 'throw' ? completion.error : valueIn(completion))
+    this.#report(completion, this.#main.isStopped)
+    this.#successor?.start(ROUNDS - 1)
+  }
+
+  #log(label: string, value: unknown): void {
+    this.#world.log.push(`${this.#program.name} ${label} ${JSON.stringify(value)}`)
+  }
+}
+
+function enter(thread: Thread, frame: Frame, block: Block): Completion {
+  thread.stack.push(frame, { kind: 'block', block, next: 0 })
+  return NORMAL
+}
+
+function valueIn(completion: Completion): unknown {
+  return 'value' in completion ? completion.value : undefined
+}
+
+function settledIn(completion: Completion): unknown {
+  if (completion.type === 'throw') return { status: 'rejected', reason: completion.error }
+  return { status: 'fulfilled', value: valueIn(completion) }
+}

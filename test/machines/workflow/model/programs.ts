@@ -1,0 +1,182 @@
+/** Workflows as data: generated from a seed, and printed as the source of a generator function. */
+import type { Random } from '../../../simulation/random.js'
+
+export type Block = readonly Statement[]
+export type Cancel = 'wait' | 'request' | 'abandon'
+
+export type Operation =
+  | { kind: 'activity'; label: string }
+  | { kind: 'sleep' }
+  | { kind: 'receive'; types: string[]; timeoutMs: number | undefined }
+  | { kind: 'child'; program: Program }
+  | { kind: 'start'; program: Program; cancel: Cancel }
+  /** The call of a generator function of the workflow's own. */
+  | { kind: 'call'; block: Block }
+  | { kind: 'all' | 'allSettled' | 'race'; of: Operation[]; concurrency: number }
+
+export type Statement =
+  /** Logs its label with the result of the operation. */
+  | { kind: 'await'; label: string; operation: Operation }
+  | { kind: 'throw' | 'return'; label: string }
+  | { kind: 'try'; label: string; block: Block; catch: Block | undefined; finally: Block | undefined }
+  | { kind: 'twice'; block: Block }
+  /** Does nothing from round `ROUNDS` on. */
+  | { kind: 'continueAsNew' }
+
+/** Its input is the number of its round. */
+export interface Program {
+  name: string
+  block: Block
+  children: Program[]
+}
+
+export const EVENT_TYPES = ['A', 'B', 'C']
+export const ROUNDS = 2
+
+interface Scope {
+  program: Program
+  depth: number
+  /** The `finally` blocks around it in the same function. */
+  finallyDepth: number
+  /** Whether a `try` block with a `catch`, or a `finally` block that may return, could take an error from here. */
+  isCaught: boolean
+  /**
+   * An error that a `finally` block throws before any step cannot be kept from a `catch` block around it in the same
+   * function. Other tests cover that; here such an error comes after a step.
+   */
+  throwsLate: boolean
+}
+
+export function generateProgram(random: Random): Program {
+  let labels = 0
+  const label = (kind: string) => `${kind}${++labels}`
+  const hasReturns = random.chance(0.2)
+
+  function program(depth: number): Program {
+    const made: Program = { name: label('w'), block: [], children: [] }
+    made.block = block({ program: made, depth, finallyDepth: 0, isCaught: hasReturns, throwsLate: false }, 3)
+    return made
+  }
+
+  function block(scope: Scope, lengthMax = 2): Block {
+    const inner = { ...scope, depth: scope.depth - 1 }
+    return Array.from({ length: random.between(1, lengthMax) }, () => statement(inner))
+  }
+
+  function statement(scope: Scope): Statement {
+    if (scope.depth > 0 && random.chance(0.4)) return tryStatement(scope)
+    if (scope.depth > 0 && random.chance(0.08)) return { kind: 'twice', block: block(scope) }
+    if (random.chance(0.04)) return { kind: 'continueAsNew' }
+    if (hasReturns && scope.finallyDepth < 2 && random.chance(0.1))
+      return { kind: 'return', label: label('r') }
+    if (!random.chance(0.07)) return awaiting(operation(scope))
+    const thrown: Statement = { kind: 'throw', label: label('e') }
+    return scope.throwsLate
+      ? awaiting({ kind: 'call', block: [awaiting({ kind: 'sleep' }), thrown] })
+      : thrown
+  }
+
+  function awaiting(operation: Operation): Statement {
+    return { kind: 'await', label: label(operation.kind), operation }
+  }
+
+  function tryStatement(scope: Scope): Statement {
+    const hasCatch = random.chance(0.5)
+    const cleanUp = {
+      ...scope,
+      finallyDepth: scope.finallyDepth + 1,
+      throwsLate: scope.throwsLate || scope.isCaught,
+    }
+    return {
+      kind: 'try',
+      label: label('try'),
+      block: block({ ...scope, isCaught: scope.isCaught || hasCatch }),
+      catch: hasCatch ? block(scope, 1) : undefined,
+      finally: !hasCatch || random.chance(0.4) ? block(cleanUp) : undefined,
+    }
+  }
+
+  function operation(scope: Scope): Operation {
+    if (scope.depth > 0 && random.chance(0.6)) return nested(scope)
+    if (random.chance(0.4)) return { kind: 'activity', label: label('a') }
+    if (random.chance(0.25)) return { kind: 'sleep' }
+    const types = [...new Set([random.pick(EVENT_TYPES), random.pick(EVENT_TYPES)])]
+    return { kind: 'receive', types, timeoutMs: random.pick([undefined, undefined, 0, 50]) }
+  }
+
+  function nested(scope: Scope): Operation {
+    const called = { ...scope, finallyDepth: 0, isCaught: hasReturns }
+    if (random.chance(0.4)) return { kind: 'call', block: block(called) }
+    if (random.chance(0.25)) {
+      const child = program(scope.depth)
+      scope.program.children.push(child)
+      if (random.chance(0.6)) return { kind: 'child', program: child }
+      return {
+        kind: 'start',
+        program: child,
+        cancel: random.pick<Cancel>(['wait', 'wait', 'request', 'abandon']),
+      }
+    }
+    const branch = { ...called, depth: scope.depth - 1, throwsLate: false }
+    const of = Array.from({ length: random.between(2, 3) }, () => operation(branch))
+    const kind = random.pick(['race', 'race', 'all', 'allSettled'] as const)
+    return { kind, of, concurrency: kind === 'race' ? of.length : random.between(1, 4) }
+  }
+
+  return program(random.between(3, 5))
+}
+
+/** The source of `run`. It logs by `emit`. */
+export function sourceOf({ block }: Program): string {
+  return `function* (steps, round) {
+const { work, sleep, receive, all, allSettled, race, continueAsNew, emit } = steps
+const log = (label, value) => emit({ type: 'LOG', label, value: JSON.stringify(value, (_, one) => (one instanceof Error ? one.message : one)) })
+const newKey = () => crypto.randomUUID()
+${printBlock(block)}
+}`
+}
+
+function printBlock(block: Block): string {
+  return block.map(printStatement).join('\n')
+}
+
+function printStatement(statement: Statement): string {
+  switch (statement.kind) {
+    case 'await':
+      return `log('${statement.label}', yield* ${printOperation(statement.operation)})`
+    case 'throw':
+      return `throw new Error('${statement.label}')`
+    case 'return':
+      return `return '${statement.label}'`
+    case 'twice':
+      return `for (const _ of [1, 2]) {\n${printBlock(statement.block)}\n}`
+    case 'continueAsNew':
+      return `if (round < ${ROUNDS}) yield* continueAsNew(round + 1)`
+    case 'try': {
+      const { label, block, catch: caught, finally: last } = statement
+      const handler = caught && ` catch (error) {\nlog('${label}', error)\n${printBlock(caught)}\n}`
+      return `try {\n${printBlock(block)}\n}${handler ?? ''}${last ? ` finally {\n${printBlock(last)}\n}` : ''}`
+    }
+  }
+}
+
+function printOperation(operation: Operation): string {
+  switch (operation.kind) {
+    case 'activity':
+      return `work('${operation.label}')`
+    case 'sleep':
+      return 'sleep(100)'
+    case 'receive':
+      return `receive(${JSON.stringify(operation.types)}, { timeoutMs: ${operation.timeoutMs} })`
+    case 'child':
+      return `steps.${operation.program.name}(${ROUNDS - 1})`
+    case 'start':
+      return `steps.start_${operation.program.name}({ key: newKey(), input: ${ROUNDS - 1}, cancel: '${operation.cancel}' })`
+    case 'call':
+      return `(function* () {\n${printBlock(operation.block)}\n})()`
+    case 'race':
+      return `race({ ${operation.of.map((one, index) => `b${index}: ${printOperation(one)}`).join(', ')} })`
+    default:
+      return `${operation.kind}([${operation.of.map(printOperation).join(', ')}], { concurrency: ${operation.concurrency} })`
+  }
+}

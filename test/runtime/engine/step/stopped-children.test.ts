@@ -1,0 +1,302 @@
+/** Children and cancelled workflows that run their clean-up, together with upgrade, reset, retention and erasure. */
+import assert from 'node:assert/strict'
+import { suite, type TestContext, test } from 'node:test'
+import { sendTo, setup } from 'xstate'
+import { type AnyDefinition, activity, defineActor, starts, workflow } from '../../../../runtime/index.js'
+import { assertRefolds, deadLetters, engineWorld, entriesAt } from '../../../support/engine-world.js'
+
+const [MINUTE, DAY] = [60_000, 86_400_000]
+const act = activity(
+  async ({ input }: { input: string }) => {
+    if (input === 'release broken') throw new Error('the release failed')
+  },
+  { retry: { attempts: 1 } },
+)
+const types = { events: {} as { type: 'CANCEL' } | { type: 'AGAIN' } | { type: 'END' } | { type: 'HELLO' } }
+
+const booking = workflow({
+  type: 'booking',
+  version: '1',
+  types,
+  actors: { act },
+  *run({ act, sleep, receive }, name: string) {
+    try {
+      for (;;) yield* act(`${(yield* receive('HELLO')).type} ${name}`)
+    } finally {
+      yield* sleep(MINUTE)
+      yield* act(`release ${name}`)
+    }
+  },
+})
+
+const trip = workflow({
+  type: 'trip',
+  version: '1',
+  types,
+  actors: { child: booking, started: starts(booking) },
+  *run({ child, started, race, receive }, { how, name }: { how: 'child' | 'started'; name: string }) {
+    const booked = how === 'child' ? child(name) : started({ key: name, input: name })
+    return (yield* race({ booked, cancelled: receive('CANCEL') })).first
+  },
+})
+
+const desk = defineActor({
+  version: '1',
+  retainMs: 1_000,
+  machine: setup({
+    types: { ...types, context: {} as object },
+    actors: { booking: booking.machine },
+  }).createMachine({
+    id: 'desk',
+    initial: 'open',
+    states: {
+      open: {
+        entry: sendTo('booking', { type: 'HELLO' }),
+        invoke: { id: 'booking', src: 'booking', input: () => `at ${Date.now() % DAY}` },
+        on: { AGAIN: { target: 'open', reenter: true }, END: 'closed' },
+      },
+      closed: { type: 'final' },
+    },
+  }),
+})
+
+async function world(t: TestContext, actors: readonly AnyDefinition[] = [trip, booking, desk]) {
+  const runtime = await engineWorld(actors, { retentionSweepMs: 1_000 })
+  t.after(() => runtime.stop())
+  return { runtime, calls: () => runtime.calls('act').map(({ input }) => input) }
+}
+
+suite('a child workflow', () => {
+  for (const how of ['child', 'started'] as const) {
+    test(`as ${how}: runs its finally blocks before the race that it lost returns`, async t => {
+      const { runtime, calls } = await world(t)
+      const parent = runtime.actor(trip, 't')
+      await parent.start({ how, name: 'b' })
+      await parent.send({ type: 'CANCEL' })
+      await runtime.advance(MINUTE - 1)
+      assert.equal((await parent.getSnapshot())?.status, 'active')
+      await runtime.crash()
+      await runtime.advance(1)
+      assert.deepEqual([calls(), await parent.output()], [['release b'], 'cancelled'])
+      assertRefolds(runtime)
+    })
+
+    test(`as ${how}: makes that race throw the error of its finally block`, async t => {
+      const { runtime } = await world(t)
+      const parent = runtime.actor(trip, 't')
+      await parent.start({ how, name: 'broken' })
+      await parent.send({ type: 'CANCEL' })
+      await runtime.advance(MINUTE)
+      await assert.rejects(parent.output(), /the release failed/)
+      assertRefolds(runtime)
+    })
+  }
+
+  test('gets the cancelEvent of its definition instead', async t => {
+    const polite = workflow({
+      type: 'polite',
+      version: '1',
+      types,
+      actors: { act },
+      cancelEvent: { type: 'END' },
+      *run({ act, receive }) {
+        yield* receive('END')
+        yield* act('END')
+        throw new Error('ended on request')
+      },
+    })
+    const host = workflow({
+      type: 'host',
+      version: '1',
+      actors: { polite },
+      *run({ polite, race, sleep }) {
+        return (yield* race({ polite: polite(), late: sleep(1) })).first
+      },
+    })
+    const { runtime, calls } = await world(t, [host])
+    await runtime.actor(host, 'h').start()
+    await runtime.advance(1)
+    assert.deepEqual([calls(), await runtime.actor(host, 'h').output()], [['END'], 'late'])
+  })
+
+  test('ends at once when its parent is terminated', async t => {
+    const { runtime, calls } = await world(t)
+    const parent = runtime.actor(trip, 't')
+    await parent.start({ how: 'child', name: 'b' })
+    await parent.terminate('closed')
+    await runtime.advance(DAY)
+    assert.deepEqual([calls(), (await parent.child(booking, 'child').getSnapshot())?.status], [[], 'stopped'])
+  })
+
+  test('of a machine ends its clean-up before the next one starts at its address, with its messages', async t => {
+    const { runtime, calls } = await world(t)
+    const parent = runtime.actor(desk, 'd')
+    await parent.start(undefined)
+    for (const _ of [1, 2]) {
+      await runtime.advance(1_000)
+      await parent.send({ type: 'AGAIN' })
+    }
+    await runtime.crash()
+    await runtime.advance(MINUTE)
+    assert.deepEqual(calls(), ['HELLO at 0', 'release at 0', 'HELLO at 2000'])
+    assert.deepEqual(deadLetters(runtime), [])
+    assertRefolds(runtime)
+  })
+
+  test('keeps its ended parent from expiring until the clean-up is done', async t => {
+    const { runtime, calls } = await world(t)
+    const parent = runtime.actor(desk, 'd')
+    await parent.start(undefined)
+    await runtime.advance(0)
+    await parent.send({ type: 'END' })
+    await runtime.advance(MINUTE - 1)
+    assert.equal((await parent.getSnapshot())?.status, 'done')
+    await runtime.advance(MINUTE)
+    assert.deepEqual([calls().at(-1), await parent.getSnapshot()], ['release at 0', undefined])
+  })
+
+  test('is erased with its parent in the middle of its clean-up', async t => {
+    const { runtime, calls } = await world(t)
+    const parent = runtime.actor(desk, 'd')
+    await parent.start(undefined)
+    await runtime.advance(0)
+    await parent.send({ type: 'AGAIN' })
+    await parent.send({ type: 'END' })
+    await parent.erase()
+    await runtime.advance(DAY)
+    assert.deepEqual([calls(), entriesAt(runtime, 'desk/d/booking')], [['HELLO at 0'], []])
+  })
+})
+
+test('an upgrade does not begin a workflow again while it runs the finally blocks of a stop', async t => {
+  const first = workflow({
+    type: 'stay',
+    version: '1',
+    types,
+    actors: { act },
+    *run({ act, sleep, race, receive }) {
+      function* hold() {
+        try {
+          yield* sleep(DAY)
+        } finally {
+          yield* sleep(MINUTE)
+          yield* act('release')
+        }
+      }
+      yield* race({ held: hold(), cancelled: receive('CANCEL') })
+    },
+  })
+  const second = workflow({
+    type: 'stay',
+    version: '2',
+    previous: [first],
+    migrate: () => undefined,
+    actors: { act },
+    *run({ act }) {
+      yield* act('charge')
+    },
+  })
+  const { runtime, calls } = await world(t, [second])
+  const token = { actor: 'stay/none', incarnation: 1, id: 'stay', epoch: 1, task: 0, attempt: 1 }
+  const { service } = runtime.engine
+  for (const target of ['stay/cancelled', 'stay/racing'])
+    await service.submit({
+      kind: 'start',
+      commandId: 's',
+      target,
+      input: undefined,
+      version: '1',
+      link: token,
+    })
+  await service.submit({
+    kind: 'operator',
+    commandId: 'c',
+    target: 'stay/cancelled',
+    order: { type: 'cancel', token },
+  })
+  await runtime.actor(first, 'racing').send({ type: 'CANCEL' })
+  const actors = ['cancelled', 'racing'].map(key => runtime.actor(second, key))
+  const refusals = actors.map(one =>
+    assert.rejects(one.upgrade({ timeoutMs: 1 }), { code: 'NotHandled', message: /finally blocks/ }),
+  )
+  await runtime.advance(DAY)
+  await Promise.all(refusals)
+  const statuses = await Promise.all(actors.map(async one => (await one.getSnapshot())?.status))
+  assert.deepEqual(
+    [calls(), statuses],
+    [
+      ['release', 'release'],
+      ['stopped', 'done'],
+    ],
+  )
+})
+
+suite('a reset to before a starts', () => {
+  const define = (reopen?: 'failed') => {
+    const parcel = workflow({
+      type: 'parcel',
+      version: '1',
+      types,
+      ...(reopen && { reopen }),
+      *run({ receive }) {
+        if ((yield* receive(['END', 'CANCEL'])).type === 'CANCEL') throw new Error('lost')
+      },
+    })
+    const shipping = workflow({
+      type: 'shipping',
+      version: '1',
+      actors: { parcel: starts(parcel) },
+      *run({ parcel }, key: string) {
+        yield* parcel({ key })
+      },
+    })
+    const order = workflow({
+      type: 'order',
+      version: '1',
+      types: { events: {} as { type: 'SHIP'; key: string; byChild?: boolean } },
+      actors: { parcel: starts(parcel), shipping },
+      *run({ parcel, shipping, receive }) {
+        const { key, byChild } = yield* receive('SHIP')
+        yield* byChild ? shipping(key) : parcel({ key })
+        return key
+      },
+    })
+    return { parcel, order }
+  }
+
+  async function shipped(t: TestContext, byChild: boolean, reopen?: 'failed') {
+    const { parcel, order } = define(reopen)
+    const { runtime } = await world(t, [order, parcel])
+    const actor = runtime.actor(order, 'o')
+    await actor.start()
+    await actor.send({ type: 'SHIP', key: 'p', byChild })
+    await runtime.advance(0)
+    await runtime.actor(parcel, 'p').send({ type: 'CANCEL' })
+    await runtime.advance(0)
+    const shipAgain = async (key: string) => {
+      await actor.send({ type: 'SHIP', key })
+      await runtime.advance(0)
+      await runtime.actor(parcel, key).send({ type: 'END' })
+      return actor.output()
+    }
+    return { actor, shipAgain }
+  }
+
+  for (const byChild of [false, true])
+    test(`${byChild ? 'of a child ' : ''}is refused, unless other keys will be started`, async t => {
+      const { actor, shipAgain } = await shipped(t, byChild)
+      for (const rerun of [false, true])
+        await assert.rejects(actor.reset({ toSeq: 1, reason: 'again', rerun }), {
+          code: 'NotHandled',
+          message: /has started 'parcel\/p' after entry 1/,
+        })
+      await actor.reset({ toSeq: 1, reason: 'again', newKeys: true })
+      assert.equal(await shipAgain('q'), 'q')
+    })
+
+  test('works where reopen lets the key start again', async t => {
+    const { actor, shipAgain } = await shipped(t, false, 'failed')
+    await actor.reset({ toSeq: 1, reason: 'again' })
+    assert.equal(await shipAgain('p'), 'p')
+  })
+})
