@@ -1,4 +1,6 @@
 /** The reasons for a compaction: free pages, and the marks that erasures and other removals leave in the table `fact`. */
+import type { Limits } from '../../actors/limits.js'
+import { fileBytes } from '../files/directory.js'
 import type { Connection } from '../sqlite/database.js'
 
 /** Name of the fact that holds the number of the last materialized commit with an erasure. */
@@ -22,6 +24,25 @@ export function fileSpace(db: Connection): FileSpace {
 /** Free disk space that a compaction requires: more than the live data, since commits need room too. */
 export function compactionBytes({ bytes, freeBytes }: FileSpace): number {
   return Math.ceil((bytes - freeBytes) * SPACE_FACTOR)
+}
+
+/** Free disk space that suffices. */
+export interface SpaceNeeded {
+  readonly bytesToContinue: number
+  readonly bytesToCompact: number
+}
+
+/** To continue takes room for the checkpoint of the WAL, and for the `added` bytes once in the WAL and once in the database. */
+export function spaceNeeded(
+  db: Connection,
+  file: string,
+  added: number,
+  { walBytesMax }: Pick<Limits, 'walBytesMax'>,
+): SpaceNeeded {
+  const space = fileSpace(db)
+  const bytesToContinue = Math.max(0, space.bytes - fileBytes(file)) + 2 * added + walBytesMax
+  const bytesToCompact = bytesToContinue + compactionBytes({ ...space, bytes: space.bytes + added })
+  return { bytesToContinue, bytesToCompact }
 }
 
 /** For messages: in MB, rounded up. */

@@ -1,45 +1,64 @@
 /** Checks that a journal holds what was written: the hash chain of its commits, SQLite's own structures, and the records of actors. */
 import type { Address } from '../../actors/address.js'
 import { SetupError } from '../../actors/errors.js'
-import { compactionBytes, fileSpace } from '../compaction/file-space.js'
+import { limits } from '../../actors/limits.js'
+import { type SpaceNeeded, spaceNeeded } from '../compaction/file-space.js'
 import { type JournalFiles, journalFiles } from '../files/directory.js'
 import type { HighWaterMark } from '../files/high-water.js'
 import { contentsOf } from '../segment/segment.js'
 import { ActorTable } from './actor-table.js'
 import { type Connection, connect, translating } from './database.js'
 import { endOf, unmaterializedSegments } from './load.js'
+import { MaterializedStates } from './materialized-states.js'
+import { migrate } from './schema.js'
 import { SegmentTable } from './segment-table.js'
+import { Backlog } from './writer/backlog.js'
 
-export interface JournalIntegrity {
+export interface JournalIntegrity extends SpaceNeeded {
   /** Position of the last entry that was checked. */
   readonly position: number
   /** Actors whose record does not match its checksum. */
   readonly damagedRecords: readonly Address[]
-  /** Free disk space that a compaction needs. */
-  readonly compactionBytes: number
 }
 
 const RECORDS_AT_ONCE = 1_000
 
 /**
- * Reads all of a journal of the present schema as of one commit, whether or not a runtime writes to it.
- * @throws SetupError `JournalCorrupt`
+ * Reads all of a journal as of one commit, whether or not a runtime writes to it.
+ * @throws SetupError `JournalCorrupt`, `JournalTooNew`, `JournalTooOld`
  */
 export function checkIntegrity(directory: string): JournalIntegrity {
   const files = journalFiles(directory)
   return translating(files.journal, () => {
     const db = connect(files.journal, { readOnly: true, durability: 'full', bytesMax: undefined })
     try {
+      migrate(db, files.journal, true)
       db.exec('BEGIN')
       const end = endOf(new SegmentTable(db, files.journal).newest())
       assertSound(db)
       assertWhole(db, files, end)
       const damagedRecords = findDamagedRecords(db, files)
-      return { position: end.position, damagedRecords, compactionBytes: compactionBytes(fileSpace(db)) }
+      return {
+        position: end.position,
+        damagedRecords,
+        ...spaceNeeded(db, files.journal, backlogBytes(db, files), limits),
+      }
     } finally {
       db.close()
     }
   })
+}
+
+/** What the commits that are not in tables yet will take there. */
+function backlogBytes(db: Connection, files: JournalFiles): number {
+  const states = new MaterializedStates(db)
+  const backlog = new Backlog(
+    limits,
+    address => states.find(address),
+    () => 1,
+  )
+  for (const segment of unmaterializedSegments(db, new SegmentTable(db, files.journal))) backlog.add(segment)
+  return backlog.rowBytes
 }
 
 function findDamagedRecords(db: Connection, files: JournalFiles): Address[] {

@@ -180,9 +180,11 @@ function diskFinding(path: string, checks: readonly JournalCheck[]): Finding {
     const advice = 'a runtime of this user cannot use it: check its owner, its mode and how it is mounted'
     return { about, verdict: 'poor', found: `not writable: ${toErrorValue(error).message}`, advice }
   }
+  const needs = checks.flatMap(({ integrity }) => integrity ?? [])
+  const toCommit = needs.reduce((sum, one) => sum + one.bytesToContinue, 0)
+  const toCompact = needs.reduce((sum, one) => sum + one.bytesToCompact, 0)
   const { bavail, bsize } = statfsSync(path)
-  const toCompact = Math.max(0, ...checks.map(({ integrity }) => integrity?.compactionBytes ?? 0))
-  return spaceFinding(bavail * bsize, { toCommit: 64 * 1024 ** 2, toCompact })
+  return spaceFinding(bavail * bsize, { toCommit, toCompact })
 }
 
 /** All in bytes. */
@@ -192,9 +194,8 @@ export function spaceFinding(
 ): Finding {
   const about = 'disk'
   const found = `${shownBytes(free)} free; commits need ${shownBytes(toCommit)}, compact and erase ${shownBytes(toCompact)}`
-  const needed = Math.max(toCommit, toCompact)
-  if (free >= needed) return { about, verdict: 'good', found }
-  const advice = `free at least ${shownBytes(needed - free)}, or move the directory to a larger disk`
+  if (free >= toCompact) return { about, verdict: 'good', found }
+  const advice = `free at least ${shownBytes(toCompact - free)}, or move the directory to a larger disk`
   return { about, verdict: free < toCommit ? 'bad' : 'poor', found, advice }
 }
 

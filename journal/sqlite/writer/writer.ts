@@ -9,8 +9,8 @@
  */
 
 import { isJournalFull, SetupError } from '../../../actors/errors.js'
-import { clearErasureMark, compactionBytes, fileSpace, megabytes } from '../../compaction/file-space.js'
-import { fileBytes, syncFile } from '../../files/directory.js'
+import { clearErasureMark, megabytes, spaceNeeded } from '../../compaction/file-space.js'
+import { syncFile } from '../../files/directory.js'
 import { HighWaterFile } from '../../files/high-water.js'
 import type { JournalMetadata } from '../../journal-metadata.js'
 import { type PackedSegment, type Segment, sealSegment } from '../../segment/segment.js'
@@ -416,21 +416,16 @@ export class Writer {
     }
   }
 
-  /**
-   * Adds to an error of a full disk how much free space suffices. To continue, that is room for the checkpoint of the WAL,
-   * and for the backlog's rows and the refused commits, each once in the WAL and once in the database.
-   */
+  /** Adds to an error of a full disk how much free space suffices, for the backlog's rows and the refused commits. */
   #withSpaceNeeded(thrown: unknown, refused: readonly PackedSegment[] = []): unknown {
     const { db, journal, limits } = this.#deps
     const error = translated(thrown, journal)
     if (!isJournalFull(error)) return thrown
     this.#isShortOfSpace = true
     while (this.#unread !== undefined) this.#loadMore()
-    const space = fileSpace(db)
     const refusedBytes = refused.reduce((sum, one) => sum + one.entries.length + one.records.length, 0)
     const added = this.#backlog.rowBytes + 3 * refusedBytes
-    const bytesToContinue = Math.max(0, space.bytes - fileBytes(journal)) + 2 * added + limits.walBytesMax
-    const bytesToCompact = bytesToContinue + compactionBytes({ ...space, bytes: space.bytes + added })
+    const { bytesToContinue, bytesToCompact } = spaceNeeded(db, journal, added, limits)
     const advice = `Free ${megabytes(bytesToContinue)} to continue, or ${megabytes(bytesToCompact)} to erase or compact`
     const details = { ...error.details, bytesToContinue, bytesToCompact }
     return new SetupError('JournalFull', `${error.message}. ${advice}`, details, error.cause)

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import Database from 'better-sqlite3'
 import { openJournal, schemaVersion } from '../../../journal/index.js'
+import { checkIntegrity } from '../../../journal/sqlite/integrity.js'
 import { CommitMaker, remove, T0 } from '../../support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '../../support/journal-files.js'
 import { refusal } from '../../support/journal-refusal.js'
@@ -104,6 +105,7 @@ describe('a journal of an older schema', () => {
     assert.equal(reader.read('order/1')?.record.seq, 1)
     assert.equal(reader.entries('order/1', 0, 10).length, 1)
     reader.close()
+    assert.equal(checkIntegrity(directory.path).position, 2)
     onDatabase(db => assert.equal(db.pragma('user_version', { simple: true }), 9))
     assert.equal(openForTest(directory.path).read('stock/a')?.record.seq, 1)
   })
