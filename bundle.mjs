@@ -28,11 +28,11 @@ const PROGRAMS = {
   testing: 'runtime/testing/index.ts',
   agents: 'machines/agent/index.ts',
   main: 'runtime/cli/main.ts',
-  demo: 'examples/orders/main.ts',
-  'demo-definitions': 'examples/orders/definitions.ts',
-  'runtime-process': 'examples/orders/runtime-process.ts',
-  'gateway-process': 'examples/orders/gateway/gateway-process.ts',
-  'member-process': 'examples/orders/cluster/member-process.ts',
+  demo: 'examples/orders/harness/main.ts',
+  'demo-definitions': 'examples/orders/actors/definitions.ts',
+  'runtime-process': 'examples/orders/harness/runtime-process.ts',
+  'gateway-process': 'examples/orders/harness/gateway/gateway-process.ts',
+  'member-process': 'examples/orders/harness/cluster/member-process.ts',
   'reaper-process': 'runtime/testing/nats-server/reaper-process.ts',
 }
 /** Modules that name a worker thread's entry file, mapped to the name of the thread's source map. */
@@ -132,8 +132,8 @@ function replaceModules({ onLoad, onResolve }) {
 
   onLoad({ filter: /demo-program\.ts$/ }, ({ path }) => ({
     contents: readFileSync(path, 'utf8')
-      .replace('../../examples/orders/main.js', './demo.js')
-      .replace('../../examples/orders/definitions.js', './demo-definitions.js'),
+      .replace('../../examples/orders/harness/main.js', './demo.js')
+      .replace('../../examples/orders/actors/definitions.js', './demo-definitions.js'),
     loader: 'ts',
   }))
 

@@ -8,9 +8,9 @@
  * customer's features, and DECIDED for the verdict, or REVIEW_ASKED if a person must decide.
  */
 import { join } from 'node:path'
-import type { OrderServices } from '../../examples/orders/machines/order-activities.js'
-import { orderV1, riskProfileActor } from '../../examples/orders/machines/order-actors.js'
-import { generatePurchases, type Purchase } from '../../examples/orders/verdict-time.js'
+import type { OrderServices } from '../../examples/orders/actors/order-activities.js'
+import { orderV1, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
+import { generatePurchases, type Purchase } from '../../examples/orders/harness/verdict-time.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { createRuntime, type Runtime } from '../../runtime/index.js'
 import type { Bench, Line } from './bench.js'

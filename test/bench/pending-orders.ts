@@ -3,13 +3,13 @@
  * approved, delivery timer set, and its charge waiting for the gateway.
  */
 
-import { orderMachine } from '../../examples/orders/machines/order.js'
+import { orderMachine } from '../../examples/orders/actors/order.js'
 import {
   type ChargeRequest,
   noServices,
   orderActivities,
-} from '../../examples/orders/machines/order-activities.js'
-import type { OrderEvent } from '../../examples/orders/machines/order-events.js'
+} from '../../examples/orders/actors/order-activities.js'
+import type { OrderEvent } from '../../examples/orders/actors/order-events.js'
 import { activity, defineActor } from '../../runtime/index.js'
 
 const dayMs = 24 * 3600_000

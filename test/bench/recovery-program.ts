@@ -6,7 +6,7 @@
  * of JSON and runs until it is killed.
  */
 
-import { riskProfileActor } from '../../examples/orders/machines/order-actors.js'
+import { riskProfileActor } from '../../examples/orders/actors/order-actors.js'
 import { randomBits } from '../../machines/random.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { createRuntime, type Runtime } from '../../runtime/index.js'

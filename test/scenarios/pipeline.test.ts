@@ -7,9 +7,9 @@
  */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { nameOf, type Path, pathsOf } from '../examples/orders/machines/pipeline-paths.js'
-import { runPath } from '../examples/orders/machines/pipeline-run.js'
-import { PipelineWorld } from '../examples/orders/machines/pipeline-world.js'
+import { nameOf, type Path, pathsOf } from '../examples/orders/actors/pipeline-paths.js'
+import { runPath } from '../examples/orders/actors/pipeline-run.js'
+import { PipelineWorld } from '../examples/orders/actors/pipeline-world.js'
 import { isSoak } from '../support/effort.js'
 
 describe('the order pipeline, crashing at every commit of every path', () => {

@@ -1,10 +1,10 @@
 /** The order actors with one guard changed under the same version, which `verify --actors` must detect. */
 
-import { orderMachine } from '../../examples/orders/machines/order.js'
-import { noServices, orderActivities } from '../../examples/orders/machines/order-activities.js'
+import { orderMachine } from '../../examples/orders/actors/order.js'
+import { noServices, orderActivities } from '../../examples/orders/actors/order-activities.js'
 import { defineActor } from '../../machines/index.js'
 
-export { riskProfileActor } from '../../examples/orders/machines/order-actors.js'
+export { riskProfileActor } from '../../examples/orders/actors/order-actors.js'
 
 export const order = defineActor({
   machine: orderMachine.provide({

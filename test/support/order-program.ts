@@ -3,8 +3,8 @@
  * payment gateway, and the gateway's timeout in milliseconds.
  */
 import { join } from 'node:path'
-import { orderV1, riskProfileActor } from '../../examples/orders/machines/order-actors.js'
-import { openOrderWorld } from '../../examples/orders/order-world.js'
+import { orderV1, riskProfileActor } from '../../examples/orders/actors/order-actors.js'
+import { openOrderWorld } from '../../examples/orders/harness/order-world.js'
 import { createRuntime } from '../../runtime/index.js'
 
 const [directory = '.', gatewayPort = '0', answerMsMax = '1000'] = process.argv.slice(2)

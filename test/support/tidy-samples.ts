@@ -19,7 +19,10 @@ export const bad: Readonly<Record<string, readonly (readonly [string, Files])[]>
     ['actors/ imports node:fs', { 'actors/a.ts': `import { readFileSync } from 'node:fs'` }],
     ['runtime/a.ts imports ./testing/x.js', { 'runtime/a.ts': `import { x } from './testing/x.js'` }],
     ['examples/ imports runtime/x.ts', { 'examples/orders/a.ts': `import { x } from '../../runtime/x.js'` }],
-    ['runtime/ imports examples/', { 'runtime/cli/a.ts': `import { x } from '../../examples/orders/x.js'` }],
+    [
+      'runtime/ imports examples/',
+      { 'runtime/cli/a.ts': `import { x } from '../../examples/orders/harness/x.js'` },
+    ],
     ['imports perdure', { 'test/runtime/a.test.ts': `import { createRuntime } from 'perdure'` }],
     ['imports leftpad, which package.json', { 'test/support/a.ts': `import 'leftpad'` }],
   ],

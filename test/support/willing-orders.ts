@@ -1,5 +1,5 @@
 /** The order actor with services that always succeed, as a module for a runtime in a child process. */
-import { PipelineWorld } from '../examples/orders/machines/pipeline-world.js'
+import { PipelineWorld } from '../examples/orders/actors/pipeline-world.js'
 
 const world = new PipelineWorld()
 world.answerAll()

@@ -6,7 +6,7 @@ import { after, before, describe, it } from 'node:test'
 import type { Api } from '../../../actors/contract.js'
 import { limits, limitsWith } from '../../../actors/limits.js'
 import type { PublishedView } from '../../../actors/views.js'
-import type { OrderEntry, OrderEvent } from '../../../examples/orders/machines/order-events.js'
+import type { OrderEntry, OrderEvent } from '../../../examples/orders/actors/order-events.js'
 import { openJournal, type SqliteJournal } from '../../../journal/index.js'
 import { defineActor } from '../../../machines/index.js'
 import { controlApi } from '../../../runtime/api/control/control-api.js'
@@ -20,8 +20,8 @@ import {
   handedOver,
   noon,
   purchased,
-} from '../../examples/orders/machines/order-life.js'
-import { PipelineWorld } from '../../examples/orders/machines/pipeline-world.js'
+} from '../../examples/orders/actors/order-life.js'
+import { PipelineWorld } from '../../examples/orders/actors/pipeline-world.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { engineWorld } from '../../support/engine-world.js'
 import { remove } from '../../support/journal-commits.js'

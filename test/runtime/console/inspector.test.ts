@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { Message } from '../../../runtime/console/protocol.js'
-import { approved, delivered, handedOver, purchased } from '../../examples/orders/machines/order-life.js'
+import { approved, delivered, handedOver, purchased } from '../../examples/orders/actors/order-life.js'
 import { slowTest } from '../../support/effort.js'
 import { InspectedOrders, Listener, tellOf } from './orders.js'
 

@@ -6,15 +6,9 @@ import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { WebSocket } from 'ws'
-import type { OrderEvent } from '../../../examples/orders/machines/order-events.js'
+import type { OrderEvent } from '../../../examples/orders/actors/order-events.js'
 import { connect } from '../../../runtime/index.js'
-import {
-  approved,
-  delivered,
-  handedOver,
-  noon,
-  purchased,
-} from '../../examples/orders/machines/order-life.js'
+import { approved, delivered, handedOver, noon, purchased } from '../../examples/orders/actors/order-life.js'
 import { order } from '../../support/willing-orders.js'
 import { perdure, Running } from './terminal.js'
 

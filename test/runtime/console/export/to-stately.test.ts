@@ -12,9 +12,9 @@ import {
   setup,
   stateIn,
 } from 'xstate'
-import { fraudAgent } from '../../../../examples/orders/machines/fraud-agent.js'
-import { orderMachine } from '../../../../examples/orders/machines/order.js'
-import { riskProfileActor } from '../../../../examples/orders/machines/order-actors.js'
+import { fraudAgent } from '../../../../examples/orders/actors/fraud-agent.js'
+import { orderMachine } from '../../../../examples/orders/actors/order.js'
+import { riskProfileActor } from '../../../../examples/orders/actors/order-actors.js'
 import { toStately } from '../../../../runtime/console/export/to-stately.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { randomStatechart } from '../../../contracts/logic-random-statechart.js'

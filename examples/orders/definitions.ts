@@ -1,9 +1,0 @@
-/**
- * Definitions of the demo's actors without services, for clients and for reading a journal: `perdure verify DIR --actors`
- * takes this module.
- */
-import { noServices } from './machines/order-activities.js'
-import { orderV2, riskProfileActor } from './machines/order-actors.js'
-
-export const order = orderV2(noServices)
-export const riskProfile = riskProfileActor

@@ -1,0 +1,42 @@
+/**
+ * The process of one member, which the demo kills: the order pipeline in real time, as a member of a cluster or, for
+ * comparison, embedded. Every doubtful order is reviewed, with the same answer in every run.
+ *
+ * Argument: `MemberProgram` as JSON.
+ */
+import { join } from 'node:path'
+import { createRuntime } from 'perdure'
+import { orderV1, riskProfileActor } from '../../actors/order-actors.js'
+import { openOrderWorld } from '../order-world.js'
+import { reviewAnswer, reviewAnswerId } from '../reviewer.js'
+import { type MemberProgram, READY } from './member-fleet.js'
+
+const minuteMs = 60_000
+
+const { directory, gatewayPort, answerMsMax, cluster } = JSON.parse(process.argv[2] ?? '{}') as MemberProgram
+const world = await openOrderWorld({ directory, gatewayPort, answerMsMax, onCircuit: () => {}, review })
+const orders = orderV1(world.services)
+const runtime = await createRuntime({
+  actors: [orders, riskProfileActor],
+  path: join(directory, 'journal'),
+  cluster,
+}).catch(async (error: Error) => {
+  // The parent process reports the error to the user; it is also written to the log.
+  await new Promise(resolve => process.send?.(error.message, resolve))
+  throw error
+})
+// The parent process has ended.
+process.on('disconnect', () => process.exit())
+process.on('message', () => {
+  void runtime.stop().then(() => process.exit())
+})
+process.send?.(READY)
+
+/** Reviews that the demo's reviewer would not answer are approved, since their deadline is a day away in real time. */
+async function review(orderId: string): Promise<void> {
+  const order = runtime.actor(orders, orderId)
+  const askedAt = (await order.getSnapshot())?.context.review?.askedAt
+  if (askedAt === undefined) return
+  const answer = reviewAnswer(orderId, askedAt) ?? { type: 'APPROVE', at: askedAt + minuteMs, by: 'bob' }
+  await order.send(answer, { id: reviewAnswerId(orderId) })
+}

@@ -1,0 +1,142 @@
+/**
+ * The simulated services of an order on a path: each call blocks until the path specifies its answer. They survive a crash
+ * of the runtime, and a call repeated under the same key gets the same answer.
+ */
+
+import { createAgent, type Thought } from '../../../../examples/orders/actors/agent.js'
+import type { FraudVerdict } from '../../../../examples/orders/actors/fraud-scoring.js'
+import type { FraudCase } from '../../../../examples/orders/actors/fraud-signals.js'
+import { orderMachine } from '../../../../examples/orders/actors/order.js'
+import { type OrderServices, orderActivities } from '../../../../examples/orders/actors/order-activities.js'
+import type { RiskFeatures } from '../../../../examples/orders/actors/risk-features.js'
+import type { RiskProfileEvent } from '../../../../examples/orders/actors/risk-profile.js'
+import { activity, defineActor } from '../../../../machines/index.js'
+import { type Answer, answers, type Deed } from './pipeline-moves.js'
+
+interface Asked {
+  readonly deed: Deed
+  readonly key: string
+  settle(answer: Answer): void
+}
+
+/** An error that is non-retryable for the given service. */
+function outOfOrder(deed: Deed): Error {
+  const isUndoing = deed === 'refund' || deed === 'cancelBooking'
+  return Object.assign(new Error('out of order'), { code: isUndoing ? 'AlreadyHandedOver' : 'CardDeclined' })
+}
+
+/** Attempts lost in a crash count, so the limit is high enough never to be reached. */
+const untilDeclined = { retry: { attempts: 1_000, initialMs: 50, nonRetryable: ['CardDeclined'] } }
+
+export class PipelineWorld {
+  #asked: Asked[] = []
+  #isWilling = false
+  #answering: { readonly deed: Deed; readonly answer: Answer; key?: string } | undefined
+  /** Effects by idempotency key, as `refund o-1:charge:1`. */
+  readonly effects = new Set<string>()
+  /** Whether the current order has two sellers. */
+  isSplit = false
+
+  /** The order's definition, bound to these services. */
+  readonly definition
+
+  constructor(version = '1') {
+    this.definition = this.#define(version)
+  }
+
+  #define(version: string) {
+    return defineActor({
+      machine: orderMachine.provide({
+        actors: {
+          ...orderActivities(this.#services()),
+          askRiskProfile: activity(
+            ({
+              input: { key },
+            }: {
+              input: { key: string; event: RiskProfileEvent }
+            }): Promise<RiskFeatures> => this.#ask('askRiskProfile', key, answers.askRiskProfile),
+            untilDeclined,
+          ),
+          fraudAgent: createAgent<FraudCase, FraudCase, FraudVerdict>({
+            id: 'fraud',
+            perceive: facts => facts,
+            reason: activity(
+              ({ input: { purchase } }: { input: FraudCase }) =>
+                this.#ask(
+                  'fraudAgent',
+                  purchase.customer,
+                  (answer): Thought<FraudVerdict, never> => ({
+                    answer: answers.fraudAgent(answer as FraudVerdict['decision']).answer,
+                  }),
+                ),
+              untilDeclined,
+            ),
+            turnsMax: 1,
+          }),
+        },
+      }),
+      version,
+      create: key => ({ orderId: key }),
+    })
+  }
+
+  /** Answers the waiting call of `deed`, and repeats of that call until `answered()`. */
+  answer(deed: Deed, answer: Answer): void {
+    this.#answering = { deed, answer }
+    const waiting = this.#asked
+    this.#asked = []
+    for (const asked of waiting) this.#take(asked)
+  }
+
+  /** From now on every call succeeds at once. */
+  answerAll(): void {
+    this.#isWilling = true
+  }
+
+  /** Ends the current answer, once the order has received it. */
+  answered(): void {
+    this.#answering = undefined
+  }
+
+  /** Drops the waiting calls, whose runtime has crashed or stopped. */
+  forget(): void {
+    this.#asked = []
+  }
+
+  #take(asked: Asked): void {
+    const { deed, key } = asked
+    if (this.#isWilling) return asked.settle(deed === 'fraudAgent' ? 'accept' : 'ok')
+    const now = this.#answering
+    const isMeant = now?.deed === deed && (deed === 'bookAll' || (now.key ?? key) === key)
+    if (!isMeant) {
+      this.#asked.push(asked)
+      return
+    }
+    now.key = key
+    // Of several bookings the last is the one that fails.
+    const isSpared = now.answer === 'fail' && deed === 'bookAll' && key.endsWith(':m-1')
+    asked.settle(isSpared && this.isSplit ? 'ok' : now.answer)
+  }
+
+  #ask<Result>(deed: Deed, key: string, result: (answer: Answer) => Result): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const settle = (answer: Answer) => {
+        if (answer === 'fail') return reject(outOfOrder(deed))
+        this.effects.add(`${deed} ${key}`)
+        resolve(result(answer))
+      }
+      this.#take({ deed, key, settle })
+    })
+  }
+
+  #services(): OrderServices {
+    return {
+      charge: ({ key }) => this.#ask('charge', key, answers.charge),
+      refund: ({ key, amount }) => this.#ask('refund', `${key} ${amount}`, answers.refund),
+      notify: ({ key }) => this.#ask('notify', key, answers.notify),
+      askReviewer: ({ key }) => this.#ask('askReviewer', key, answers.askReviewer),
+      book: ({ key }) => this.#ask('bookAll', key, answers.bookAll),
+      cancelBooking: ({ key }) => this.#ask('cancelBooking', key, answers.cancelBooking),
+    }
+  }
+}

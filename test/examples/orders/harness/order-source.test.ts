@@ -1,0 +1,153 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, suite, test } from 'node:test'
+import { gzipSync } from 'node:zlib'
+import type { OrderCommand } from '../../../../examples/orders/harness/order-record.js'
+import { FileSource } from '../../../../examples/orders/harness/order-source.js'
+
+const folder = mkdtempSync(join(tmpdir(), 'perdure-input-'))
+after(() => rmSync(folder, { recursive: true }))
+
+const items = [{ sku: 's', price: 1234.5, freight: 16.26 }]
+const payments = [{ seq: 1, type: 'voucher', installments: 1, value: 1250.76 }]
+const records = [
+  {
+    ts: '2016-10-06 13:02:32',
+    order_id: 'a',
+    type: 'PURCHASED',
+    customer: 'ann',
+    items,
+    payments,
+    estimated: '2016-11-30 00:00:00',
+  },
+  { ts: '2016-10-06 16:00:00', order_id: 'a', type: 'PAYMENT_APPROVED' },
+  { ts: '2016-10-11 05:02:15', order_id: 'a', type: 'DELIVERED' },
+]
+
+async function read(bytes: string | Buffer): Promise<OrderCommand[]> {
+  const path = join(folder, 'orders')
+  writeFileSync(path, bytes)
+  const commands: OrderCommand[] = []
+  for await (const command of new FileSource(path).commands()) commands.push(command)
+  return commands
+}
+
+const lines = (all: readonly object[]) => all.map(one => JSON.stringify(one)).join('\n')
+const table = (separator: string, quote = '"', all: readonly object[] = records) => {
+  const names = Object.keys(records[0]!)
+  const cell = (value: unknown) => {
+    const text = typeof value === 'object' ? JSON.stringify(value) : String(value ?? '')
+    return /["\s,;]/.test(text) ? `${quote}${text.replaceAll('"', '""')}${quote}` : text
+  }
+  const rows = all.map(one => names.map(name => cell((one as Record<string, unknown>)[name])).join(separator))
+  return [names.join(separator), ...rows].join('\r\n')
+}
+/** The records as JSON Lines, with every time and price in another notation. */
+const respelled = (time: (ts: string) => unknown, price: (price: number) => unknown = same => same) =>
+  lines(
+    records.map(({ items, payments, ts, estimated, ...rest }) => ({
+      ...rest,
+      ts: time(ts),
+      ...(estimated && { estimated: time(estimated) }),
+      ...(items && {
+        items: items.map(one => ({ ...one, price: price(one.price), freight: price(one.freight) })),
+      }),
+      ...(payments && { payments: payments.map(one => ({ ...one, value: price(one.value) })) }),
+    })),
+  )
+const dated =
+  (write: (day: string, month: string, year: string, clock: string) => string) => (ts: string) => {
+    const [, year = '', month = '', day = '', clock = ''] = /^(\d+)-(\d+)-(\d+) (.*)$/.exec(ts) ?? []
+    return write(day, month, year, clock)
+  }
+const utf16 = Buffer.from(`\uFEFF${table('\t')}`, 'utf16le')
+
+const ORDINARY: Readonly<Record<string, string | Buffer>> = {
+  'JSON Lines': lines(records),
+  'JSON Lines with empty lines and CRLF': `\r\n${lines(records).replaceAll('\n', '\r\n\r\n')}\r\n`,
+  'a byte-order mark': `\uFEFF${lines(records)}`,
+  'a table whose lines end in several ways': `${table(',').replace(/\r\n(?=[^\r]*$)/, '\n')}\r`,
+  'times as days of a spreadsheet': respelled(
+    ts => Date.parse(`${ts.replace(' ', 'T')}Z`) / 86_400_000 + 25_569,
+  ),
+  'a JSON array': JSON.stringify(records, undefined, 2),
+  'a JSON array with a comment and a trailing comma': `// export\n${JSON.stringify(records).slice(0, -1)},]`,
+  'JSON Lines in a Markdown fence': ['```json', lines(records), '```'].join('\n'),
+  'an array within an object': JSON.stringify({ events: records }),
+  'records over several lines': records.map(one => JSON.stringify(one, undefined, 2)).join('\n'),
+  'another order of lines': lines([records[2]!, records[0]!, records[1]!]),
+  'other letter case': lines(records)
+    .replaceAll('"order_id"', '"Order ID"')
+    .replaceAll('PAYMENT_APPROVED', 'payment approved'),
+  CSV: table(','),
+  'CSV with a title above and empty rows': `Orders of 2016;;\r\n\r\n${table(';')}\r\n;;;;;;\r\n`,
+  TSV: table('\t'),
+  'UTF-16': utf16,
+  'UTF-16, the other way, without a mark': Buffer.from(utf16.subarray(2)).swap16(),
+  gzip: gzipSync(table(',')),
+  'ISO times': respelled(ts => `${ts.replace(' ', 'T')}.000Z`),
+  'times with an offset': respelled(ts => new Date(`${ts}Z`).toISOString().replace('Z', '+00:00')),
+  'epoch seconds': respelled(ts => Date.parse(`${ts}Z`) / 1000),
+  'epoch milliseconds': respelled(ts => String(Date.parse(`${ts}Z`))),
+  'dates with the day first': respelled(
+    dated((day, month, year, clock) => `${day}/${month}/${year} ${clock}`),
+  ),
+  'dates with the month first': respelled(
+    dated((day, month, year, clock) => `${month}/${day}/${year} ${clock}`),
+  ),
+  'dates with points': respelled(dated((day, month, year, clock) => `${day}.${month}.${year}, ${clock}`)),
+  'prices as text': respelled(ts => ts, String).replace('"installments":1', '"installments":"1"'),
+  'lines with commas at their ends': lines(records).replaceAll('\n', ',\n'),
+  'decimal commas': respelled(
+    ts => ts,
+    price => price.toLocaleString('de', { minimumFractionDigits: 2 }),
+  ),
+  'prices with a currency': respelled(
+    ts => ts,
+    price => price.toLocaleString('en', { style: 'currency', currency: 'USD' }),
+  ),
+}
+
+const REFUSED: readonly (readonly [string, string | Buffer, RegExp])[] = [
+  ['an empty file', ' \n', /orders: expected orders, found an empty file/],
+  ['a header alone', table(',').split('\r\n')[0]!, /expected orders, found none/],
+  ['a table of something else', 'name,age\nann,7', /columns order_id, type, ts, found 'name,age'/],
+  ['a truncated line', `${lines(records)}\n{"ts":`, /orders:4: expected a JSON object/],
+  [
+    'a number among records',
+    `[${JSON.stringify(records[0])}, 7]`,
+    /record 2: expected a JSON object, found 7/,
+  ],
+  ['bytes of a code page', Buffer.from(table(',').replace('ann', 'Zo\u00eb'), 'latin1'), /another encoding/],
+  [
+    'an ambiguous date',
+    lines([{ ...records[1], ts: '01/02/2016' }]),
+    /orders:1: .*'ts'.*one way.*01\/02\/2016/,
+  ],
+  ['a nonexistent day', lines([{ ...records[1], ts: '2016-02-30 10:00:00' }]), /'2016-02-30 10:00:00'/],
+  [
+    'an ambiguous price',
+    lines([{ ...records[0], items: [{ price: '1.234', freight: 0 }] }]),
+    /items\[0\]\.price that can be read in one way.*'1\.234'/,
+  ],
+  [
+    'a missing price',
+    lines([{ ...records[0], items: [{ freight: 1 }] }]),
+    /a number in items\[0\]\.price, found nothing/,
+  ],
+]
+
+suite('a file of orders', () => {
+  test('is read the same in every ordinary form', async () => {
+    const expected = await read(lines(records))
+    assert.equal(expected.length, 3)
+    for (const [form, bytes] of Object.entries(ORDINARY)) assert.deepEqual(await read(bytes), expected, form)
+  })
+
+  for (const [what, bytes, says] of REFUSED)
+    test(`that is or has ${what} is refused, and the message says where and why`, async () => {
+      await assert.rejects(read(bytes), { code: 'InvalidEvent', message: says })
+    })
+})
