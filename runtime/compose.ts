@@ -3,7 +3,7 @@
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { Tracer } from '@opentelemetry/api'
-import { toErrorValue, toReplyJson } from '../actors/codec.js'
+import { toErrorValue } from '../actors/codec.js'
 import { SetupError } from '../actors/errors.js'
 import { type Limits, limitsWith } from '../actors/limits.js'
 import { OptionNames } from '../actors/option-names.js'
@@ -17,6 +17,7 @@ import { mintCommandId } from './command-id.js'
 import type { RunningInspector } from './console/inspect-server.js'
 import type { InspectOptions } from './console/options.js'
 import { type InspectSource, shardSource } from './console/source.js'
+import { quietLogger } from './default-logger.js'
 import { openDataDirectory } from './embedded/data-directory.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded/embedded-runtime.js'
 import { EventTimeEmbedded } from './embedded/event-time.js'
@@ -28,7 +29,6 @@ import type { Tracing } from './observe/tracing/tracing.js'
 import { packageVersion } from './package-version.js'
 import { CLUSTER_OPTIONS, INSPECT_OPTIONS, VERIFY_OPTIONS } from './setup-options.js'
 import { SystemClock } from './system-clock.js'
-import { visibleLines } from './visible-text.js'
 
 const DEFAULT_PATH = './data'
 
@@ -39,7 +39,7 @@ export interface RuntimeOptions {
   readonly path?: string
   /** Overrides for the default limits. */
   readonly limits?: Partial<Limits>
-  /** A pino-compatible logger for warnings and errors. Default: JSON lines on stderr. */
+  /** A pino-compatible logger for warnings and errors. Default: pino, writing JSON lines to stderr. */
   readonly logger?: HostLogger
   /** Start even if the journal has lost its last commits, and continue without them. */
   readonly acceptLoss?: boolean
@@ -251,19 +251,6 @@ async function tracingFor({ tracing }: RuntimeOptions, logger: HostLogger): Prom
 /** Identifies this process as the holder of a directory lock. */
 export function thisProcess() {
   return { pid: process.pid, host: hostname(), program: process.argv.slice(0, 3).join(' ') }
-}
-
-/** Logs warnings and errors to stderr as JSON lines in pino's format. */
-export function quietLogger(): HostLogger {
-  const clock = new SystemClock()
-  const write = (level: number, facts: object, msg: string) => {
-    const head = { level, time: clock.now(), pid: process.pid, hostname: hostname(), name: 'perdure' }
-    process.stderr.write(visibleLines(`${toReplyJson({ ...head, ...facts, msg })}\n`))
-  }
-  return {
-    warn: (facts, message) => write(40, facts, message),
-    error: (facts, message) => write(50, facts, message),
-  }
 }
 
 /** Deterministic ids for tests. */

@@ -49,6 +49,19 @@ suite('the source code', () => {
     assert.ok(sources.some(source => source.topFolder === 'actors'))
     assert.ok(sources.some(source => source.path === 'test/tidy.test.ts'))
   })
+  test('the six packages that Perdure is built on are installed with it, and used', () => {
+    const used = sources
+      .filter(({ topFolder }) => folders.some(folder => folder === topFolder))
+      .flatMap(({ imports }) => imports.map(({ specifier }) => specifier))
+    const nats = ['@nats-io/transport-node', '@nats-io/jetstream', '@nats-io/kv']
+    for (const name of ['xstate', '@xstate/store', ...nats, 'msgpackr', 'better-sqlite3', 'pino']) {
+      assert.ok(packages.dependencies.includes(name), `package.json does not depend on ${name}`)
+      assert.ok(
+        used.some(specifier => specifier === name || specifier.startsWith(`${name}/`)),
+        `no source file imports ${name}`,
+      )
+    }
+  })
   for (const { title, find } of Object.values(rules)) test(title, () => clean(find(sources)))
 })
 

@@ -96,6 +96,11 @@ const allowed: readonly Allowed[] = [
     because: 'it fills the ports with what the process offers',
   },
   {
+    path: /^runtime\/default-logger\.ts$/,
+    kinds: ['process'],
+    because: 'it implements the logger port with the stderr of the process',
+  },
+  {
     path: /^runtime\/api\/control\/holder\.ts$/,
     kinds: ['process'],
     because: 'it checks whether the process that holds a directory is still running',
