@@ -16,8 +16,8 @@ import {
   utimesSync,
   writeFileSync,
 } from 'node:fs'
-import { basename, dirname, join, relative, resolve } from 'node:path'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { basename, dirname, join, relative } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { rolldown } from 'rolldown'
 import { dts } from 'rolldown-plugin-dts'
@@ -150,33 +150,41 @@ function replaceModules({ onLoad, onResolve }) {
   onResolve({ filter: /\?/ }, ({ path }) => ({ path, namespace: 'thread' }))
   onLoad({ filter: /./, namespace: 'thread' }, async ({ path }) => {
     const [name, entry] = path.split('?')
-    const text = await textOfThread(name, entry)
-    useInCompiled(name, text)
+    const code = await codeOfThread(name, entry)
+    useInCompiled(name, code)
+    // Debuggers look for the map beside the bundle.
+    const text = `${code}//# sourceMappingURL=${name}.map\n//# sourceURL=`
     return { contents: `export default ${JSON.stringify(text)}${NO_SOURCE}` }
   })
 }
 
 /**
  * Lets tests run the thread that is shipped. They start a thousand, so it is loaded from a file, with all its functions
- * in Node's compile cache.
+ * in Node's compile cache. Paths are resolved when the module is loaded, so a built checkout can be moved or copied.
  */
-function useInCompiled(name, text) {
+function useInCompiled(name, code) {
   const source = Object.keys(THREADS).find(path => THREADS[path] === name)
-  const file = resolve('dist', name.replace(/js$/, 'cjs'))
-  writeFileSync(file, `//# allFunctionsCalledOnLoad\n${text}${pathToFileURL(join(OUT, name))}`)
-  const program = [
-    `require('node:module').enableCompileCache?.(${JSON.stringify(resolve('dist/compile-cache'))})`,
-    `require(${JSON.stringify(file)})`,
-    "require('node:module').flushCompileCache?.()",
-  ].join(';')
+  const file = name.replace(/js$/, 'cjs')
+  writeFileSync(
+    join('dist', file),
+    `//# allFunctionsCalledOnLoad\n${code}//# sourceMappingURL=bundle/${name}.map\n`,
+  )
+  const dist = '../'.repeat(source.split('/').length - 1)
   writeFileSync(
     join('dist', source.replace(/ts$/, 'js')),
-    `export const program = ${JSON.stringify(program)}\n`,
+    `import { fileURLToPath } from 'node:url'
+const path = name => JSON.stringify(fileURLToPath(new URL('${dist}' + name, import.meta.url)))
+export const program = [
+  "require('node:module').enableCompileCache?.(" + path('compile-cache') + ')',
+  'require(' + path('${file}') + ')',
+  "require('node:module').flushCompileCache?.()",
+].join(';')
+`,
   )
 }
 
 /** Bundles a worker thread into one string, with all dependencies except native modules. */
-async function textOfThread(name, entry) {
+async function codeOfThread(name, entry) {
   const { outputFiles } = await build({
     ...OPTIONS,
     entryPoints: [entry],
@@ -191,6 +199,5 @@ async function textOfThread(name, entry) {
   })
   const [map, program] = outputFiles
   writeFileSync(map.path, map.contents)
-  // Debuggers look for the map beside the bundle.
-  return `${program.text}//# sourceMappingURL=${name}.map\n//# sourceURL=`
+  return program.text
 }
