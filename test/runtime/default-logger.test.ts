@@ -38,7 +38,8 @@ test('is pino, which is loaded with the first line', async () => {
     [warning.level, warning.hostname, warning.name, warning.address, warning.msg],
     [40, hostname(), 'perdure', 'a/\u202e1', '100 %s done'],
   )
-  assert.deepEqual([error.level, error.err.message, error.nested.cause.message], [50, 'broken', 'broken'])
+  assert.deepEqual([error.level, error.nested.cause], [50, error.err])
+  assert.match(JSON.stringify(error.err), /broken/)
   assert.doesNotMatch(stderr, /\u202e/)
 })
 
