@@ -41,7 +41,7 @@ import { type Outgoing, OutgoingCommands, type Unstored } from './outgoing-comma
 import { assertConnected, Owners } from './owners.js'
 import { OwnershipNotices } from './ownership-notices.js'
 import { PublishedEvents } from './published-events.js'
-import { streamEvents } from './stream-events.js'
+import { endOfLog, streamEvents } from './stream-events.js'
 import type { StoreError } from './stream-reply.js'
 
 export interface ClusterClientDeps {
@@ -290,13 +290,18 @@ export class ClusterClient {
     return this.#asked
   }
 
-  /** Calls the listener for each event that the actor publishes, from when this resolves until the signal aborts. */
+  /**
+   * Calls the listener for each event that the actor publishes, from when this resolves until the signal aborts.
+   * @param onlyNew leave out events that were committed before this call. `EVENTS` lags behind the log, so they may still arrive.
+   */
   async events(
     address: Address,
     listener: (event: ActorEvent, seq?: number) => void,
     signal: AbortSignal,
+    onlyNew: boolean,
   ): Promise<void> {
     const { connection, layout } = this.#deps
+    const published = new PublishedEvents(onlyNew ? await endOfLog(this.#deps) : undefined)
     const [type, key] = address.split('/')
     const consumer = await connection.js.consumers.get(layout.names.eventsStream, {
       filter_subjects: [`${layout.names.name}.event.${type}.${key}.>`],
@@ -304,7 +309,6 @@ export class ClusterClient {
     })
     // Waits until the consumer exists on the server, so that no event is missed after this resolves.
     await consumer.info()
-    const published = new PublishedEvents()
     const messages = await consumer.consume({
       max_messages: await messagesAtOnce(consumer, EVENTS_AT_ONCE),
       callback: message => {

@@ -11,7 +11,12 @@ import { HEADER } from '../log/log-message.js'
 const SOURCE = 'Nats-Stream-Source'
 
 export class PublishedEvents {
-  #last = { incarnation: 0, sequence: 0 }
+  #last: { incarnation: number; sequence: number }
+
+  /** @param after events up to this place in the log are left out. */
+  constructor(after = { incarnation: 0, sequence: 0 }) {
+    this.#last = after
+  }
 
   /** Undefined for an event that was read before. */
   read(body: Uint8Array, head: MsgHdrs): ActorEvent | undefined {

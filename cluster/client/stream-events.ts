@@ -59,10 +59,15 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
 
 /** `EVENTS` lags behind the commit log, so the log says which events are old. */
 async function endOffset(deps: Deps): Promise<string> {
+  const events = await infoOf(deps, deps.layout.names.eventsStream)
+  const { incarnation, sequence } = await endOfLog(deps)
+  return `${incarnation}.${sequence}.${events.state.last_seq}.${createdOf(events)}`
+}
+
+/** The place of the last message in the commit log. */
+export async function endOfLog(deps: Deps): Promise<{ incarnation: number; sequence: number }> {
   const { names, incarnation } = deps.layout
-  const events = await infoOf(deps, names.eventsStream)
-  const log = await infoOf(deps, names.journalStream)
-  return `${incarnation}.${log.state.last_seq}.${events.state.last_seq}.${createdOf(events)}`
+  return { incarnation, sequence: (await infoOf(deps, names.journalStream)).state.last_seq }
 }
 
 /** Ends when the signal aborts or too many messages wait. */

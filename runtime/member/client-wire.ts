@@ -42,7 +42,7 @@ export function apiOf(
         if (tracing === undefined) return client.command(command, wish)
         return tracing.sending(command, traced => client.command(traced, wish))
       },
-      events: (address, listener, signal) => client.events(address, listener, signal),
+      events: (...args) => client.events(...args),
       eventLog: request => client.eventLog(request),
       mintId,
       clock: client.clock,

@@ -48,6 +48,7 @@ export interface ClusterWire extends ShardWire {
     address: Address,
     listener: (event: ActorEvent, seq?: number) => void,
     signal: AbortSignal,
+    onlyNew: boolean,
   ): Promise<void>
   readonly eventLog: Api['eventLog']
   mintId(): string
@@ -184,7 +185,8 @@ async function* events(
     onEnd: () => () => {},
   }
   const queued = queuedEvents(source, eventsWaitingMax, signal)
-  await wire.events(address, notify, ending.signal)
+  // A resumed stream needs older events too: the owner's history may not have the last commit in the log yet.
+  await wire.events(address, notify, ending.signal, request.after === undefined)
   // A stream that begins in the history is established once the owner has answered.
   if (request.after === undefined) onOpen?.()
   yield* resumedEvents(request, queued, async input => {
