@@ -1,5 +1,6 @@
+import { test } from 'node:test'
 import { journalContract } from '../contracts/journal.contract.js'
-import { isFull } from '../support/effort.js'
+import { slow } from '../support/effort.js'
 import { lastingThread, openForTest, temporaryDirectory } from '../support/journal-files.js'
 
 let remove = () => {}
@@ -17,7 +18,11 @@ const writers = [
 ]
 
 // In a short run only writer-thread.test.ts covers the separate writer thread.
-for (const { name, writer } of writers.slice(0, isFull ? undefined : 1)) {
+for (const [index, { name, writer }] of writers.entries()) {
+  if (index > 0 && slow.skip) {
+    test(`SqliteJournal, ${name}: the journal contract`, slow)
+    continue
+  }
   journalContract(`SqliteJournal, ${name}`, { open: () => open(writer()), dispose })
 
   // Every commit materializes a slice of the previous one, so each query sees data in all stages at once.

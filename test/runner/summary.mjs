@@ -12,6 +12,8 @@ const WRITTEN_LINES_MAX = 30
 /** Lines shown from the start and end of a long failure message. */
 const REASON_LINES = { first: 40, last: 20 }
 
+const NOT_RUN_LINES_MAX = 10
+
 export class Summary {
   /** Milliseconds by file. */
   times = {}
@@ -57,7 +59,7 @@ export class Summary {
     clearInterval(this.#progress)
     const { passed, failed, skipped, todo } = this.#counts
     if (passed === 0 && failed === 0) this.#fail({ path: ['the run'], why: 'no test passed' })
-    for (const { type, path, why } of this.#notRun) say(`${type}: ${nameOf(path)}${why && ` (${why})`}`)
+    this.#sayNotRun()
     for (const failure of this.#failures) say(`\n${accountOf(failure)}`)
     for (const source of new Set(this.#failures.map(({ path }) => path[0]))) {
       const lines = this.#written.get(source) ?? []
@@ -66,9 +68,23 @@ export class Summary {
     const all = passed + this.#counts.failed + skipped + todo
     const outcome =
       this.#counts.failed === 0 ? `${count(passed)} passed` : `${count(this.#counts.failed)} failed`
-    say(`\n${count(all)} tests in ${count(this.#files.size)} files, ${outcome}, in ${this.#time()}`)
-    say(`# tests ${all}\n# pass ${passed}\n# fail ${this.#counts.failed}`)
+    const notRun = skipped > 0 ? `, ${count(skipped)} skipped` : ''
+    say(`\n${count(all)} tests in ${count(this.#files.size)} files, ${outcome}${notRun}, in ${this.#time()}`)
+    say(`# tests ${all}\n# pass ${passed}\n# fail ${this.#counts.failed}\n# skipped ${skipped}`)
     return this.#failures.length === 0
+  }
+
+  /** Names each test in the log. On the terminal, many with the same reason share a line. */
+  #sayNotRun() {
+    const byReason = new Map()
+    for (const { type, path, why } of this.#notRun) {
+      const line = `${type}: ${nameOf(path)}${why && ` (${why})`}`
+      writeSync(this.#log, `${line}\n`)
+      const reason = `${type}${why && ` (${why})`}`
+      byReason.set(reason, [...(byReason.get(reason) ?? []), line])
+    }
+    for (const [reason, lines] of byReason)
+      say(lines.length > NOT_RUN_LINES_MAX ? `${count(lines.length)} tests ${reason}` : lines.join('\n'))
   }
 
   #write({ source, line }) {

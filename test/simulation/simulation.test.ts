@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { isFull, isSoak, slowTest } from '../support/effort.js'
+import { isFull, isSoak, slow, slowTest } from '../support/effort.js'
 import { EXPECTED } from './checks/happenings.js'
 import { simulations } from './kinds.js'
 import { sabotages } from './sabotage.js'
@@ -27,8 +27,8 @@ const SEEDS_TO_NOTICE = 60
 
 suite('the simulation', () => {
   // With short effort, the determinism test below stands in for these.
-  for (const kind of isFull ? KINDS : [])
-    test(`random runs violate no guarantee: ${kind}`, async t => {
+  for (const kind of KINDS)
+    slowTest(`random runs violate no guarantee: ${kind}`, async t => {
       let missing = [...EXPECTED[kind]]
       for (const seeds of [FIRST_ROUND[kind], ...LATER_ROUNDS]) {
         if (missing.length === 0) break
@@ -47,8 +47,8 @@ suite('the simulation', () => {
       assert.deepEqual(missing, [], 'what never happened was not tested')
     })
 
-  for (const kind of isFull ? KINDS : (['embedded'] as const))
-    test(`the same seed gives the same run: ${kind}`, async () => {
+  for (const kind of KINDS)
+    test(`the same seed gives the same run: ${kind}`, kind === 'embedded' ? {} : slow, async () => {
       const simulate = simulations[kind]
       const traces = new Set<string>()
       for (const seed of isFull ? [3, 4, 5] : [4]) {
@@ -61,8 +61,8 @@ suite('the simulation', () => {
       assert.equal(traces.size, isFull ? 3 : 1)
     })
 
-  for (const sabotage of isFull ? sabotages : [])
-    test(`catches ${sabotage.name}`, async t => {
+  for (const sabotage of sabotages)
+    slowTest(`catches ${sabotage.name}`, async t => {
       const simulate = simulations[sabotage.in ?? 'embedded']
       const found = await firstFailure(async seed => {
         const stepsMax =

@@ -2,7 +2,7 @@
  * How many cases the tests try, by `PERDURE_TEST_EFFORT`: `short` (the default) in `npm run check`, `full` in `npm test`, `soak` in
  * `npm run soak`. Every test runs with `full`; `soak` only adds cases.
  */
-import { test } from 'node:test'
+import { type TestContext, type TestOptions, test } from 'node:test'
 
 const efforts = ['short', 'full', 'soak']
 const effort = process.env.PERDURE_TEST_EFFORT || 'short'
@@ -12,8 +12,16 @@ if (!efforts.includes(effort))
 export const isFull = effort !== 'short'
 export const isSoak = effort === 'soak'
 
-/** A test that takes too long for a short run, which leaves it out. */
-export const slowTest = isFull ? test : (((): void => {}) as unknown as typeof test)
+/** Options for a test or suite that takes too long for a short run, which reports it as skipped. */
+export const slow = { skip: !isFull && "too slow for a short run; 'npm test' runs it" }
+
+/** A test with these options. */
+export function slowTest(name: string, ...rest: [Body] | [TestOptions, Body]): void {
+  const [options, body] = rest.length === 1 ? [{}, ...rest] : rest
+  test(name, isFull ? options : slow, body)
+}
+
+type Body = (t: TestContext) => void | Promise<void>
 
 /** The number of random cases for a property: all of `soak` in a soak, otherwise a share. */
 export function runs(soak: number): number {
