@@ -2,6 +2,7 @@
  * Waits for a person's decision, with a reminder after a day and a deadline of three days.
  */
 import { activity, workflow } from 'perdure'
+import { DAY, runIfMain } from './run.js'
 
 const notify = activity(async ({ input }: { input: { who: string; text: string } }) => {
   console.log(`${input.who}: ${input.text}`)
@@ -22,4 +23,12 @@ export const approval = workflow({
     }
     return decision ?? { type: 'EXPIRED' as const }
   },
+})
+
+await runIfMain(import.meta.url, { actors: [approval] }, async runtime => {
+  const actor = runtime.actor(approval, 'a-1')
+  await actor.start({ who: 'ann', what: 'a new chair' })
+  await runtime.advance(2 * DAY)
+  await actor.send({ type: 'APPROVE', by: 'ann' })
+  return await actor.output()
 })

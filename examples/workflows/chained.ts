@@ -2,6 +2,7 @@
  * Passes the result of each step to the next one, and shows the progress to clients.
  */
 import { activity, workflow } from 'perdure'
+import { runIfMain } from './run.js'
 
 const extract = activity(async ({ input }: { input: string }) => input.split(','))
 const transform = activity(async ({ input }: { input: readonly string[] }) =>
@@ -24,4 +25,10 @@ export const pipeline = workflow({
     context.done.push('load')
     return count
   },
+})
+
+await runIfMain(import.meta.url, { actors: [pipeline] }, async runtime => {
+  const actor = runtime.actor(pipeline, 'import-1')
+  await actor.start('a, b, c')
+  return await actor.output()
 })

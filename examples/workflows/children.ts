@@ -2,6 +2,7 @@
  * Starts child workflows: each parcel has its own states and history.
  */
 import { activity, workflow } from 'perdure'
+import { HOUR, runIfMain } from './run.js'
 
 const pack = activity(async ({ input }: { input: string }) => `box of ${input}`)
 const handOver = activity(async ({ input }: { input: string }) => ({ tracking: `track ${input}` }))
@@ -25,4 +26,11 @@ export const delivery = workflow({
   *run({ parcel, all }, items: readonly string[]) {
     return yield* all(items.map(item => parcel(item)))
   },
+})
+
+await runIfMain(import.meta.url, { actors: [delivery, parcel] }, async runtime => {
+  const actor = runtime.actor(delivery, 'd-1')
+  await actor.start(['tea', 'salt'])
+  await runtime.advance(HOUR)
+  return await actor.output()
 })

@@ -2,6 +2,7 @@
  * Chooses the next step by an earlier result.
  */
 import { activity, workflow } from 'perdure'
+import { HOUR, runIfMain } from './run.js'
 
 const assess = activity(async ({ input }: { input: { damage: string } }) => ({
   amount: input.damage.length * 100,
@@ -21,4 +22,12 @@ export const claim = workflow({
     }
     return yield* pay(amount)
   },
+})
+
+await runIfMain(import.meta.url, { actors: [claim] }, async runtime => {
+  const actor = runtime.actor(claim, 'c-1')
+  await actor.start({ damage: 'total write-off' })
+  await runtime.advance(HOUR)
+  await actor.send({ type: 'REVIEWED', accepted: true })
+  return await actor.output()
 })

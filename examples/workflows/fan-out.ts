@@ -2,6 +2,7 @@
  * Runs a step for each item of a list, ten at once. Failures are collected and do not stop the others.
  */
 import { activity, workflow } from 'perdure'
+import { runIfMain } from './run.js'
 
 const send = activity(
   async ({ input }: { input: string }) => {
@@ -21,4 +22,10 @@ export const newsletter = workflow({
     )
     return { failed: addresses.filter((_, index) => sent[index]?.status === 'rejected') }
   },
+})
+
+await runIfMain(import.meta.url, { actors: [newsletter] }, async runtime => {
+  const actor = runtime.actor(newsletter, 'may')
+  await actor.start(['ann@example.com', 'bob', 'eve@example.com'])
+  return await actor.output()
 })

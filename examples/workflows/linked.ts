@@ -3,6 +3,7 @@
  * with the order.
  */
 import { activity, starts, workflow } from 'perdure'
+import { HOUR, runIfMain } from './run.js'
 
 const bookLorry = activity(async ({ input }: { input: string }) => `lorry to ${input}`)
 const sendBack = activity(async ({ input }: { input: string }) => void console.log(`${input} turns back`))
@@ -37,4 +38,13 @@ export const purchase = workflow({
     })
     return first
   },
+})
+
+await runIfMain(import.meta.url, { actors: [purchase, shipment] }, async runtime => {
+  const actor = runtime.actor(purchase, 'p-1')
+  await actor.start({ to: 'Ulm' })
+  await runtime.advance(HOUR)
+  await actor.send({ type: 'CANCEL' })
+  await runtime.advance(HOUR)
+  return await actor.output()
 })

@@ -2,6 +2,7 @@
  * A lock for one user at a time: requests get it in order, and lose it after a minute.
  */
 import { ref, workflow } from 'perdure'
+import { runIfMain } from './run.js'
 
 type Locked = { type: 'LOCKED'; lock: string }
 
@@ -36,4 +37,16 @@ export const worker = workflow({
     yield* sleep(1_000)
     sendTo(ref<{ type: 'RELEASE'; by: string }>('lock', name), { type: 'RELEASE', by: key })
   },
+})
+
+await runIfMain(import.meta.url, { actors: [lock, worker] }, async runtime => {
+  const workers = ['a', 'b', 'c'].map(key => runtime.actor(worker, key))
+  for (const actor of workers) await actor.start('door')
+  const holders = []
+  for (const _ of workers) {
+    await runtime.advance(500)
+    holders.push((await runtime.actor(lock, 'door').getSnapshot())?.context.holder)
+    await runtime.advance(500)
+  }
+  return holders
 })

@@ -2,6 +2,7 @@
  * Runs several steps at once and picks the best result.
  */
 import { activity, workflow } from 'perdure'
+import { runIfMain } from './run.js'
 
 const quote = activity(async ({ input }: { input: { carrier: string; grams: number } }) => ({
   carrier: input.carrier,
@@ -16,4 +17,10 @@ export const cheapestCarrier = workflow({
     const quotes = yield* all(['dhl', 'ups', 'fedex'].map(carrier => quote({ carrier, grams })))
     return quotes.reduce((best, one) => (one.price < best.price ? one : best))
   },
+})
+
+await runIfMain(import.meta.url, { actors: [cheapestCarrier] }, async runtime => {
+  const actor = runtime.actor(cheapestCarrier, 'parcel-1')
+  await actor.start(10)
+  return await actor.output()
 })

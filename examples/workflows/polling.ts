@@ -2,6 +2,7 @@
  * Polls until there is an answer, with growing intervals, and gives up after an hour.
  */
 import { activity, workflow } from 'perdure'
+import { HOUR, runIfMain } from './run.js'
 
 const check = activity(async ({ input }: { input: string }) => ({ isReady: input === 'ready' }))
 
@@ -20,4 +21,11 @@ export const report = workflow({
     const { first } = yield* race({ ready: untilReady(), late: sleep(3_600_000) })
     return first
   },
+})
+
+await runIfMain(import.meta.url, { actors: [report] }, async runtime => {
+  const actor = runtime.actor(report, 'r-1')
+  await actor.start('never ready')
+  await runtime.advance(HOUR)
+  return await actor.output()
 })

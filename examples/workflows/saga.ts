@@ -2,6 +2,7 @@
  * Compensates completed steps when a later one fails. Failed compensations are reported to a person.
  */
 import { activity, workflow } from 'perdure'
+import { HOUR, runIfMain } from './run.js'
 
 type Part = 'flight' | 'hotel' | 'car'
 const book = activity(async ({ input }: { input: Part }) => `${input} booked`, { retry: { attempts: 3 } })
@@ -32,4 +33,18 @@ export const trip = workflow({
       return { status: 'cancelled' as const, why: (error as Error).message, stuck }
     }
   },
+})
+
+// In this run the last booking fails.
+const activities = {
+  book: async ({ input }: { input: Part }) => {
+    if (input === 'car') throw new Error('no car is available')
+  },
+}
+
+await runIfMain(import.meta.url, { actors: [trip], activities }, async runtime => {
+  const actor = runtime.actor(trip, 't-1')
+  await actor.start(['flight', 'hotel', 'car'])
+  await runtime.advance(HOUR)
+  return await actor.output()
 })

@@ -2,6 +2,7 @@
  * Runs steps one after the other, with days between them.
  */
 import { activity, workflow } from 'perdure'
+import { DAY, runIfMain } from './run.js'
 
 const createAccount = activity(
   async ({ input, idempotencyKey }: { input: string; idempotencyKey: string }) => ({
@@ -23,4 +24,11 @@ export const onboarding = workflow({
     yield* sendMail({ to: email, template: 'tips' })
     return account
   },
+})
+
+await runIfMain(import.meta.url, { actors: [onboarding] }, async runtime => {
+  const actor = runtime.actor(onboarding, 'ann')
+  await actor.start({ email: 'ann@example.com' })
+  await runtime.advance(3 * DAY)
+  return await actor.output()
 })

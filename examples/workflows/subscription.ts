@@ -2,6 +2,7 @@
  * Bills a customer every month until cancelled. Each month restarts the workflow, so that its history stays short.
  */
 import { activity, workflow } from 'perdure'
+import { DAY, runIfMain } from './run.js'
 
 const charge = activity(
   async ({
@@ -42,4 +43,12 @@ export const subscription = workflow({
     }
     return yield* continueAsNew({ cents: price, months: months + 1, since })
   },
+})
+
+await runIfMain(import.meta.url, { actors: [subscription] }, async runtime => {
+  const actor = runtime.actor(subscription, 'ann')
+  await actor.start({ cents: 900, months: 0, since: new Date('2026-01-01') })
+  await runtime.advance(70 * DAY)
+  await actor.send({ type: 'CANCEL' })
+  return await actor.output()
 })

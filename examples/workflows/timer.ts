@@ -2,6 +2,7 @@
  * Waits until a date that can be changed while it waits.
  */
 import { workflow } from 'perdure'
+import { DAY, runIfMain } from './run.js'
 
 export const reminder = workflow({
   type: 'reminder',
@@ -15,4 +16,12 @@ export const reminder = workflow({
       at = moved.to
     }
   },
+})
+
+await runIfMain(import.meta.url, { actors: [reminder] }, async runtime => {
+  const actor = runtime.actor(reminder, 'r-1')
+  await actor.start(new Date('2026-01-02'))
+  await actor.send({ type: 'MOVE', to: new Date('2026-01-05') })
+  await runtime.advance(4 * DAY)
+  return await actor.output()
 })

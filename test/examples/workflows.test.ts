@@ -1,6 +1,11 @@
-/** Runs each example of `examples/workflows`, with frequent crashes. */
+/** Runs each example of `examples/workflows`, with frequent crashes and as a program. */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { suite, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import { createTestRuntime, type TestRuntimeOptions } from 'perdure/testing'
 import { approval } from '../../examples/workflows/approval.js'
 import { pipeline } from '../../examples/workflows/chained.js'
@@ -16,6 +21,9 @@ import { onboarding } from '../../examples/workflows/sequential.js'
 import { subscription } from '../../examples/workflows/subscription.js'
 import { reminder } from '../../examples/workflows/timer.js'
 import type { AnyDefinition } from '../../machines/index.js'
+import { slowTest } from '../support/effort.js'
+import { PATIENCE_MS } from '../support/patience.js'
+import { sourceRoot } from '../support/source-root.js'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR
@@ -186,4 +194,35 @@ suite('the example workflows', () => {
     )
     assert.equal(new Set(charges.map(call => call.idempotencyKey)).size, 5)
   })
+})
+
+suite('the command of the README', () => {
+  const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))
+  const results: Record<string, string> = {
+    approval: "{ type: 'APPROVE', by: 'ann' }",
+    chained: '3',
+    children: "[ 'track box of tea', 'track box of salt' ]",
+    conditional: '{ paid: 1500 }',
+    'fan-out': "{ failed: [ 'bob' ] }",
+    linked: 'cancelled',
+    mutex: "[ 'a', 'b', 'c' ]",
+    parallel: "{ carrier: 'dhl', price: 30 }",
+    polling: 'late',
+    saga: "{ status: 'cancelled', why: 'no car is available', stuck: [] }",
+    sequential: 'ann@example.com-',
+    subscription: '{ months: 3 }',
+    timer: '2026-01-05T00:00:00.000Z',
+  }
+  for (const file of readdirSync(join(root, 'examples/workflows'))) {
+    const name = file.replace(/\.ts$/, '')
+    if (name === file || name === 'run') continue
+    slowTest(`runs ${file}`, async () => {
+      const { stdout } = await promisify(execFile)(process.execPath, [`dist/examples/workflows/${name}.js`], {
+        cwd: root,
+        timeout: PATIENCE_MS,
+        env: { ...process.env, FORCE_COLOR: '0' },
+      })
+      assert.ok(stdout.includes(`result: ${results[name]}`), stdout)
+    })
+  }
 })
