@@ -129,7 +129,8 @@ test('clock and random functions captured in a step return real values after the
   }))
   assert.ok(Math.abs(new kept.NowDate().getTime() - Date.now()) < 60_000)
   assert.ok(Math.abs(kept.now() - Date.now()) < 60_000)
-  assert.ok(Math.abs(kept.elapsed() - performance.now()) < 60_000)
+  const [earlier, read, later] = [performance.now(), kept.elapsed(), performance.now()]
+  assert.ok(earlier <= read && read <= later)
   assert.notEqual(kept.random(), kept.random())
   assert.notEqual(kept.uuid(), kept.uuid())
   assert.ok(kept.values(new Uint8Array(64)).some(byte => byte !== 0))

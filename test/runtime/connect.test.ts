@@ -4,11 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import { type Limits, limits } from '../../actors/limits.js'
+import type { Limits } from '../../actors/limits.js'
 import { type AnyDefinition, connect, defineActor, PerdureError } from '../../runtime/index.js'
 import { counterMachine } from '../support/engine-counter.js'
 import { historyOf } from '../support/engine-world.js'
+import { NEVER_MS } from '../support/patience.js'
 import { createRuntime } from '../support/runtime-here.js'
+import { ended } from '../support/until.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 const lamp = (states: 'two' | 'three', version: string, previous: readonly AnyDefinition[] = []) =>
@@ -30,9 +32,9 @@ const lamp1 = lamp('two', '1')
 const lamp2 = lamp('three', '2', [lamp1])
 
 /** A restartable runtime in a temporary directory, with a factory for its clients. */
-async function place(actors: readonly AnyDefinition[]) {
+async function place(actors: readonly AnyDefinition[], limits: Partial<Limits> = {}) {
   const path = mkdtempSync(join(tmpdir(), 'perdure-connect-'))
-  const start = () => createRuntime({ actors, path })
+  const start = () => createRuntime({ actors, path, limits })
   let runtime = await start()
   return {
     path,
@@ -216,7 +218,7 @@ suite('a client whose runtime is down', () => {
   })
 
   test('does not delay the stop of the runtime with its open waits', async () => {
-    await using w = await place([counter])
+    await using w = await place([counter], { stopMsMax: NEVER_MS })
     await using client = await w.client([counter], { remoteAwayMsMax: 10 })
     const c = client.actor(counter, 'c')
     await c.send({ type: 'ADD', n: 1 })
@@ -224,9 +226,7 @@ suite('a client whose runtime is down', () => {
     const ends = waits.map(wait => assert.rejects(wait, { code: 'Unavailable' }))
     c.on('ADDED', () => {})
     await c.waitFor(s => s.context.n === 1)
-    const began = performance.now()
-    await w.runtime.stop()
-    assert.ok(performance.now() - began < limits.stopMsMax)
+    await ended(w.runtime.stop())
     await Promise.all(ends)
   })
 })

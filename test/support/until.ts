@@ -31,3 +31,14 @@ export async function until<T extends object | string | number | bigint | true |
     await delay(pauseMs)
   }
 }
+
+/** Awaits a promise, and fails instead of hanging if it never settles. */
+export async function ended<T>(promise: Promise<T>): Promise<T> {
+  let hasSettled: true | undefined
+  const settled = () => {
+    hasSettled = true
+  }
+  promise.then(settled, settled)
+  await until(() => hasSettled)
+  return await promise
+}

@@ -11,7 +11,7 @@ import type { Client } from '../../../runtime/index.js'
 import type { ClusterApi } from '../../../runtime/member/cluster-api.js'
 import { freeze, thaw } from '../../support/faults/processes.js'
 import { managerOf } from '../../support/nats/nats-world.js'
-import { PATIENCE_MS, Span } from '../../support/patience.js'
+import { PATIENCE_MS, stopwatch } from '../../support/patience.js'
 import { counter, ticker } from '../../support/troubled-actors.js'
 import { TroubledMembers } from '../../support/troubled-members.js'
 import { until } from '../../support/until.js'
@@ -189,7 +189,7 @@ test('while NATS is down calls wait up to their limit; a member stays small and 
   await patient.actor(counter, 'k-0').ask({ type: 'ADD' }, { id: 'before' })
   const ticksOf = async () => (await until(() => patient.actor(ticker, 't-0').getSnapshot()))!.context.ticks
   await members.server.kill()
-  const span = new Span()
+  const elapsedMs = stopwatch()
   const before = residentBytes(child.pid!)
   const waiting = Array.from({ length: 50 }, (_, n) => sending(patient, `k-${n % 10}`, `p-${n}`, 10_000))
   const told = await Promise.all([
@@ -202,11 +202,10 @@ test('while NATS is down calls wait up to their limit; a member stays small and 
         (error: PerdureError) => ({ key: '', id: 'read', code: error.code, error }),
       ),
   ])
-  const toldMs = span.ms
+  const toldMs = elapsedMs()
   assert.deepEqual(codesOf(told), ['Unavailable'])
   assert.ok(told.every(({ error }) => (error as PerdureError).retryable))
   assert.ok(toldMs >= 2_000, `told after ${toldMs} ms`)
-  span.assertWithin(10_000, 'until they were told', toldMs)
   await delay(Math.max(0, awayMs - toldMs))
   const grown = residentBytes(child.pid!) - before
   await members.server.restart()

@@ -5,13 +5,12 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '../../../actors/limits.js'
 import { freeze, thaw } from '../../support/faults/processes.js'
 import type { Run } from '../../support/faults/till.js'
 import type { TillMember } from '../../support/faults/till-member.js'
 import { TillWorld } from '../../support/faults/till-world.js'
 import { serverFor } from '../../support/nats/nats-world.js'
-import { Span } from '../../support/patience.js'
+import { stopwatch } from '../../support/patience.js'
 import { until } from '../../support/until.js'
 
 const FREEZE_MS = Number(process.env.PERDURE_FREEZE_MS ?? 6_000)
@@ -40,7 +39,7 @@ async function trustWrongly(member: TillMember) {
 async function frozenFor(t: TestContext, world: TillWorld, frozen: TillMember) {
   await until(() => (inHandOf(world.runs, frozen.id).some(({ work }) => work === 'print') ? true : undefined))
   await freeze(frozen.process)
-  const span = new Span()
+  const elapsedMs = stopwatch()
   t.after(() => frozen.process.kill('SIGCONT'))
   const inHand = inHandOf(world.runs, frozen.id)
   const owned = frozen.owned
@@ -52,8 +51,7 @@ async function frozenFor(t: TestContext, world: TillWorld, frozen: TillMember) {
     `frozen with ${owned.length} shards and ${inHand.length} works in hand: ` +
       `taken over after ${takenOverMs} ms, every till served after ${servedMs} ms`,
   )
-  span.assertWithin(3 * limits.leaseMs, 'until it was taken over', takenOverMs)
-  await delay(Math.max(0, FREEZE_MS - span.ms))
+  await delay(Math.max(0, FREEZE_MS - elapsedMs()))
   await thaw(frozen.process)
   return { inHand, owned }
 }

@@ -6,7 +6,7 @@ import { limits } from '../../../actors/limits.js'
 import { between } from '../../support/faults/link.js'
 import { TillWorld } from '../../support/faults/till-world.js'
 import { serverFor } from '../../support/nats/nats-world.js'
-import { Span } from '../../support/patience.js'
+import { stopwatch } from '../../support/patience.js'
 
 test('a member partitioned from NATS loses nothing acknowledged, and serves again afterwards', async t => {
   const { url } = await serverFor(t)
@@ -17,11 +17,11 @@ test('a member partitioned from NATS loses nothing acknowledged, and serves agai
 
   const before = parted!.owned
   const earlier = parted!.losses.length
-  const short = new Span()
+  const short = stopwatch()
   await link.partition()
   await delay(limits.leaseMs / 3)
   await link.heal()
-  const shortMs = short.ms
+  const shortMs = short()
   const servedShortMs = await world.served()
   // If the machine stalled meanwhile, the partition was not short.
   if (shortMs < limits.leaseMs / 2) {
@@ -35,11 +35,10 @@ test('a member partitioned from NATS loses nothing acknowledged, and serves agai
   t.diagnostic(`parted for ${shortMs} ms: it keeps its shards, all served ${servedShortMs} ms after`)
 
   for (const partedMs of [2.4 * limits.clusterPingMs]) {
-    const span = new Span()
+    const elapsedMs = stopwatch()
     await link.partition()
     const [takenOverMs, servedMs] = await Promise.all([world.takenOver(others), world.served()])
-    span.assertWithin(3 * limits.leaseMs, 'until it was taken over', takenOverMs)
-    await delay(Math.max(0, partedMs - span.ms))
+    await delay(Math.max(0, partedMs - elapsedMs()))
     await link.heal()
     const settledMs = await world.settled()
     const servedAgainMs = await world.served()

@@ -12,8 +12,8 @@ import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { add, HealingWorld, totalOf } from '../../support/healing-world.js'
 import { strict } from '../../support/http-world.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
-import { PATIENCE_MS, Span } from '../../support/patience.js'
-import { until } from '../../support/until.js'
+import { NEVER_MS } from '../../support/patience.js'
+import { ended, until } from '../../support/until.js'
 
 const JOURNAL = 'PERDURE_JOURNAL'
 
@@ -241,12 +241,10 @@ test('a member that waits for members with longer journals can be stopped at onc
   const world = await HealingWorld.open(t)
   await world.live('m1')
   await removeStreams(await managerOf(await connectionTo(t, world.server.url)), /./)
-  const member = await world.start('m1', { acceptLogLoss: true }, { logRemadeWaitMs: PATIENCE_MS })
+  const member = await world.start('m1', { acceptLogLoss: true }, { logRemadeWaitMs: NEVER_MS })
   // It is a standby, and may not own the shard yet.
   await until(async () => member.shard(0))
-  const span = new Span()
-  await world.stop('m1')
-  span.assertWithin(10_000, 'until it stopped')
+  await ended(world.stop('m1'))
 })
 
 for (const [what, streams] of [

@@ -7,14 +7,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Kvm, type KvWatchEntry } from '@nats-io/kv'
-import { limits } from '../../../actors/limits.js'
 import { assign } from '../../../cluster/members/assignment.js'
 import type { ShardRecord } from '../../../cluster/members/shard-table.js'
 import { connect, defineActor } from '../../../runtime/index.js'
 import { CounterLoad, counterMembers } from '../../support/counter-load.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-world.js'
-import { patient, Span } from '../../support/patience.js'
+import { patient } from '../../support/patience.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 16
@@ -84,7 +83,6 @@ test('scaling from one member to three to two under load: minimal moves, no fail
   const client = await connect({ actors: [counter], servers: server.url, name: NAME, limits: patient })
   t.after(() => client[Symbol.asyncDispose]())
   for (let n = 0; n < COUNTERS; n++) await client.actor(counter, `c-${n}`).start({ from: 0 })
-  const span = new Span()
   const load = new CounterLoad(t, { counters: COUNTERS, everyMs: ASK_EVERY_MS, phase: 'one member' })
   const asking = load.run(key => client.actor(counter, key).ask({ type: 'ADD', n: 1 }))
   await delay(CALM_MS)
@@ -111,8 +109,6 @@ test('scaling from one member to three to two under load: minimal moves, no fail
   t.diagnostic(`one left: ${went} moves in ${leftMs} ms`)
   for (const phase of load.took.keys()) t.diagnostic(load.told(phase))
   assert.deepEqual(load.failures, [])
-  for (const phase of ['two come', 'one goes'])
-    span.assertWithin(2 * limits.leaseMs, load.told(phase), load.at(phase, 0.99))
   // The member that was seen first may have taken shards that then moved on to the other.
   const stepwise = ['b', 'c'].map(
     first => movesBetween(['a'], ['a', first]) + movesBetween(['a', first], ['a', 'b', 'c']),

@@ -11,7 +11,7 @@ import { sessionOf } from '../../../cluster/members/member-record.js'
 import { OwnersWorld, reignsOf, type ShardOwner, until } from '../../support/cluster-member.js'
 import { between, type Link } from '../../support/faults/link.js'
 import { connectionTo } from '../../support/nats/nats-world.js'
-import { PATIENCE_MS, Span } from '../../support/patience.js'
+import { PATIENCE_MS } from '../../support/patience.js'
 import { until as untilFound } from '../../support/until.js'
 
 const SHARDS = 16
@@ -29,6 +29,9 @@ async function settled(owners: readonly ShardOwner[]): Promise<void> {
   )
 }
 
+/** A lease that was last renewed before this call has expired afterwards. Timers may fire a little early. */
+const leaseElapsed = () => delay(limits.leaseMs + 10)
+
 const epochs = (owners: readonly ShardOwner[]): [string, number, number][] =>
   owners.flatMap(one =>
     [...one.membership.held].map(([s, e]) => [one.membership.id, s, e] as [string, number, number]),
@@ -40,9 +43,11 @@ test('a server outage longer than a lease: leases lapse, then resume with the sa
   await settled(owners)
   const before = epochs(owners)
   await world.server.kill()
-  const away = new Span()
-  await until('nobody is valid', () => owners.every(one => !one.membership.isValid()))
-  away.assertWithin(limits.leaseMs + 500, 'until nobody was valid')
+  await leaseElapsed()
+  assert.deepEqual(
+    owners.map(one => one.membership.isValid()),
+    [false, false],
+  )
   assert.match(JSON.stringify(owners[0]?.membership.validity()), /has not renewed its lease of 3000 ms/)
   await delay(limits.leaseMs / 2)
   await world.server.restart()
@@ -172,9 +177,9 @@ test('a member loses its shards within a lease if only its heartbeats are cut of
   const b = await world.join('b', { heartbeats: { servers: link.url } })
   await settled([a, b])
   await link.partition()
-  const cut = new Span()
+  await leaseElapsed()
+  assert.equal(b.membership.isValid(), false)
   await until('a owns all', () => a.owned.length === SHARDS)
-  cut.assertWithin(limits.leaseMs + 500, 'until others owned all')
   assert.equal(b.membership.isValid(), false)
   assert.deepEqual(b.membership.claimable(), [])
   await link.heal()

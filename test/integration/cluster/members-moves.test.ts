@@ -4,7 +4,8 @@ import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { assign } from '../../../cluster/members/assignment.js'
 import { gapsMs, OwnersWorld, reignsOf, type ShardOwner, until } from '../../support/cluster-member.js'
-import { PATIENCE_MS, Span } from '../../support/patience.js'
+import { NEVER_MS, stopwatch } from '../../support/patience.js'
+import { ended } from '../../support/until.js'
 
 const SHARDS = 64
 
@@ -22,8 +23,11 @@ const isSettled = (owners: readonly ShardOwner[]): boolean => {
   })
 }
 
-test('one member, three, two: only reassigned shards move, and none is long without an owner', async t => {
-  const world = await OwnersWorld.open(t, { shards: SHARDS })
+/** With these limits a shard moves only if its owner hands it over. */
+const NO_EXPIRY = { leaseMs: NEVER_MS, leaveMsMax: NEVER_MS }
+
+test('one member, three, two: only reassigned shards move, and none waits for a lease to expire', async t => {
+  const world = await OwnersWorld.open(t, { shards: SHARDS, limits: NO_EXPIRY })
   const all = world.owners
   const released = (): number => all.reduce((sum, one) => sum + one.released, 0)
   const moved = (from: readonly string[], to: readonly string[]): number => {
@@ -31,10 +35,10 @@ test('one member, three, two: only reassigned shards move, and none is long with
     return before.filter((owner, shard) => owner !== after[shard]).length
   }
 
-  const span = new Span()
+  const elapsedMs = stopwatch()
   const a = await world.join('a')
   await until('a owns all', () => isSettled([a]))
-  t.diagnostic(`first member owns ${SHARDS} shards ${span.ms} ms after its start`)
+  t.diagnostic(`first member owns ${SHARDS} shards ${elapsedMs()} ms after its start`)
 
   const b = await world.join('b')
   await until('a and b share', () => isSettled([a, b]))
@@ -55,7 +59,7 @@ test('one member, three, two: only reassigned shards move, and none is long with
   )
 
   const leaving = performance.now()
-  await b.leave()
+  await ended(b.leave())
   t.diagnostic(`b handed over its shards and left in ${Math.round(performance.now() - leaving)} ms`)
   await until('a and c share', () => isSettled([a, c]))
   assert.equal(
@@ -74,8 +78,6 @@ test('one member, three, two: only reassigned shards move, and none is long with
   t.diagnostic(
     `${gaps.length} hand-overs: without an owner for ${middle.toFixed(1)} ms in the middle, ${most.toFixed(1)} ms at most`,
   )
-  span.assertWithin(200, 'without an owner, in the middle', middle)
-  span.assertWithin(2_000, 'without an owner, at most', most)
   assert.deepEqual(world.troubles, [])
 })
 
@@ -94,19 +96,13 @@ test('moves are rate-limited on both sides', async t => {
 })
 
 test('the only member leaves without waiting, and the next member owns all shards at once', async t => {
-  const waitMs = PATIENCE_MS
-  const limits = { leaseMs: waitMs, leaveMsMax: waitMs }
-  const world = await OwnersWorld.open(t, { shards: SHARDS, limits })
+  const world = await OwnersWorld.open(t, { shards: SHARDS, limits: NO_EXPIRY })
   const a = await world.join('a')
   await until('a owns all', () => isSettled([a]))
-  const begun = performance.now()
-  await a.leave()
-  assert.ok(performance.now() - begun < waitMs)
+  await ended(a.leave())
   assert.equal(a.membership.isValid(), false)
   const b = await world.join('b')
-  const joined = performance.now()
   await until('b owns all', () => isSettled([b]))
-  assert.ok(performance.now() - joined < waitMs)
   const reigns = reignsOf(world.samples)
   assert.ok(reigns.filter(one => one.member === 'b').every(one => one.epoch === 2))
 })

@@ -159,7 +159,8 @@ test('a trace started outside continues across a failover, and metrics count the
     member,
     scrape =>
       scrape.value('perdure_cluster_inbox_messages') === 0 &&
-      scrape.value('perdure_cluster_lease_valid') === 1,
+      scrape.value('perdure_cluster_lease_valid') === 1 &&
+      scrape.value('perdure_cluster_lease_age_seconds') < 3,
   )
   assert.deepEqual(now.byLabels('perdure_cluster_shards', 'role'), { owner: SHARDS, standby: 0, broken: 0 })
   const taken = now.byLabels('perdure_cluster_shards_taken_total', 'from')
@@ -167,7 +168,6 @@ test('a trace started outside continues across a failover, and metrics count the
   assert.equal(taken.order, own)
   assert.equal(now.value('perdure_cluster_connected'), 1)
   assert.equal(now.value('perdure_cluster_lease_valid'), 1)
-  assert.ok(now.value('perdure_cluster_lease_age_seconds') < 3)
   assert.equal(now.value('perdure_cluster_inbox_messages'), 0)
   const flights = now.byLabels('perdure_cluster_flights_total', 'outcome')
   assert.ok(flights.stored! > 0)

@@ -2,15 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { UnavailableError } from '../../../actors/errors.js'
-import { limits } from '../../../actors/limits.js'
 import { strict } from '../../support/http-world.js'
 import { serverFor } from '../../support/nats/nats-world.js'
-import { Span } from '../../support/patience.js'
 import { runningMember } from '../../support/running-member.js'
-import { until } from '../../support/until.js'
+import { ended, until } from '../../support/until.js'
 
 for (const when of ['before it stops', 'while it stops'] as const)
-  test(`a member stops in bounded time and rejects pending asks if servers die ${when}`, async t => {
+  test(`a member stops without its servers and rejects pending asks if they die ${when}`, async t => {
     const server = await serverFor(t)
     const member = await runningMember(t, [strict], { servers: server.url, name: 'alone', shards: 8 })
     await until(() => member.owned.length === 8 || undefined)
@@ -19,10 +17,7 @@ for (const when of ['before it stops', 'while it stops'] as const)
     const stopping = when === 'while it stops' ? member.stop() : undefined
     await server.kill()
     const asked = actor.ask({ type: 'ADD', n: 1 })
-    const span = new Span()
-    const [, told] = await Promise.allSettled([stopping ?? member.stop(), asked])
-    t.diagnostic(`${span.ms} ms`)
-    span.assertWithin(limits.stopAwayMsMax + limits.leaseMs, 'until it stopped')
+    const [, told] = await ended(Promise.allSettled([stopping ?? member.stop(), asked]))
     assert.ok(told.status === 'rejected' && told.reason instanceof UnavailableError, String(told.status))
     assert.equal(member.membership.isValid(), false)
   })

@@ -10,7 +10,7 @@ import { InvalidEventError, type PerdureError } from '../../../actors/errors.js'
 import { readAnswer } from '../../../cluster/wire/answer.js'
 import { startNatsCluster } from '../../../runtime/testing/nats-server/start-cluster.js'
 import { eventsFor, type InboxWorld, inboxWorld, keysIn, numbers } from '../../support/nats/inbox-world.js'
-import { ANSWER_MS, Span } from '../../support/patience.js'
+import { NEVER_MS } from '../../support/patience.js'
 import { until } from '../../support/until.js'
 
 const SENT = 'perdure.j.1.3.send.0'
@@ -147,8 +147,9 @@ suite('an inbox of commands', () => {
     assert.deepEqual(read.ids, numbers(20))
   })
 
-  test('delivers nothing once it is stopped', async t => {
-    const world = await inboxWorld(t)
+  test('delivers nothing once it is stopped, and deletes its consumer', async t => {
+    // A consumer expires after some heartbeats, which this test does not wait for.
+    const world = await inboxWorld(t, { clusterInboxHeartbeatMs: NEVER_MS })
     const read = world.read()
     read.isTaking = false
     await read.start()
@@ -159,9 +160,7 @@ suite('an inbox of commands', () => {
     await sendAll(world, eventsFor(0, 5, 5))
     // Stopping does not wait for the server to delete the consumer.
     const consumers = () => world.jsm.consumers.list(world.layout.names.commandsStream).next()
-    const span = new Span()
     await until(async () => (await consumers()).length === 0 || undefined)
-    assert.ok(span.ms < ANSWER_MS, 'the consumer is deleted, not left to expire after a minute')
     assert.deepEqual([read.inbox.size, await consumers()], [0, []])
   })
 })

@@ -17,12 +17,13 @@ after(() => server.stop())
 
 test('concurrent members create the streams once, and all get the same layout', async t => {
   const connections = await Promise.all(['a', 'b', 'c'].map(label => connectionFor(t, server.url, label)))
+  const began = Date.now()
   const layouts = await Promise.all(connections.map(one => prepareStreams(one, 'both', { shards: 16 })))
   const [first] = layouts
   for (const { names: _, journalAgeMs, ...layout } of layouts) {
     const { names, journalAgeMs: __, ...expected } = first!
     assert.deepEqual(layout, expected)
-    assert.ok(journalAgeMs >= 0 && journalAgeMs < 60_000, String(journalAgeMs))
+    assert.ok(journalAgeMs >= 0 && journalAgeMs <= Date.now() - began + 2, String(journalAgeMs))
   }
   assert.equal(first?.shards, 16)
   assert.equal(first?.incarnation, 1)

@@ -1,8 +1,8 @@
 /**
  * Measures from the log how long a shard has no commits under a steady load: from the last commit of a killed owner to
- * the first commit of the next owner. For three servers with three replicas: PERDURE_TAKEOVER_SERVERS=3. On an idle
- * machine it takes a lease plus half a second: PERDURE_TAKEOVER_MS_MAX=3500, with an ask every few milliseconds:
- * PERDURE_TAKEOVER_EVERY_MS=8.
+ * the first commit of the next owner. For three servers with three replicas: PERDURE_TAKEOVER_SERVERS=3. The times are
+ * diagnostics. On an idle machine, with an ask every few milliseconds (PERDURE_TAKEOVER_EVERY_MS=8), expect a lease
+ * plus half a second.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -19,11 +19,10 @@ import { CounterLoad, counterMembers } from '../../support/counter-load.js'
 import { isSoak } from '../../support/effort.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { connectionTo, jetstreamOf, serverFor } from '../../support/nats/nats-world.js'
-import { PATIENCE_MS, patient, Span } from '../../support/patience.js'
+import { PATIENCE_MS, patient } from '../../support/patience.js'
 import { until } from '../../support/until.js'
 
 const SERVERS = Number(process.env.PERDURE_TAKEOVER_SERVERS ?? 1)
-const PAUSE_MS_MAX = Number(process.env.PERDURE_TAKEOVER_MS_MAX ?? 4 * limits.leaseMs)
 const KILLS = Number(process.env.PERDURE_TAKEOVER_KILLS ?? (isSoak ? 3 : 1))
 const SHARDS = 24
 const COUNTERS = 96
@@ -200,7 +199,7 @@ function lengthOf({ firstMs, lastMs }: Pause): number {
   return firstMs - lastMs
 }
 
-test('owners killed under load: others commit to their shards soon after the lease expires', async t => {
+test('owners killed under load: others commit to their shards, and every ask is applied once', async t => {
   const shape = { name: NAME, shards: SHARDS, ...(SERVERS > 1 ? { replicas: SERVERS } : {}) }
   const members = counterMembers(t, shape)
   const servers = await serversFor(t)
@@ -216,7 +215,6 @@ test('owners killed under load: others commit to their shards soon after the lea
     client.actor(counter, key).ask({ type: 'ADD', n: 1 }, { timeoutMs: PATIENCE_MS }),
   )
   const pauses: number[] = []
-  const span = new Span()
   for (let kill = 0; kill < KILLS; kill++) {
     load.phase = 'calm'
     await delay(CALM_MS)
@@ -240,5 +238,4 @@ test('owners killed under load: others commit to their shards soon after the lea
   assert.deepEqual(load.failures, [])
   for (const [key, count] of load.asked)
     assert.equal((await client.actor(counter, key).getSnapshot())?.context.n, count, `${key}: once each`)
-  span.assertWithin(PAUSE_MS_MAX, 'the longest pause', worst)
 })

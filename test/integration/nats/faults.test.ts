@@ -155,19 +155,23 @@ suite('processes', () => {
     await once(child, 'message')
     const now = async () => {
       const answer = once(child, 'message')
+      const askedAt = Date.now()
       child.send('now?')
       const [{ now, elapsed }] = (await answer) as [{ now: number; elapsed: number }]
-      return { aheadMs: now - Date.now(), elapsed }
+      // The child read its clock between the question and the answer.
+      const [aheadMs, aheadMsMax] = [now - Date.now(), now - askedAt]
+      return { now, elapsed, isAheadBy: (ms: number) => aheadMs - 2 <= ms && ms <= aheadMsMax + 2 }
     }
+    const began = performance.now()
     const first = await now()
-    assert.ok(Math.abs(first.aheadMs + 5_000) < 4_000)
+    assert.ok(first.isAheadBy(-5_000))
     await skewClock(child, 60_000)
     const second = await now()
-    assert.ok(Math.abs(second.aheadMs - 60_000) < 30_000)
-    assert.ok(second.elapsed - first.elapsed < 30_000)
+    assert.ok(second.isAheadBy(60_000))
+    assert.ok(second.elapsed - first.elapsed <= performance.now() - began + 2)
     await skewClock(child, 0)
     const third = await now()
-    assert.ok(third.aheadMs > 50_000, 'time does not run backwards: it goes on slowly')
+    assert.ok(third.now >= second.now, 'time does not run backwards: it goes on slowly')
   })
 })
 

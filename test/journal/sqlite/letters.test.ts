@@ -3,8 +3,28 @@ import { test } from 'node:test'
 import { CommitMaker, T0 } from '../../support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '../../support/journal-files.js'
 
-/** The median milliseconds to look up a dead letter, in a journal that was given `letters` and has settled some. */
-async function findMs(letters: number): Promise<number> {
+/** The total size of the maps and sets that `work` iterates over. */
+function itemsScanned(work: () => void): number {
+  let items = 0
+  const names = ['keys', 'values', 'entries', 'forEach', Symbol.iterator]
+  const methods = [Map.prototype, Set.prototype].flatMap(owner =>
+    names.map(name => ({ owner, name, original: Reflect.get(owner, name) })),
+  )
+  for (const { owner, name, original } of methods)
+    Reflect.set(owner, name, function (this: { size: number }, ...args: unknown[]) {
+      items += this.size
+      return original.apply(this, args)
+    })
+  try {
+    work()
+  } finally {
+    for (const { owner, name, original } of methods) Reflect.set(owner, name, original)
+  }
+  return items
+}
+
+/** The most items scanned to look up a dead letter, in a journal that was given `letters` and has settled some. */
+async function scannedToFind(letters: number): Promise<number> {
   const directory = temporaryDirectory()
   const journal = openForTest(directory.path, { limits: { unsettledSegmentsMax: 6 } })
   try {
@@ -32,21 +52,15 @@ async function findMs(letters: number): Promise<number> {
       )
     }
     const ids = journal.deadLetters(undefined, letters).map(one => one.id)
-    const times = ids.map(id => {
-      const begun = performance.now()
-      assert.equal(journal.deadLetter(id)?.id, id)
-      return performance.now() - begun
-    })
-    // The median, because other load on the machine affects only a few lookups.
-    return times.toSorted((one, other) => one - other)[ids.length >> 1]!
+    assert.ok(ids.length >= letters / 2)
+    return Math.max(...ids.map(id => itemsScanned(() => assert.equal(journal.deadLetter(id)?.id, id))))
   } finally {
     journal.close()
     directory.remove()
   }
 }
 
-test('looking up an unmaterialized dead letter is about as fast among many as among few', async () => {
-  await findMs(140)
-  const [few, many] = [await findMs(140), await findMs(4_200)]
-  assert.ok(many < 20 * few, `${few} ms each among 140, ${many} ms each among 4,200`)
+test('looking up an unmaterialized dead letter scans no more among many than among few', async () => {
+  const [few, many] = [await scannedToFind(140), await scannedToFind(1_400)]
+  assert.ok(many <= few, `${few} items scanned among 140, ${many} among 1,400`)
 })
