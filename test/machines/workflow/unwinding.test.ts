@@ -1,4 +1,4 @@
-/** What a stopped branch runs, and which events stay. The reference interpreter (model.test.ts) tries their combinations. */
+/** What a stopped branch runs, and which events stay. The reference interpreter (test/contracts/workflow-model.test.ts) tries their combinations. */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { activity, type Step, type WorkflowSteps, workflow } from '../../../runtime/index.js'

@@ -1,10 +1,10 @@
 /**
- * Compares workflows with the reference interpreter. Many seeds: `node dist/test/machines/workflow/model/compare.js 50000`,
+ * Compares workflows with the reference interpreter. Many seeds: `node dist/test/contracts/workflow-model/compare.js 50000`,
  * optionally followed by the first seed.
  */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
-import { Random } from '../../../simulation/random.js'
+import { Random } from '../../simulation/random.js'
 import { bindingsOf, EngineWorld } from './engine-world.js'
 import { type ActorView, ReferenceWorld, type World } from './interpreter.js'
 import { EVENT_TYPES, generateProgram, type Program, sourceOf } from './programs.js'

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
-import { type AnyDefinition, activity, defineActor, starts, workflow } from '../../../../runtime/index.js'
-import { assertRefolds, deadLetters, engineWorld, entriesAt } from '../../../support/engine-world.js'
+import { type AnyDefinition, activity, defineActor, starts, workflow } from '../../runtime/index.js'
+import { assertRefolds, deadLetters, engineWorld, entriesAt } from '../support/engine-world.js'
 
 const [MINUTE, DAY] = [60_000, 86_400_000]
 const act = activity(

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Random } from '../../simulation/random.js'
-import { isFull, runs } from '../../support/effort.js'
-import { CANCEL, compareSeed, nextInput } from './model/compare.js'
-import { bindingsOf, EngineWorld } from './model/engine-world.js'
-import { generateProgram } from './model/programs.js'
+import { Random } from '../simulation/random.js'
+import { isFull, runs } from '../support/effort.js'
+import { CANCEL, compareSeed, nextInput } from './workflow-model/compare.js'
+import { bindingsOf, EngineWorld } from './workflow-model/engine-world.js'
+import { generateProgram } from './workflow-model/programs.js'
 
 const SEEDS = isFull ? 500 : 40
 

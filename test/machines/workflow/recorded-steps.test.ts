@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assertRefolds, deadLetters, releasedWorld } from '../../support/engine-world.js'
-import { cart, checkout, definitions } from '../../support/released/workflows.js'
+import { assertRefolds, deadLetters, engineWorld, releasedWorld } from '../../support/engine-world.js'
+import { begin, cart, checkout, definitions } from '../../support/released/workflows.js'
 
 const DAY = 86_400_000
 
@@ -40,4 +40,18 @@ test('workflows of format 4 in a race, a finally block and a cancellation verify
   assert.equal((await runtime.actor(cart, 'in-finally').output()).left, undefined)
   assert.deepEqual(deadLetters(runtime), [])
   assertRefolds(runtime)
+})
+
+test('the workflows that the archive has cancelled end without a charge when they begin in the present format', async () => {
+  await using runtime = await engineWorld(definitions)
+  await begin(runtime)
+  await runtime.advance(2 * DAY)
+  assert.deepEqual(
+    runtime
+      .calls<string>('act')
+      .map(({ input }) => input)
+      .sort(),
+    ['cart: release', 'escaped: release', 'escaped: unlock', 'in-finally: release', 'in-finally: unlock'],
+  )
+  assert.equal((await runtime.actor(cart, 'in-finally').output()).left, 7)
 })
