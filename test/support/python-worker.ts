@@ -1,4 +1,4 @@
-/** Runs the Python worker of docs/queues.md as it is printed there. */
+/** Runs the Python worker of docs/guides/queues.md as it is printed there. */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -15,7 +15,7 @@ const LEAVE_WITH_PARENT =
 /** Returns a function that kills it. */
 export function startPythonWorker(url: string): () => Promise<void> {
   const page = readFileSync(
-    join(sourceRoot(dirname(fileURLToPath(import.meta.url))), 'docs/queues.md'),
+    join(sourceRoot(dirname(fileURLToPath(import.meta.url))), 'docs/guides/queues.md'),
     'utf8',
   )
   const program = /```python worker\.py\n(.*?)```/s.exec(page)![1]
