@@ -12,7 +12,9 @@ export function indexManual(): Search {
   const db = new Database(':memory:')
   db.exec("CREATE VIRTUAL TABLE section USING fts5(source, text, tokenize = 'porter')")
   const insert = db.prepare('INSERT INTO section VALUES (?, ?)')
-  for (const file of readdirSync(MANUAL).filter(name => name.endsWith('.md')))
+  for (const file of readdirSync(MANUAL, { recursive: true, encoding: 'utf8' }).filter(name =>
+    name.endsWith('.md'),
+  ))
     for (const section of readFileSync(new URL(file, MANUAL), 'utf8').split(/^#+ /m).slice(1))
       insert.run(`${file}: ${section.split('\n', 1)[0]}`, section)
   const best = db.prepare<[string], { source: string; text: string }>(

@@ -49,7 +49,7 @@ async function killed(name: string, at: string): Promise<{ lines: string[]; call
 
 test('retrieval answers from the best section, and saves the answer', async () => {
   const { lines, calls } = await killed('retrieval', 'librarian 1')
-  assert.match(lines[0]!, /^See schedules\.md/)
+  assert.match(lines[0]!, /^See guides\/schedules\.md/)
   assert.equal(readFileSync(join(root, 'retrieval', 'q-1.txt'), 'utf8'), lines[0])
   assert.deepEqual(calls, { librarian: 2 })
 })
