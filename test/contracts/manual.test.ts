@@ -1,0 +1,186 @@
+/**
+ * The manual is correct as far as a program can tell: its TypeScript compiles against the built package, and its links
+ * resolve.
+ *
+ * Each `ts` block is a module. A block whose title is a file name (```ts orders.ts) stands alone, and other blocks of
+ * its page can import it. Any other block may use what earlier blocks of its page declare or import, and what `SCOPE`
+ * does. Declarations that a reader need not see go into a comment before the block: `<!-- ts declare const id: string -->`.
+ */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join, posix } from 'node:path'
+import { suite, test } from 'node:test'
+import { parseSync } from 'oxc-parser'
+import { anchorsOf, blocksOf, linksOf, type Page, readPages, root } from '../support/manual.js'
+
+const SCOPE = `
+import { activity, asks, connect, createRuntime, createWorker, defineActor, each, ref, starts, workflow } from 'perdure'
+import type { ActivityArguments, AnyDefinition, Runtime } from 'perdure'
+import { assign, emit, sendTo, setup } from 'xstate'
+
+declare const payments: { charge(cents: number, key: string, signal?: AbortSignal): Promise<{ receipt: string }> }
+const charge = activity(({ input, idempotencyKey }: ActivityArguments<number>) => payments.charge(input, idempotencyKey))
+const orderMachine = setup({
+  types: {
+    input: {} as { amount: number; customer?: string },
+    context: {} as { amount: number; customer: string },
+    events: {} as { type: 'APPROVE'; by: string } | { type: 'CANCEL' },
+    emitted: {} as { type: 'paid'; cents: number },
+  },
+  actors: { charge },
+}).createMachine({
+  id: 'order',
+  context: ({ input }) => ({ customer: '', ...input }),
+  initial: 'approval',
+  states: { approval: { tags: 'waiting' }, charging: {}, paid: { type: 'final' }, rejected: { type: 'final' } },
+})
+const order = defineActor({
+  machine: orderMachine,
+  version: '1',
+  selectors: { amount: ({ context }) => context.amount },
+  attributes: ({ context }) => ({ customer: context.customer, amount: context.amount }),
+})
+declare const runtime: Runtime
+declare const actors: AnyDefinition[]
+declare const path: string
+declare const signal: AbortSignal
+`
+
+const COMPILER_OPTIONS = {
+  strict: true,
+  noEmit: true,
+  target: 'es2023',
+  lib: ['es2023', 'esnext.disposable'],
+  module: 'nodenext',
+  moduleDetection: 'force',
+  types: ['node'],
+  skipLibCheck: true,
+}
+
+/** The fields by which a declaration leads to the identifiers that it binds. */
+const BINDING_FIELDS = ['declaration', 'declarations', 'specifiers', 'local', 'id', 'properties', 'elements']
+const PATTERN_FIELDS: Readonly<Record<string, string>> = {
+  Property: 'value',
+  AssignmentPattern: 'left',
+  RestElement: 'argument',
+}
+
+/** A page with errors, which shows that the checks find them. */
+const WRONG: Page = {
+  path: 'wrong.md',
+  text: [
+    '# A `title`, twice',
+    '# A `title`, twice',
+    '[good](#a-title-twice-1) [page](missing.md) `[code](missing.md)`',
+    '[anchor](#missing) [file](package.json)',
+    '<!-- ts declare const key: string -->',
+    '```ts',
+    'const handle = runtime.actor(order, key)',
+    '```',
+    '```ts',
+    "await handle.send({ type: 'CANCEL' })",
+    "await handle.send({ type: 'MISSING' })",
+    '```',
+  ].join('\n'),
+}
+
+suite('the manual', () => {
+  const pages = readPages().filter(
+    ({ path }) => !/^docs\/(?!README)[^/]+$|^README/.test(path) && !/^docs\/(start|guides)/.test(path),
+  )
+
+  test('has code that compiles against the built package', () => {
+    const errors = typeErrors([...pages, WRONG])
+    const isExpected = (error: string) => error.startsWith(`${WRONG.path}:`)
+    assert.deepEqual(
+      errors.filter(error => !isExpected(error)),
+      [],
+    )
+    assert.match(errors.filter(isExpected).join('\n'), /^wrong\.md:11: .*MISSING.*$/)
+  })
+
+  test('has links and anchors that resolve', () => {
+    assert.deepEqual(brokenLinks(pages), [])
+    assert.deepEqual(brokenLinks([WRONG]), ['wrong.md:3: missing.md', 'wrong.md:4: #missing'])
+  })
+})
+
+function brokenLinks(pages: readonly Page[]): string[] {
+  const anchors = new Map(pages.map(page => [page.path, anchorsOf(page)]))
+  return pages.flatMap(page =>
+    linksOf(page)
+      .filter(({ target }) => {
+        const [file = '', anchor] = target.split('#')
+        const path = file === '' ? page.path : posix.join(posix.dirname(page.path), file)
+        if (anchor !== undefined && anchors.has(path)) return !anchors.get(path)?.has(anchor)
+        return !existsSync(join(root, path))
+      })
+      .map(({ target, line }) => `${page.path}:${line}: ${target}`),
+  )
+}
+
+/** Compiles all pages in one run. The folder is inside the package, so that `perdure` resolves through its `exports`. */
+function typeErrors(pages: readonly Page[]): string[] {
+  const folder = mkdtempSync(join(root, 'dist', 'manual-'))
+  try {
+    const files = [
+      ['tsconfig.json', JSON.stringify({ compilerOptions: COMPILER_OPTIONS })],
+      ['scope.ts', withExports(SCOPE)],
+      ...pages.flatMap(modulesOf),
+    ] as const
+    for (const [path, text] of files) {
+      mkdirSync(dirname(join(folder, path)), { recursive: true })
+      writeFileSync(join(folder, path), text)
+    }
+    const tsc = [join(root, 'node_modules', '.bin', 'tsc'), '--pretty', 'false']
+    const { stdout, stderr } = spawnSync(process.execPath, tsc, { cwd: folder, encoding: 'utf8' })
+    return `${stdout}${stderr}`
+      .split('\n')
+      .filter(line => /^\S/.test(line))
+      .map(line => line.replace(/\.md\/[^(]+\((\d+),\d+\)/, '.md:$1'))
+  } finally {
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
+
+/** The blocks of a page as files, in which the code has the line numbers that it has on the page. */
+function modulesOf(page: Page): [path: string, text: string][] {
+  const scope = posix.relative(page.path, 'scope.js')
+  const origins = new Map(namesOf(SCOPE).declared.map(name => [name, scope]))
+  return blocksOf(page)
+    .filter(({ language }) => language === 'ts' || language === 'typescript')
+    .map(({ title, code, line }) => {
+      const isFile = title.endsWith('.ts')
+      const file = isFile ? title : `line-${line}.ts`
+      const { declared } = namesOf(code)
+      const imports = [...origins]
+        .filter(([name]) => !isFile && !declared.includes(name))
+        .map(([name, origin]) => `import { ${name} } from '${origin}';`)
+      for (const name of declared) origins.set(name, `./${file.replace(/ts$/, 'js')}`)
+      return [posix.join(page.path, file), imports.join('') + '\n'.repeat(line - 1) + withExports(code)]
+    })
+}
+
+function withExports(code: string): string {
+  const { declared, exported } = namesOf(code)
+  return `${code}\nexport { ${declared.filter(name => !exported.includes(name)).join(', ')} }\n`
+}
+
+/** The names at the top level of a module. */
+function namesOf(code: string): { declared: string[]; exported: unknown[] } {
+  const { program, module } = parseSync('block.ts', code, { sourceType: 'module' })
+  return {
+    declared: [...new Set(program.body.flatMap(boundNames))],
+    exported: module.staticExports.flatMap(({ entries }) => entries.map(({ exportName }) => exportName.name)),
+  }
+}
+
+function boundNames(node: unknown): string[] {
+  if (Array.isArray(node)) return node.flatMap(boundNames)
+  if (typeof node !== 'object' || node === null) return []
+  const fields = node as { type: string; name: string } & Record<string, unknown>
+  if (fields.type === 'Identifier') return [fields.name]
+  const inPattern = PATTERN_FIELDS[fields.type]
+  return (inPattern === undefined ? BINDING_FIELDS : [inPattern]).flatMap(field => boundNames(fields[field]))
+}
