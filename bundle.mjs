@@ -68,9 +68,10 @@ function writeScope() {
     './testing': './runtime/testing/index.js',
     './agents': './machines/agent/index.js',
   }
+  const imports = { '#dist/*': './*' }
   const { name, version, type } = JSON.parse(readFileSync('package.json', 'utf8'))
   mkdirSync('dist', { recursive: true })
-  writeFileSync('dist/package.json', JSON.stringify({ name, version, type, exports }))
+  writeFileSync('dist/package.json', JSON.stringify({ name, version, type, exports, imports }))
 }
 
 function isFresh() {
@@ -161,6 +162,7 @@ function replaceModules({ onLoad, onResolve }) {
 /**
  * Lets tests run the thread that is shipped. They start a thousand, so it is loaded from a file, with all its functions
  * in Node's compile cache. Paths are resolved when the module is loaded, so a built checkout can be moved or copied.
+ * They are relative to `dist`, not to the module, which some tests bundle into a program elsewhere in `dist`.
  */
 function useInCompiled(name, code) {
   const source = Object.keys(THREADS).find(path => THREADS[path] === name)
@@ -169,11 +171,10 @@ function useInCompiled(name, code) {
     join('dist', file),
     `//# allFunctionsCalledOnLoad\n${code}//# sourceMappingURL=bundle/${name}.map\n`,
   )
-  const dist = '../'.repeat(source.split('/').length - 1)
   writeFileSync(
     join('dist', source.replace(/ts$/, 'js')),
     `import { fileURLToPath } from 'node:url'
-const path = name => JSON.stringify(fileURLToPath(new URL('${dist}' + name, import.meta.url)))
+const path = name => JSON.stringify(fileURLToPath(new URL(name, import.meta.resolve('#dist/package.json'))))
 export const program = [
   "require('node:module').enableCompileCache?.(" + path('compile-cache') + ')',
   'require(' + path('${file}') + ')',
