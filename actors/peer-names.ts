@@ -1,6 +1,6 @@
 /**
- * What Temporal, BullMQ, Restate, Inngest, DBOS, p-retry, XState and the clients of NATS call the options of Perdure. A
- * name counts only in a function that has the option it stands for.
+ * What Temporal, BullMQ, Restate, Inngest, DBOS, p-retry, XState, cron schedulers and the clients of NATS call the options
+ * of Perdure. A name counts only in a function that has the option it stands for.
  */
 
 import { plainName } from './similar-names.js'
@@ -67,10 +67,11 @@ const PEER_NAMES: Readonly<Record<string, string>> = {
   stopWhen: 'maxSteps maxTurns',
   maxOutputTokens: 'maxTokens',
   // Schedules.
-  cron: 'pattern crontab cronExpression cronExpressions cronSchedule cronTime spec',
-  timeZone: 'tz zone timeZoneName',
-  overlap: 'overlapPolicy',
-  missed: 'catchup catchupWindow',
+  cron: 'pattern crontab cronExpression cronExpressions cronSchedule cronTime spec scheduleExpression',
+  timeZone: 'tz zone timeZoneName scheduleExpressionTimezone',
+  overlap: 'overlapPolicy concurrencyPolicy protect noOverlap waitForCompletion maxActiveRuns',
+  missed:
+    'catchup catchupWindow startingDeadlineSeconds misfireInstruction misfirePolicy recoverMissedExecutions',
   // Runtimes, clients and workers.
   path: 'dir directory dataDir dataDirectory dataPath dbPath database filename',
   servers: 'url urls address connection natsUrl',

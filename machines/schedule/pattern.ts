@@ -9,7 +9,7 @@ export interface Calendar {
   /** The first time after this one. */
   next(wall: number): number | undefined
   readonly isEveryHour: boolean
-  /** Whether the minute is given as an interval, with `*`. */
+  /** Whether the minute is given as an interval: with `*`, or as steps from 0 that mean the same. */
   readonly hasMinuteInterval: boolean
 }
 
@@ -45,7 +45,7 @@ export function calendarOf(cron: string): Calendar {
     return {
       next: wall => times.nextRun(new Date(wall))?.getTime(),
       isEveryHour: hour.every(Boolean),
-      hasMinuteInterval: minute.every(Boolean) || fields[1]?.startsWith('*') === true,
+      hasMinuteInterval: minute.every(Boolean) || /^(\*|0-59\/)/.test(fields[1] ?? ''),
     }
   } catch (error) {
     throw new RangeError(`'${cron}': ${(error as Error).message.replace(/^CronPattern: /, '')}`)

@@ -48,6 +48,13 @@ export async function batchOf(
     service,
     withAllCounts,
   )
+  const { type = of.type }: Partial<BatchQuery> = query ?? {}
+  if (type !== of.type)
+    throw new InvalidEventError(
+      address,
+      `a query for '${of.type}', the type of the definition`,
+      `the type '${type}'`,
+    )
   // Before undefined fields are dropped: `{ customer: undefined }` must not match every actor.
   await admitInput(
     address,

@@ -36,6 +36,7 @@ import type { ActorHandle, ListedSchedule, Schedule, ScheduleOptions } from './t
 type Handle = ActorHandle<ScheduleActor['machine'], ScheduleActor['selectors']>
 
 const BOUNDED = 'give the pattern a year as its seventh field, or pause or remove the schedule'
+const PAUSE = 'call pause(reason) on the schedule'
 const OPTIONS = new OptionNames<ScheduleOptions<AnyActorLogic>>(
   'schedule',
   { cron: true, timeZone: true, start: true, input: true, missed: true, overlap: true },
@@ -45,7 +46,8 @@ const OPTIONS = new OptionNames<ScheduleOptions<AnyActorLogic>>(
         ['startAt', 'endAt', 'startDate', 'endDate', 'stopAt'].map(name => [name, BOUNDED]),
       ),
       utcOffset: "give an IANA name as 'timeZone'",
-      paused: 'call pause(reason) on the schedule',
+      paused: PAUSE,
+      suspend: PAUSE,
       args: "give an object as 'input'",
     },
   },
@@ -108,11 +110,13 @@ async function planOf<L extends AnyActorLogic>(
       "a definition as 'start'",
       start === undefined ? 'none' : typeof start,
     )
-  if (input !== undefined && (typeof input !== 'object' || Array.isArray(input)))
+  // Only its fields are copied, so the content of a Map or a Date would be lost.
+  const kind = Object.prototype.toString.call(input ?? {}).slice('[object '.length, -1)
+  if (kind !== 'Object' && kind !== 'Module')
     throw new InvalidEventError(
       address,
       "an object as 'input'",
-      Array.isArray(input) ? 'an array' : typeof input,
+      Array.isArray(input) ? 'an array' : typeof input === 'object' ? `a ${kind}` : typeof input,
     )
   const { type } = start
   if (!service.types.includes(type)) throw new UnknownTypeError(type, service.types)
@@ -171,6 +175,8 @@ export async function admitPlans(
   const { address, input, event, start } = request as RequestWithPlans
   if (typeof address !== 'string' || typeOf(address) !== SCHEDULE_TYPE || parentOf(address) !== undefined)
     return
+  if (event?.type === 'BACKFILL' && Number(event.from) > Number(event.to))
+    throw new InvalidEventError(address, "'from' to be no later than 'to'", `${event.from} and ${event.to}`)
   for (const plan of [input?.plan, event?.type === 'SET' ? event.plan : undefined, start?.input?.plan]) {
     // The schedule's schema refuses a malformed plan.
     if (plan === undefined || isPlan(plan) !== undefined) continue
@@ -187,7 +193,7 @@ type WithPlan = { readonly type?: unknown; readonly plan?: SchedulePlan }
 interface RequestWithPlans {
   readonly address?: unknown
   readonly input?: WithPlan
-  readonly event?: WithPlan
+  readonly event?: WithPlan & { readonly from?: unknown; readonly to?: unknown }
   readonly start?: { readonly input?: WithPlan }
 }
 

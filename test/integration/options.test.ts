@@ -175,7 +175,20 @@ const ofRuntimes: Cases<perdure.EventTimeRuntime & testing.TestRuntime & typeof 
   name: 'no options',
   status: 'no options',
   remove: 'no options',
-  schedule: [],
+  schedule: [
+    [
+      o => runtime.schedule('yearly', { cron: '@yearly', start: idle, input: {}, ...o }),
+      {
+        timezone: 'timeZone',
+        tz: 'timeZone',
+        pattern: 'cron',
+        args: 'input',
+        concurrencyPolicy: 'overlap',
+        protect: 'overlap',
+        startingDeadlineSeconds: 'missed',
+      },
+    ],
+  ],
   list: [[o => first(runtime.list(idle, o)), { retryng: 'retrying', pageSize: 'limit' }]],
   count: [[o => runtime.count(idle, o), { tags: 'tag' }, 'refused']],
   batch: [[o => runtime.batch('batch', idle, o, { retry: true }), { filter: 'where' }, 'refused']],

@@ -19,7 +19,7 @@ export interface ModelPattern {
   /** Absent: `*`. */
   readonly days?: ReadonlySet<number | 'last'>
   readonly weekdays?: ReadonlySet<number>
-  /** Whether the minutes begin with `*`. */
+  /** Whether the minutes begin with `*`, or with steps from 0 to the end of the hour. */
   readonly isMinuteStar: boolean
 }
 

@@ -59,7 +59,7 @@ function generated(random: Random): { cron: string; model: ModelPattern } {
     minutes: minutes.values,
     hours: hours.values,
     months: months.values,
-    isMinuteStar: minutes.text.startsWith('*'),
+    isMinuteStar: /^(\*|0\/|0-59\/)/.test(minutes.text),
     ...(days && { days: new Set([...days.values, ...(hasLast ? ['last' as const] : [])]) }),
     ...(weekdays && { weekdays: weekdays.values }),
   }
@@ -117,6 +117,8 @@ test('listed times fire once when clocks go back, and at the end of the gap when
     ['2026-03-29T00:00Z', '0 */2 * * *', 'Europe/Berlin', '03-29T01:00 03-29T02:00'],
     ['2026-10-25T00:15Z', '30 * * * *', 'Europe/Berlin', '10-25T00:30 10-25T01:30'],
     ['2026-10-25T00:15Z', '*/30 2 * * *', 'Europe/Berlin', '10-25T00:30 10-25T01:00'],
+    ['2026-10-25T00:15Z', '0/30 2 * * *', 'Europe/Berlin', '10-25T00:30 10-25T01:00'],
+    ['2026-10-25T00:15Z', '0-59/30 2 * * *', 'Europe/Berlin', '10-25T00:30 10-25T01:00'],
     // The whole of 30 December was skipped.
     ['2011-12-29T23:00Z', '0 12 * * *', 'Pacific/Apia', '12-30T10:00 12-30T22:00'],
   ] as const)

@@ -53,6 +53,7 @@ suite('a batch', () => {
       { customer: 'bob' },
       { customer: undefined },
       { limit: 1 },
+      { type: 'order' },
       { status: 'open' },
       undefined,
     ])

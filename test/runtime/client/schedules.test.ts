@@ -406,6 +406,17 @@ suite('a plan', () => {
       [{ ...plan, pattern: { ...pattern, cron: '0 0 0 1 1 * 2020' } }, /^400 .*passed/],
     ] as const)
       assert.match(await post('ask', { type: 'SET', plan: wrong }), message)
+    const reversed = { type: 'BACKFILL', id: 'b', from: at(0).getTime(), to: at(-48).getTime() }
+    assert.match(await post('ask', reversed), /^400 .*'from' to be no later than 'to'/)
+  })
+
+  test('is refused for an input whose content is not in its fields', async () => {
+    await using runtime = await engineWorld([report])
+    for (const input of [new Map([['for', 'ann']]), new Set(['ann']), at(0)])
+      await assert.rejects(runtime.schedule('s', { ...hourly, input } as never), {
+        code: 'InvalidEvent',
+        message: new RegExp(`an object as 'input', found a ${input.constructor.name}`),
+      })
   })
 
   test('whose input is refused at a tick counts and logs the failure, and goes on', async () => {
