@@ -174,7 +174,7 @@ export const contract = {
     summary: 'Sends an event; answers when it is durable and applied.',
     input: object({ address, event: Event }, message),
     answer: TellReply,
-    http: post(`${ACTOR}/tell`, { ...EVENT, ...withChild }),
+    http: post(`${ACTOR}/send`, { ...EVENT, ...withChild, alias: `${ACTOR}/tell` }),
     isCommand: true,
     answeredBy: 'inbox',
   },
@@ -463,6 +463,11 @@ export const verbNames = Object.keys(contract) as readonly VerbName[]
 
 export function verbOf(name: VerbName): Verb {
   return contract[name]
+}
+
+/** The name of a verb in messages and documents. `tell` is its name on the wire only. */
+export function publicName(name: VerbName): string {
+  return name === 'tell' ? 'send' : name
 }
 
 interface Waiting {

@@ -14,6 +14,8 @@ interface Body {
 export interface HttpForm {
   readonly method: 'GET' | 'POST'
   readonly path: string
+  /** A deprecated path of the same verb. Perdure's own clients use it, because runtimes of every version serve it. */
+  readonly alias?: string
   /** The input field for the path's parameter `:id` or `:selector`. */
   readonly id?: string
   readonly body?: Body

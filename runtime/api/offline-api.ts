@@ -86,7 +86,7 @@ async function* refusedStream(deps: OfflineDeps): AsyncGenerator<never> {
 function readOnly({ path, holderPid }: OfflineDeps): UnavailableError {
   const why =
     holderPid === undefined
-      ? `no runtime answers on ${path}, and its journal at rest can only be read: start one with 'perdure start <module> --path ${path}'`
+      ? `no runtime answers on ${path}, and its journal at rest can only be read: start one with 'perdure run <module> --path ${path}'`
       : `a runtime runs on ${path} (pid ${holderPid}), but has no control socket: its journal can only be read from here`
   return new UnavailableError(why, undefined, false)
 }

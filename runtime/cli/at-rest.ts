@@ -103,7 +103,7 @@ export function openAtRest(path: string) {
       )
     throw new SetupError(
       'JournalMissing',
-      `${error.message}: name the data directory with --path or PERDURE_PATH, or make one with 'perdure start <module> --path ${path}'`,
+      `${error.message}: name the data directory with --path or PERDURE_PATH, or make one with 'perdure run <module> --path ${path}'`,
       error.details,
     )
   }

@@ -1,5 +1,5 @@
 /**
- * The HTTP API of a runtime on a local port, for `perdure start --http`. It has no authentication: every process on this
+ * The HTTP API of a runtime on a local port, for `perdure run --http`. It has no authentication: every process on this
  * machine can use it. A service with users mounts `runtime.handler` behind its own authentication.
  *
  * Web pages can also send requests to 127.0.0.1, directly or through a host name that resolves to it. Therefore requests

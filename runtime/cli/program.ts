@@ -8,7 +8,6 @@ import { beatCommand, doneCommand } from './commands/attempts.js'
 import { backupCommand, restoreCommand } from './commands/backup.js'
 import { batchCommand } from './commands/batch.js'
 import { addCompletion } from './commands/completion.js'
-import { createCommand } from './commands/create.js'
 import { deadCommand } from './commands/dead.js'
 import { demoCommand } from './commands/demo.js'
 import { devCommand } from './commands/dev.js'
@@ -22,10 +21,11 @@ import { listCommand } from './commands/list.js'
 import { membersCommand } from './commands/members.js'
 import { quarantineCommand, releaseCommand } from './commands/quarantine.js'
 import { forkCommand, resetCommand, upgradeCommand } from './commands/revisions.js'
+import { runCommand } from './commands/run.js'
 import { scheduleCommand } from './commands/schedule.js'
 import { askCommand, sendCommand } from './commands/send.js'
 import { shardsCommand } from './commands/shards.js'
-import { startCommand } from './commands/start.js'
+import { createCommand, startCommand } from './commands/start.js'
 import { statsCommand } from './commands/stats.js'
 import { terminateCommand } from './commands/terminate.js'
 import { verifyCommand } from './commands/verify.js'
@@ -34,9 +34,9 @@ import { exitCodesHelp } from './exit-codes.js'
 import { commanderOutput } from './output.js'
 
 const groups: Readonly<Record<string, () => readonly Command[]>> = {
-  'Run:': () => [demoCommand(), startCommand(), devCommand()],
+  'Run:': () => [demoCommand(), runCommand(), devCommand()],
   'Change actors:': () => [
-    createCommand(),
+    startCommand(),
     sendCommand(),
     askCommand(),
     doneCommand(),
@@ -89,6 +89,7 @@ ${exitCodesHelp}`,
     program.commandsGroup(heading)
     for (const command of commands()) program.addCommand(command)
   }
+  program.addCommand(createCommand(), { hidden: true })
   program.commandsGroup('Other:')
   addCompletion(program)
   withoutExit(program, isQuiet)

@@ -12,7 +12,7 @@ export class NotRunningError extends UnavailableError {
 }
 
 const START_ONE =
-  "Start one on that directory (createRuntime with this path, or 'perdure start'), " +
+  "Start one on that directory (createRuntime with this path, or 'perdure run'), " +
   'or look whether it is the directory you mean'
 
 /** A process holds the directory but has no control socket: the request was certainly not applied. */

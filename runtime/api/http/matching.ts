@@ -34,7 +34,7 @@ export interface Place {
 export function placeOf(path: string, isLocal: boolean): Place {
   const segments = path.split('/').filter((segment, index, all) => segment !== '' || inside(index, all))
   const here = routes.filter(route => isLocal || route.open === undefined)
-  const found = here.filter(route => fits(route.path, segments))
+  const found = here.filter(({ path, alias = path }) => fits(path, segments) || fits(alias, segments))
   const document = DOCUMENTS.get(path)
   if (found.length === 0 && document === undefined) {
     const places = [...DOCUMENTS.keys()].map(one => `GET ${one}`)

@@ -1,5 +1,5 @@
 /** The OpenAPI 3.1 document of the HTTP handler, made from the contract and the definitions of the runtime. */
-import { type contract, verbNames, verbOf } from '../../../actors/contract.js'
+import { type contract, publicName, verbNames, verbOf } from '../../../actors/contract.js'
 import type { Schema } from '../../../actors/schema.js'
 import type { Verb } from '../../../actors/verb.js'
 import { components, type Description, STATE_FIELD } from '../../../actors/views.js'
@@ -16,11 +16,16 @@ export function openApiDocument({ perdure, types }: Description): object {
   for (const [name, schema] of Object.entries(components)) schemas[name] = shape(schema, name)
   for (const name of verbNames) {
     const verb = verbOf(name)
-    const { path, method, open, body } = verb.http
+    const { path, alias, method, open, body } = verb.http
     if (open === 'local') continue
-    const place = path.replace(/:(\w+)/g, '{$1}')
-    paths[place] ??= {}
-    paths[place][method.toLowerCase()] = operation(name, verb, types)
+    const add = (route: string, differences: Json) => {
+      const place = route.replace(/:(\w+)/g, '{$1}')
+      paths[place] ??= {}
+      paths[place][method.toLowerCase()] = { ...operation(name, verb, types), ...differences }
+    }
+    // The alias keeps the verb's `operationId`, after which generated clients name their methods.
+    add(path, { operationId: publicName(name) })
+    if (alias !== undefined) add(alias, { deprecated: true })
     if (body !== undefined) schemas[body.name] = bodySchema(verb)
     if (verb.stream === undefined) schemas[`${name}Reply`] = replySchema(verb)
   }

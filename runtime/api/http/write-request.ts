@@ -22,7 +22,7 @@ export function writeRequest(verbName: VerbName, input: Input): WrittenRequest {
   const address = input.address as Address | undefined
   if (address !== undefined) assertTakesAddress(verbName, address)
   const root = address === undefined ? '' : rootOf(address)
-  const path = http.path
+  const path = (http.alias ?? http.path)
     .replace(':type/:key', () => root)
     .replace(/:(id|type|selector)/, () => encodeURIComponent(String(input[http.id!])))
   const search = new URLSearchParams()

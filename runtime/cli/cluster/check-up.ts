@@ -188,7 +188,7 @@ function memberFindings(
           about: 'members',
           verdict: 'bad',
           found: 'none',
-          advice: "start one: 'perdure start <module> --nats …'",
+          advice: "start one: 'perdure run <module> --nats …'",
         }
       : { about: 'members', verdict: 'good', found: members.map(one => one.id).join(', ') },
     ...silent.map(

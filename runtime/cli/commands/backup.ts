@@ -40,7 +40,7 @@ export function restoreCommand(): Command {
     .option('--json', 'for programs: JSON instead of text')
     .action(restore)
   return withHelp(command, [
-    'restore ./backups/monday ./restored && perdure start ./orders.js --path ./restored',
+    'restore ./backups/monday ./restored && perdure run ./orders.js --path ./restored',
   ])
 }
 

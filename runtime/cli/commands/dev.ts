@@ -1,5 +1,5 @@
 /**
- * `perdure dev`: as `start`, with a restart after each change of the module or its imports, and after a crash.
+ * `perdure dev`: as `run`, with a restart after each change of the module or its imports, and after a crash.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,7 +11,7 @@ import { exitCodes } from '../exit-codes.js'
 import { printError } from '../output.js'
 import { SourceWatch } from '../source-watch.js'
 import { withHelp } from '../with-help.js'
-import { withRuntimeOptions } from './start.js'
+import { withRuntimeOptions } from './run.js'
 
 /** A process that ran for less than this many milliseconds is restarted with a delay. */
 const SHORT_LIFE_MS = 1_000
@@ -22,7 +22,7 @@ export function devCommand(): Command {
   return withHelp(
     withRuntimeOptions(
       new Command('dev')
-        .summary('as start, with a restart after each change or crash')
+        .summary('as run, with a restart after each change or crash')
         .description(
           "Run a module's definitions during development, with a restart after each change of its files and after a crash. " +
             'Actors continue where they were. A machine whose structure has changed gets a new version for new actors; ' +
@@ -75,7 +75,7 @@ async function runOnce(args: readonly string[], files: SourceWatch, stop: AbortS
 /** With `WATCH_REPORT_DEPENDENCIES`, Node reports the files that a child process loads. */
 function started(args: readonly string[], files: SourceWatch): ChildProcess {
   const main = process.argv[1] ?? ''
-  const child = spawn(process.execPath, [...process.execArgv, main, 'start', '--dev', ...args], {
+  const child = spawn(process.execPath, [...process.execArgv, main, 'run', '--dev', ...args], {
     stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
     env: { ...process.env, WATCH_REPORT_DEPENDENCIES: '1' },
   })

@@ -191,7 +191,7 @@ test('doctor passes a healthy cluster, and fails once no member runs the shards'
   assert.equal(ill.code, 1)
   const bad = ill.lines.filter(one => one.verdict === 'bad').map(one => one.about)
   assert.deepEqual(bad, ['members', 'shards'])
-  assert.match((await perdure('doctor')).out, /start one: 'perdure start <module> --nats/)
+  assert.match((await perdure('doctor')).out, /start one: 'perdure run <module> --nats/)
 })
 
 test('--path takes precedence over NATS_URL; an embedded journal cannot join a cluster', async () => {

@@ -170,7 +170,7 @@ describe('the offline API', () => {
       await assert.rejects(call, (error: unknown) => {
         assert.ok(error instanceof PerdureError)
         assert.deepEqual([error.code, error.retryable], ['Unavailable', false])
-        assert.match(error.message, new RegExp(`${path}.*perdure start`))
+        assert.match(error.message, new RegExp(`${path}.*perdure run`))
         return true
       })
   })

@@ -55,24 +55,24 @@ after(async () => {
 })
 
 before(async () => {
-  runtime = new Running(data, ['start', shop, '--http', '0', '--metrics', '--stately', '0'])
+  runtime = new Running(data, ['run', shop, '--http', '0', '--metrics', '--stately', '0'])
   await runtime.printed(/\n/)
 })
 
 describe('against a running runtime, commands that change actors', () => {
-  it('start says in one line what runs and where', () => {
-    assertGolden('live/start', transcript({ ...runtime.seen, code: null }, names))
+  it('run says in one line what runs and where', () => {
+    assertGolden('live/run', transcript({ ...runtime.seen, code: null }, names))
   })
 
-  it('create', async () => {
+  it('start', async () => {
     await goldenInTurn(
-      'live/create',
-      ['create', 'order/o-1', '{"customer":"ann","amount":12}', '--id', 'birth-1'],
-      ['create', 'order/o-2', '{"customer":"bob","amount":30}', '--id', 'birth-2', '--json'],
-      ['create', 'order/o-1', '{"customer":"eve","amount":99}', '--id', 'birth-3'],
+      'live/start',
+      ['start', 'order/o-1', '{"customer":"ann","amount":12}', '--id', 'birth-1'],
+      ['start', 'order/o-2', '{"customer":"bob","amount":30}', '--id', 'birth-2', '--json'],
+      ['start', 'order/o-1', '{"customer":"eve","amount":99}', '--id', 'birth-3'],
     )
     for (const key of ['o-3', 'o-4', 'o-5'])
-      await run('create', `order/${key}`, '{"customer":"cid","amount":7}')
+      await run('start', `order/${key}`, '{"customer":"cid","amount":7}')
   })
 
   it('send', async () => {
@@ -231,7 +231,7 @@ describe('against a running runtime, long-running commands', () => {
     ]
     const started = watches.map(args => new Running(data, args))
     await started[0]!.printed(/o-6 {2}\d/)
-    await run('create', 'order/w-1', '{"customer":"wim","amount":5}', '--id', 'birth-w')
+    await run('start', 'order/w-1', '{"customer":"wim","amount":5}', '--id', 'birth-w')
     await run('ask', 'order/w-1', 'CANCEL', '--id', 'no-w')
     await started[0]!.printed(/w-1 {2}2 /)
     await started[1]!.printed(/"seq":2/)
@@ -348,7 +348,7 @@ describe('against a stopped runtime, refusals', () => {
   it('commands that need a running runtime say so, and how to start it', async () => {
     const seen = await golden(
       'rest/refused',
-      ['create', 'order/o-9', '{"customer":"x","amount":1}'],
+      ['start', 'order/o-9', '{"customer":"x","amount":1}'],
       ['send', 'order/o-1', 'CANCEL'],
       ['ask', 'order/o-1', 'CANCEL', '--json'],
       ['terminate', 'order/o-1', 'why not'],
@@ -375,9 +375,9 @@ describe('against a stopped runtime, refusals', () => {
       ['list', '--limit', 'many', '--json'],
       ['list', '--status', 'asleep'],
       ['list', '--path', join(directory, 'nowhere')],
-      ['start', join(directory, 'no.js')],
-      ['start', shop, '--http', '99999'],
-      ['start', shop, '--inspect', 'order/o-1/parcel'],
+      ['run', join(directory, 'no.js')],
+      ['run', shop, '--http', '99999'],
+      ['run', shop, '--inspect', 'order/o-1/parcel'],
       ['export', shop, '--format', 'ndjson'],
       ['export', shop, '--type', 'nonsense'],
       ['lst'],
@@ -392,7 +392,7 @@ describe('against a stopped runtime, refusals', () => {
 describe('against a runtime whose code was fixed', () => {
   it('dead retry applies the dead letter and removes it', async () => {
     process.env.SHOP_IS_MENDED = 'yes'
-    runtime = new Running(data, ['start', shop])
+    runtime = new Running(data, ['run', shop])
     await runtime.printed(/\n/)
     const [letter = ''] = await letters()
     await goldenInTurn(

@@ -7,9 +7,9 @@ import { perdure, transcript } from './terminal.js'
 const commands = [
   ...[
     'demo',
-    'start',
+    'run',
     'dev',
-    'create',
+    'start',
     'send',
     'ask',
     'done',
@@ -64,7 +64,7 @@ describe('perdure --help', () => {
 
   it('of each command has examples and exit codes', async () => {
     await Promise.all(
-      commands.map(async name => {
+      [...commands, 'create'].map(async name => {
         const seen = await perdure(undefined, ...name.split(' '), '--help')
         assert.equal(seen.code, 0)
         assert.match(seen.stdout, /Exit codes: 0 done/, name)

@@ -1,5 +1,5 @@
 /**
- * `perdure start` and `perdure dev` with modules as users write them: TypeScript in a separate package, which must get
+ * `perdure run` and `perdure dev` with modules as users write them: TypeScript in a separate package, which must get
  * the same instances of XState and Perdure as the runtime.
  */
 import assert from 'node:assert/strict'
@@ -17,7 +17,7 @@ import { dirname, join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { until } from '../../support/until.js'
-import { perdure, Running } from './terminal.js'
+import { perdure, Running, shop } from './terminal.js'
 
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-modules-')))
 const runtimeIndex = fileURLToPath(new URL('../../../runtime/index.js', import.meta.url))
@@ -76,7 +76,7 @@ async function countedBy(data: string): Promise<number> {
   return (JSON.parse(stdout) as { snapshot: { context: { n: number } } }).snapshot.context.n
 }
 
-describe('perdure start', () => {
+describe('perdure run', () => {
   const kinds = [
     ['an ES module package', 'esm', { type: 'module' }, 'counter.ts'],
     ['a CommonJS package', 'cjs', {}, 'counter.ts'],
@@ -85,7 +85,7 @@ describe('perdure start', () => {
   for (const [what, name, manifest, file] of kinds)
     it(`runs TypeScript of ${what}`, async () => {
       const data = join(directory, `data-${name}`)
-      const one = new Running(data, ['start', userPackage(name, manifest, file)])
+      const one = new Running(data, ['run', userPackage(name, manifest, file)])
       runs.push(one)
       await one.printed(/runs counter@1 on /)
       assert.equal(await countedBy(data), 1)
@@ -107,6 +107,34 @@ describe('perdure start', () => {
     assert.equal(other.code, 3, other.stderr)
     assert.match(other.stderr, new RegExp(`^perdure: .*${one.process.pid}.*\n$`))
     await one.stop('SIGTERM')
+  })
+})
+
+describe('perdure start', () => {
+  it('runs an existing file, and starts an actor otherwise', async () => {
+    const home = dirname(userPackage('either', { type: 'module' }))
+    // `bin/serve` has the form of an actor's address.
+    mkdirSync(join(home, 'bin'))
+    symlinkSync(shop, join(home, 'bin/serve'))
+    const inHome = (...args: string[]) => new Running(join(home, 'data'), args, home)
+    const runtime = inHome('start', '--http', '0', 'bin/serve')
+    runs.push(runtime)
+    await runtime.printed(/ runs .*HTTP at/)
+    const cases = [
+      [['start', 'cart/a'], 0, /^cart\/a is started/],
+      [['start', 'cart/b.js', '{}'], 0, /^cart\/b%2Ejs is started/],
+      [['create', 'cart/c.js'], 0, /^cart\/c%2Ejs is started/],
+      [['start', 'cart/c%2Ejs'], 0, /exists already/],
+      [['start', 'cart/d.js'], 2, /cart\/d.js cannot be loaded/],
+      [['start', 'cart/e', '--http', '0'], 2, /unknown option '--http'/],
+      [['start', 'bin/serve', '--id', 'x'], 2, /unknown option '--id'/],
+    ] as const
+    for (const [args, code, text] of cases) {
+      const seen = await inHome(...args).ended()
+      assert.match(seen.stdout + seen.stderr, text)
+      assert.equal(seen.code, code)
+    }
+    await runtime.stop('SIGTERM')
   })
 })
 

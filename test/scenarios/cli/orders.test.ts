@@ -125,7 +125,7 @@ describe('a command that follows a runtime that', () => {
     })
 })
 
-describe('perdure start --inspect --redact', () => {
+describe('perdure run --inspect --redact', () => {
   it('shows only the selected actors, and redacts the given fields', async () => {
     const runtime = await started('--inspect', 'order/o-1', '--redact', 'customer', '--stately', '0')
     const url = /inspector at http(\S+?),/.exec(runtime.seen.stdout)?.[1]

@@ -63,7 +63,7 @@ it('verify requires --actors for a journal that is not from a demo', async () =>
   assert.equal((await perdure(undefined, 'verify', path, '--actors', shop)).code, 0)
 })
 
-describe('the HTTP API of perdure start', () => {
+describe('the HTTP API of perdure run', () => {
   it('refuses requests whose Host or Origin is not local', async () => {
     const runtime = new Running(place('http'), ['start', shop, '--http', '0', '--metrics'])
     await runtime.printed(/\n/)

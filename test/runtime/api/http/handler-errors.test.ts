@@ -17,21 +17,21 @@ suite('errors of the HTTP handler', () => {
       ['/actors/parcel/none', {}, 404, 'NotFound'],
       [`${P}?child=none`, {}, 404, 'NotFound'],
       ['/actors/nothing/x', {}, 404, 'NotFound'],
-      ['/actors/nothing/x/tell', { body: { type: 'A' } }, 404, 'NotFound'],
-      ['/actors/parcel/none/tell', { body: { type: 'PICK' } }, 404, 'NotFound'],
+      ['/actors/nothing/x/send', { body: { type: 'A' } }, 404, 'NotFound'],
+      ['/actors/parcel/none/send', { body: { type: 'PICK' } }, 404, 'NotFound'],
       ['/dead-letters/none', {}, 404, 'NotFound'],
       ['/dead-letters/none/retry', { method: 'POST' }, 404, 'NotFound'],
-      ['/actors/strict/s/tell', { body: { type: 'NOPE' } }, 409, 'NotHandled'],
-      ['/actors/strict/s/tell', { body: { type: 'ADD', n: -1 } }, 422, 'StepFailed'],
+      ['/actors/strict/s/send', { body: { type: 'NOPE' } }, 409, 'NotHandled'],
+      ['/actors/strict/s/send', { body: { type: 'ADD', n: -1 } }, 422, 'StepFailed'],
       [`${P}/select/fails`, {}, 422, 'StepFailed'],
       [`${P}/select/nope`, {}, 400, 'InvalidEvent'],
       [`${P}/select/odd`, {}, 400, 'InvalidEvent'],
-      [`${P}/tell`, { body: { type: 'xstate.init' } }, 400, 'InvalidEvent'],
-      [`${P}/tell`, { body: { typ: 'ADD' } }, 400, 'InvalidEvent'],
-      [`${P}/tell`, { body: { event: 7 } }, 400, 'InvalidEvent'],
-      [`${P}/tell`, { body: ['PICK'] }, 400, 'InvalidEvent'],
-      [`${P}/tell`, { method: 'POST' }, 400, 'InvalidEvent'],
-      [`${P}/tell?delayMs=-1`, { body: { type: 'PICK' } }, 400, 'InvalidEvent'],
+      [`${P}/send`, { body: { type: 'xstate.init' } }, 400, 'InvalidEvent'],
+      [`${P}/send`, { body: { typ: 'ADD' } }, 400, 'InvalidEvent'],
+      [`${P}/send`, { body: { event: 7 } }, 400, 'InvalidEvent'],
+      [`${P}/send`, { body: ['PICK'] }, 400, 'InvalidEvent'],
+      [`${P}/send`, { method: 'POST' }, 400, 'InvalidEvent'],
+      [`${P}/send?delayMs=-1`, { body: { type: 'PICK' } }, 400, 'InvalidEvent'],
       [`${P}/ask?until=`, { body: { type: 'PICK' } }, 400, 'InvalidEvent'],
       [`${P}/ask?timeoutMs=soon`, { body: { type: 'PICK' } }, 400, 'InvalidEvent'],
       [`${P}/ask?until=a&until=b`, { body: { type: 'PICK' } }, 400, 'InvalidEvent'],
@@ -107,19 +107,19 @@ suite('errors of the HTTP handler', () => {
       await new Promise(setImmediate)
     }
     assert.equal(inbox.size, 1)
-    const refused = await full.ask('/actors/strict/s/tell', { body: { type: 'ADD', n: 1 } })
+    const refused = await full.ask('/actors/strict/s/send', { body: { type: 'ADD', n: 1 } })
     assert.equal(refused.status, 503)
     assert.equal(codeOf(refused), 'Overloaded')
     assert.equal(refused.headers.get('retry-after'), '1')
     assert.equal((refused.body.error as { retryable: unknown }).retryable, true)
     disk.open()
     assert.deepEqual(new Set(await Promise.all(crowd)), new Set(['sent', 'Overloaded']))
-    assert.equal((await full.ask('/actors/strict/s/tell', { body: { type: 'ADD', n: 1 } })).status, 200)
+    assert.equal((await full.ask('/actors/strict/s/send', { body: { type: 'ADD', n: 1 } })).status, 200)
     await using world = await HttpWorld.open()
     await world.rt.stop()
     for (const path of ['/', '/actors', S, `${S}/changes`, `${S}/events`, '/dead-letters', '/stats'])
       assert.deepEqual([path, codeOf(await world.ask(path))], [path, 'Unavailable'])
-    const late = await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', n: 1 } })
+    const late = await world.ask('/actors/strict/s/send', { body: { type: 'ADD', n: 1 } })
     assert.deepEqual([late.status, codeOf(late)], [503, 'Unavailable'])
   })
 
@@ -128,7 +128,7 @@ suite('errors of the HTTP handler', () => {
     const logged: unknown[] = []
     world.rt.engine.handlerDeps.logger.error = (facts: object) => logged.push(facts)
     const { hostname, port } = new URL(world.url)
-    const outgoing = request({ hostname, port, path: `${S}/tell`, method: 'POST' })
+    const outgoing = request({ hostname, port, path: `${S}/send`, method: 'POST' })
     outgoing.on('error', () => {})
     const met = new Promise<IncomingMessage>(resolve => world.server.once('request', resolve))
     outgoing.write('{"type":')
@@ -150,14 +150,14 @@ suite('errors of the HTTP handler', () => {
     socket.setEncoding('utf8').on('data', (text: string) => {
       heard += text
     })
-    socket.write(`POST ${S}/tell HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n${'x'.repeat(8_001)}`)
+    socket.write(`POST ${S}/send HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n${'x'.repeat(8_001)}`)
     await closed
     assert.match(heard, /^HTTP\/1\.1 413 .*connection: close.*at most 1000 are allowed/is)
   })
 
   test('unsupported methods, media types and bodies are refused', async () => {
     await using world = await HttpWorld.open({ requestBytesMax: 1_000 })
-    const wrong = await world.ask(`${P}/tell`)
+    const wrong = await world.ask(`${P}/send`)
     assert.deepEqual([wrong.status, wrong.headers.get('allow')], [405, 'POST, OPTIONS'])
     const deleted = await world.ask(P, { method: 'DELETE' })
     assert.deepEqual([deleted.status, deleted.headers.get('allow')], [405, 'GET, HEAD, OPTIONS'])
@@ -165,7 +165,7 @@ suite('errors of the HTTP handler', () => {
     assert.deepEqual([options.status, options.headers.get('allow')], [204, 'GET, HEAD, OPTIONS'])
 
     const raw = (body: string, type: string) =>
-      fetch(`${world.url}/actors/strict/s/tell`, {
+      fetch(`${world.url}/actors/strict/s/send`, {
         method: 'POST',
         body,
         headers: { 'content-type': type },
@@ -174,7 +174,7 @@ suite('errors of the HTTP handler', () => {
     assert.equal((await raw('\xff\xff', 'application/msgpack')).status, 400)
     assert.equal((await raw('type=ADD', 'application/x-www-form-urlencoded')).status, 415)
     assert.equal((await raw('{"type":"ADD","n":1}', 'application/json; charset=utf-8')).status, 200)
-    const large = await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', text: 'x'.repeat(1_000) } })
+    const large = await world.ask('/actors/strict/s/send', { body: { type: 'ADD', text: 'x'.repeat(1_000) } })
     assert.deepEqual([large.status, codeOf(large)], [413, 'InvalidEvent'])
     // Only the valid request was applied.
     const { body } = await world.ask('/actors/strict/s')

@@ -30,8 +30,11 @@ suite('the HTTP handler', () => {
       },
       grams: [5],
     })
-    const told = await world.ask(`${P}/tell`, { body: { event: { type: 'WEIGH', grams: 6 } } })
+    const told = await world.ask(`${P}/send`, { body: { event: { type: 'WEIGH', grams: 6 } } })
     assert.deepEqual([told.status, told.body.duplicate, 'snapshot' in told.body], [200, false, false])
+    const once = { body: { type: 'WEIGH', grams: 7 }, headers: { 'idempotency-key': 'either' } }
+    const [byAlias, repeated] = [await world.ask(`${P}/tell`, once), await world.ask(`${P}/send`, once)]
+    assert.deepEqual([byAlias.status, byAlias.body.duplicate, repeated.body.duplicate], [200, false, true])
     const then = await world.ask(`${P}?atSeq=2`)
     assert.deepEqual((then.body.actor as { context: { grams: unknown } }).context.grams, [5])
     const end = { body: { reason: 'lost' }, headers: { 'idempotency-key': 'end' } }
@@ -89,7 +92,7 @@ suite('the HTTP handler', () => {
     await using world = await HttpWorld.open({ pageRowsMax: 4 })
     for (const key of ['a', 'b', 'c', 'd', 'e'])
       await world.ask(`/actors/parcel/${key}/start`, { body: { input: { to: key } } })
-    await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', n: 1 } })
+    await world.ask('/actors/strict/s/send', { body: { type: 'ADD', n: 1 } })
     await world.ask('/actors/parcel/e/terminate', { body: { reason: 'x' } })
     const ids = async (query: string) =>
       ((await world.ask(`/actors?${query}`)).body.actors as { id: string }[]).map(one => one.id)
@@ -108,7 +111,7 @@ suite('the HTTP handler', () => {
   test('children are addressed through their root', async () => {
     await using world = await HttpWorld.open()
     await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
-    await world.ask(`${P}/tell`, { body: { type: 'PICK' } })
+    await world.ask(`${P}/send`, { body: { type: 'PICK' } })
     const child = encodeURIComponent('item%2E1')
     const seen = await world.ask(`${P}?child=${child}`)
     assert.deepEqual((seen.body.actor as { context: unknown }).context, { picked: 1 })
@@ -124,7 +127,7 @@ suite('the HTTP handler', () => {
 
   test('history can be paged to its end', async () => {
     await using world = await HttpWorld.open({ readAheadEntriesMax: 3 })
-    for (let n = 0; n < 10; n++) await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', n } })
+    for (let n = 0; n < 10; n++) await world.ask('/actors/strict/s/send', { body: { type: 'ADD', n } })
     const seqs: number[] = []
     for (;;) {
       const { body } = await world.ask(`/actors/strict/s/history?limit=4&after=${seqs.at(-1) ?? 0}`)
@@ -149,7 +152,7 @@ suite('the HTTP handler', () => {
 
   test('describes its actor types and reports statistics', async () => {
     await using world = await HttpWorld.open()
-    await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', n: 1 } })
+    await world.ask('/actors/strict/s/send', { body: { type: 'ADD', n: 1 } })
     const { body } = await world.ask('/')
     assert.equal(body.mode, 'live')
     assert.match(String(body.perdure), /^\d+\.\d+\.\d+$/)
@@ -183,7 +186,7 @@ suite('the HTTP handler', () => {
 
   test('keeps dead letters until someone retries or drops them', async () => {
     await using world = await HttpWorld.open()
-    for (const n of [-1, -2]) await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', n } })
+    for (const n of [-1, -2]) await world.ask('/actors/strict/s/send', { body: { type: 'ADD', n } })
     const letters = (await world.ask('/dead-letters')).body.deadLetters as Record<string, unknown>[]
     assert.deepEqual(
       letters.map(one => [one.address, one.kind, one.event]),

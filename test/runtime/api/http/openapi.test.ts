@@ -12,10 +12,11 @@ suite('the OpenAPI document', () => {
     const result = await new Validator().validate(structuredClone(body))
     assert.deepEqual(result.errors ?? [], [])
     assert.equal(result.valid, true)
-    const paths = body.paths as Record<string, Record<string, { operationId: string }>>
+    const paths = body.paths as Record<string, Record<string, { operationId: string; deprecated?: true }>>
     const described = Object.values(paths).flatMap(path => Object.values(path).map(one => one.operationId))
     const open = verbNames.filter(name => verbOf(name).http.open === undefined)
-    assert.deepEqual(described.sort(), [...open].sort())
+    assert.deepEqual(described.sort(), [...open, 'send'].sort())
+    assert.equal(paths['/actors/{type}/{key}/tell']?.post?.deprecated, true)
     const text = JSON.stringify(body)
     assert.match(text, /"enum":\["parcel","strict"\]/)
     assert.match(text, /"enum":\["by","odd","fails"\]/)
@@ -36,14 +37,14 @@ suite('the OpenAPI document', () => {
     const { schemas } = body.components as {
       schemas: Record<string, { properties: object; required: string[] }>
     }
-    await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', n: -1 } })
+    await world.ask('/actors/strict/s/send', { body: { type: 'ADD', n: -1 } })
     const [letter] = (await world.ask('/dead-letters')).body.deadLetters as { id: string }[]
     const answers: Record<string, Record<string, unknown>> = {
       describeReply: (await world.ask('/')).body,
       statsReply: (await world.ask('/stats')).body,
       startReply: (await world.ask('/actors/parcel/p/start', { body: { input: { to: 'x' } } })).body,
       askReply: (await world.ask('/actors/strict/s/ask', { body: { type: 'ADD', n: 1 } })).body,
-      tellReply: (await world.ask('/actors/parcel/p/tell', { body: { type: 'WEIGH', grams: 1 } })).body,
+      tellReply: (await world.ask('/actors/parcel/p/send', { body: { type: 'WEIGH', grams: 1 } })).body,
       terminateReply: (await world.ask('/actors/strict/s/terminate', { body: { reason: 'x' } })).body,
       selectReply: (await world.ask('/actors/parcel/p/select/by')).body,
       getReply: (await world.ask('/actors/strict/s')).body,

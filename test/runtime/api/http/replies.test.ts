@@ -10,7 +10,7 @@ suite('bodies', () => {
     await using world = await HttpWorld.open()
     await world.ask(`${P}/start`, { body: { input: { to: 'Ann' } } })
     await world.ask(`${P}/ask`, { body: { type: 'WEIGH', grams: 5 }, headers: { 'idempotency-key': 'k' } })
-    await world.ask('/actors/strict/s/tell', { body: { type: 'ADD', n: -1 } })
+    await world.ask('/actors/strict/s/send', { body: { type: 'ADD', n: -1 } })
     const again = { body: { type: 'WEIGH', grams: 5 }, headers: { 'idempotency-key': 'k' } }
     const requests: [string, Parameters<HttpWorld['ask']>[1]][] = [
       ['/', {}],
@@ -19,7 +19,7 @@ suite('bodies', () => {
       [`${P}/history`, {}],
       [`${P}/select/by`, {}],
       [`${P}/ask`, again],
-      [`${P}/tell`, again],
+      [`${P}/send`, again],
       ['/actors', {}],
       ['/actors/count', {}],
       ['/dead-letters', {}],

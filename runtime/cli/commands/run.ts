@@ -1,0 +1,232 @@
+/**
+ * `perdure run`: runs a runtime with the definitions of a module until it is stopped.
+ */
+
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { Command, Option } from 'commander'
+import { behaviour, type Definition } from '../../../actors/definition.js'
+import { SetupError } from '../../../actors/errors.js'
+import type { QueueSettings } from '../../../actors/queues.js'
+import type { AnyDefinition } from '../../../machines/index.js'
+import type { InspectOptions } from '../../console/options.js'
+import { packageVersion } from '../../package-version.js'
+import { each, json, port, shownActors, someText, wholeNumber } from '../arguments.js'
+import { type ClusterFlags, clusterNameOption, natsOption, shownServers } from '../cluster-flags.js'
+import { definitionsOf } from '../definitions.js'
+import { withNewVersions } from '../dev-versions.js'
+import { exitCodes } from '../exit-codes.js'
+import { type HttpDoor, startHttpServer } from '../http-server.js'
+import { printError, printLine } from '../output.js'
+import { dataDirectory, pathOption } from '../source.js'
+import { withHelp } from '../with-help.js'
+
+interface Flags extends ClusterFlags {
+  readonly path: string
+  readonly member?: string
+  readonly shards?: number
+  readonly replicas?: number
+  readonly acceptLogLoss?: boolean
+  readonly acceptShardLoss?: boolean
+  readonly http?: number
+  readonly metrics?: boolean
+  readonly queues?: QueueSettings
+  /** A port, or true for the default port of Stately's tools. */
+  readonly stately?: number | true
+  readonly inspect?: InspectOptions['actors']
+  readonly redact?: readonly string[]
+  readonly dev?: boolean
+}
+
+export function runCommand(): Command {
+  return withHelp(
+    withRuntimeOptions(
+      new Command('run')
+        .summary('run the definitions of a module')
+        .description(
+          'Run a runtime with all definitions that a module exports (JavaScript or TypeScript), until SIGINT or SIGTERM. ' +
+            'With --nats it is one member of a cluster: run the same on other machines, and they share the actors.',
+        ),
+    )
+      .addOption(natsOption('join the cluster on these NATS servers, comma-separated'))
+      .addOption(clusterNameOption())
+      .option('--member <id>', "the member's name; default: made from host and process", someText)
+      .option(
+        '--shards <n>',
+        'for a new cluster: number of shards, which cannot be changed later (64)',
+        wholeNumber,
+      )
+      .option(
+        '--replicas <n>',
+        'for a new cluster: number of servers that store each message (1)',
+        wholeNumber,
+      )
+      .option(
+        '--accept-log-loss',
+        "continue after streams were lost or recreated, from the members' journals; commits that none of them has are lost",
+      )
+      .option(
+        '--accept-shard-loss',
+        'start shards empty of which neither the log nor a started member has a copy; their actors are lost',
+      )
+      .addOption(new Option('--dev', 'as `dev` starts it').hideHelp())
+      .action(run),
+    [
+      'run ./orders.js --path ./data',
+      'run ./orders.ts --http 3000 --metrics',
+      'run ./orders.ts --inspect order:approval --inspect order/o-1 --redact card',
+      'run ./orders.js --nats nats://nats-1:4222,nats://nats-2:4222 --replicas 3',
+    ],
+  )
+}
+
+/** Options of both `run` and `dev`. */
+export function withRuntimeOptions(command: Command): Command {
+  return command
+    .argument('<module>', 'exports what defineActor returned; TypeScript through tsx')
+    .addOption(pathOption())
+    .option('--http <port>', 'serve the HTTP API on 127.0.0.1; 0 for a free port', port)
+    .option('--metrics', "count, and serve Prometheus' format at /metrics beside the HTTP API")
+    .option(
+      '--queues <how>',
+      "'elsewhere' leaves all queues to workers; or options by queue, as JSON",
+      text => (text === 'elsewhere' ? text : json(text)),
+    )
+    .option(
+      '--stately [port]',
+      "show running actors in Stately's inspector and on a web page, on 127.0.0.1 (default port: 8080)",
+      port,
+    )
+    .addOption(
+      new Option('--inspect <what>', 'what --stately shows: an actor, a type, or TYPE:STATE; repeatable')
+        .argParser(each(shownActors))
+        .implies({ stately: true }),
+    )
+    .addOption(
+      new Option('--redact <field>', 'a field whose values --stately hides, wherever it is; repeatable')
+        .argParser(each(String))
+        .implies({ stately: true }),
+    )
+}
+
+async function run(module: string, flags: Flags): Promise<void> {
+  const stopping = untilStopped(flags)
+  const { createRuntime } = await import('../../compose.js')
+  const definitions = await definitionsOf(module)
+  const path = dataDirectory(flags.path)
+  const cluster = await memberClusterOptions(flags, path)
+  let failed = (_error: Error) => {}
+  const failure = new Promise<Error>(resolve => {
+    failed = resolve
+  })
+  const begin = async (actors: readonly Definition[]) => {
+    const runtime = await createRuntime({
+      actors: actors as unknown as readonly AnyDefinition[],
+      path,
+      cluster,
+      metrics: flags.metrics === true,
+      queues: flags.queues,
+      onFailed: error => failed(error),
+      ...inspecting(flags, actors),
+    })
+    return { runtime, actors }
+  }
+  const begun = flags.dev ? withNewVersions(definitions, begin, tellNewVersion) : begin(definitions)
+  const { runtime, actors } = await begun
+  let door: HttpDoor | undefined
+  // Keeps the process running when neither a control socket nor a port does; only a signal ends it.
+  const held = setInterval(() => {}, 60_000)
+  try {
+    if (flags.http !== undefined) door = await startHttpServer(runtime, flags.http, flags.metrics === true)
+    const doors = { cluster: shownServers(flags), HTTP: door?.url, inspector: runtime.inspectUrl }
+    printLine(banner(actors, path, doors))
+    const error = await Promise.race([stopping, failure])
+    if (error !== undefined) {
+      printError(`the runtime failed: ${error.message}`)
+      process.exitCode = exitCodes.unavailable
+    }
+  } finally {
+    clearInterval(held)
+    door?.retire()
+    await runtime.stop()
+    await door?.close()
+  }
+}
+
+function tellNewVersion(type: string, before: string, now: string): void {
+  printError(
+    `${type} has another structure than its version ${before} began with: new actors are of version ${now}, and those of ` +
+      `${before} wait. To let them finish, give the new machine a version and list the old one under 'previous'`,
+  )
+}
+
+/** @throws SetupError for a directory of an embedded runtime, whose actors would be missing in the cluster. */
+async function memberClusterOptions(flags: Flags, path: string) {
+  const servers = shownServers(flags)
+  if (servers === undefined) return undefined
+  if (existsSync(join(path, 'journal.db')))
+    throw new SetupError(
+      'InvalidDefinition',
+      `${path} holds the journal of an embedded runtime, and ${servers} (--nats or NATS_URL) asks for a cluster: ` +
+        'name another directory with --path, or no servers',
+      { path, servers },
+    )
+  const { clusterOf } = await import('../cluster/in-cluster.js')
+  const { member, shards, replicas, acceptLogLoss, acceptShardLoss } = flags
+  return {
+    ...clusterOf(flags),
+    member,
+    shards,
+    replicas,
+    acceptLogLoss,
+    acceptShardLoss,
+  }
+}
+
+/** The requested actors, or some of every type. */
+function inspecting(
+  { stately, inspect, redact }: Flags,
+  definitions: readonly Definition[],
+): { inspect?: InspectOptions } {
+  if (stately === undefined) return {}
+  const actors = inspect ?? definitions.map(({ type }) => ({ type }))
+  return {
+    inspect: {
+      actors,
+      redact,
+      ...(stately === true ? {} : { port: stately }),
+    },
+  }
+}
+
+/** One line with the running version, its data and its addresses. */
+function banner(
+  definitions: readonly Definition[],
+  path: string,
+  doors: Readonly<Record<string, string | undefined>>,
+): string {
+  const actors = definitions.map(one => {
+    const { type, version: current, previous } = one[behaviour]
+    const older = previous.map(each => each.version)
+    return older.length === 0 ? `${type}@${current}` : `${type}@${current} (and ${older.join(', ')})`
+  })
+  const reached = Object.entries(doors).flatMap(([name, url]) =>
+    url === undefined ? [] : `, ${name} at ${url}`,
+  )
+  return `perdure ${packageVersion()} runs ${actors.join(', ')} on ${path}${reached.join('')}, pid ${process.pid}`
+}
+
+/**
+ * Handles signals from this call on, so that an early one also stops the runtime. Later signals are ignored: a terminal and
+ * a supervisor may both send one, and stopping has its own time limit. A process started by `dev` also stops when `dev`
+ * ends.
+ */
+function untilStopped({ dev }: Flags): Promise<undefined> {
+  return new Promise(resolve => {
+    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => resolve(undefined))
+    if (!dev || process.send === undefined) return
+    if (!process.connected) resolve(undefined)
+    process.on('disconnect', () => resolve(undefined))
+    process.channel?.unref()
+  })
+}
