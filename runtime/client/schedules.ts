@@ -8,6 +8,7 @@ import { type Address, addressOf, idOf, parentOf, typeOf } from '../../actors/ad
 import { type Behaviour, behaviour } from '../../actors/definition.js'
 import {
   InvalidEventError,
+  InvalidOptionError,
   NotBornError,
   PerdureError,
   TimeoutError,
@@ -46,10 +47,11 @@ const OPTIONS = new OptionNames<ScheduleOptions<AnyActorLogic>>(
         ['startAt', 'endAt', 'startDate', 'endDate', 'stopAt'].map(name => [name, BOUNDED]),
       ),
       utcOffset: "give an IANA name as 'timeZone'",
-      paused: PAUSE,
       suspend: PAUSE,
       args: "give an object as 'input'",
     },
+    // A listed schedule may be given back with a change.
+    ignored: { paused: PAUSE, started: 'it is a count of the listing' },
   },
 )
 
@@ -66,6 +68,8 @@ export async function scheduleOf<L extends AnyActorLogic>(
     if (found === undefined || found.matches({ clock: 'removed' })) throw new NotBornError(address)
     return new ScheduleHandle(id, handle, service)
   }
+  if ((options as { readonly paused?: unknown } | null)?.paused === true)
+    throw new InvalidOptionError(address, `schedule has no option 'paused': ${PAUSE}`, { option: 'paused' })
   OPTIONS.assertForCall(options, address, service.logger)
   const plan = await planOf(address, service, options)
   await admitPatternOf(address, plan, service)

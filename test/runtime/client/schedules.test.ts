@@ -431,6 +431,16 @@ suite('a plan', () => {
     assert.deepEqual(logger.said, Array(2).fill('a schedule could not start the actor of a tick'))
   })
 
+  test('can be changed by giving back what the listing says, but not made paused', async () => {
+    await using runtime = await engineWorld([report], {}, listeningLogger())
+    await (await runtime.schedule('s', hourly)).pause('a holiday')
+    for await (const listed of runtime.schedules())
+      await runtime.schedule(listed.id, { ...listed, ...hourly, cron: '@daily' })
+    for await (const { cron, paused } of runtime.schedules())
+      assert.deepEqual([cron, paused], ['@daily', 'a holiday'])
+    await assert.rejects(runtime.schedule('t', { ...hourly, ...{ paused: true } }), /call pause\(reason\)/)
+  })
+
   test('can be set again after its last tick', async () => {
     await using runtime = await engineWorld([report])
     const once = { ...hourly, cron: '0 0 1 1 1 * 2026' }
