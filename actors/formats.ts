@@ -23,7 +23,8 @@
  *    `Commit.removals`.
  *    The task state `offered`, `Task.lease`, the orders `claim` and `unclaim`, and the requests `poll`, `report` and `queue` between members.
  *    The state of an agent without recorded steps, and its pages of messages (machines/agent/agent-logic.ts).
- * 5: rows of a workflow's state that name their rules (machines/workflow/recorded-steps.ts), and the events that it holds.
+ * 5: rows of a workflow's state that name their rules (machines/workflow/recorded-steps.ts), the events that it holds, and
+ *    the steps whose actors it has asked to end. It waits for the clean-up of the items of an `each`.
  *    `cleansUp` of the order `stop`; `Failure.isOfCleanUp`; `ActorRecord.successor`.
  *    `JournalEntry.error` of a step that ends its actor in an error.
  *    A store applies events that have a handler but no entry in its `schemas.events` (machines/store-logic.ts).

@@ -18,8 +18,8 @@ import { type Request, StepMaker, WorkflowMistake } from './steps.js'
 import type { Step, StepRequest } from './types.js'
 import { type Progress, resume, type Settled, STOPPED, Unwinding } from './unwinding.js'
 
-/** A task of the workflow itself, a root actor to start, or a child actor that ends at once or after its clean-up. */
-export type ActorKind = 'task' | 'start' | 'child' | 'cancellable child'
+/** A task of the workflow itself, one or several root actors to start, or a child actor that ends at once or after its clean-up. */
+export type ActorKind = 'task' | 'start' | 'each start' | 'child' | 'cancellable child'
 
 export interface BodyDefinition {
   readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>
@@ -64,7 +64,7 @@ interface Waiting {
   readonly timer?: Effect | undefined
   /** For the call of an actor. */
   readonly kind?: ActorKind | undefined
-  /** For a started actor: whether to wait until it has ended after it was cancelled. */
+  /** For an actor: whether to wait until it has ended after it was cancelled. */
   readonly endsLate?: boolean
   /** Whether it was cancelled. */
   isEnding?: boolean
@@ -144,6 +144,12 @@ export class Body {
   /** Pending waits, in the order in which they began. */
   get waiting(): readonly Pick<Waiting, 'id' | 'types'>[] {
     return [...this.#waiting.values()]
+  }
+
+  /** Ids of the pending waits whose actors were asked to end. Not kept by the first rules. */
+  get ending(): readonly string[] {
+    if (this.#rules === 1 || !this.isCleaningUp) return []
+    return [...this.#waiting.values()].filter(({ isEnding }) => isEnding).map(({ id }) => id)
   }
 
   /** Whether a branch, or the whole body, was stopped and has not ended yet. */
@@ -325,11 +331,12 @@ export class Body {
     const given = stored(`the input of '${id}'`, input)
     const kind = this.#actors.get(name)
     this.#do(
-      kind === 'task' || kind === 'start'
+      kind === 'task' || kind === 'start' || kind === 'each start'
         ? { type: 'invoke', id, src: name, input: given }
         : { type: 'spawn', id, src: name, input: given, syncSnapshot: false },
     )
-    this.#wait({ id, branch, kind, endsLate: kind === 'start' && isWaitedFor(input) })
+    const starts = kind === 'start' ? [input] : kind === 'each start' && Array.isArray(input) ? input : []
+    this.#wait({ id, branch, kind, endsLate: kind === 'cancellable child' || starts.some(isWaitedFor) })
   }
 
   #sleep(branch: Branch, until: number | Date): void {
@@ -420,7 +427,7 @@ export class Body {
     branch.claims = NO_CLAIMS
     const { waits } = branch
     if (waits instanceof Join) return waits.stop()
-    if (waits?.endsLate === true || (waits?.kind === 'cancellable child' && this.#rules > 1)) {
+    if (waits?.endsLate === true && (waits.kind === 'start' || this.#rules > 1)) {
       waits.isEnding = true
       return this.#do({ type: 'stop', id: waits.id, isAwaited: true })
     }

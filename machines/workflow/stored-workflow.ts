@@ -21,6 +21,8 @@ export interface SeenWorkflow {
   readonly events: readonly ActorEvent[]
   /** Those among them that a pending `all` or `race` holds; absent if there are none. */
   readonly held?: readonly HeldEvent[]
+  /** Ids of the pending steps whose actors were asked to end; absent if there are none. */
+  readonly ending?: readonly string[]
   readonly output?: unknown
   readonly error?: ErrorValue
 }
@@ -33,7 +35,8 @@ type Row = [
   events: readonly ActorEvent[],
   output?: unknown,
   error?: ErrorValue | null,
-  held?: readonly HeldEvent[],
+  held?: readonly HeldEvent[] | null,
+  ending?: readonly string[],
 ]
 
 /** A MessagePack extension type that is used for nothing else here. */
@@ -41,12 +44,13 @@ const MARK = Buffer.from([0xd4, 0x77])
 const LENGTH_BYTES = 4
 
 export function writeWorkflowState(recorded: Uint8Array, seen: SeenWorkflow): Uint8Array {
-  const { status, waits, receives, context, events, held, output, error } = seen
+  const { status, waits, receives, context, events, held, ending, output, error } = seen
   const row: Row = [status, waits, receives, context, events]
   if (output !== undefined || error !== undefined) row.push(output)
   if (error !== undefined) row.push(error)
-  // Only an active workflow holds events, and it has neither output nor error.
-  if (held !== undefined) row.push(undefined, null, held)
+  // Only an active workflow has these two, and it has neither output nor error.
+  if (held !== undefined || ending !== undefined) row.push(undefined, null, held ?? null)
+  if (ending !== undefined) row.push(ending)
   const tail = encode(row)
   const bytes = Buffer.allocUnsafeSlow(MARK.length + recorded.length + tail.length + LENGTH_BYTES)
   bytes.set(MARK)
@@ -67,7 +71,7 @@ export function readWorkflowState(bytes: Uint8Array): {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const end = bytes.length - LENGTH_BYTES
   const start = end - view.getUint32(end, true)
-  const [status, waits, receives, context, events, output, error, held] = decode(
+  const [status, waits, receives, context, events, output, error, held, ending] = decode(
     bytes.subarray(start, end),
   ) as Row
   return {
@@ -78,12 +82,18 @@ export function readWorkflowState(bytes: Uint8Array): {
       receives,
       context,
       events,
-      ...(held !== undefined && { held }),
+      ...(held !== undefined && held !== null && { held }),
+      ...(ending !== undefined && { ending }),
       // Also when it is undefined, as in the state before it was stored: digests tell the two apart.
       ...(status === 'done' && { output }),
       ...(error !== undefined && error !== null && { error }),
     },
   }
+}
+
+/** Ids of the children and invocations that a workflow has asked to end and still waits for. None for other states. */
+export function endingIn(state: Uint8Array): readonly string[] {
+  return (isWorkflowState(state) ? readWorkflowState(state).seen.ending : undefined) ?? []
 }
 
 /** The name of a step without its number: `charge` for `charge.2`. */

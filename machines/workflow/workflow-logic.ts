@@ -347,11 +347,12 @@ function deliverEvents(body: Body, progress: Progress): boolean {
 
 function kindOf(source: Source): ActorKind {
   if (source.kind === 'child') return isCancellable(source) ? 'cancellable child' : 'child'
+  if (source.kind === 'each' && source.of.kind === 'start') return 'each start'
   return source.kind === 'start' ? 'start' : 'task'
 }
 
 function seenOf(body: Body): SeenWorkflow {
-  const { waiting, mailbox, result } = body
+  const { waiting, ending, mailbox, result } = body
   const held = result === undefined ? mailbox.held : []
   const isStopped = result?.ok === true && result.value === STOPPED
   return {
@@ -361,13 +362,17 @@ function seenOf(body: Body): SeenWorkflow {
     context: codec.normalise(body.context),
     events: result === undefined ? mailbox.events : [],
     ...(held.length > 0 && { held }),
+    ...(result === undefined && ending.length > 0 && { ending }),
     ...(result?.ok === true && !isStopped && { output: codec.normalise(result.value) }),
     ...(result?.ok === false && { error: codec.toErrorValue(result.error) }),
   }
 }
 
 /** Ends the workflow without running its body; the engine cancels what it has started. */
-function endedIn(error: ErrorValue, { recorded, seen: { held: _, ...seen } }: WorkflowState): WorkflowState {
+function endedIn(
+  error: ErrorValue,
+  { recorded, seen: { held: _, ending: __, ...seen } }: WorkflowState,
+): WorkflowState {
   return { recorded, seen: { ...seen, status: 'error', waits: [], receives: [], events: [], error } }
 }
 

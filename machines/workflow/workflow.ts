@@ -12,6 +12,7 @@ import { checkOptions } from '../checks/options.js'
 import { Problems } from '../checks/problems.js'
 import { assembled, DEFINITION_NAMES, type DefinitionOptions } from '../define-actor.js'
 import type { ActorDefinition, AnyDefinition } from '../definition-types.js'
+import { withCleanUp } from '../each-child.js'
 import { machineLogic } from '../machine-logic.js'
 import { rememberMachine } from '../machine-of.js'
 import type { OldSnapshot } from '../migration/migration.js'
@@ -190,7 +191,7 @@ function sourceIn(type: string, name: string, actor: AnyActorLogic | AnyDefiniti
       'InvalidDefinition',
       `workflow '${type}': actors.${name}: expected an actor, found ${typeof actor}`,
     )
-  return sourceOf(type, name, actor as AnyActorLogic, machineLogic)
+  return withCleanUp(actor as AnyActorLogic, sourceOf(type, name, actor as AnyActorLogic, machineLogic))
 }
 
 function logicOf([name, actor]: [string, AnyActorLogic | AnyDefinition]): [string, unknown] {

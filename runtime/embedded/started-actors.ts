@@ -13,6 +13,7 @@ import { isStartEntry, pinned } from '../engine/commit/history.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import { replay } from '../engine/step/apply-command.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import { continuing } from '../engine/step/restore.js'
 
 interface HistoryDeps {
   readonly journal: Journal
@@ -29,7 +30,7 @@ export async function startedSince(
 ): Promise<Address[]> {
   const { address, position, children: childrenThen, epoch, incarnation } = then.record
   const isSameActor = incarnation === now.incarnation
-  const running = new Set(isSameActor ? now.children.map(child => child.epoch) : [])
+  const running = isSameActor ? continuing(now, then.record.state) : new Set<number>()
   /** By the token of the step that waits. */
   const started = new Map<string, Address>()
   /** The actors to read, each with the position after which its entries are undone. */

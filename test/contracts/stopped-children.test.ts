@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
-import { type AnyDefinition, activity, defineActor, starts, workflow } from '../../runtime/index.js'
+import { type AnyDefinition, activity, defineActor, each, starts, workflow } from '../../runtime/index.js'
 import { assertRefolds, deadLetters, engineWorld, entriesAt } from '../support/engine-world.js'
 
 const [MINUTE, DAY] = [60_000, 86_400_000]
@@ -229,6 +229,91 @@ test('an upgrade does not begin a workflow again while it runs the finally block
       ['stopped', 'done'],
     ],
   )
+})
+
+suite('an each that loses a race', () => {
+  const tour = workflow({
+    type: 'tour',
+    version: '1',
+    types,
+    actors: { child: each(booking, { concurrency: 2 }), started: each(starts(booking), { concurrency: 2 }) },
+    *run({ child, started, race, receive }, { how, names }: { how: string; names: string[] }) {
+      const items = names.map(key => ({
+        key,
+        input: key,
+        cancel: key === 'left' ? ('abandon' as const) : ('wait' as const),
+      }))
+      const booked = how === 'child' ? child(names) : started(items)
+      return (yield* race({ booked, cancelled: receive('CANCEL') })).first
+    },
+  })
+
+  async function cancelled(t: TestContext, how: string, names: string[]) {
+    const { runtime, calls } = await world(t, [tour, booking])
+    const parent = runtime.actor(tour, 't')
+    await parent.start({ how, names })
+    await runtime.advance(0)
+    await parent.send({ type: 'CANCEL' })
+    return { runtime, calls, parent }
+  }
+
+  for (const how of ['child', 'started']) {
+    test(`of ${how} workflows: waits for their finally blocks, and starts no more`, async t => {
+      const { runtime, calls, parent } = await cancelled(t, how, ['a', 'b', 'c'])
+      await runtime.advance(MINUTE - 1)
+      assert.equal((await parent.getSnapshot())?.status, 'active')
+      await runtime.crash()
+      await runtime.advance(DAY)
+      assert.deepEqual([calls().sort(), await parent.output()], [['release a', 'release b'], 'cancelled'])
+      assertRefolds(runtime)
+    })
+
+    test(`of ${how} workflows: throws the error of a finally block`, async t => {
+      const { runtime, calls, parent } = await cancelled(t, how, ['broken', 'b'])
+      await runtime.advance(MINUTE)
+      await assert.rejects(parent.output(), /the release failed/)
+      assert.deepEqual(calls().sort(), ['release b', 'release broken'])
+      assertRefolds(runtime)
+    })
+  }
+
+  test('does not wait for an abandoned actor', async t => {
+    const { runtime, calls, parent } = await cancelled(t, 'started', ['left', 'b'])
+    await runtime.advance(MINUTE)
+    assert.deepEqual([calls(), await parent.output()], [['release b'], 'cancelled'])
+    assert.equal((await runtime.actor(booking, 'left').getSnapshot())?.status, 'active')
+  })
+})
+
+suite('a reset during the clean-up of a cancelled actor', () => {
+  async function cancelled(t: TestContext, how: 'child' | 'started') {
+    const { runtime, calls } = await world(t)
+    const parent = runtime.actor(trip, 't')
+    await parent.start({ how, name: 'b' })
+    await parent.send({ type: 'CANCEL' })
+    await runtime.advance(0)
+    return { runtime, calls, parent }
+  }
+
+  for (const how of ['child', 'started'] as const)
+    test(`as ${how}: is refused, and so is a fork`, async t => {
+      const { runtime, parent } = await cancelled(t, how)
+      await assert.rejects(parent.reset({ toSeq: 1, reason: 'undo' }), { code: 'NotHandled' })
+      await assert.rejects(parent.fork('copy', { rerun: true }), /runs its clean-up/)
+      await runtime.advance(MINUTE)
+      assert.equal(await parent.output(), 'cancelled')
+    })
+
+  test('starts the child again with rerun', async t => {
+    const { runtime, calls, parent } = await cancelled(t, 'child')
+    await parent.reset({ toSeq: 1, reason: 'undo', rerun: true })
+    await runtime.advance(DAY)
+    assert.deepEqual([calls(), (await parent.getSnapshot())?.status], [['release b'], 'active'])
+    await parent.send({ type: 'CANCEL' })
+    await runtime.advance(MINUTE)
+    assert.deepEqual([calls(), await parent.output()], [['release b', 'release b'], 'cancelled'])
+    assertRefolds(runtime)
+  })
 })
 
 suite('a reset to before a starts', () => {

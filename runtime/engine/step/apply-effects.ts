@@ -22,7 +22,7 @@ import type { Child, Invocation, Task, Timer } from '../../../actors/record.js'
 import type { Question } from '../../../machines/index.js'
 import { carried } from './carried-trace.js'
 import type { Draft, Writable } from './draft.js'
-import { assertNames, cancelLinked, startLinked } from './linked-actors.js'
+import { assertNames, awaitedTasks, cancelLinked, startLinked } from './linked-actors.js'
 
 /** @throws Error when an effect is malformed or exceeds a limit, which fails the step. */
 export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
@@ -281,8 +281,16 @@ function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
 
 function askToEnd(draft: Draft, id: string): void {
   const child = draft.children.get(id)
-  if (child === undefined) cancelStarted(draft, id)
-  else sendStop(draft, child, true)
+  if (child !== undefined) return sendStop(draft, child, true)
+  cancelStarted(draft, id)
+  const invocation = draft.invocations.find(one => one.id === id)
+  if (invocation === undefined || draft.binding.logic.source(invocation.src)?.kind !== 'each') return
+  // An `each` without items has its result on the way.
+  if (invocation.tasks.length === 0) return
+  const tasks = awaitedTasks(invocation)
+  draft.invocations = draft.invocations.map(one => (one === invocation ? { ...one, tasks } : one))
+  if (tasks.length === 0)
+    sendResult(draft, draft.token(id, invocation.epoch, 0, 1), { status: 'done', output: [] })
 }
 
 function cancelStarted(draft: Draft, id: string): void {

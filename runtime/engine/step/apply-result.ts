@@ -7,6 +7,7 @@ import { defined } from '../../../actors/defined.js'
 import type { ErrorValue } from '../../../actors/errors.js'
 import type { ActivityPolicy, Source, Stimulus } from '../../../actors/logic.js'
 import type { Invocation, Task } from '../../../actors/record.js'
+import { endingIn } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import { beginTask, startState, taskSource } from './apply-effects.js'
 import { backoffMs } from './backoff.js'
@@ -126,10 +127,12 @@ function applyItem(
   source: Extract<Source, { kind: 'each' }>,
 ): ResultMeaning {
   const task = invocation.tasks[index]
+  // Of a cancelled `each`, only the error of a clean-up counts.
+  const isEnding = () => source.of.kind === 'start' && endingIn(draft.bytes).includes(invocation.id)
   let now = invocation
   if (task !== undefined) {
     const done: Task =
-      outcome.status === 'error'
+      outcome.status === 'error' && (outcome.isOfCleanUp === true || !isEnding())
         ? { input: undefined, attempt: task.attempt, state: 'failed', error: outcome.error }
         : {
             input: undefined,
@@ -149,6 +152,8 @@ function applyItem(
   }
   if (now.tasks.some(one => one.state !== 'done' && one.state !== 'failed')) return 'bookkeeping'
   draft.invocations = draft.invocations.filter(one => one !== now)
+  const error = isEnding() ? now.tasks.findLast(one => one.state === 'failed')?.error : undefined
+  if (error !== undefined) return { stimulus: { type: 'error', id: now.id, error, isOfCleanUp: true } }
   return { stimulus: { type: 'done', id: now.id, output: now.tasks.map(settled) } }
 }
 

@@ -11,7 +11,7 @@ import { toErrorValue } from '../../../actors/codec.js'
 import type { InvocationToken } from '../../../actors/command.js'
 import type { StartSource } from '../../../actors/logic.js'
 import { OptionNames } from '../../../actors/option-names.js'
-import type { Invocation } from '../../../actors/record.js'
+import type { Invocation, Task } from '../../../actors/record.js'
 import type { Start } from '../../../machines/index.js'
 import type { Draft } from './draft.js'
 import { replaceTask } from './replace-task.js'
@@ -114,6 +114,15 @@ export function cancelLinked(draft: Draft, { id, epoch, tasks }: Invocation): vo
     const order = { type: 'cancel', token: draft.token(id, epoch, index, attempt) } as const
     draft.send({ kind: 'operator', commandId: draft.mintCommandId(), sender, target, at, order })
   }
+}
+
+/** The tasks of a cancelled `each`: all are done, except those whose actors were asked to end. Empty if there are no such. */
+export function awaitedTasks({ tasks }: Invocation): readonly Task[] {
+  const isAwaited = ({ state, input }: Task) => state === 'linked' && !(input as LinkedActor).isAbandoned
+  if (!tasks.some(isAwaited)) return []
+  return tasks.map(task =>
+    isAwaited(task) ? task : { input: undefined, attempt: task.attempt, state: 'done' },
+  )
 }
 
 /** Addresses of the actors that the invocations wait for. */

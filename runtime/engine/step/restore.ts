@@ -2,13 +2,13 @@
  * Gives an actor the state of a restore point, for `reset` and `fork`.
  *
  * Invariants: epochs and timer numbers only grow, so a late result of undone work is dropped. Work that was in progress at the point
- * continues if it still is; otherwise it runs again, and only with `rerun`.
+ * continues if it still is and was not cancelled since; otherwise it runs again, and only with `rerun`.
  */
 import { childInstance } from '../../../actors/instance.js'
 import type { ActorRecord, Invocation, Task, Timer } from '../../../actors/record.js'
 import { Reference } from '../../../actors/reference.js'
 import { type RestorePoint, WorkInProgressError } from '../../../actors/revision.js'
-import { type Relocated, relocateMachine } from '../../../machines/index.js'
+import { endingIn, type Relocated, relocateMachine } from '../../../machines/index.js'
 import { type Binding, revive } from './actor-instance.js'
 import { applyEffects, beginTask, startState, stop, taskSource } from './apply-effects.js'
 import { Draft } from './draft.js'
@@ -28,7 +28,7 @@ export function restore(
   const { point } = order
   const isSameActor = point.address === now.address && point.incarnation === now.incarnation
   const present = [...now.invocations, ...now.children]
-  const running = new Set(isSameActor ? present.map(({ epoch }) => epoch) : [])
+  const running = isSameActor ? continuing(now, point.state) : new Set<number>()
   const then = new Map([...point.invocations, ...point.children].map(one => [one.epoch, one]))
   const again = [...then.values()].filter(({ epoch }) => !running.has(epoch))
   assertMayRerun(order, again)
@@ -46,7 +46,7 @@ export function restore(
     step,
   )
   draft.terminated = point.terminated
-  for (const { id, epoch } of present) if (!isSameActor || !then.has(epoch)) stop(draft, id)
+  for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
   // An upgrade since the point may have renamed them.
   draft.invocations = draft.invocations.map(one => {
     const { id, src } = then.get(one.epoch)!
@@ -66,6 +66,15 @@ export function restore(
   return draft
 }
 
+/** The epochs of an actor's work that can continue in an earlier state: all, except what it has cancelled since. */
+export function continuing(now: ActorRecord, stateThen: Uint8Array): Set<number> {
+  const cancelled = new Set(endingIn(now.state))
+  for (const id of endingIn(stateThen)) cancelled.delete(id)
+  return new Set(
+    [...now.invocations, ...now.children].filter(({ id }) => !cancelled.has(id)).map(({ epoch }) => epoch),
+  )
+}
+
 function assertMayRerun(
   { point, rerun }: Restoring,
   again: readonly (Invocation | RestorePoint['children'][number])[],
@@ -79,6 +88,11 @@ function assertMayRerun(
       names => `entry ${point.seq} has ${names} in progress, ${why}`,
     )
   }
+  const ending = new Set(endingIn(point.state))
+  refuse(
+    again.filter(({ id }) => ending.has(id)),
+    'which was cancelled and runs its clean-up: choose another entry',
+  )
   refuse(
     again.filter(one => 'tasks' in one && one.tasks.some(({ state }) => state === 'linked')),
     'an actor with a key of its own that cannot be started twice: choose another entry',
