@@ -1,82 +1,121 @@
 /**
- * Follows the README's quick start as a reader would: installs the packed package with the machine's own npm and Node,
- * and uses each file and command as written. If that Node is older than 22, the project's Node is used, because SQLite
- * would have to be compiled for the older version, which takes minutes.
+ * Follows the tutorials that the README leads to, and the guide to testing, as a reader would: installs the packed package
+ * with the machine's own npm and Node, and uses each file and command as written. If that Node is older than 22, the
+ * project's Node is used, because SQLite would have to be compiled for the older version, which takes minutes.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, dirname, join } from 'node:path'
+import { basename, delimiter, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { after, before, suite, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { blocksOf, root as project, readPage } from '../support/manual.js'
 import { until } from '../support/until.js'
 
-const project = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..')
-const readme = readFileSync(join(project, 'README.md'), 'utf8')
-const blocks = new Map(
-  [...readme.matchAll(/^```(?:ts|sh) (.+)\n([\s\S]*?)^```$/gm)].map(([, title, text]) => [title, text]),
-)
+const MACHINE = 'docs/start/machine.md'
+const WORKFLOW = 'docs/start/workflow.md'
+const AGENT = 'docs/start/agent.md'
+const TESTING = 'docs/guides/testing.md'
 const run = promisify(execFile)
 
-suite('the README', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'perdure-readme-'))
+suite('the tutorials', () => {
+  const installed = mkdtempSync(join(tmpdir(), 'perdure-readme-'))
   const env = { ...process.env }
-  let runtime: ChildProcess
 
   before(async () => {
-    env.PATH = [join(folder, 'node_modules', '.bin'), await ownPath()].join(delimiter)
-    await install(folder, env)
-    runtime = await started(block('terminal 1').replace('--stately', '--stately 0'), folder, env)
+    env.PATH = [join(installed, 'node_modules', '.bin'), await ownPath()].join(delimiter)
+    await install(installed, env)
   })
-  after(async () => {
-    await stopped(runtime)
-    rmSync(folder, { recursive: true, force: true, maxRetries: 20 })
-  })
+  after(() => rmSync(installed, { recursive: true, force: true, maxRetries: 20 }))
 
-  test('has files that pass the type checker', async () => {
-    await run(process.execPath, [
-      join(project, 'node_modules', '.bin', 'tsc'),
-      '--noEmit',
-      '--project',
-      folder,
-    ])
-  })
+  /** A folder with the files of the page, and so with a data directory of its own. */
+  function folderOf(page: string): string {
+    const folder = join(installed, basename(page, '.md'))
+    mkdirSync(folder, { recursive: true })
+    for (const { title, code } of blocksOf(readPage(page)))
+      if (title.endsWith('.ts')) writeFileSync(join(folder, title), code)
+    return folder
+  }
 
-  test('has commands for a second terminal that reach the runtime in the first', async () => {
-    const shown = []
-    for (const command of commandsIn('terminal 2')) shown.push((await shell(command, folder, env)).stdout)
-    const [created = '', asked = '', history = '', list = ''] = shown
-    assert.match(created, /approval/)
-    assert.match(asked, /paid/)
-    for (const what of ['APPROVE', 'charging', 'paid']) assert.ok(history.includes(what), history)
-    assert.match(list, /order\/o-1/)
-  })
+  /** Runs the page's commands in order, and returns what its `look` commands print. Each `run` must print its `output`. */
+  async function follow(page: string): Promise<string> {
+    const folder = folderOf(page)
+    const blocks = blocksOf(readPage(page))
+    let looked = ''
+    for (const [index, { title, code }] of blocks.entries()) {
+      if (title === 'look') looked += (await shell(local(code), folder, env)).stdout
+      if (title === 'test') assert.match((await shell(code, folder, env)).stdout, /^\S+ pass [1-9]/m)
+      if (title !== 'run') continue
+      const command = code.startsWith('CRASH=') ? `! ${local(code)}` : local(code)
+      assert.equal((await shell(command, folder, env)).stdout, blocks[index + 1]?.code, code)
+    }
+    return looked
+  }
 
-  test('starts a runtime that restarts after a kill, with its actors intact', async () => {
-    const { pid } = JSON.parse((await shell('perdure stats --json', folder, env)).stdout) as { pid: number }
-    process.kill(pid, 'SIGKILL')
-    await until(async () => {
-      const now = JSON.parse((await shell('perdure stats --json', folder, env)).stdout)
-      return now.mode === 'live' && now.pid !== pid ? true : undefined
+  suite('of a machine', () => {
+    const folder = folderOf(MACHINE)
+    let runtime: ChildProcess
+
+    before(async () => {
+      runtime = await started(block(MACHINE, 'terminal 1').replace('--stately', '--stately 0'), folder, env)
     })
-    assert.match((await shell('perdure get order/o-1', folder, env)).stdout, /^state +paid$/m)
+    after(() => stopped(runtime))
+
+    test('has files that pass the type checker', async () => {
+      await run(process.execPath, [
+        join(project, 'node_modules', '.bin', 'tsc'),
+        '--noEmit',
+        '--project',
+        installed,
+      ])
+    })
+
+    test('has commands for a second terminal that reach the runtime in the first', async () => {
+      const shown = []
+      for (const command of local(block(MACHINE, 'terminal 2')).split('\n'))
+        shown.push((await shell(command, folder, env)).stdout)
+      const [created = '', asked = '', history = '', list = ''] = shown
+      assert.match(created, /approval/)
+      assert.match(asked, /paid/)
+      for (const what of ['APPROVE', 'charging', 'paid']) assert.ok(history.includes(what), history)
+      assert.match(list, /order\/o-1/)
+    })
+
+    test('starts a runtime that restarts after a kill, with its actors intact', async () => {
+      const { pid } = JSON.parse((await shell('perdure stats --json', folder, env)).stdout) as { pid: number }
+      process.kill(pid, 'SIGKILL')
+      await until(async () => {
+        const now = JSON.parse((await shell('perdure stats --json', folder, env)).stdout)
+        return now.mode === 'live' && now.pid !== pid ? true : undefined
+      })
+      assert.match((await shell('perdure get order/o-1', folder, env)).stdout, /^state +paid$/m)
+    })
+
+    test('has an embedded service and a test that work after the first runtime has stopped', async () => {
+      await stopped(runtime)
+      await follow(MACHINE)
+    })
   })
 
-  test('has an embedded service and a test that work after the first runtime has stopped', async () => {
-    await stopped(runtime)
-    const [service = '', tests = ''] = commandsIn('afterwards')
-    assert.equal((await shell(service, folder, env)).stdout, 'click 1: paid\nclick 2: paid (asked before)\n')
-    assert.match((await shell(tests, folder, env)).stdout, /^\S+ pass 1$/m)
+  test('of a workflow continues after a crash, and waits while no process runs', async () => {
+    assert.match(await follow(WORKFLOW), /checkout\/c-2.*^state +receive$/ms)
+  })
+
+  test('of an agent continues after an approval in another process', async () => {
+    assert.match(await follow(AGENT), /support\/case-1/)
+  })
+
+  test('are followed by a guide to testing whose tests pass', async () => {
+    await follow(TESTING)
   })
 })
 
-function block(title: string): string {
-  const text = blocks.get(title)
-  assert.ok(text !== undefined, `README.md has no block '${title}': it has ${[...blocks.keys()].join(', ')}`)
-  return text
+function block(page: string, title: string): string {
+  const found = blocksOf(readPage(page)).find(one => one.title === title)
+  assert.ok(found !== undefined, `${page} has no block '${title}'`)
+  return found.code
 }
 
 /** PATH without the project's own directories, unless the remaining Node is older than 22. */
@@ -91,32 +130,33 @@ async function ownPath(): Promise<string> {
   return Number.parseInt(version?.stdout.slice(1) ?? '0', 10) >= 22 ? own : PATH
 }
 
-/** Runs the README's install commands with this package, and with dependencies pinned to the versions tested here. */
+/**
+ * Runs the install commands with this package, and with dependencies pinned to the versions tested here. One installation
+ * serves all tutorials, whose commands differ only by the agent's packages.
+ */
 async function install(folder: string, env: NodeJS.ProcessEnv): Promise<void> {
   const pack = ['pack', '--ignore-scripts', '--pack-destination', folder]
   const { stdout } = await run('npm', pack, { cwd: project, env })
-  const [lines = ''] = /^npm init[^`]*/m.exec(readme) ?? []
+  const lines = block(AGENT, 'install')
+  for (const page of [MACHINE, WORKFLOW]) assert.equal(block(page, 'install'), lines.replace(' ai zod', ''))
   const commands = lines
     .replace('--install-links ../perdure', `./${stdout.trim()}`)
-    .replace(/ (xstate|tsx|@types\/node)\b/g, (_, name) => ` ${name}@${versionHere(name)}`)
+    .replace(/ (xstate|ai|zod|tsx|@types\/node)\b/g, (_, name) => ` ${name}@${versionHere(name)}`)
   await shell(commands, folder, env)
   const options = { strict: true, target: 'es2023', module: 'nodenext', types: ['node'], skipLibCheck: false }
-  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions: options }))
-  for (const file of ['orders.ts', 'service.ts', 'orders.test.ts'])
-    writeFileSync(join(folder, file), block(file))
+  writeFileSync(
+    join(folder, 'tsconfig.json'),
+    JSON.stringify({ compilerOptions: options, include: ['machine'] }),
+  )
 }
 
 function versionHere(name: string): string {
   return JSON.parse(readFileSync(join(project, 'node_modules', name, 'package.json'), 'utf8')).version
 }
 
-function commandsIn(title: string): readonly string[] {
-  return block(title).trim().split('\n').map(local)
-}
-
 /** Strips `npx`, since the installed programs are on PATH. */
 function local(command: string): string {
-  return command.trim().replace(/^npx /, '')
+  return command.trim().replaceAll('npx ', '')
 }
 
 async function shell(command: string, cwd: string, env: NodeJS.ProcessEnv) {
