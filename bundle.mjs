@@ -194,7 +194,7 @@ async function codeOfThread(name, entry) {
     sourcemap: 'external',
     external: ['better-sqlite3', 'msgpackr-extract'],
     minifyWhitespace: true,
-    // The program gets its location from actors/here.ts.
+    // The program gets its location from actors/util/here.ts.
     logOverride: { 'empty-import-meta': 'silent' },
     write: false,
   })

@@ -3,32 +3,63 @@
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { Tracer } from '@opentelemetry/api'
-import { toErrorValue } from '../actors/codec.js'
-import { SetupError } from '../actors/errors.js'
-import { type Limits, limitsWith } from '../actors/limits.js'
-import { OptionNames } from '../actors/option-names.js'
-import { assertQueueSettings, type QueueSettings } from '../actors/queues.js'
+import { toErrorValue } from '../actors/codec/codec.js'
+import { assertQueueSettings, type QueueSettings } from '../actors/contract/queues.js'
+import { SetupError } from '../actors/errors/errors.js'
+import { type Limits, limitsWith } from '../actors/limits/limits.js'
+import { OptionNames } from '../actors/options/option-names.js'
 import type { AnyDefinition } from '../machines/index.js'
-import { warnOfUnusedQueues } from './activity-names.js'
 import { type ControlSocket, openControlSocket } from './api/control/control-socket.js'
 import { httpHandler } from './api/http/handler.js'
+import { CONNECTION_NAMES } from './client/connection-options.js'
 import type { EventTimeRuntime, Runtime } from './client/types.js'
-import { mintCommandId } from './command-id.js'
-import type { RunningInspector } from './console/inspect-server.js'
-import type { InspectOptions } from './console/options.js'
-import { type InspectSource, shardSource } from './console/source.js'
-import { quietLogger } from './default-logger.js'
-import { openDataDirectory } from './embedded/data-directory.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded/embedded-runtime.js'
 import { EventTimeEmbedded } from './embedded/event-time.js'
-import type { VerifyOptions } from './engine/shard-host-options.js'
+import type { VerifyOptions } from './engine/shared/shard-host-options.js'
+import { warnOfUnusedQueues } from './engine/step/activity-names.js'
+import type { RunningInspector } from './inspector/inspect-server.js'
+import {
+  type InspectOptions,
+  type InspectQuery,
+  type InspectSource,
+  shardSource,
+} from './inspector/options.js'
 import type { ClusterSettings } from './member/compose-cluster.js'
-import type { EngineMetrics } from './observe/metrics/engine-metrics.js'
-import type { HostLogger } from './observe/observer.js'
-import type { Tracing } from './observe/tracing/tracing.js'
-import { packageVersion } from './package-version.js'
-import { CLUSTER_OPTIONS, INSPECT_OPTIONS, VERIFY_OPTIONS } from './setup-options.js'
-import { SystemClock } from './system-clock.js'
+import type { EngineMetrics } from './observe/engine-metrics.js'
+import type { Tracing } from './observe/tracing.js'
+import { openDataDirectory } from './shard/data-directory.js'
+import { mintCommandId } from './util/command-id.js'
+import { type HostLogger, quietLogger } from './util/default-logger.js'
+import { packageVersion } from './util/package-version.js'
+import { SystemClock } from './util/system-clock.js'
+
+export const CLUSTER_OPTIONS = new OptionNames<ClusterSettings>('cluster', {
+  ...CONNECTION_NAMES,
+  shards: true,
+  replicas: true,
+  member: true,
+  acceptLogLoss: true,
+  acceptShardLoss: true,
+})
+
+export const INSPECT_OPTIONS = new OptionNames<InspectOptions>('inspect', {
+  actors: new OptionNames<InspectQuery>('a query of inspect.actors', {
+    type: true,
+    state: true,
+    tag: true,
+    status: true,
+  }),
+  port: true,
+  host: true,
+  url: true,
+  origins: true,
+  history: true,
+  redact: true,
+  sanitizeContext: true,
+  sanitizeEvent: true,
+})
+
+export const VERIFY_OPTIONS = new OptionNames<VerifyOptions>('verify', { quarantine: true })
 
 const DEFAULT_PATH = './data'
 
@@ -180,7 +211,7 @@ async function beginInspection(
   source: InspectSource,
   { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
 ): Promise<RunningInspector> {
-  const { startInspector } = await import('./console/start-inspector.js')
+  const { startInspector } = await import('./inspector/start-inspector.js')
   const deps = { source, bindings: runtime.bindings, clock, limits, logger }
   try {
     const inspecting = await startInspector(inspect, deps)
@@ -235,14 +266,14 @@ function verifyOf({ verify = true }: RuntimeOptions): { verify?: VerifyOptions }
 /** Imported lazily, to keep startup fast without metrics. */
 async function metricsFor({ metrics, actors }: RuntimeOptions): Promise<{ metrics?: EngineMetrics }> {
   if (metrics !== true) return {}
-  const { EngineMetrics } = await import('./observe/metrics/engine-metrics.js')
+  const { EngineMetrics } = await import('./observe/engine-metrics.js')
   return { metrics: new EngineMetrics(actors.map(one => one.type)) }
 }
 
 async function tracingFor({ tracing }: RuntimeOptions, logger: HostLogger): Promise<{ tracing?: Tracing }> {
   if (tracing === undefined || tracing === false) return {}
   const { trace } = await import('@opentelemetry/api')
-  const { Tracing } = await import('./observe/tracing/tracing.js')
+  const { Tracing } = await import('./observe/tracing.js')
   const onFault = (error: unknown) =>
     logger.warn({ error: toErrorValue(error) }, 'the tracer failed; what it fails on has no span')
   return { tracing: new Tracing(tracing === true ? trace.getTracer('perdure') : tracing, onFault) }

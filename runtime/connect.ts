@@ -1,18 +1,17 @@
 /** Builds a client for a runtime in another process from a transport, the definitions and the local clock. */
 
 import { resolve } from 'node:path'
-import { type Limits, limitsWith } from '../actors/limits.js'
-import { OptionNames } from '../actors/option-names.js'
+import { type Limits, limitsWith } from '../actors/limits/limits.js'
+import { OptionNames } from '../actors/options/option-names.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import type { AnyDefinition } from '../machines/index.js'
-import { builtInDefinitions } from './client/built-in.js'
+import { CONNECTION_NAMES } from './client/connection-options.js'
 import type { Client } from './client/types.js'
-import { mintCommandId } from './command-id.js'
-import { quietLogger } from './default-logger.js'
 import { Bindings } from './engine/step/bindings.js'
-import type { HostLogger } from './observe/observer.js'
-import { CONNECTION_NAMES } from './setup-options.js'
-import { SystemClock } from './system-clock.js'
+import { builtInDefinitions } from './features/built-in.js'
+import { mintCommandId } from './util/command-id.js'
+import { type HostLogger, quietLogger } from './util/default-logger.js'
+import { SystemClock } from './util/system-clock.js'
 
 /** Selects the runtime: by a local data directory, or by the servers of a cluster. */
 export type ConnectOptions = ConnectCommon & (ConnectPath | ConnectServers)
@@ -64,7 +63,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   const deps = { bindings, clock, limits, logger, mintId: mintCommandId }
   if (options.servers !== undefined) {
     // Imported lazily, so that embedded programs do not load NATS.
-    const { connectToCluster } = await import('./member/connect-cluster.js')
+    const { connectToCluster } = await import('./client/cluster/connect-cluster.js')
     return connectToCluster({ ...deps, cluster: options })
   }
   // Imported lazily too, for programs that never connect.

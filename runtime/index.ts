@@ -1,6 +1,12 @@
 /** The public exports of `perdure`. */
-export { PerdureError, type RequestErrorCode, SetupError, type SetupErrorCode } from '../actors/errors.js'
-export type { QueueOptions } from '../actors/queues.js'
+
+export type { QueueOptions } from '../actors/contract/queues.js'
+export {
+  PerdureError,
+  type RequestErrorCode,
+  SetupError,
+  type SetupErrorCode,
+} from '../actors/errors/errors.js'
 export type {
   ActivityArguments,
   ActivityOptions,
@@ -16,33 +22,29 @@ export type {
 } from '../machines/index.js'
 export { activity, asks, defineActor, each, ref, starts, workflow } from '../machines/index.js'
 export type {
+  ActorHandle,
+  Applied,
+  DurableSnapshot,
+  HistoryEntry,
+  Listed,
+  ListOptions,
+  PendingWork,
+  Query,
+  Receipt,
+  Wait,
+} from './client/handle/types.js'
+export type { Client, EventTimeRuntime, Runtime } from './client/types.js'
+export { createRuntime, type RuntimeOptions } from './compose.js'
+export { type ConnectOptions, connect } from './connect.js'
+export type { BatchHandle } from './features/batches/client.js'
+export type {
   Consumer,
   ConsumerGroup,
   ConsumerGroupOptions,
   ConsumerGroupStatus,
   ConsumerOptions,
   EventDelivery,
-} from './client/groups/types.js'
-export type {
-  ActorHandle,
-  Applied,
-  BatchHandle,
-  Client,
-  DurableSnapshot,
-  EventTimeRuntime,
-  HistoryEntry,
-  Listed,
-  ListedSchedule,
-  ListOptions,
-  PendingWork,
-  Query,
-  Receipt,
-  Runtime,
-  Schedule,
-  ScheduleOptions,
-  Wait,
-} from './client/types.js'
-export { createRuntime, type RuntimeOptions } from './compose.js'
-export { type ConnectOptions, connect } from './connect.js'
-export type { InspectOptions, InspectQuery } from './console/options.js'
-export { createWorker, type Worker, type WorkerOptions } from './worker/create-worker.js'
+} from './features/consumer-groups/types.js'
+export { createWorker, type Worker, type WorkerOptions } from './features/queues/worker/create-worker.js'
+export type { ListedSchedule, Schedule, ScheduleOptions } from './features/schedules/client.js'
+export type { InspectOptions, InspectQuery } from './inspector/options.js'

@@ -7,11 +7,8 @@
  */
 
 import { DeliverPolicy, type StreamInfo } from '@nats-io/jetstream'
-import type { Address } from '../../actors/address.js'
-import type { Clock } from '../../actors/clock.js'
-import { toErrorValue } from '../../actors/codec.js'
-import type { ActorEvent, Command } from '../../actors/command.js'
-import type { Input } from '../../actors/contract.js'
+import { toErrorValue } from '../../actors/codec/codec.js'
+import type { Input } from '../../actors/contract/contract.js'
 import {
   JournalFullError,
   OverloadedError,
@@ -19,30 +16,27 @@ import {
   TimeoutError,
   TooLargeError,
   UnavailableError,
-} from '../../actors/errors.js'
-import type { EventPage } from '../../actors/event-log.js'
-import type { AppliedCommand } from '../../actors/inbox.js'
-import type { Limits } from '../../actors/limits.js'
-import { onAbort } from '../../actors/on-abort.js'
-import type { ClusterConnection } from '../connection.js'
+} from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Address } from '../../actors/model/address.js'
+import type { ActorEvent, Command } from '../../actors/model/command.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { EventPage } from '../../actors/ports/event-log.js'
+import type { AppliedCommand } from '../../actors/ports/inbox.js'
+import { onAbort } from '../../actors/util/on-abort.js'
+import { type ClusterConnection, messagesAtOnce, StalledServer } from '../connection/connection.js'
+import { shardOf } from '../connection/names.js'
 import { HEADER } from '../log/log-message.js'
-import { messagesAtOnce } from '../messages-at-once.js'
 import { Requests } from '../requests/requests.js'
-import { shardOf } from '../shard-of.js'
-import { StalledServer } from '../stalled-server.js'
-import { streamGone, streamInfo } from '../streams/check-streams.js'
-import { isFull } from '../streams/full.js'
+import { isFull, streamGone, streamInfo } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
-import { readAnswer } from '../wire/answer.js'
 import { type WrittenCommand, writtenCommand } from '../wire/command-message.js'
-import { CommandAnswer, type CommandAnswerDeps } from './command-answer.js'
-import { LiveEvents } from './live-events.js'
-import { type Outgoing, OutgoingCommands, type Unstored } from './outgoing-commands.js'
-import { assertConnected, Owners } from './owners.js'
-import { OwnershipNotices } from './ownership-notices.js'
-import { PublishedEvents } from './published-events.js'
+import { readAnswer } from '../wire/reply.js'
+import { CommandAnswer, type CommandAnswerDeps } from './command-reply.js'
+import { LiveEvents, PublishedEvents } from './events.js'
+import { type Outgoing, OutgoingCommands, type StoreError, type Unstored } from './outgoing-commands.js'
+import { assertConnected, Owners, OwnershipNotices } from './owners.js'
 import { endOfLog, streamEvents } from './stream-events.js'
-import type { StoreError } from './stream-reply.js'
 
 export interface ClusterClientDeps {
   readonly connection: ClusterConnection

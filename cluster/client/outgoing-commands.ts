@@ -4,10 +4,11 @@
  *
  * Invariant: whatever is sent again is the identical message, so the stream stores it once.
  */
-import { rootOf } from '../../actors/address.js'
-import type { Clock } from '../../actors/clock.js'
-import type { Limits } from '../../actors/limits.js'
-import type { ClusterConnection } from '../connection.js'
+
+import type { Limits } from '../../actors/limits/limits.js'
+import { rootOf } from '../../actors/model/address.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { ClusterConnection } from '../connection/connection.js'
 import type { Requests } from '../requests/requests.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import {
@@ -15,12 +16,12 @@ import {
   batchedCommand,
   commandBatchAddress,
   itemBytes,
+  loneMessage,
   packCommands,
-} from '../wire/command-batch.js'
-import { loneMessage, type WireMessage, type WrittenCommand } from '../wire/command-message.js'
-import { HEADER } from '../wire/header.js'
-import { WrittenHeaders } from '../wire/written-headers.js'
-import { type StoreError, type StoreReply, storeReply } from './stream-reply.js'
+  type WireMessage,
+  type WrittenCommand,
+} from '../wire/command-message.js'
+import { HEADER, WrittenHeaders } from '../wire/header.js'
 
 export interface OutgoingCommandsDeps {
   readonly connection: ClusterConnection
@@ -194,4 +195,21 @@ export class OutgoingCommands {
       throw error
     }
   }
+}
+
+// A stream's reply to a message that was published to it.
+
+export interface StoreReply {
+  readonly seq?: number
+  readonly error?: StoreError
+}
+
+export interface StoreError {
+  readonly err_code: number
+  readonly description: string
+}
+
+/** @throws Error when the bytes are not a valid reply. */
+function storeReply(body: Uint8Array): StoreReply {
+  return JSON.parse(Buffer.from(body.buffer, body.byteOffset, body.length).toString('utf8'))
 }

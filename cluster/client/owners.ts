@@ -2,14 +2,17 @@
  * Requests to the owner of a shard. The owner subscribes to subjects that hold the shard's number, so a client needs to know
  * no member. While a shard has no owner the next one is waited for, up to `shardAwayMsMax`.
  */
-import type { Clock } from '../../actors/clock.js'
-import { UnavailableError } from '../../actors/errors.js'
-import type { Limits } from '../../actors/limits.js'
-import type { ClusterConnection } from '../connection.js'
-import type { Feed } from '../requests/question.js'
+
+import type { NatsConnection, Subscription } from '@nats-io/transport-node'
+import { UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { ListenerList, type Place } from '../../actors/util/listener-list.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import type { Names } from '../connection/names.js'
+import type { Feed } from '../requests/pending-request.js'
 import type { Requests } from '../requests/requests.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
-import type { OwnershipNotices } from './ownership-notices.js'
 
 export interface OwnersDeps {
   readonly connection: ClusterConnection
@@ -166,4 +169,55 @@ export class Owners {
 /** Fails at once instead of waiting for an answer that cannot come. */
 export function assertConnected({ isConnected, label }: ClusterConnection): void {
   if (!isConnected) throw new UnavailableError(`the connection '${label}' to NATS is down`)
+}
+
+// Notices that a shard has a new owner, sent to everybody who waits for an answer from that shard. Requests to the former
+// owner, and its answers, may have been lost, so listeners ask again at once.
+//
+// A lost notice does no harm: its listeners wait for their time-outs as they would without it.
+
+export interface OwnershipListener {
+  /** @param readTo sequence in the stream of commands up to which former owners have committed. */
+  begins(readTo: number): void
+}
+
+export class OwnershipNotices {
+  readonly #nc: NatsConnection
+  readonly #names: Names
+  readonly #subscription: Subscription
+  readonly #listeners = new Map<number, ListenerList<OwnershipListener>>()
+
+  constructor(nc: NatsConnection, names: Names) {
+    this.#nc = nc
+    this.#names = names
+    this.#subscription = nc.subscribe(names.begins('*'), {
+      callback: (error, { subject, data }) => {
+        if (error !== null) return
+        const shard = Number(subject.slice(subject.lastIndexOf('.') + 1))
+        const readTo = Number(Buffer.from(data).toString())
+        for (const listener of this.#listeners.get(shard)?.all() ?? []) listener.begins(readTo)
+      },
+    })
+  }
+
+  /** Announces that this member owns the shard now. */
+  announce(shard: number, readTo: number): void {
+    if (!this.#nc.isClosed()) this.#nc.publish(this.#names.begins(shard), String(readTo))
+  }
+
+  /** Ends when the returned place is passed to `forget`. */
+  on(shard: number, listener: OwnershipListener): Place<OwnershipListener> {
+    const known = this.#listeners.get(shard)
+    const listeners = known ?? new ListenerList()
+    if (known === undefined) this.#listeners.set(shard, listeners)
+    return listeners.enter(listener)
+  }
+
+  forget(shard: number, place: Place<OwnershipListener>): void {
+    this.#listeners.get(shard)?.leave(place)
+  }
+
+  close(): void {
+    this.#subscription.unsubscribe()
+  }
 }

@@ -4,19 +4,25 @@
  * second named last. Another stream is read from its beginning.
  */
 import { DeliverPolicy, type JsMsg, type StreamInfo } from '@nats-io/jetstream'
-import { encodeToken, parentOf } from '../../actors/address.js'
-import type { Clock } from '../../actors/clock.js'
-import type { Input } from '../../actors/contract.js'
-import { PerdureError, UnavailableError } from '../../actors/errors.js'
-import { type EventPage, eventIdOf, isAfter, type LoggedEvent, parseOffset } from '../../actors/event-log.js'
-import { onAbort } from '../../actors/on-abort.js'
-import { Wakeup } from '../../actors/wakeup.js'
+import type { Input } from '../../actors/contract/contract.js'
+import { PerdureError, UnavailableError } from '../../actors/errors/errors.js'
+import { encodeToken, parentOf } from '../../actors/model/address.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import {
+  type EventPage,
+  eventIdOf,
+  isAfter,
+  type LoggedEvent,
+  parseOffset,
+} from '../../actors/ports/event-log.js'
+import { onAbort } from '../../actors/util/on-abort.js'
+import { Wakeup } from '../../actors/util/wakeup.js'
+import { messagesAtOnce } from '../connection/connection.js'
+import { messageOf } from '../connection/message-of.js'
 import { HEADER } from '../log/log-message.js'
 import type { LogDeps } from '../log/stream-reads.js'
-import { messageOf } from '../message-of.js'
-import { messagesAtOnce } from '../messages-at-once.js'
 import { streamGone, streamInfo } from '../streams/check-streams.js'
-import { eventIn, sourceOf } from './published-events.js'
+import { eventIn, sourceOf } from './events.js'
 
 /** What may wait for a slow reader. Beyond it the subscription is closed, and opened again when the reader has caught up. */
 const WAITING_MESSAGES_MAX = 2_000

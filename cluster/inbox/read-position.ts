@@ -6,10 +6,10 @@
  */
 
 import { hash } from 'node:crypto'
-import type { InboxPosition } from '../../actors/commit.js'
-import { LogMismatchError } from '../../actors/errors.js'
-import type { ClusterConnection } from '../connection.js'
-import { messageOf } from '../message-of.js'
+import { LogMismatchError } from '../../actors/errors/errors.js'
+import type { InboxPosition } from '../../actors/model/commit.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import { messageOf } from '../connection/message-of.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { HEADER, type RawHeaders } from '../wire/header.js'
 

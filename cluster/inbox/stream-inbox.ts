@@ -8,29 +8,28 @@
  */
 
 import type { Msg } from '@nats-io/transport-node'
-import { type Address, encodeToken } from '../../actors/address.js'
-import type { Clock } from '../../actors/clock.js'
-import type { Command } from '../../actors/command.js'
-import type { InboxPosition } from '../../actors/commit.js'
+import { decode, toErrorValue } from '../../actors/codec/codec.js'
 import {
   InvalidEventError,
   JournalFullError,
   LogMismatchError,
   PerdureError,
   UnavailableError,
-} from '../../actors/errors.js'
-import type { Delivery, Inbox } from '../../actors/inbox.js'
-import type { Limits } from '../../actors/limits.js'
-import type { ClusterConnection } from '../connection.js'
-import { messageOf } from '../message-of.js'
-import { shardOf } from '../shard-of.js'
+} from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import { type Address, encodeToken } from '../../actors/model/address.js'
+import type { Command } from '../../actors/model/command.js'
+import type { InboxPosition } from '../../actors/model/commit.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { Delivery, Inbox } from '../../actors/ports/inbox.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import { messageOf } from '../connection/message-of.js'
+import { shardOf } from '../connection/names.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
-import { answerBytes } from '../wire/answer.js'
-import { commandBatchSubject, unpackCommands } from '../wire/command-batch.js'
+import { commandBatchSubject, unpackCommands } from '../wire/command-message.js'
 import { headerFields } from '../wire/header.js'
 import { type ReadDeps, readCommand, type StoredMessage } from '../wire/read-command.js'
-import { readSentCommands } from '../wire/sent-commands.js'
-import { Arrivals, type Verdict } from './arrivals.js'
+import { answerBytes } from '../wire/reply.js'
 import { firstAfter, ReadPosition, readHeaders } from './read-position.js'
 import { type SessionDeps, StreamSession } from './stream-session.js'
 
@@ -333,4 +332,134 @@ function unreadable(
     wantsNoReply: true,
     settle: () => {},
   }
+}
+
+// Deliveries that have arrived and were not taken yet. They are taken in the order of their messages, although the
+// asynchronous checks of some may take longer than others.
+
+/** Result of checking a command: undefined, or the error it is refused with. */
+export type Verdict = PerdureError | undefined | Promise<PerdureError | undefined>
+
+interface Arrival {
+  delivery: Delivery
+  isChecked: boolean
+}
+
+export class Arrivals {
+  readonly #onReady: () => void
+  #arrived: (Arrival | undefined)[] = []
+  /** How many items of the list were taken. */
+  #taken = 0
+  /** How many items of the list are checked, from its beginning. */
+  #ready = 0
+  #bytes = 0
+  #isOver = false
+
+  /** @param onReady called when more can be taken. */
+  constructor(onReady: () => void) {
+    this.#onReady = onReady
+  }
+
+  /** How many can be taken now. */
+  get ready(): number {
+    return this.#ready - this.#taken
+  }
+
+  /** How many are held, checked or not. */
+  get held(): number {
+    return this.#arrived.length - this.#taken
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  push(delivery: Delivery, verdict: Verdict): void {
+    if (this.#isOver) return
+    const arrival: Arrival = { delivery, isChecked: false }
+    this.#arrived.push(arrival)
+    this.#bytes += delivery.bytes
+    if (!(verdict instanceof Promise)) return this.#check(arrival, verdict)
+    verdict.then(
+      refusal => this.#check(arrival, refusal),
+      (error: unknown) => this.#check(arrival, unchecked(delivery, error)),
+    )
+  }
+
+  shift(): Delivery | undefined {
+    if (this.#taken === this.#ready) return undefined
+    const { delivery } = this.#arrived[this.#taken]!
+    this.#arrived[this.#taken++] = undefined
+    this.#bytes -= delivery.bytes
+    if (this.#taken === this.#arrived.length || this.#taken >= 1_024) this.#forgetTaken()
+    return delivery
+  }
+
+  /** All that are held, checked or not. */
+  get all(): readonly Delivery[] {
+    return this.#arrived.slice(this.#taken).flatMap(one => one?.delivery ?? [])
+  }
+
+  /** Drops everything that is here or still arrives. */
+  end(): void {
+    this.#isOver = true
+    this.#arrived = []
+    this.#taken = 0
+    this.#ready = 0
+    this.#bytes = 0
+  }
+
+  #check(arrival: Arrival, refusal: PerdureError | undefined): void {
+    if (refusal !== undefined) arrival.delivery = { ...arrival.delivery, refusal }
+    arrival.isChecked = true
+    const before = this.#ready
+    while (this.#arrived[this.#ready]?.isChecked === true) this.#ready++
+    if (this.#ready > before) this.#onReady()
+  }
+
+  #forgetTaken(): void {
+    this.#arrived = this.#arrived.slice(this.#taken)
+    this.#ready -= this.#taken
+    this.#taken = 0
+  }
+}
+
+/** The check itself failed: the command is refused, and becomes a dead letter with its content. */
+function unchecked({ command }: Delivery, error: unknown): PerdureError {
+  const reason = messageOf(error)
+  return new UnavailableError(`the check of the command failed: ${reason}`, command.target)
+}
+
+// Reads a message with commands from another shard, as `log/commit-messages.ts` writes it.
+
+const KINDS: Readonly<Record<Command['kind'], true>> = {
+  start: true,
+  message: true,
+  result: true,
+  timer: true,
+  operator: true,
+}
+
+/** Never throws. */
+export function readSentCommands(
+  body: Uint8Array,
+): { readonly commands: readonly Command[] } | { readonly found: string } {
+  try {
+    const commands = decode(body)
+    if (!Array.isArray(commands) || commands.length === 0) return { found: 'no list' }
+    const odd = commands.findIndex(one => !isCommand(one))
+    return odd === -1 ? { commands } : { found: `a list whose item ${odd} is no command` }
+  } catch (error) {
+    return { found: toErrorValue(error).message }
+  }
+}
+
+function isCommand(value: unknown): value is Command {
+  const { kind, commandId, target } = (value ?? {}) as Partial<Record<keyof Command, unknown>>
+  return (
+    typeof kind === 'string' &&
+    Object.hasOwn(KINDS, kind) &&
+    typeof commandId === 'string' &&
+    typeof target === 'string'
+  )
 }

@@ -7,10 +7,10 @@
  */
 import { AckPolicy, type ConsumerInfo, DeliverPolicy } from '@nats-io/jetstream'
 import { createInbox, type Msg, nanos, type Subscription } from '@nats-io/transport-node'
-import type { Clock } from '../../actors/clock.js'
-import type { InboxPosition } from '../../actors/commit.js'
-import type { Limits } from '../../actors/limits.js'
-import type { ClusterConnection } from '../connection.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { InboxPosition } from '../../actors/model/commit.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { ClusterConnection } from '../connection/connection.js'
 import { assertPosition, firstAfter } from './read-position.js'
 
 export interface SessionDeps {

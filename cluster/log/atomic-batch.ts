@@ -5,13 +5,13 @@
  */
 
 import { nuid } from '@nats-io/transport-node'
-import type { Limits } from '../../actors/limits.js'
-import type { ClusterConnection } from '../connection.js'
-import { messageOf } from '../message-of.js'
-import type { Expected } from '../requests/question.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import { messageOf } from '../connection/message-of.js'
+import type { Expected } from '../requests/pending-request.js'
 import type { Requests } from '../requests/requests.js'
-import { isFull } from '../streams/full.js'
-import { WrittenHeaders } from '../wire/written-headers.js'
+import { isFull } from '../streams/check-streams.js'
+import { WrittenHeaders } from '../wire/header.js'
 import { HEADER, type LogMessage } from './log-message.js'
 
 /** A message, and the condition under which it may be written. */

@@ -5,22 +5,29 @@
  * claim by another member every append of the former owner fails, whatever its lease says. The server checks the
  * condition, which atomic-batch.ts sets as `Nats-Expected-Last-Subject-Sequence`.
  */
-import { nuid } from '@nats-io/transport-node'
-import type { Clock } from '../../actors/clock.js'
-import type { Commit } from '../../actors/commit.js'
-import { FencedError, UnavailableError } from '../../actors/errors.js'
-import type { LogPosition } from '../../actors/journal.js'
-import type { Limits } from '../../actors/limits.js'
-import type { StatesBefore } from '../../actors/logged-commit.js'
-import type { ClusterConnection } from '../connection.js'
-import type { ClusterObserver, LogStorage } from '../observer.js'
+import { headers, nuid } from '@nats-io/transport-node'
+import { encode, toErrorValue } from '../../actors/codec/codec.js'
+import { FencedError, TooLargeError, UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Command, ResultCommand } from '../../actors/model/command.js'
+import type { Commit, StatesBefore } from '../../actors/model/commit.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { LogPosition } from '../../actors/ports/journal.js'
+import type { ClusterConnection } from '../connection/connection.js'
 import { Requests } from '../requests/requests.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
-import type { CommitForm, CommitWriter } from './commit-form.js'
-import { type CommitDeps, claimWriting, commitWriting, type LogWriting } from './commit-messages.js'
+import {
+  type CommitDeps,
+  type CommitForm,
+  type CommitWriter,
+  claimWriting,
+  commitWriting,
+  type LogWriting,
+} from './commit-messages.js'
 import { type Followed, type InFlightCommit, InFlightCommits } from './in-flight-commits.js'
-import { positionOf, type StoredLogMessage } from './log-message.js'
-import { lastMessage, messageAt } from './stream-reads.js'
+import { HEADER, positionOf, type StoredLogMessage } from './log-message.js'
+import type { ClusterObserver, LogStorage } from './observer.js'
+import { type LogDeps, lastMessage, messageAt } from './stream-reads.js'
 import { verifyPosition } from './verify-position.js'
 
 export interface CommitLogDeps extends CommitDeps {
@@ -178,4 +185,39 @@ class OwnedShard implements ShardLog {
     this.#failure ??= new UnavailableError(`shard ${this.#shard} was released`)
     this.#inFlightCommit?.giveUp()
   }
+}
+
+// Sends results of attempts to a shard that has moved to another owner since they began; also the message that no result will
+// come. They are written to the log as commands from the shard to itself, so the new owner reads them in its second inbox.
+// Sending one twice does no harm: the token tells whether it still counts.
+
+/** Durable when it resolves. @throws UnavailableError */
+export async function sendLate(
+  { connection, layout, limits }: LogDeps & { readonly limits: Limits },
+  shard: number,
+  command: Command,
+): Promise<void> {
+  const bytesMax = connection.maxPayload - limits.clusterHeadroomBytes
+  const head = headers()
+  head.set(HEADER.commit, command.commandId)
+  try {
+    await connection.js.publish(
+      layout.names.sent(layout.incarnation, shard, shard),
+      bodyOf(command, bytesMax),
+      { headers: head, timeout: limits.clusterAckMs },
+    )
+  } catch (error) {
+    throw new UnavailableError(
+      `shard ${shard}: the result of an attempt was not stored: ${toErrorValue(error).message}`,
+      command.target,
+    )
+  }
+}
+
+/** A result that is too large for a message becomes a failure of its attempt, like one too large for a record. */
+function bodyOf(command: Command, bytesMax: number): Uint8Array {
+  const body = encode([command])
+  if (body.length <= bytesMax || command.kind !== 'result') return body
+  const error = toErrorValue(new TooLargeError(command.target, 'a result', body.length, bytesMax))
+  return encode([{ ...command, outcome: { status: 'error', error, retry: false } } satisfies ResultCommand])
 }

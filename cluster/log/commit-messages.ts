@@ -2,12 +2,12 @@
  * Turns a commit into messages of the log: its bytes in chunks, then commands to other shards, then published events. They are
  * written as one atomic batch.
  */
-import { encode, toReplyJson } from '../../actors/codec.js'
-import type { Command } from '../../actors/command.js'
-import type { Commit, PublishedEvent } from '../../actors/commit.js'
-import { CommitTooLargeError } from '../../actors/errors.js'
-import type { Limits } from '../../actors/limits.js'
-import { shardOf } from '../shard-of.js'
+import { encode, toReplyJson } from '../../actors/codec/codec.js'
+import { CommitTooLargeError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Command } from '../../actors/model/command.js'
+import type { Commit, LoggedCommit, PublishedEvent, StatesBefore } from '../../actors/model/commit.js'
+import { shardOf } from '../connection/names.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { HEADER, type LogMessage, messageHash } from './log-message.js'
 
@@ -170,4 +170,21 @@ function eventMessage(
       ...(body === json ? [] : [[HEADER.contentType, 'application/msgpack'] as const]),
     ],
   }
+}
+
+// How commits are encoded in the log. Implemented by the journal and passed in by the runtime.
+
+export interface CommitForm {
+  /** A writer for the commits of one shard since a claim, in order. */
+  writer(): CommitWriter
+  /** @throws Error when the bytes are not a commit. */
+  unpack(bytes: Buffer): LoggedCommit
+}
+
+export interface CommitWriter {
+  /**
+   * @param before states that every reader will have; absent: every record is written whole.
+   * @throws UnserialisableError when something in it cannot be restored.
+   */
+  pack(commit: Commit, before?: StatesBefore): Buffer
 }

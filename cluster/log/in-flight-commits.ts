@@ -7,14 +7,15 @@
  * are sent again. If they were written before, they are found by their commit id, and the repetition is refused because its
  * condition no longer holds.
  */
-import type { Clock } from '../../actors/clock.js'
-import { LogMismatchError, SetupError, UnavailableError } from '../../actors/errors.js'
-import type { Limits } from '../../actors/limits.js'
-import type { ClusterObserver, LogStorage } from '../observer.js'
+
+import { LogMismatchError, SetupError, UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
 import type { Requests } from '../requests/requests.js'
 import { type BatchOutcome, type ExpectingMessage, publishBatch } from './atomic-batch.js'
 import type { LogWriting } from './commit-messages.js'
 import type { StoredLogMessage } from './log-message.js'
+import type { ClusterObserver, LogStorage } from './observer.js'
 import { type LogDeps, logState, messageAfter, messageAt } from './stream-reads.js'
 import { whyMissing } from './verify-position.js'
 

@@ -5,8 +5,8 @@
  * follows; the chunks of a commit are next to each other.
  */
 import { createHash } from 'node:crypto'
-import type { LogPosition } from '../../actors/journal.js'
-import { journalSubject } from '../names.js'
+import type { LogPosition } from '../../actors/ports/journal.js'
+import { journalSubject } from '../connection/names.js'
 
 export const HEADER = {
   /** Unique id of each commit and claim. */

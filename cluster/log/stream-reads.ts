@@ -3,12 +3,11 @@
  */
 
 import { JetStreamApiError, type MsgRequest, type StoredMsg } from '@nats-io/jetstream'
-import { UnavailableError } from '../../actors/errors.js'
-import type { ClusterConnection } from '../connection.js'
-import { messageOf } from '../message-of.js'
+import { UnavailableError } from '../../actors/errors/errors.js'
+import { type ClusterConnection, whileConnected } from '../connection/connection.js'
+import { messageOf } from '../connection/message-of.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { type StoredLogMessage, storedMessage } from './log-message.js'
-import { whileConnected } from './while-connected.js'
 
 const NO_STREAM_CODE = 10059
 

@@ -1,8 +1,12 @@
 /**
  * Compares a shard's log with a journal that does not match it: where the log begins and ends, and up to where both agree.
  */
-import type { Commit } from '../../actors/commit.js'
-import { LogMismatchError } from '../../actors/errors.js'
+
+import { LogMismatchError } from '../../actors/errors/errors.js'
+import type { Commit } from '../../actors/model/commit.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import type { Names } from '../connection/names.js'
+import { ClusterNotes } from '../members/buckets.js'
 import { followCommits, type ReaderDeps } from './commit-reader.js'
 import { logState } from './stream-reads.js'
 
@@ -84,5 +88,41 @@ class Comparison implements LogSurvey {
       const { value, done } = this.#own.next()
       this.#next = done === true ? undefined : value
     } while (this.#next?.entries.length === 0)
+  }
+}
+
+// Notes which shards have lost the end of their log while a member's journal still holds it, in the bucket of shards. A member
+// whose journal is shorter than the note says must not continue the shard, or acknowledged commits would be lost silently.
+
+export interface LostTail {
+  /** The member that has the lost part. */
+  readonly member: string
+  /** Last position in that member's journal, and in the log. */
+  readonly position: number
+  readonly logPosition: number
+}
+
+const key = (shard: number) => `lost.${shard}`
+
+export class LostTails {
+  readonly #notes: ClusterNotes
+
+  constructor(connection: ClusterConnection, names: Names) {
+    this.#notes = new ClusterNotes(connection, names)
+  }
+
+  get(shard: number): Promise<LostTail | undefined> {
+    return this.#notes.get<LostTail>(key(shard))
+  }
+
+  /** Keeps the note of the longest journal. */
+  async note(shard: number, tail: LostTail): Promise<void> {
+    await this.#notes.update<LostTail>(key(shard), known =>
+      (known?.position ?? 0) >= tail.position ? undefined : tail,
+    )
+  }
+
+  forget(shard: number): Promise<void> {
+    return this.#notes.delete(key(shard))
   }
 }

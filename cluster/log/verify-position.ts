@@ -2,10 +2,11 @@
  * Checks that the log still holds the message that a member's journal ends with. If the stream was truncated or recreated,
  * a consumer would otherwise skip messages without an error.
  */
-import type { Clock } from '../../actors/clock.js'
-import { type LogMismatch, LogMismatchError } from '../../actors/errors.js'
-import type { LogPosition } from '../../actors/journal.js'
-import type { Limits } from '../../actors/limits.js'
+
+import { type LogMismatch, LogMismatchError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { LogPosition } from '../../actors/ports/journal.js'
 import { positionOf, type StoredLogMessage } from './log-message.js'
 import { type LogDeps, logState, messageAt } from './stream-reads.js'
 

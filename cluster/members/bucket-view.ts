@@ -9,7 +9,7 @@
 import type { StreamInfo } from '@nats-io/jetstream'
 import type { KV, KvWatchEntry } from '@nats-io/kv'
 import type { NatsConnection, QueuedIterator } from '@nats-io/transport-node'
-import type { Clock } from '../../actors/clock.js'
+import type { Clock } from '../../actors/ports/clock.js'
 import { bucketInfo, openBucket } from './buckets.js'
 
 export interface Seen<Value> {

@@ -7,8 +7,9 @@
  * Invariant: a member that is cut off removes nobody. Silence counts only while this member's own heartbeats come back through
  * the watch; after a gap in them the wait restarts for all.
  */
-import type { Clock } from '../../actors/clock.js'
-import type { Limits } from '../../actors/limits.js'
+
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
 import { type BucketDeps, BucketView, type Seen } from './bucket-view.js'
 import { isRevisionConflict, REMOVED_FOR } from './buckets.js'
 import { instant } from './lease-cell.js'

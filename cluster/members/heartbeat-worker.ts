@@ -5,11 +5,10 @@
  */
 
 import { parentPort, workerData } from 'node:worker_threads'
-import type { Limits } from '../../actors/limits.js'
-import { type ClusterConnection, connectCluster } from '../connection.js'
-import type { ClusterOptions } from '../connection-settings.js'
-import { messageOf } from '../message-of.js'
-import { StalledServer } from '../stalled-server.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import { type ClusterConnection, connectCluster, StalledServer } from '../connection/connection.js'
+import type { ClusterOptions } from '../connection/connection-settings.js'
+import { messageOf } from '../connection/message-of.js'
 import { openBucket } from './buckets.js'
 import { LeaseCell } from './lease-cell.js'
 import { LeaseRenewal, type MemberSession } from './lease-renewal.js'

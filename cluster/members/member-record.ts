@@ -15,7 +15,7 @@ export interface MemberAbout {
   readonly directory?: string
   /** For each type, the version on which it starts new actors. */
   readonly versions: Readonly<Record<string, string>>
-  /** The newest format it reads (actors/formats.ts). Absent: the first. */
+  /** The newest format it reads (actors/model/formats.ts). Absent: the first. */
   readonly format?: number
   /** Share of the shards relative to other members. */
   readonly weight: number

@@ -7,20 +7,19 @@
  * Invariant: two members never find at the same time that they own a shard, as long as their clocks run at about the same speed
  * (the difference allowed is `leaseMarginMs` in `leaseMs`).
  */
-import type { Clock } from '../../actors/clock.js'
-import type { MemberSession } from '../../actors/command.js'
-import { UnavailableError } from '../../actors/errors.js'
-import { CURRENT_FORMAT } from '../../actors/formats.js'
-import type { Limits } from '../../actors/limits.js'
-import type { ClusterConnection } from '../connection.js'
-import type { ClusterOptions } from '../connection-settings.js'
-import type { Names } from '../names.js'
-import { StalledServer } from '../stalled-server.js'
+
+import { UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { MemberSession } from '../../actors/model/command.js'
+import { CURRENT_FORMAT } from '../../actors/model/formats.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { type ClusterConnection, StalledServer } from '../connection/connection.js'
+import type { ClusterOptions } from '../connection/connection-settings.js'
+import type { Names } from '../connection/names.js'
 import { assign, type ShardAssignment } from './assignment.js'
-import { FailureDetector } from './failure-detector.js'
+import { FailureDetector, type LivingMember } from './failure-detector.js'
 import { Heartbeat, type LeaseStats } from './heartbeat.js'
 import type { MemberAbout } from './member-record.js'
-import { type MemberView, viewsOf } from './member-view.js'
 import { OwnedShards, type Released } from './owned-shards.js'
 import { type LastRelease, lastReleaseOf, ShardTable } from './shard-table.js'
 import { type HandOver, ShardTransfers } from './shard-transfers.js'
@@ -168,7 +167,7 @@ export class Membership {
     if (this.#state !== 'left') await this.#close(0)
   }
 
-  /** The newest format that may be written now (actors/formats.ts): every living member reads it. */
+  /** The newest format that may be written now (actors/model/formats.ts): every living member reads it. */
   get format(): number {
     return this.#failureDetector.formats.mayWrite
   }
@@ -414,4 +413,36 @@ export class Membership {
     this.#ownedShards.drop()
     await Promise.all([this.#failureDetector.close(), this.#table.close(), this.#heartbeat.end(withinMs)])
   }
+}
+
+// What people and the command line are shown about members.
+
+export interface MemberView {
+  readonly id: string
+  readonly since: number
+  readonly program: string
+  readonly host: string
+  readonly pid: number
+  readonly versions: Readonly<Record<string, string>>
+  readonly weight: number
+  /** It gets no shards because it is leaving, or because its clock is wrong. */
+  readonly draining: boolean
+  readonly skewed: boolean
+  /** Time since its last heartbeat was seen, in ms. */
+  readonly silentMs: number
+  /** The shards it owns according to the table of shards. */
+  readonly shards: readonly number[]
+}
+
+/** @param now by the steady clock. */
+function viewsOf(members: readonly LivingMember[], table: ShardTable, now: number): MemberView[] {
+  return members.map(({ record, session, observedMs }) => {
+    const { id, since, program, host, pid, versions, weight, draining, skewed } = record
+    const shards = Array.from({ length: table.shards }, (_, shard) => shard).filter(shard => {
+      const entry = table.get(shard)?.value
+      return entry?.owner === id && entry.life === session
+    })
+    const about = { id, since, program, host, pid, versions, weight, draining, skewed }
+    return { ...about, silentMs: now - observedMs, shards }
+  })
 }

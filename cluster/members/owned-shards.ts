@@ -5,9 +5,10 @@
  * Invariants: a shard claimed in one session is not owned in the next. A shard of a member that is alive is not claimed. The epoch
  * of a claim is higher than any seen before.
  */
-import type { Clock } from '../../actors/clock.js'
-import { UnavailableError } from '../../actors/errors.js'
-import type { Limits } from '../../actors/limits.js'
+
+import { UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
 import type { FailureDetector } from './failure-detector.js'
 import type { ShardRecord, ShardTable } from './shard-table.js'
 

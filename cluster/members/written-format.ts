@@ -1,5 +1,5 @@
 /**
- * Which format the members of a cluster may write (actors/formats.ts). The newest format that may ever have been written is a key
+ * Which format the members of a cluster may write (actors/model/formats.ts). The newest format that may ever have been written is a key
  * in the bucket of members. It is raised once all living members read more, and may be used once this member sees it there. Since
  * the key is in the same stream as the heartbeats, a member that joins later reads it before its own first heartbeat, and one that
  * joined earlier was counted when it was raised. Members that read less get no shards. Those of the first release do not know the
@@ -8,9 +8,9 @@
  * Invariant: the format only grows.
  */
 import type { KV } from '@nats-io/kv'
-import type { Clock } from '../../actors/clock.js'
-import { SetupError } from '../../actors/errors.js'
-import { FIRST_FORMAT } from '../../actors/formats.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import { FIRST_FORMAT } from '../../actors/model/formats.js'
+import type { Clock } from '../../actors/ports/clock.js'
 import type { Seen } from './bucket-view.js'
 import { isRevisionConflict } from './buckets.js'
 import { type MemberRecord, readObject } from './member-record.js'

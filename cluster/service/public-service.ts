@@ -7,11 +7,11 @@
  */
 import { type Service, ServiceErrorCodeHeader, ServiceErrorHeader, Svcm } from '@nats-io/services'
 import { headers, type Msg, type MsgHdrs } from '@nats-io/transport-node'
-import type { Clock } from '../../actors/clock.js'
-import { OverloadedError, type PerdureError } from '../../actors/errors.js'
-import type { Limits } from '../../actors/limits.js'
-import type { ClusterConnection } from '../connection.js'
-import type { Names } from '../names.js'
+import { OverloadedError, type PerdureError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import type { Names } from '../connection/names.js'
 import { HEADER } from '../wire/header.js'
 import { isAboutAttempt, PUBLIC_VERBS, type PublicMessage, type PublicVerb } from './read-request.js'
 

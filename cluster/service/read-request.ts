@@ -4,18 +4,19 @@
  *
  * Commands are read as those of the stream are (wire/read-command.ts).
  */
-import type { Address } from '../../actors/address.js'
-import { readAttemptToken } from '../../actors/attempt-token.js'
-import type { Command } from '../../actors/command.js'
-import { InvalidEventError, PerdureError } from '../../actors/errors.js'
-import type { Limits } from '../../actors/limits.js'
-import { readBody } from '../wire/body.js'
+
+import { InvalidEventError, PerdureError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Address } from '../../actors/model/address.js'
+import { readAttemptToken } from '../../actors/model/attempt-token.js'
+import type { Command } from '../../actors/model/command.js'
 import {
   HEADER,
   type HeaderFields,
   headerFields,
   meantHeader,
   type RawHeaders,
+  readBody,
   textOf,
 } from '../wire/header.js'
 import { readCommand, targetOf } from '../wire/read-command.js'

@@ -3,8 +3,7 @@
  * would one that gets no commands because of it.
  */
 import { JetStreamApiError, type StreamInfo } from '@nats-io/jetstream'
-import type { ClusterConnection } from '../connection.js'
-import { whileConnected } from '../log/while-connected.js'
+import { type ClusterConnection, whileConnected } from '../connection/connection.js'
 import type { ClusterLayout } from './stream-plans.js'
 
 const NOT_FOUND_CODE = 10059
@@ -56,4 +55,25 @@ export async function accountUse(connection: ClusterConnection, replicas: number
   const { max_storage: max = -1 } = limits
   if (max < 0) return { bytes, bytesMax: undefined, isFull: false }
   return { bytes, bytesMax: max, isFull: max - bytes < ROOM_BYTES_MIN }
+}
+
+// Recognises the errors for a message that has no space: in the account, on the servers' disks, or in the stream.
+
+const FULL_CODES: readonly number[] = [10002, 10023, 10028, 10047]
+/** Code of any failure to store; the description tells the reason. */
+const FAILED_CODE = 10077
+
+/** Explains servers that answer requests but store no message. */
+export const NOTHING_STORED =
+  "the cluster's servers answer, and store nothing: see that their disks have room. A server whose disk was full stores " +
+  'nothing until it is started again'
+
+export function isFull({ err_code: code, description }: StoreRefusal): boolean {
+  if (FULL_CODES.includes(code)) return true
+  return code === FAILED_CODE && /maximum (bytes|messages)|no space|quota|resource/i.test(description)
+}
+
+interface StoreRefusal {
+  readonly err_code: number
+  readonly description: string
 }

@@ -9,12 +9,14 @@ import {
   jetstreamManager,
   type StreamInfo,
 } from '@nats-io/jetstream'
-import { defined } from '../../actors/defined.js'
-import { SetupError, UnavailableError } from '../../actors/errors.js'
-import { type Limits, limits as usual } from '../../actors/limits.js'
-import type { ClusterConnection } from '../connection.js'
-import { messageOf } from '../message-of.js'
-import { type Names, namesOf } from '../names.js'
+import { type KV, Kvm } from '@nats-io/kv'
+import { headers } from '@nats-io/transport-node'
+import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
+import { type Limits, limits as usual } from '../../actors/limits/limits.js'
+import { defined } from '../../actors/util/defined.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import { messageOf } from '../connection/message-of.js'
+import { journalSubject, type Names, namesOf } from '../connection/names.js'
 import {
   type AccountRoom,
   accountRoom,
@@ -23,10 +25,8 @@ import {
   STREAM_BYTES_MIN,
   shardsWithin,
   sizesWithin,
-} from './account-room.js'
-import { batchMessagesMax } from './batch-limit.js'
+} from './account-limits.js'
 import { streamGone } from './check-streams.js'
-import { incarnationOf } from './log-incarnation.js'
 import {
   type ClusterLayout,
   differenceOf,
@@ -221,4 +221,120 @@ function warningsOf(info: StreamInfo, asked: ClusterShape, wanted: StreamShape):
         `stream ${name}: expected ids to be remembered for ${wanted.duplicateWindowMs} ms, found ${window / 1e6}`,
       )
   return warnings
+}
+
+/** Above any limit. */
+const PROBE_SEQUENCE = 1_000_000_000
+const TOO_LARGE_CODE = 10199
+/** Default limit of the servers. */
+const DEFAULT_BATCH_MESSAGES = 1_000
+
+/**
+ * Finds out how many messages the servers accept in an atomic batch. Only their configuration says so, and the error for a larger
+ * batch: so one message is sent with a very high number in a batch that does not exist. It is refused, and the error has the limit.
+ */
+async function batchMessagesMax(
+  { nc }: ClusterConnection,
+  names: Names,
+  { clusterAckMs }: Pick<Limits, 'clusterAckMs'>,
+): Promise<number> {
+  const head = headers()
+  head.set('Nats-Batch-Id', 'limit')
+  head.set('Nats-Batch-Sequence', `${PROBE_SEQUENCE}`)
+  head.set('Nats-Batch-Commit', '1')
+  try {
+    const answer = await nc.request(names.commit(0, 0), '', { headers: head, timeout: clusterAckMs })
+    const { error } = answer.json<{ error?: { err_code: number; description: string } }>()
+    const named = error?.err_code === TOO_LARGE_CODE ? /\d+/.exec(error.description)?.[0] : undefined
+    return named === undefined ? DEFAULT_BATCH_MESSAGES : Number(named)
+  } catch {
+    return DEFAULT_BATCH_MESSAGES
+  }
+}
+
+// The incarnation of the log: a number that grows whenever the log's stream was recreated. It is part of every subject of the log
+// and of every position in it. The bucket of shards holds it together with the creation time of its stream.
+
+interface LogIncarnation {
+  readonly incarnation: number
+  /** When the stream was created. */
+  readonly created: string
+}
+
+const KEY = 'log'
+/** Other members may write at the same time; each failure means that one of them has succeeded. */
+const TRIES_MAX = 10
+
+/**
+ * @param recreatedAbove absent: a stream that was recreated is refused. Given: a new incarnation begins, above that number. It also
+ * begins when the number is known but the log is empty, since the bucket may then be older than the log.
+ * @throws SetupError `StreamMismatch`.
+ */
+async function incarnationOf(
+  connection: ClusterConnection,
+  names: Names,
+  journal: StreamInfo,
+  recreatedAbove: number | undefined,
+): Promise<number> {
+  const bucket = await new Kvm(connection.js).open(names.shardsBucket)
+  for (let tries = 0; tries < TRIES_MAX; tries++) {
+    const entry = await bucket.get(KEY)
+    const known = entry === null || entry.operation !== 'PUT' ? undefined : entry.json<LogIncarnation>()
+    if (known?.created === journal.created) {
+      const isWhole = recreatedAbove === undefined || recreatedAbove < known.incarnation
+      if (isWhole || (await lastIn(connection, names)) > 0) return known.incarnation
+    }
+    if (known !== undefined && recreatedAbove === undefined) throw remade(names, known, journal)
+    const last = known?.incarnation ?? (await lastIn(connection, names))
+    const isForgotten = last === 0 && recreatedAbove !== undefined
+    const above = Math.max(recreatedAbove ?? 0, isForgotten ? aboveAll(journal) : 0)
+    const next = {
+      incarnation: known === undefined ? Math.max(last, above + 1) : Math.max(last, above) + 1,
+      created: journal.created,
+    }
+    if (await wrote(bucket, next, entry?.revision ?? 0)) return next.incarnation
+  }
+  throw new UnavailableError(
+    `bucket ${names.shardsBucket}: expected to write '${KEY}' within ${TRIES_MAX} tries, found it changed each time`,
+  )
+}
+
+/**
+ * For a recreated log when the servers do not remember the old one: a member that joins later must find an incarnation above that
+ * of its journals, which may be newer than those of the first member. Seconds since 1970.
+ */
+function aboveAll({ created }: StreamInfo): number {
+  return Math.floor(Date.parse(created) / 1000)
+}
+
+async function wrote(bucket: KV, next: LogIncarnation, revision: number): Promise<boolean> {
+  try {
+    await bucket.put(KEY, JSON.stringify(next), { previousSeq: revision })
+    return true
+  } catch (error) {
+    if (await bucket.get(KEY).then(entry => (entry?.revision ?? 0) !== revision)) return false
+    throw error
+  }
+}
+
+/** The newest incarnation found in the log itself, for a bucket that was lost. 0 for an empty log. */
+async function lastIn(connection: ClusterConnection, names: Names): Promise<number> {
+  const last = await connection.jsm.streams.getMessage(names.journalStream, {
+    last_by_subj: `${names.name}.j.>`,
+  })
+  return last === null ? 0 : (journalSubject(last.subject)?.incarnation ?? 0)
+}
+
+function remade(names: Names, known: LogIncarnation, journal: StreamInfo): SetupError {
+  return new SetupError(
+    'StreamMismatch',
+    `stream ${names.journalStream}: expected the one made at ${known.created} (log ${known.incarnation}), found one made at ${journal.created}: it was deleted and recreated, or restored from another backup`,
+    {
+      stream: names.journalStream,
+      field: 'created',
+      expected: known.created,
+      found: journal.created,
+      incarnation: known.incarnation,
+    },
+  )
 }

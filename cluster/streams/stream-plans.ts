@@ -6,7 +6,7 @@
  */
 import { StorageType, type StreamConfig, type StreamInfo } from '@nats-io/jetstream'
 import { nanos } from '@nats-io/transport-node'
-import type { Names } from '../names.js'
+import type { Names } from '../connection/names.js'
 
 /** What members and clients know about the cluster's streams. */
 export interface ClusterLayout {

@@ -4,7 +4,10 @@
  *
  * To add a header: name it here, write it in `command-message.ts`, read it in `read-command.ts`.
  */
-import { nearMiss } from '../../actors/similar-names.js'
+
+import { MsgHdrsImpl } from '@nats-io/transport-node'
+import { decode, takePayload, toErrorValue } from '../../actors/codec/codec.js'
+import { nearMiss } from '../../actors/util/similar-names.js'
 
 export const HEADER = {
   contentType: 'content-type',
@@ -96,4 +99,48 @@ export function textOf(header: string): string | undefined {
   } catch {
     return undefined
   }
+}
+
+/**
+ * Headers encoded at once, for frequent messages. The client's own headers keep a list of values for each name, and search these
+ * lists for each header that is set.
+ *
+ * Only for sending. Values must be printable ASCII without line breaks.
+ */
+export class WrittenHeaders extends MsgHdrsImpl {
+  readonly #bytes: Uint8Array
+
+  constructor(fields: readonly (readonly [name: string, value: string])[]) {
+    super()
+    let text = 'NATS/1.0\r\n'
+    for (const [name, value] of fields) text += `${name}: ${value}\r\n`
+    this.#bytes = Buffer.from(`${text}\r\n`, 'latin1')
+  }
+
+  override encode(): Uint8Array {
+    return this.#bytes
+  }
+}
+
+// Reads a body, or an input in a header, according to its content type.
+
+export type Read =
+  /** The value as it will be read back after storing; `bytes`: its encoded size. */
+  { readonly value: unknown; readonly bytes: number } | { readonly expected: string; readonly found: string }
+
+/** @param type content type; absent: JSON. */
+export function readBody(bytes: Uint8Array, type: string = JSON_TYPE): Read {
+  const media = type === MSGPACK_TYPE ? type : type.split(';', 1)[0]!.trim().toLowerCase()
+  if (media !== JSON_TYPE && media !== MSGPACK_TYPE)
+    return { expected: `content-type ${JSON_TYPE} or ${MSGPACK_TYPE}`, found: `'${type}'` }
+  try {
+    return takePayload(media === JSON_TYPE ? fromJson(bytes) : decode(bytes), true)
+  } catch (error) {
+    return { expected: `a body of ${media}`, found: toErrorValue(error).message }
+  }
+}
+
+function fromJson(bytes: Uint8Array): unknown {
+  if (bytes.length === 0) throw new Error('no bytes at all')
+  return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
 }

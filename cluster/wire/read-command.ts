@@ -4,12 +4,17 @@
  *
  * Invariants: never throws; every command it returns can be stored, refused or not.
  */
-import { type Address, decodeToken, encodeToken } from '../../actors/address.js'
-import type { ActorEvent, Command } from '../../actors/command.js'
-import { InvalidEventError, InvalidKeyError, PerdureError, TooLargeError } from '../../actors/errors.js'
-import { DELAY_MS_MAX, type Limits } from '../../actors/limits.js'
-import { readBody } from './body.js'
-import { type HeaderFields, JSON_TYPE, MSGPACK_TYPE, meantHeader, textOf } from './header.js'
+
+import {
+  InvalidEventError,
+  InvalidKeyError,
+  PerdureError,
+  TooLargeError,
+} from '../../actors/errors/errors.js'
+import { DELAY_MS_MAX, type Limits } from '../../actors/limits/limits.js'
+import { type Address, decodeToken, encodeToken } from '../../actors/model/address.js'
+import type { ActorEvent, Command } from '../../actors/model/command.js'
+import { type HeaderFields, JSON_TYPE, MSGPACK_TYPE, meantHeader, readBody, textOf } from './header.js'
 
 /** A message as the stream stores it. */
 export interface StoredMessage {

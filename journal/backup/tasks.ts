@@ -6,16 +6,25 @@
  */
 
 import { createHash } from 'node:crypto'
-import { closeSync, copyFileSync, fsyncSync, openSync, readSync } from 'node:fs'
-import { SetupError } from '../../actors/errors.js'
-import type { BackedUp } from '../../actors/journal.js'
+import {
+  closeSync,
+  copyFileSync,
+  existsSync,
+  fsyncSync,
+  openSync,
+  readFileSync,
+  readSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { BackedUp } from '../../actors/ports/journal.js'
+import { type Connection, connect } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
 import { HighWaterFile, type HighWaterMark, readHighWater } from '../files/high-water.js'
-import { type Connection, connect } from '../sqlite/database.js'
-import { assertSound, assertWhole } from '../sqlite/integrity.js'
-import { checkHighWater, endOf } from '../sqlite/load.js'
-import { SegmentTable } from '../sqlite/segment-table.js'
-import { readManifest, writeManifest } from './manifest.js'
+import { checkHighWater, endOf } from '../sqlite/memtable/load.js'
+import { SegmentTable } from '../sqlite/tables/segment-table.js'
+import { assertSound, assertWhole } from './integrity.js'
 
 export interface Task {
   readonly kind: 'backup' | 'restore'
@@ -131,4 +140,45 @@ function digestOf(file: string): { sha256: string; bytes: number } {
     closeSync(fd)
   }
   return { sha256: hash.digest('hex'), bytes }
+}
+
+// `backup.json`, the manifest against which a restore verifies the backup.
+
+export interface Manifest {
+  /** Position of the last entry. */
+  readonly position: number
+  /** Number of commits. */
+  readonly commits: number
+  /** Size of journal.db. */
+  readonly bytes: number
+  readonly sha256: string
+}
+
+function manifestFile(directory: string): string {
+  return join(directory, 'backup.json')
+}
+
+function writeManifest(directory: string, manifest: Manifest): string {
+  const file = manifestFile(directory)
+  writeFileSync(file, `${JSON.stringify(manifest)}\n`)
+  return file
+}
+
+/** @throws SetupError `JournalMissing` if there is no backup, `JournalCorrupt` if the manifest is invalid. */
+export function readManifest(directory: string): Manifest {
+  const file = manifestFile(directory)
+  if (!existsSync(file))
+    throw new SetupError(
+      'JournalMissing',
+      `there is no backup in ${directory}: expected what 'backup' wrote, with its backup.json`,
+      { directory },
+    )
+  try {
+    const { position, commits, bytes, sha256 } = JSON.parse(readFileSync(file, 'utf8')) as Manifest
+    if ([position, commits, bytes].every(Number.isSafeInteger) && /^[0-9a-f]{64}$/.test(sha256))
+      return { position, commits, bytes, sha256 }
+  } catch {
+    // Reported below.
+  }
+  throw new SetupError('JournalCorrupt', `${file} is damaged: it is not a valid backup manifest`, { file })
 }

@@ -3,7 +3,7 @@
 import { getPriority, platform, setPriority } from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
 import { type CompactTask, makeCopy } from '../compaction/compact-copy.js'
-import { answerOf } from '../threads/answer.js'
+import { answerOf } from '../threads/result.js'
 import type { ThreadData } from '../threads/start-thread.js'
 import { runTask, type Task } from './tasks.js'
 

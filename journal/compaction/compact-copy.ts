@@ -5,17 +5,16 @@
  * Invariant: the journal's own file is complete until the rename, and the copy is complete and synced before it.
  */
 import { chmodSync, closeSync, existsSync, fsyncSync, openSync, renameSync, statSync } from 'node:fs'
-import { SetupError } from '../../actors/errors.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import { type Connection, checkpoint, connect, openDatabase } from '../files/database.js'
 import { journalFiles, syncDirectory, syncFile } from '../files/directory.js'
+import { clearErasureMark } from '../files/file-space.js'
 import type { Segment } from '../segment/segment.js'
-import { type Connection, checkpoint, connect } from '../sqlite/database.js'
-import { endOf, wholeSegments } from '../sqlite/load.js'
-import { MetadataRow } from '../sqlite/metadata-row.js'
-import { openDatabase } from '../sqlite/native.js'
-import { SegmentTable } from '../sqlite/segment-table.js'
+import { endOf, wholeSegments } from '../sqlite/memtable/load.js'
+import { MetadataRow } from '../sqlite/tables/facts.js'
+import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
 import { Writer } from '../sqlite/writer/writer.js'
-import { clearErasureMark } from './file-space.js'
 import { flushInSteps, type SyncedBytes } from './paced-io.js'
 
 /** Each covers what was committed during the one before, so all but the first are short. */

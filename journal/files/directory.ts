@@ -1,7 +1,7 @@
 /** The file names in a journal's directory, and helpers to create and sync it. */
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readdirSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { translated } from '../sqlite/database.js'
+import { translated } from './database.js'
 
 export interface JournalFiles {
   readonly directory: string

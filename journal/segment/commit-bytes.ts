@@ -6,15 +6,12 @@
  * exact base state or not at all.
  */
 import { hash } from 'node:crypto'
-import type { Address } from '../../actors/address.js'
-import { decode, encode, writeKnown } from '../../actors/codec.js'
-import type { Commit, InboxPosition } from '../../actors/commit.js'
-import { LogMismatchError } from '../../actors/errors.js'
-import { limits } from '../../actors/limits.js'
-import type { LoggedCommit, StateAt, StatesBefore } from '../../actors/logged-commit.js'
-import type { ActorRecord } from '../../actors/record.js'
-import { FrameWriter, frameAt, frameHeadBytes, writeFrameHead } from './frames.js'
-import { PatchChains } from './patch-chains.js'
+import { decode, encode, writeKnown } from '../../actors/codec/codec.js'
+import { LogMismatchError } from '../../actors/errors/errors.js'
+import { limits } from '../../actors/limits/limits.js'
+import type { Address } from '../../actors/model/address.js'
+import type { Commit, InboxPosition, LoggedCommit, StateAt, StatesBefore } from '../../actors/model/commit.js'
+import type { ActorRecord } from '../../actors/model/record.js'
 import {
   isPatched,
   patchedSeq,
@@ -27,6 +24,9 @@ import {
 import {
   entryAt,
   entryCount,
+  FrameWriter,
+  frameAt,
+  frameHeadBytes,
   keepPacked,
   packCommit,
   pendingBytes,
@@ -35,6 +35,7 @@ import {
   removalsIn,
   tailOf,
   unpackPending,
+  writeFrameHead,
 } from './segment.js'
 
 const frames = new FrameWriter()
@@ -175,4 +176,46 @@ function placeRow({ inbox, sequence, hash, index }: InboxPosition): unknown[] {
 
 function placeOf([inbox, sequence, hash, index]: unknown[]): InboxPosition {
   return { inbox, sequence, hash, ...(index === undefined ? {} : { index }) } as InboxPosition
+}
+
+interface Chain {
+  /** Size of the full state at the start of the chain. */
+  readonly wholeBytes: number
+  patches: number
+  patchBytes: number
+}
+
+/**
+ * Counts the consecutive patches sent to the log for each actor, so that a full state is written before the chain gets
+ * too long to apply.
+ *
+ * Invariant: the number of tracked actors is bounded. An untracked actor is written in full.
+ */
+class PatchChains {
+  readonly #chains = new Map<Address, Chain>()
+
+  /** Whether the actor's next record may be a patch. */
+  mayProceed(address: Address): boolean {
+    const chain = this.#chains.get(address)
+    return chain !== undefined && chain.patches < limits.logPatchesMax && chain.patchBytes < chain.wholeBytes
+  }
+
+  wroteWhole(address: Address, bytes: number): void {
+    // Evicts the oldest chain if the map is full.
+    this.#chains.delete(address)
+    if (this.#chains.size >= limits.logPatchedActorsMax)
+      this.#chains.delete(this.#chains.keys().next().value!)
+    this.#chains.set(address, { wholeBytes: bytes, patches: 0, patchBytes: 0 })
+  }
+
+  wrotePatch(address: Address, bytes: number): void {
+    const chain = this.#chains.get(address)
+    if (chain === undefined) return
+    chain.patches++
+    chain.patchBytes += bytes
+  }
+
+  forget(address: Address): void {
+    this.#chains.delete(address)
+  }
 }

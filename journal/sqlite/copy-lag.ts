@@ -2,8 +2,8 @@
  * Tracks how far a replica's file lags behind its memtables. Commits that are already durable in the log are visible
  * immediately and written later. The lag is bounded in commits and bytes; beyond that, `append` waits.
  */
-import { isJournalFull } from '../../actors/errors.js'
-import type { Limits } from '../../actors/limits.js'
+import { isJournalFull } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
 import type { PackedSegment } from '../segment/segment.js'
 
 type LagLimits = Pick<Limits, 'copyHeldCommitsMax' | 'copyHeldBytesMax'>

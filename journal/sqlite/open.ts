@@ -3,22 +3,24 @@
  * leaves nothing open, and nothing changed except for a completed migration.
  */
 import { existsSync } from 'node:fs'
-import { SetupError } from '../../actors/errors.js'
-import { limits } from '../../actors/limits.js'
+import { isJournalFull, SetupError } from '../../actors/errors/errors.js'
+import { limits } from '../../actors/limits/limits.js'
+import type { JournalMetadata } from '../common/journal-metadata.js'
+import { checkpoint, connect, type Durability, translating } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
 import { readHighWater } from '../files/high-water.js'
-import { type Hold, type Holder, holdDirectory } from '../files/hold.js'
-import type { Damage } from './actor-table.js'
-import { checkpoint, connect, type Durability, translating } from './database.js'
-import { checkHighWater } from './load.js'
-import { migrate } from './schema.js'
-import { SegmentTable } from './segment-table.js'
+import { type Hold, type Holder, holdDirectory } from '../files/lock.js'
+import type { PackedSegment } from '../segment/segment.js'
+import { checkHighWater } from './memtable/load.js'
 import { type OpenedFiles, SqliteJournal } from './sqlite-journal.js'
+import type { Damage } from './tables/actor-table.js'
+import { migrate } from './tables/schema.js'
+import { SegmentTable } from './tables/segment-table.js'
 import type { JournalLimits } from './writer/backlog.js'
-import { DirectWriter } from './writer/direct-writer.js'
 import type { JournalThread } from './writer/journal-thread.js'
-import type { Report } from './writer/journal-writer.js'
+import type { JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
 import { ThreadWriter } from './writer/thread-writer.js'
+import { Writer, type WriterDeps } from './writer/writer.js'
 
 interface CommonOptions {
   /** The data directory: one shard's files and nothing else. */
@@ -143,5 +145,62 @@ function openFiles(
     begin,
     onDamage: options.onDamage ?? (() => {}),
     close: () => closing.close(),
+  }
+}
+
+/** Writes in the calling thread. Each call finishes and reports before it returns. */
+class DirectWriter implements JournalWriter {
+  readonly #journal: string
+  readonly #writer: Writer
+
+  constructor(deps: WriterDeps) {
+    this.#journal = deps.journal
+    this.#writer = new Writer(deps)
+  }
+
+  commit(segment: PackedSegment, metadata: JournalMetadata | undefined): void {
+    this.#do(() => this.#writer.commit([segment], metadata))
+  }
+
+  /** Nothing is buffered. */
+  write(): void {}
+
+  materialize(): void {
+    this.#do(() => {
+      this.#writer.materialize()
+      while (this.#writer.work());
+    })
+  }
+
+  run(maintenanceTask: MaintenanceTask): number {
+    return this.#do(() => this.#writer.run(maintenanceTask))
+  }
+
+  runLater(maintenanceTask: MaintenanceTask): void {
+    try {
+      this.run(maintenanceTask)
+    } catch (error) {
+      if (!isJournalFull(error)) throw error
+    }
+  }
+
+  beginCompaction(upTo: number): void {
+    this.#writer.beginCompaction(upTo)
+  }
+
+  endCompaction(): void {
+    this.#writer.endCompaction()
+  }
+
+  close(then: () => void): void {
+    try {
+      this.#do(() => this.#writer.close())
+    } finally {
+      then()
+    }
+  }
+
+  #do<T>(work: () => T): T {
+    return translating(this.#journal, work)
   }
 }

@@ -9,10 +9,12 @@
  * it began.
  */
 
-import type { Address } from '../../actors/address.js'
-import type { Command } from '../../actors/command.js'
-import type { Commit, InboxPosition, Loss } from '../../actors/commit.js'
-import { SetupError } from '../../actors/errors.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import { limits } from '../../actors/limits/limits.js'
+import type { Address } from '../../actors/model/address.js'
+import type { Command } from '../../actors/model/command.js'
+import type { Commit, InboxPosition, Loss } from '../../actors/model/commit.js'
+import type { ActorRecord } from '../../actors/model/record.js'
 import type {
   ActorCount,
   AttributesEntered,
@@ -32,28 +34,31 @@ import type {
   StoredCommit,
   StoredRecord,
   WorkCursor,
-} from '../../actors/journal.js'
-import { limits } from '../../actors/limits.js'
-import type { ActorRecord } from '../../actors/record.js'
+} from '../../actors/ports/journal.js'
 import { backupJournal, type CopyOptions } from '../backup/backup.js'
-import { checkCommit } from '../commit-check.js'
+import { checkCommit } from '../common/commit-check.js'
+import { emptyMetadata, type JournalMetadata, metadataAfter } from '../common/journal-metadata.js'
+import { atOnce } from '../common/query.js'
 import { replaceByCopy } from '../compaction/compact-copy.js'
 import { Compaction } from '../compaction/compaction.js'
-import { fileSpace, hasErasureMark, readRemovalMark } from '../compaction/file-space.js'
+import { type Connection, translating } from '../files/database.js'
 import { directoryBytes, type JournalFiles } from '../files/directory.js'
+import { fileSpace, hasErasureMark, readRemovalMark } from '../files/file-space.js'
 import type { HighWaterMark } from '../files/high-water.js'
-import { emptyMetadata, type JournalMetadata, metadataAfter } from '../journal-metadata.js'
-import { atOnce } from '../query.js'
-import type { PackedSegment } from '../segment/segment.js'
-import { packSegment, pendingBytes, type SegmentStub, tailOf, unpackPending } from '../segment/segment.js'
-import type { Damage } from './actor-table.js'
-import { ActorsWithWork } from './actors-with-work.js'
+import {
+  type PackedSegment,
+  packSegment,
+  pendingBytes,
+  type SegmentStub,
+  tailOf,
+  unpackPending,
+} from '../segment/segment.js'
 import { CopyLag } from './copy-lag.js'
-import { type Connection, translating } from './database.js'
-import { keptCommits } from './kept-commits.js'
-import { endOf, readMaterialized } from './load.js'
-import type { DueKind } from './mem-tables.js'
-import { Tables } from './tables.js'
+import { endOf, readMaterialized } from './memtable/load.js'
+import type { DueKind } from './memtable/memtables.js'
+import { ActorsWithWork } from './query/actors-with-work.js'
+import { keptCommits, Tables } from './query/readers.js'
+import type { Damage } from './tables/actor-table.js'
 import type { JournalLimits } from './writer/backlog.js'
 import type { JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
 

@@ -1,9 +1,10 @@
 /** Starts journal threads, whether the package is installed, bundled or run under Yarn PnP. */
 import { createRequire } from 'node:module'
 import { Worker } from 'node:worker_threads'
-import { SetupError } from '../../actors/errors.js'
-import { here } from '../../actors/here.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import { here } from '../../actors/util/here.js'
 import { program } from './program.js'
+import { type Answer, outcomeOf } from './result.js'
 
 /** A thread's `workerData`. */
 export interface ThreadData {
@@ -45,4 +46,41 @@ function prelude(): string {
   return process.versions.pnp === undefined
     ? place
     : `require(${JSON.stringify(resolve('pnpapi'))}).setup();${place}`
+}
+
+// Runs one task in a new worker thread.
+
+/**
+ * @param job a job that posts exactly one answer.
+ * @param what names the task in error messages.
+ * @throws the task's `SetupError`, or the signal's reason. The thread has stopped writing by then.
+ */
+export async function inWorker<Done>(
+  job: ThreadData['job'],
+  task: unknown,
+  what: string,
+  signal?: AbortSignal,
+): Promise<Done> {
+  const worker = startThread({ job, task })
+  let stop = () => {}
+  try {
+    return await new Promise<Done>((resolve, reject) => {
+      stop = () => reject(signal?.reason)
+      signal?.addEventListener('abort', stop)
+      worker.once('message', (answer: Answer<Done>) => {
+        const outcome = outcomeOf(answer, what)
+        if ('error' in outcome) reject(outcome.error)
+        else resolve(outcome.done)
+      })
+      worker.once('error', reject)
+      worker.once('exit', code => reject(new Error(`the thread of ${what} ended with ${code}`)))
+    })
+  } catch (error) {
+    // Wait for the exit, so that the caller can safely remove partial output.
+    await worker.terminate()
+    throw error
+  } finally {
+    signal?.removeEventListener('abort', stop)
+    void worker.terminate()
+  }
 }

@@ -1,26 +1,41 @@
 /** `agent(settings)`: the definition of an actor that runs the loop of a `ToolLoopAgent`. */
 import { getStepTimeoutMs, type InferGenerateOutput, type OutputInterface, type ToolSet } from 'ai'
 import { createMachine } from 'xstate'
-import type { ActorEvent } from '../../actors/command.js'
-import { type Behaviour, behaviour } from '../../actors/definition.js'
-import type { ActivityCall, ActorLogic } from '../../actors/logic.js'
-import { activity } from '../activity.js'
-import type { ActivityOptions } from '../activity-policy.js'
-import type { ActorDefinition, AnyDefinition } from '../definition-types.js'
-import { rememberMachine } from '../machine-of.js'
-import { sourceStructure, tagged } from '../source-tag.js'
-import { WORKFLOW_OPTIONS, workflow } from '../workflow/workflow.js'
-import { AgentActorLogic, agentMigration } from './agent-logic.js'
-import * as format3 from './format-3/activities.js'
-import { runLoop } from './format-3/loop.js'
+import { InvalidEventError } from '../../actors/errors/errors.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import { type Behaviour, behaviour, type Migration } from '../../actors/model/definition.js'
+import { mayUse } from '../../actors/model/formats.js'
+import type {
+  ActivityCall,
+  ActorLogic,
+  Source,
+  Step,
+  StepContext,
+  Stimulus,
+} from '../../actors/model/logic.js'
+import type { ActorDefinition, AnyDefinition } from '../common/definition-types.js'
+import { WORKFLOW_OPTIONS, workflow } from '../define/workflow.js'
+import { activity } from '../invoke/activity.js'
+import { type ActivityOptions, activityPolicy } from '../invoke/activity-policy.js'
+import { sourceStructure, tagged } from '../invoke/source-tag.js'
+import { rememberMachine } from '../statechart/machine-of.js'
+import { assertNotRunning } from '../statechart/migration/resume-machine.js'
+import { RecordedSteps } from '../workflow/recorded-steps.js'
+import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
+import type { WorkflowState } from '../workflow/workflow-logic.js'
+import * as format3 from './format-3.js'
+import { runLoop } from './format-3.js'
 import { eventProblem, inputProblem } from './inputs.js'
+import { streamedParts } from './live-text.js'
+import { pageDefinition } from './messages.js'
 import { callModel } from './model-call.js'
 import { REJECTED } from './model-error.js'
-import { TOOL_SOURCE } from './open-calls.js'
+import { type Rules, TOOL_SOURCE } from './open-calls.js'
 import { checkedSettings, type Settings } from './settings.js'
-import { ATTEMPT_MS, TOOL_ATTEMPTS } from './tool-call.js'
+import { type AgentData, noUsage } from './state.js'
+import { ATTEMPT_MS, TOOL_ATTEMPTS, toolSource } from './tool-call.js'
+import { NEW_AGENT, Transition } from './transition.js'
 import type { AgentInput, AgentLogic, AgentSettings } from './types.js'
-import { noUsage } from './usage.js'
 
 /** For inspectors, and for the names that a client may wait for. */
 const STATES = {
@@ -100,4 +115,88 @@ function modelOptions({
 function format3ToolOptions({ timeout }: Settings): ActivityOptions {
   const toolMs = typeof timeout === 'object' ? timeout.toolMs : undefined
   return { retry: { attempts: TOOL_ATTEMPTS }, attemptMs: toolMs ?? ATTEMPT_MS }
+}
+
+// An agent as ActorLogic. Its state has the stored form of a workflow without recorded steps, so whatever reads workflows
+// reads agents. A state with recorded steps was started before format 4, and is stepped as a workflow.
+
+const SOURCES = new Map<string, Source>([
+  ['stopping', { kind: 'activity', run: async call => streamedParts(call), policy: activityPolicy() }],
+  ['messages', { kind: 'child', logic: pageDefinition[behaviour].logic }],
+])
+
+type Logic = ActorLogic<WorkflowState>
+
+class AgentActorLogic implements Logic {
+  readonly status: Logic['status'] = state => this.#workflow.status(state)
+  readonly encode: Logic['encode'] = state => this.#workflow.encode(state)
+  readonly decode: Logic['decode'] = bytes => this.#workflow.decode(bytes)
+  readonly snapshot: Logic['snapshot'] = state => this.#workflow.snapshot(state)
+  readonly canonical: Logic['canonical'] = state => this.#workflow.canonical(state)
+  readonly #workflow: Logic
+  readonly #rules: Rules
+
+  constructor(rules: Rules, workflow: ActorLogic) {
+    this.#workflow = workflow as Logic
+    this.#rules = rules
+  }
+
+  initial(input: unknown, context: StepContext): Step<WorkflowState> {
+    if (!mayUse(context, 4)) {
+      if (input && this.#rules.actors === undefined) return this.#workflow.initial(input, context)
+      throw new Error(
+        'conversations and agents with actors need format 4: upgrade all members of the cluster first',
+      )
+    }
+    const transition = new Transition(this.#rules, NEW_AGENT, context)
+    transition.start(input)
+    return stepOf(transition)
+  }
+
+  step(state: WorkflowState, stimulus: Stimulus, context: StepContext): Step<WorkflowState> {
+    if (state.recorded.length > 0) return this.#workflow.step(state, stimulus, context)
+    const transition = new Transition(this.#rules, state.seen.context as AgentData, context)
+    const handled = state.seen.status === 'active' && transition.apply(stimulus)
+    return handled ? stepOf(transition) : { state, effects: [], handled }
+  }
+
+  cancel(state: WorkflowState, context: StepContext): Step<WorkflowState> {
+    if (state.recorded.length > 0 || state.seen.status !== 'active')
+      return this.#workflow.cancel!(state, context)
+    const seen = { ...state.seen, status: 'stopped', waits: [], receives: [] } as const
+    return { state: { ...state, seen }, effects: [], handled: true }
+  }
+
+  get sourceNames(): readonly string[] {
+    const tools = Object.keys(this.#rules.tools ?? {}).map(name => TOOL_SOURCE + name)
+    return [...new Set([...(this.#workflow.sourceNames ?? []), ...tools])]
+  }
+
+  /** A tool that was removed from the settings still has a source, for the calls that are recorded. */
+  source(src: string): Source | undefined {
+    const known = SOURCES.get(src) ?? this.#workflow.source(src)
+    if (known !== undefined || !src.startsWith(TOOL_SOURCE)) return known
+    return toolSource(this.#rules, src.slice(TOOL_SOURCE.length))
+  }
+}
+
+function stepOf(transition: Transition): Step<WorkflowState> {
+  const state = { recorded: RecordedSteps.none(), seen: transition.finish() }
+  return { state, effects: transition.effects, handled: true, isUnseen: true }
+}
+
+/** The state of an agent does not depend on its settings, so `upgrade` keeps it as it is. */
+const agentMigration: Migration = {
+  isDefined: true,
+  run({ record: { address, state, invocations, children } }) {
+    const stored = isWorkflowState(state) ? readWorkflowState(state) : undefined
+    if (stored?.recorded.length !== 0)
+      throw new InvalidEventError(address, 'an agent of format 4', 'another kind of actor')
+    // A tool call names what runs it, and the new version may not have that.
+    const calls = (stored.seen.context as AgentData).answer?.calls ?? []
+    const open = calls.filter(one => one.state !== 'running').map(one => ({ id: one.toolCallId }))
+    assertNotRunning(address, [...invocations, ...children, ...open])
+    return null
+  },
+  resume: (_, { record: { state, timers } }) => ({ state, invocations: [], timers, effects: [] }),
 }

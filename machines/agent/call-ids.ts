@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { gateway, type LanguageModel, wrapLanguageModel } from 'ai'
-import { type Address, childIdOf, parentOf } from '../../actors/address.js'
+import { type Address, childIdOf, parentOf } from '../../actors/model/address.js'
 
 export function withOwnIds(model: LanguageModel, idempotencyKey: string): LanguageModel {
   let count = 0

@@ -1,8 +1,8 @@
 /** Tools that send events to another actor, offered only while that actor can take them. */
 
 import { type FlexibleSchema, jsonSchema, type Tool, type ToolSet } from 'ai'
-import { type Address, idOf } from '../../actors/address.js'
-import { OptionNames } from '../../actors/option-names.js'
+import { type Address, idOf } from '../../actors/model/address.js'
+import { OptionNames } from '../../actors/options/option-names.js'
 
 export interface EventTool<Fields = object> {
   readonly description?: string

@@ -9,7 +9,7 @@ import {
   streamText,
   type ToolSet,
 } from 'ai'
-import type { ActivityCall } from '../../actors/logic.js'
+import type { ActivityCall } from '../../actors/model/logic.js'
 import { withOwnIds } from './call-ids.js'
 import type { LiveText } from './live-text.js'
 import { type Settings, sdkSettings } from './settings.js'

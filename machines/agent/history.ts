@@ -1,9 +1,9 @@
 /** The history that an activity works with: the question and the newest pieces that fit, read from the state and its pages. */
 import { convertToModelMessages, isToolUIPart, type ModelMessage, type ToolSet, type UIMessage } from 'ai'
-import { childAddress } from '../../actors/address.js'
-import { encodedLength } from '../../actors/codec.js'
-import { behaviour } from '../../actors/definition.js'
-import type { ActivityCall } from '../../actors/logic.js'
+import { encodedLength } from '../../actors/codec/codec.js'
+import { childAddress } from '../../actors/model/address.js'
+import { behaviour } from '../../actors/model/definition.js'
+import type { ActivityCall } from '../../actors/model/logic.js'
 import { readWorkflowState } from '../workflow/stored-workflow.js'
 import { isOwnId } from './call-ids.js'
 import { PROMPT_PART } from './inputs.js'

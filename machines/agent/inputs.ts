@@ -1,7 +1,7 @@
 /** Checks what an agent is sent, and turns it into user messages. Events may come from a browser and are not trusted. */
 import { modelMessageSchema, type UIMessage } from 'ai'
-import { encodedLength } from '../../actors/codec.js'
-import type { ActorEvent } from '../../actors/command.js'
+import { encodedLength } from '../../actors/codec/codec.js'
+import type { ActorEvent } from '../../actors/model/command.js'
 import type { Part } from './messages.js'
 import type { AgentInput } from './types.js'
 

@@ -2,7 +2,7 @@
  * The text of a model call in progress, sent to listeners as live events. It is not stored, since a call that a crash cuts off
  * starts again. Besides each delta the whole text is sent at intervals, for listeners that came late or missed an event.
  */
-import type { ActivityCall } from '../../actors/logic.js'
+import type { ActivityCall } from '../../actors/model/logic.js'
 import type { Part } from './messages.js'
 import { actorOf } from './state.js'
 

@@ -5,9 +5,9 @@
  */
 import { type DynamicToolUIPart, isToolUIPart, type ToolUIPart, type UIMessage } from 'ai'
 import { createMachine } from 'xstate'
-import { encodedLength } from '../../actors/codec.js'
-import { defineActor } from '../define-actor.js'
-import type { AnyDefinition } from '../definition-types.js'
+import { encodedLength } from '../../actors/codec/codec.js'
+import type { AnyDefinition } from '../common/definition-types.js'
+import { defineActor } from '../define/define-actor.js'
 
 export type Part = UIMessage['parts'][number]
 export type ToolPart = ToolUIPart | DynamicToolUIPart

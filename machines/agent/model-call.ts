@@ -10,7 +10,7 @@ import {
   type ModelMessage,
   NoObjectGeneratedError,
 } from 'ai'
-import type { ActivityCall } from '../../actors/logic.js'
+import type { ActivityCall } from '../../actors/model/logic.js'
 import { withOwnIds } from './call-ids.js'
 import { offeredTools } from './event-tools.js'
 import { generateStep, misfitOf } from './generate-step.js'
@@ -19,9 +19,8 @@ import { sizeProblem } from './inputs.js'
 import { LiveText } from './live-text.js'
 import { ModelCallError, REJECTED } from './model-error.js'
 import { notify, type Settings } from './settings.js'
-import { actorOf, type ModelResult, type Prepared, stepIdOf } from './state.js'
+import { actorOf, addUsage, type ModelResult, noUsage, type Prepared, stepIdOf } from './state.js'
 import { recordStep, restoreStep, type SdkStep } from './step-parts.js'
-import { addUsage, noUsage } from './usage.js'
 
 const STEPS_MAX = 20
 /** The lists that `onEnd` gets for all steps together. */

@@ -1,7 +1,8 @@
 /** The tool calls of an answer's last step: approves, starts and completes them. Part of a `Transition`, and as pure. */
-import type { Address } from '../../actors/address.js'
-import { toErrorValue } from '../../actors/codec.js'
-import type { Effect } from '../../actors/effect.js'
+
+import { toErrorValue } from '../../actors/codec/codec.js'
+import type { Address } from '../../actors/model/address.js'
+import type { Effect } from '../../actors/model/logic.js'
 import { sizeProblem } from './inputs.js'
 import { asJson, type Part, piecesOf, type ToolUpdate, toolPart, withUpdate } from './messages.js'
 import type { Settings } from './settings.js'

@@ -1,11 +1,11 @@
 /** Checks an agent's settings. The compiler requires an entry here for every setting of `ToolLoopAgent`. */
 
 import type { OutputInterface, ToolSet } from 'ai'
-import { behaviour } from '../../actors/definition.js'
-import { peerNamesFor } from '../../actors/peer-names.js'
-import { nearestFirst } from '../../actors/similar-names.js'
-import { checkOptions } from '../checks/options.js'
-import { Problems } from '../checks/problems.js'
+import { behaviour } from '../../actors/model/definition.js'
+import { peerNamesFor } from '../../actors/options/option-names.js'
+import { nearestFirst } from '../../actors/util/similar-names.js'
+import { checkOptions } from '../define/check-options.js'
+import { Problems } from '../define/problems.js'
 import type { AgentSettings } from './types.js'
 
 export type Settings = Omit<AgentSettings<ToolSet, OutputInterface>, 'toolsContext'> & {

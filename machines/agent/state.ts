@@ -1,9 +1,9 @@
 /** What an agent stores, and what its activities exchange with it. */
 import type { FinishReason, LanguageModelUsage, UIMessage } from 'ai'
-import type { Address } from '../../actors/address.js'
-import { readAttemptToken } from '../../actors/attempt-token.js'
-import type { ErrorValue } from '../../actors/errors.js'
-import type { ActivityCall } from '../../actors/logic.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import type { Address } from '../../actors/model/address.js'
+import { readAttemptToken } from '../../actors/model/attempt-token.js'
+import type { ActivityCall } from '../../actors/model/logic.js'
 import type { Part, ToolUpdate, Transcript } from './messages.js'
 import type { Settings } from './settings.js'
 import type { WaitingCall } from './types.js'
@@ -91,4 +91,42 @@ export function actorOf({ token }: ActivityCall): Address {
 /** Identifies the step that the model is working on. */
 export function stepIdOf({ id, steps }: Answer): string {
   return `${id}/${steps.length}`
+}
+
+// Token counts.
+
+export function noUsage(): LanguageModelUsage {
+  return {
+    inputTokens: 0,
+    inputTokenDetails: { noCacheTokens: 0, cacheReadTokens: 0, cacheWriteTokens: 0 },
+    outputTokens: 0,
+    outputTokenDetails: { textTokens: 0, reasoningTokens: 0 },
+    totalTokens: 0,
+  }
+}
+
+export function addUsage(one: LanguageModelUsage, other: LanguageModelUsage): LanguageModelUsage {
+  const [a, b] = [one.inputTokenDetails, other.inputTokenDetails]
+  const [c, d] = [one.outputTokenDetails, other.outputTokenDetails]
+  const inputTokens = plus(one.inputTokens, other.inputTokens)
+  const outputTokens = plus(one.outputTokens, other.outputTokens)
+  return {
+    inputTokens,
+    inputTokenDetails: {
+      noCacheTokens: plus(a.noCacheTokens, b.noCacheTokens),
+      cacheReadTokens: plus(a.cacheReadTokens, b.cacheReadTokens),
+      cacheWriteTokens: plus(a.cacheWriteTokens, b.cacheWriteTokens),
+    },
+    outputTokens,
+    outputTokenDetails: {
+      textTokens: plus(c.textTokens, d.textTokens),
+      reasoningTokens: plus(c.reasoningTokens, d.reasoningTokens),
+    },
+    totalTokens: inputTokens + outputTokens,
+  }
+}
+
+/** Providers leave out what they do not count. */
+function plus(one: number | undefined, other: number | undefined): number {
+  return (one ?? 0) + (other ?? 0)
 }

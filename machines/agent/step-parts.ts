@@ -1,6 +1,6 @@
 /** Converts the SDK's result of a step into the message parts that are stored, and those back into a result. */
 import { getToolName, isToolUIPart, type StepResult, type ToolSet, toUIMessageChunk } from 'ai'
-import { toErrorValue } from '../../actors/codec.js'
+import { toErrorValue } from '../../actors/codec/codec.js'
 import {
   asJson,
   type Part,
@@ -11,8 +11,7 @@ import {
   withUpdate,
 } from './messages.js'
 import type { Settings } from './settings.js'
-import type { OpenCall, RecordedStep } from './state.js'
-import { addUsage, noUsage } from './usage.js'
+import { addUsage, noUsage, type OpenCall, type RecordedStep } from './state.js'
 
 export type SdkStep = StepResult<ToolSet>
 type Content = SdkStep['content'][number]

@@ -1,8 +1,8 @@
 /** One tool call as an activity. It is repeated only after a crash: as in the SDK, the model is told of errors and time-outs. */
 import { asSchema, getToolTimeoutMs, type ModelMessage, type ToolSet } from 'ai'
-import { normalise, toErrorValue } from '../../actors/codec.js'
-import type { ActivityCall, ActivitySource } from '../../actors/logic.js'
-import { activityPolicy } from '../activity-policy.js'
+import { normalise, toErrorValue } from '../../actors/codec/codec.js'
+import type { ActivityCall, ActivitySource } from '../../actors/model/logic.js'
+import { activityPolicy } from '../invoke/activity-policy.js'
 import { modelMessages, readHistory } from './history.js'
 import { asJson } from './messages.js'
 import { notify, type Settings } from './settings.js'

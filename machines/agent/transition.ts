@@ -4,19 +4,25 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { getTotalTimeoutMs, type LanguageModelUsage, type UIMessage } from 'ai'
-import type { Address } from '../../actors/address.js'
-import type { ActorEvent } from '../../actors/command.js'
-import type { Effect } from '../../actors/effect.js'
-import type { ErrorValue } from '../../actors/errors.js'
-import type { StepContext, Stimulus } from '../../actors/logic.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import type { Address } from '../../actors/model/address.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import type { Effect, StepContext, Stimulus } from '../../actors/model/logic.js'
 import type { SeenWorkflow } from '../workflow/stored-workflow.js'
 import { callerOf } from './call-ids.js'
 import { eventProblem, inputProblem, promptParts, sizeProblem, userParts } from './inputs.js'
 import { joinPieces, type Part, piecesOf, takePages, textOf } from './messages.js'
 import { OpenCalls, type Rules } from './open-calls.js'
-import { type AgentData, type EndedAnswer, type ModelResult, type RecordedStep, stepIdOf } from './state.js'
+import {
+  type AgentData,
+  addUsage,
+  type EndedAnswer,
+  type ModelResult,
+  noUsage,
+  type RecordedStep,
+  stepIdOf,
+} from './state.js'
 import type { AgentEvent, AgentInput, WaitingCall } from './types.js'
-import { addUsage, noUsage } from './usage.js'
 
 /** From a sub-agent to the agent that it works for. Clients cannot send it. */
 type Report = {

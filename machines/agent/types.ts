@@ -9,8 +9,8 @@ import type {
   UIDataTypes,
   UIMessage,
 } from 'ai'
-import type { DefinitionOptions } from '../define-actor.js'
-import type { AnyDefinition } from '../definition-types.js'
+import type { AnyDefinition } from '../common/definition-types.js'
+import type { DefinitionOptions } from '../define/define-actor.js'
 import type { WorkflowLogic } from '../workflow/types.js'
 
 export interface AgentInput {

@@ -5,12 +5,12 @@
  * event that has a receiver delivered, and so on. So the same outcomes in the same order lead to the same state. Does not
  * store anything: it receives outcomes and provides its effects, its pending waits and its mailbox.
  */
-import { copyKnown, normalise } from '../../actors/codec.js'
-import type { ActorEvent } from '../../actors/command.js'
-import type { Effect } from '../../actors/effect.js'
-import type { ErrorValue } from '../../actors/errors.js'
-import { Reference } from '../../actors/reference.js'
-import { errorOf } from '../../actors/restored-error.js'
+import { copyKnown, normalise } from '../../actors/codec/codec.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import { errorOf } from '../../actors/errors/wire-error.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import type { Effect } from '../../actors/model/logic.js'
+import { Reference } from '../../actors/model/reference.js'
 import { Join, type JoinRequest } from './join.js'
 import type { Claim, Mailbox } from './mailbox.js'
 import type { Outcome, Recorded, Rules } from './recorded-steps.js'

@@ -2,7 +2,7 @@
  * The events that a workflow's code has not received, oldest first. An event that a `receive` within `all` or `race` has
  * matched is only held: if its result never reaches the code, the event is free again, in its place.
  */
-import type { ActorEvent } from '../../actors/command.js'
+import type { ActorEvent } from '../../actors/model/command.js'
 
 /** An event that is held for the `receive` with that id. */
 export interface Claim {

@@ -5,9 +5,9 @@
  * Stored as bytes to which new outcomes are only appended. So adding one costs the same after ten steps as after a
  * thousand: successive states share the buffer, and the journal writes only the new part.
  */
-import { decode, encode } from '../../actors/codec.js'
-import type { ErrorValue } from '../../actors/errors.js'
-import type { WindowContext } from '../deterministic-window.js'
+import { decode, encode } from '../../actors/codec/codec.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import type { WindowContext } from '../common/deterministic-window.js'
 
 /** The outcome of a step. A received event, or a time-out while waiting for one, is an output too. */
 export type Outcome =

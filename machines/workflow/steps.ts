@@ -3,8 +3,8 @@
  * A step without `yield*` would silently do nothing, so every step is recorded until it is started.
  */
 import { inspect } from 'node:util'
-import type { ErrorValue } from '../../actors/errors.js'
-import { OptionNames } from '../../actors/option-names.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import { OptionNames } from '../../actors/options/option-names.js'
 import type { JoinOptions, Step, StepRequest } from './types.js'
 
 export type Request =

@@ -3,10 +3,10 @@
  * outcomes, then the parts that clients see. The growing part comes before the changing one, so that the journal writes
  * little for a long workflow.
  */
-import { decode, encode } from '../../actors/codec.js'
-import type { ActorEvent } from '../../actors/command.js'
-import type { ErrorValue } from '../../actors/errors.js'
-import type { ActorSnapshot, ActorStatus } from '../../actors/logic.js'
+import { decode, encode } from '../../actors/codec/codec.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
 import type { HeldEvent } from './mailbox.js'
 
 /** The data of a workflow that can be read without its code. */

@@ -9,8 +9,8 @@ import type { Runtime, Session } from 'node:inspector'
 import { createRequire } from 'node:module'
 import { runInThisContext } from 'node:vm'
 import tokensOf from 'js-tokens'
-import { here } from '../../actors/here.js'
-import { BoundedMap } from '../bounded-map.js'
+import { BoundedMap } from '../../actors/util/bounded-map.js'
+import { here } from '../../actors/util/here.js'
 
 /** A range of offsets in the source of a function. */
 export interface Block {

@@ -11,7 +11,7 @@ import type {
   Snapshot,
   StateMachine,
 } from 'xstate'
-import type { AnyDefinition } from '../definition-types.js'
+import type { AnyDefinition } from '../common/definition-types.js'
 
 /** The request of a step to the code that runs the body. */
 export interface StepRequest {

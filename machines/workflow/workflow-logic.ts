@@ -6,25 +6,26 @@
  * Invariant: a workflow whose code asks for other steps than those recorded does not continue. The step fails with an error
  * that names both.
  */
-import { decodeToken } from '../../actors/address.js'
-import * as codec from '../../actors/codec.js'
-import type { ActorEvent } from '../../actors/command.js'
-import type { Effect } from '../../actors/effect.js'
-import type { ErrorValue } from '../../actors/errors.js'
-import { mayUse } from '../../actors/formats.js'
+
+import * as codec from '../../actors/codec/codec.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import { decodeToken } from '../../actors/model/address.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import { mayUse } from '../../actors/model/formats.js'
 import {
   type ActorLogic,
   type ActorSnapshot,
   type ActorStatus,
+  type Effect,
   isCancellable,
   type Source,
   type Step,
   type StepContext,
   type Stimulus,
-} from '../../actors/logic.js'
-import { runDeterministically } from '../deterministic-window.js'
-import { seedAfter } from '../random.js'
-import { isReservedType } from '../reserved-events.js'
+} from '../../actors/model/logic.js'
+import { runDeterministically } from '../common/deterministic-window.js'
+import { seedAfter } from '../common/random.js'
+import { isReservedType } from '../common/reserved-events.js'
 import { type ActorKind, BEGINNING, Body, type BodyDefinition, CANCELLED } from './body.js'
 import { Mailbox } from './mailbox.js'
 import { type Outcome, RecordedSteps, type Rules } from './recorded-steps.js'

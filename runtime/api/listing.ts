@@ -2,16 +2,16 @@
  * Lists and counts root actors. An unknown type is an error, so that a misspelled one is not taken for a type without actors.
  */
 
-import { whereProblem } from '../../actors/attributes.js'
-import type { Clock } from '../../actors/clock.js'
-import type { Input } from '../../actors/contract.js'
-import { InvalidEventError, NoneOfTypeError, UnknownTypeError } from '../../actors/errors.js'
-import type { Journal, ListFilter, Shares } from '../../actors/journal.js'
-import type { Limits } from '../../actors/limits.js'
-import { AttributeOrder } from '../../actors/list-order.js'
-import type { ListedView } from '../../actors/views.js'
+import type { Input } from '../../actors/contract/contract.js'
+import type { ListedView } from '../../actors/contract/views.js'
+import { InvalidEventError, NoneOfTypeError, UnknownTypeError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import { whereProblem } from '../../actors/model/attributes.js'
+import { AttributeOrder } from '../../actors/model/list.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { Journal, ListFilter, Shares } from '../../actors/ports/journal.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { listedView } from './views.js'
+import { listedView } from './common/views.js'
 
 type Filter = Omit<Input<'list'>, 'after' | 'limit' | 'orderBy'>
 

@@ -2,18 +2,9 @@
  * The verbs of the contract on a runtime in this process. Commands are checked and sent like those of handles (runtime/client/).
  */
 
-import { type Address, addressOf, idOf, parentOf } from '../../actors/address.js'
-import { readAttemptToken } from '../../actors/attempt-token.js'
-import { encode, normalise, toErrorValue } from '../../actors/codec.js'
-import type { ActorEvent, MessageCommand, StartCommand } from '../../actors/command.js'
-import type { JournalEntry } from '../../actors/commit.js'
-import type { Api, Input } from '../../actors/contract.js'
-import type { Behaviour } from '../../actors/definition.js'
-import { InvalidEventError, NotBornError } from '../../actors/errors.js'
-import type { EventPage } from '../../actors/event-log.js'
-import type { AppliedCommand } from '../../actors/inbox.js'
-import type { LeasedTask, ReportResult } from '../../actors/queues.js'
-import type { RestorePoint } from '../../actors/revision.js'
+import { encode, normalise, toErrorValue } from '../../actors/codec/codec.js'
+import type { Api, Input } from '../../actors/contract/contract.js'
+import type { LeasedTask, ReportResult } from '../../actors/contract/queues.js'
 import type {
   ActorView,
   AskReply,
@@ -30,11 +21,20 @@ import type {
   StartReply,
   Stats,
   TellReply,
-} from '../../actors/views.js'
-import { admitReason } from '../client/admission.js'
-import { beaten, completed } from '../client/completing.js'
-import { neverFor } from '../client/first-state.js'
-import { selected } from '../client/selecting.js'
+} from '../../actors/contract/views.js'
+import { InvalidEventError, NotBornError } from '../../actors/errors/errors.js'
+import { type Address, addressOf, idOf, parentOf } from '../../actors/model/address.js'
+import { readAttemptToken } from '../../actors/model/attempt-token.js'
+import type { ActorEvent, MessageCommand, StartCommand } from '../../actors/model/command.js'
+import type { JournalEntry } from '../../actors/model/commit.js'
+import type { Behaviour } from '../../actors/model/definition.js'
+import type { RestorePoint } from '../../actors/model/revision.js'
+import type { EventPage } from '../../actors/ports/event-log.js'
+import type { AppliedCommand } from '../../actors/ports/inbox.js'
+import { admitReason } from '../client/handle/admission.js'
+import { beaten, completed } from '../client/handle/completing.js'
+import { selected } from '../client/handle/durable-snapshot.js'
+import { neverFor } from '../client/handle/first-state.js'
 import {
   firstLater,
   messageCommand,
@@ -44,17 +44,17 @@ import {
   startCommand,
   submitWithin,
   terminateCommand,
-} from '../client/sending.js'
-import type { SeenActor } from '../client/service.js'
-import { changesOf } from '../client/states.js'
-import type { EmbeddedService, Shard } from '../embedded/embedded-service.js'
+} from '../client/handle/sending.js'
+import type { SeenActor } from '../client/handle/service.js'
+import { changesOf } from '../client/handle/states.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { assertKnownState, matchesUntil, type Versioned, versionedChild } from '../engine/until.js'
-import { appliedIf } from './batch-order.js'
+import { assertKnownState, matchesUntil, type Versioned, versionedChild } from '../engine/step/until.js'
+import { appliedIf } from '../features/batches/apply-operation.js'
+import { admitPoll, applyReports, releaseAll } from '../features/queues/worker-verbs.js'
+import type { EmbeddedService, Shard } from '../shard/shard-service.js'
+import { actorView, letterView, typeView } from './common/views.js'
 import { counted, type ListingDeps, listed } from './listing.js'
-import { actorView, letterView, typeView } from './views.js'
-import { admitPoll, applyReports, releaseAll } from './worker-verbs.js'
 
 export interface LiveDeps {
   readonly service: EmbeddedService

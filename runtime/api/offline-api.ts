@@ -4,21 +4,21 @@
  * Writes nothing. With definitions, past states can be folded again, which runs user code; without them, states are shown as they are
  * stored. Verbs that change something or wait for a change are refused with `Unavailable`. The caller closes the journal.
  */
-import { idOf } from '../../actors/address.js'
-import type { Clock } from '../../actors/clock.js'
-import { type Api, verbOf } from '../../actors/contract.js'
-import { UnavailableError } from '../../actors/errors.js'
-import type { Journal } from '../../actors/journal.js'
-import type { Limits } from '../../actors/limits.js'
-import type { TypeView } from '../../actors/views.js'
+
+import { type Api, verbOf } from '../../actors/contract/contract.js'
+import type { TypeView } from '../../actors/contract/views.js'
+import { UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import { idOf } from '../../actors/model/address.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import { atOnce } from '../../journal/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { answeredBy } from './answered-by.js'
-import { assertNoneElsewhere } from './history-here.js'
+import { answeredBy } from './common/answered-by.js'
+import { offlineView } from './common/offline-view.js'
+import { publishedPage } from './common/published-page.js'
+import { assertNoneElsewhere, letterView, typeView } from './common/views.js'
 import { counted, type ListingDeps, listed } from './listing.js'
-import { offlineView } from './offline-view.js'
-import { publishedPage } from './published-page.js'
-import { letterView, typeView } from './views.js'
 
 export interface OfflineDeps {
   readonly journal: Journal

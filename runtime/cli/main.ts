@@ -4,11 +4,11 @@
  * exit code.
  */
 import { CommanderError } from 'commander'
-import { toErrorValue, toReplyJson } from '../../actors/codec.js'
-import { asPublicError, errorBody } from '../../actors/wire-error.js'
-import { exitCodeOf, exitCodes } from './exit-codes.js'
-import { InterruptedError } from './interrupted-error.js'
-import { printError, printErrorJson } from './output.js'
+import { toErrorValue, toReplyJson } from '../../actors/codec/codec.js'
+import { asPublicError, errorBody } from '../../actors/errors/wire-error.js'
+import { exitCodeOf, exitCodes } from './output/exit-codes.js'
+import { InterruptedError } from './output/interruption.js'
+import { printError, printErrorJson } from './output/output.js'
 import { perdureProgram } from './program.js'
 
 // The reader has closed the pipe (`| head`). This is a normal end.

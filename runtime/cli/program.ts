@@ -3,7 +3,7 @@
  */
 
 import { Command } from 'commander'
-import { packageVersion } from '../package-version.js'
+import { packageVersion } from '../util/package-version.js'
 import { beatCommand, doneCommand } from './commands/attempts.js'
 import { backupCommand, restoreCommand } from './commands/backup.js'
 import { batchCommand } from './commands/batch.js'
@@ -30,8 +30,8 @@ import { statsCommand } from './commands/stats.js'
 import { terminateCommand } from './commands/terminate.js'
 import { verifyCommand } from './commands/verify.js'
 import { watchCommand } from './commands/watch.js'
-import { exitCodesHelp } from './exit-codes.js'
-import { commanderOutput } from './output.js'
+import { exitCodesHelp } from './output/exit-codes.js'
+import { commanderOutput } from './output/output.js'
 
 const groups: Readonly<Record<string, () => readonly Command[]>> = {
   'Run:': () => [demoCommand(), runCommand(), devCommand()],

@@ -1,40 +1,31 @@
 /** A client on an `ActorService`: gives handles, and lists actors. */
 
 import type { AnyActorLogic } from 'xstate'
-import { type Address, addressOf, idOf } from '../../actors/address.js'
-import type { Where } from '../../actors/attributes.js'
-import { defined } from '../../actors/defined.js'
-import { behaviour, type Definition } from '../../actors/definition.js'
-import { InvalidEventError, UnknownTypeError } from '../../actors/errors.js'
-import { filterFields, hasFields, isText } from '../../actors/field-checks.js'
-import type { ListFilter } from '../../actors/journal.js'
-import { positionOf } from '../../actors/list-order.js'
-import type {
-  ActorDefinition,
-  AnyDefinition,
-  BatchOrder,
-  BatchQuery,
-  Searchable,
-} from '../../machines/index.js'
-import type { HostLogger } from '../observe/observer.js'
-import { LocalActorHandle } from './actor-handle.js'
-import { batchOf } from './batches.js'
-import { callOptions } from './call-options.js'
-import { ConsumerGroups } from './groups/consumer-groups.js'
-import type { ConsumerGroup, ConsumerGroupOptions } from './groups/types.js'
-import { scheduleOf, schedulesOf } from './schedules.js'
-import type { ActorService } from './service.js'
-import type {
-  ActorHandle,
-  BatchHandle,
-  BatchOrderFor,
-  Listed,
-  ListedSchedule,
-  ListOptions,
-  Query,
-  Schedule,
-  ScheduleOptions,
-} from './types.js'
+import { InvalidEventError, UnknownTypeError } from '../../actors/errors/errors.js'
+import { type Address, addressOf, idOf } from '../../actors/model/address.js'
+import type { Where } from '../../actors/model/attributes.js'
+import { behaviour, type Definition } from '../../actors/model/definition.js'
+import { positionOf } from '../../actors/model/list.js'
+import { filterFields, hasFields, isText } from '../../actors/options/field-checks.js'
+import type { ListFilter } from '../../actors/ports/journal.js'
+import { defined } from '../../actors/util/defined.js'
+import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
+import type { BatchOrder, BatchQuery } from '../features/batches/batch-workflow.js'
+import { type BatchHandle, type BatchOrderFor, batchOf } from '../features/batches/client.js'
+import { ConsumerGroups } from '../features/consumer-groups/client.js'
+import type { ConsumerGroup, ConsumerGroupOptions } from '../features/consumer-groups/types.js'
+import {
+  type ListedSchedule,
+  type Schedule,
+  type ScheduleOptions,
+  scheduleOf,
+  schedulesOf,
+} from '../features/schedules/client.js'
+import type { HostLogger } from '../util/default-logger.js'
+import { LocalActorHandle } from './handle/actor-handle.js'
+import { callOptions } from './handle/call-options.js'
+import type { ActorService } from './handle/service.js'
+import type { ActorHandle, Listed, ListOptions, Query } from './handle/types.js'
 
 export class LocalClient {
   readonly #service: ActorService

@@ -3,14 +3,14 @@
  * again on the same journal.
  */
 
-import type { Clock } from '../../actors/clock.js'
-import { toErrorValue } from '../../actors/codec.js'
-import type { Api } from '../../actors/contract.js'
-import type { Definition } from '../../actors/definition.js'
-import { UnavailableError } from '../../actors/errors.js'
-import type { Journal } from '../../actors/journal.js'
-import type { Limits } from '../../actors/limits.js'
-import type { QueueSettings } from '../../actors/queues.js'
+import { toErrorValue } from '../../actors/codec/codec.js'
+import type { Api } from '../../actors/contract/contract.js'
+import type { QueueSettings } from '../../actors/contract/queues.js'
+import { UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Definition } from '../../actors/model/definition.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import {
   type HandlerDeps,
   type Health,
@@ -19,26 +19,26 @@ import {
   metricsOff,
 } from '../api/http/handler.js'
 import { type About, LiveApi } from '../api/live-api.js'
-import type { OwnClient } from '../client/batches.js'
-import { builtInDefinitions } from '../client/built-in.js'
 import { LocalClient } from '../client/local-client.js'
-import { admitPlans } from '../client/schedules.js'
 import type { Runtime } from '../client/types.js'
-import type { AttemptOrder } from '../engine/dispatch/attempt-commands.js'
-import { Followers } from '../engine/dispatch/followers.js'
 import { MemoryInbox } from '../engine/inbox/memory-inbox.js'
 import { ShardHost } from '../engine/shard-host.js'
-import type { VerifyOptions } from '../engine/shard-host-options.js'
+import { Followers } from '../engine/shared/followers.js'
+import type { VerifyOptions } from '../engine/shared/shard-host-options.js'
+import { StorageHealth } from '../engine/shared/storage-health.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
+import type { AttemptOrder } from '../engine/step/attempt-commands.js'
 import { Bindings } from '../engine/step/bindings.js'
-import { assertFingerprints, assertVersioned } from '../engine/versions.js'
+import { assertFingerprints, assertVersioned } from '../engine/verify/versions.js'
+import type { OwnClient } from '../features/batches/client.js'
+import { builtInDefinitions, shardFeatures } from '../features/built-in.js'
+import { admitPlans } from '../features/schedules/client.js'
+import type { EngineMetrics } from '../observe/engine-metrics.js'
 import { EngineObserver } from '../observe/engine-observer.js'
-import type { EngineMetrics } from '../observe/metrics/engine-metrics.js'
-import type { HostLogger } from '../observe/observer.js'
-import { StorageHealth } from '../observe/storage-health.js'
-import type { Tracing } from '../observe/tracing/tracing.js'
-import { packageVersion } from '../package-version.js'
-import { EmbeddedService, type Shard } from './embedded-service.js'
+import type { Tracing } from '../observe/tracing.js'
+import { EmbeddedService, type Shard } from '../shard/shard-service.js'
+import type { HostLogger } from '../util/default-logger.js'
+import { packageVersion } from '../util/package-version.js'
 
 export interface EmbeddedOptions {
   readonly actors: readonly Definition[]
@@ -172,6 +172,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     }
     const inbox = new MemoryInbox(limits)
     const host = new ShardHost({
+      features: shardFeatures,
       journal,
       inbox,
       bindings: this.bindings,

@@ -8,24 +8,31 @@
  */
 
 import type { AnyActorLogic, EventFromLogic } from 'xstate'
-import { type Address, addressOf, childAddress, rootOf } from '../../actors/address.js'
-import type { Command } from '../../actors/command.js'
-import { behaviour } from '../../actors/definition.js'
-import { InvalidEventError, type PerdureError } from '../../actors/errors.js'
-import type { AppliedCommand } from '../../actors/inbox.js'
-import type { Limits } from '../../actors/limits.js'
+import { InvalidEventError, type PerdureError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import { type Address, addressOf, childAddress, rootOf } from '../../actors/model/address.js'
+import type { Command, InvocationToken, ResultCommand } from '../../actors/model/command.js'
+import { behaviour } from '../../actors/model/definition.js'
+import type { Invocation, Task } from '../../actors/model/record.js'
+import { OptionNames } from '../../actors/options/option-names.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { ActorDefinition, AnyDefinition } from '../../machines/index.js'
-import { callOptions } from '../client/call-options.js'
-import { mapMaybePromise } from '../client/map-maybe-promise.js'
-import { messageCommand, receipt } from '../client/sending.js'
-import type { EventTimeRuntime, Receipt } from '../client/types.js'
-import { dueTimers } from '../engine/inbox/due-actors.js'
-import { Queue } from '../engine/inbox/queue.js'
-import { RealWaits } from '../engine/inbox/real-waits.js'
+import { messageCommand, receipt } from '../client/handle/sending.js'
+import type { Receipt } from '../client/handle/types.js'
+import type { EventTimeRuntime } from '../client/types.js'
+import { dueRetries, dueTimers } from '../engine/inbox/due-actors.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
+import { overdue } from '../engine/step/external-attempts.js'
 import { linkedOf } from '../engine/step/linked-actors.js'
-import type { EmbeddedOptions } from './embedded-runtime.js'
-import { EmbeddedRuntime } from './embedded-runtime.js'
+import { mapMaybePromise } from '../util/map-maybe-promise.js'
+import { Queue } from '../util/queue.js'
+import { type EmbeddedOptions, EmbeddedRuntime } from './embedded-runtime.js'
+
+const REPLAY_OPTIONS = new OptionNames<Parameters<EventTimeRuntime['replay']>[3]>('replay', {
+  at: true,
+  id: true,
+})
 
 interface Item {
   readonly command: Command & { readonly at: number }
@@ -84,7 +91,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   ): Promise<Receipt & { handled: boolean }> {
     const { service } = this
     const address = addressOf(definition.type, key)
-    callOptions.replay.assertForCall(options, address, service.logger)
+    REPLAY_OPTIONS.assertForCall(options, address, service.logger)
     const { at, id } = options
     if (!Number.isSafeInteger(at) || at < 0)
       throw new InvalidEventError(address, "milliseconds since 1970 as 'at'", String(at))
@@ -262,4 +269,94 @@ function firstTimer(family: readonly ActorInstance[], until: number): Command | 
   const awake = family.filter(({ record }) => record.status === 'active' && record.quarantine === undefined)
   const [first] = dueTimers(awake, until)
   return first && { ...first.command, at: first.timer.dueAt }
+}
+
+interface Wait {
+  readonly id: string
+  readonly ms: number
+  readonly command: Command
+  /** Whether each commit of the actor restarts the wait. */
+  readonly isRenewed: boolean
+}
+
+/**
+ * Waits in real time, for actors whose time differs from the clock's: retries of activities, and heartbeats and results of
+ * external workers. The record holds the due time in the actor's own time, which stands still while it waits, so the
+ * difference is used as a duration.
+ */
+export class RealWaits {
+  readonly #clock: Clock
+  readonly #submit: (command: Command) => void
+  /** Functions that cancel the waits, by id. */
+  readonly #waits = new Map<Address, Map<string, () => void>>()
+
+  constructor(clock: Clock, submit: (command: Command) => void) {
+    this.#clock = clock
+    this.#submit = submit
+  }
+
+  /** Called after a record was committed. */
+  note(instance: ActorInstance): void {
+    const { address } = instance.record
+    const before = this.#waits.get(address)
+    const wanted = waitsOf(instance)
+    if (before === undefined && wanted.length === 0) return
+    const now = new Map<string, () => void>()
+    for (const wait of wanted) {
+      const running = wait.isRenewed ? undefined : before?.get(wait.id)
+      now.set(wait.id, running ?? this.#begin(address, wait))
+      if (running !== undefined) before?.delete(wait.id)
+    }
+    for (const cancel of before?.values() ?? []) cancel()
+    if (now.size > 0) this.#waits.set(address, now)
+    else this.#waits.delete(address)
+  }
+
+  stop(): void {
+    for (const waits of this.#waits.values()) for (const cancel of waits.values()) cancel()
+    this.#waits.clear()
+  }
+
+  #begin(address: Address, { id, ms, command }: Wait): () => void {
+    return this.#clock.after(Math.max(0, ms), () => {
+      const waits = this.#waits.get(address)
+      waits?.delete(id)
+      if (waits?.size === 0) this.#waits.delete(address)
+      this.#submit(command)
+    })
+  }
+}
+
+function waitsOf(instance: ActorInstance): readonly Wait[] {
+  const { at, invocations, quarantine } = instance.record
+  if (invocations.length === 0 || quarantine !== undefined) return []
+  return dueRetries(instance, Number.MAX_VALUE).flatMap(command => {
+    const id = command.commandId
+    if (command.kind === 'operator' && command.order.type === 'attempt') {
+      const { task } = taskOf(instance, command.order.token)
+      return [{ id, ms: task.dueAt! - at, command, isRenewed: false }]
+    }
+    if (command.kind !== 'result') return []
+    const { invocation, task } = taskOf(instance, command.token)
+    return task.state === 'elsewhere' ? waitsElsewhere(command, invocation, task, at) : []
+  })
+}
+
+/**
+ * Waits for the result and, separately, for the next heartbeat. Each heartbeat is a commit, which restarts the second wait.
+ */
+function waitsElsewhere(silent: ResultCommand, invocation: Invocation, task: Task, at: number): Wait[] {
+  const { commandId: id } = silent
+  const { dueAt, endsAt } = task
+  const slow: ResultCommand = {
+    ...silent,
+    outcome: { status: 'error', ...overdue({ ...task, dueAt: endsAt! }, invocation) },
+  }
+  const end: Wait = { id: `${id}.end`, ms: endsAt! - at, command: slow, isRenewed: false }
+  return dueAt === endsAt ? [end] : [end, { id, ms: dueAt! - at, command: silent, isRenewed: true }]
+}
+
+function taskOf(instance: ActorInstance, token: InvocationToken): { invocation: Invocation; task: Task } {
+  const invocation = instance.record.invocations.find(one => one.epoch === token.epoch)!
+  return { invocation, task: invocation.tasks[token.task]! }
 }

@@ -11,17 +11,17 @@
  * 4. Recovery runs no user code: it reads positions and schedules lost attempts again.
  */
 
-import type { Address } from '../../actors/address.js'
-import { toErrorValue } from '../../actors/codec.js'
-import type { Command, MemberSession } from '../../actors/command.js'
-import { isJournalFull, type PerdureError, UnavailableError } from '../../actors/errors.js'
-import { CURRENT_FORMAT } from '../../actors/formats.js'
-import type { Delivery } from '../../actors/inbox.js'
-import { Wakeup } from '../../actors/wakeup.js'
-import type { BatchObserver } from '../observe/observer.js'
+import { toErrorValue } from '../../actors/codec/codec.js'
+import { isJournalFull, type PerdureError, UnavailableError } from '../../actors/errors/errors.js'
+import type { Address } from '../../actors/model/address.js'
+import type { Command, MemberSession } from '../../actors/model/command.js'
+import { CURRENT_FORMAT } from '../../actors/model/formats.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { Delivery } from '../../actors/ports/inbox.js'
+import { Wakeup } from '../../actors/util/wakeup.js'
+import { within } from '../util/within.js'
 import { ActorCache, activated } from './commit/actor-cache.js'
-import { AttributeBackfill } from './commit/attribute-backfill.js'
-import { Batch } from './commit/batch.js'
+import { Batch, type BatchDeps } from './commit/batch.js'
 import {
   type Base,
   BatchBuilder,
@@ -31,12 +31,7 @@ import {
   notRemovedBy,
   prepareCommit,
 } from './commit/batch-builder.js'
-import type { BatchDeps } from './commit/batch-deps.js'
-import type { CommitSlot } from './commit/commit-scheduler.js'
-import { LetterBounds } from './commit/letter-bounds.js'
-import { abandon, abandonSent, assertOurs, rollBack } from './commit/lost-batches.js'
-import { partitionPending } from './commit/missing-versions.js'
-import { PoisonDetector } from './commit/poison-detector.js'
+import { partitionPending } from './commit/pending-commands.js'
 import {
   asError,
   commitFailed,
@@ -47,26 +42,32 @@ import {
   REFUSALS,
   refuse,
 } from './commit/refusals.js'
-import { Retention } from './commit/retention.js'
 import type { ActivityRunner } from './dispatch/activity-runner.js'
 import { createDispatch } from './dispatch/create-dispatch.js'
 import type { Dispatcher } from './dispatch/dispatcher.js'
-import type { Followers } from './dispatch/followers.js'
 import { CommandSources } from './inbox/command-sources.js'
-import { LoopTimer } from './inbox/loop-timer.js'
-import { ShardQueues } from './queues/shard-queues.js'
+import { LoopTimer } from './loop-timer.js'
+import { AttributeBackfill } from './maintenance/attribute-backfill.js'
+import { LetterBounds } from './maintenance/dead-letter-limits.js'
+import { Retention } from './maintenance/retention.js'
 import { LostAttempts } from './recovery/lost-attempts.js'
+import { abandon, abandonSent, assertOurs, rollBack } from './recovery/lost-batches.js'
 import type { PendingWorkScan } from './recovery/pending-work-scan.js'
-import { type Sampler, samplerFor } from './sampler.js'
-import type { ShardHostOptions } from './shard-host-options.js'
-import { detach, drain } from './shutdown.js'
+import { PoisonDetector } from './recovery/poison-detector.js'
+import type { CommitSlot } from './shared/commit-scheduler.js'
+import type { Followers } from './shared/followers.js'
+import type { BatchObserver } from './shared/observer.js'
+import type { Queues } from './shared/queues.js'
+import type { ShardHostOptions } from './shared/shard-host-options.js'
 import type { ActorInstance } from './step/actor-instance.js'
+import { goneFrom } from './step/attempt-commands.js'
+import { type Sampler, samplerFor } from './verify/sampler.js'
 
 export class ShardHost {
   readonly followers: Followers
   readonly cache: ActorCache
   readonly runner: ActivityRunner
-  readonly queues: ShardQueues
+  readonly queues: Queues
   readonly retention: Retention
   readonly #options: ShardHostOptions
   readonly #sources: CommandSources
@@ -108,7 +109,7 @@ export class ShardHost {
     this.#sampler = samplerFor(options, command => this.submit(command))
     this.#attributeBackfill = new AttributeBackfill(options)
     this.#letterBounds = new LetterBounds(options, command => this.submit(command))
-    this.queues = new ShardQueues(options, this)
+    this.queues = options.features.createQueues(options, this)
     const { runner, dispatcher, walk } = createDispatch(options, this.#lostAttempts, this.#sources, this)
     this.runner = runner
     this.#dispatcher = dispatcher
@@ -476,4 +477,63 @@ function materializeRows({ journal, logger }: Pick<ShardHostOptions, 'journal' |
     if (!isJournalFull(error)) throw error
     logger.warn({ error: toErrorValue(error) }, 'no disk space to update the tables of the journal')
   }
+}
+
+// The two ways to stop a shard host cleanly: wait for running attempts, or leave them running. Both first step all
+// accepted commands.
+
+interface EndingHost {
+  readonly runner: ActivityRunner
+  readonly isIdle: boolean
+  readonly isOver: boolean
+  whenIdle(): Promise<void>
+  submit(command: Command): void
+}
+
+/** Time allowed for committing the results of attempts, however short the grace period was. */
+const COMMIT_MS = 5_000
+
+/**
+ * Signals attempts to stop, waits up to `withinMs` for them, and commits their results. No attempt is active
+ * afterwards.
+ */
+async function drain(
+  host: EndingHost,
+  walk: Pick<PendingWorkScan, 'leaveInOrder'>,
+  clock: Clock,
+  withinMs: number,
+): Promise<void> {
+  host.runner.stop('the runtime stops')
+  await within(clock, withinMs, async () => {
+    // Accepted commands may have started more attempts.
+    for (await host.runner.drain(); !host.isIdle && !host.isOver; await host.runner.drain())
+      await host.whenIdle()
+  })
+  host.runner.abandon()
+  await within(clock, COMMIT_MS, async () => {
+    await host.whenIdle()
+    if (host.isOver) return
+    walk.leaveInOrder()
+    await host.whenIdle()
+  })
+}
+
+/**
+ * Commits that the running attempts continue in this member's session, and returns whether that succeeded in time. If
+ * not, they are aborted. Commits made or still being written may then say that they continue, so the next owner is
+ * notified that they are lost.
+ */
+async function detach(host: EndingHost, clock: Clock, withinMs: number, at: MemberSession): Promise<boolean> {
+  host.runner.close()
+  let leaving: readonly Command[] = []
+  const isInTime = await within(clock, withinMs, async () => {
+    await host.whenIdle()
+    leaving = host.runner.leaving(at)
+    for (const order of leaving) host.submit(order)
+    await host.whenIdle()
+  })
+  if (isInTime && !host.isOver) return true
+  host.runner.abort('the shard goes to another member')
+  for (const { target } of leaving) host.submit(goneFrom(target, at))
+  return false
 }

@@ -5,7 +5,7 @@
  * existed; a directory of another cluster joins in no case, and none of its journals is moved.
  */
 import { resolve } from 'node:path'
-import { LogMismatchError, SetupError } from '../../actors/errors.js'
+import { LogMismatchError, SetupError } from '../../actors/errors/errors.js'
 import {
   agreeOnIdentity,
   type ClusterConnection,
@@ -20,10 +20,10 @@ import {
   verifyPosition,
 } from '../../cluster/index.js'
 import { commitForm } from '../../journal/index.js'
-import { type MemberFile, readMemberFile, shardsIn } from '../directory-mode.js'
-import { MemberDirectory } from './member-directory.js'
-import { openToRead, readCopies, type ShardCopy, type ShardDirectoryDeps } from './shard-directory.js'
-import { waitForServers, waitForStreams } from './wait-for-streams.js'
+import { waitForServers, waitForStreams } from '../client/cluster/connect-cluster.js'
+import { type MemberFile, readMemberFile, shardsIn } from '../shard/directory-mode.js'
+import { MemberDirectory } from './repair/member-directory.js'
+import { openToRead, readCopies, type ShardCopy, type ShardDirectoryDeps } from './shards/shard-directory.js'
 
 interface AdmissionDeps extends ShardDirectoryDeps {
   readonly member: string

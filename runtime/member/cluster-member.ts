@@ -6,8 +6,8 @@
  * Invariant: the next step for a shard is chosen only when the one before has ended.
  */
 
-import type { Api } from '../../actors/contract.js'
-import { UnavailableError } from '../../actors/errors.js'
+import type { Api } from '../../actors/contract/contract.js'
+import { UnavailableError } from '../../actors/errors/errors.js'
 import type {
   ClusterCommitLog,
   ClusterConnection,
@@ -16,30 +16,27 @@ import type {
   Membership,
 } from '../../cluster/index.js'
 import { type HandlerDeps, type HttpHandler, httpHandler, metricsOff } from '../api/http/handler.js'
+import { queueNetwork } from '../client/cluster/cluster-queues.js'
 import { RemoteClient } from '../client/remote/remote-client.js'
 import type { RemoteService } from '../client/remote/remote-service.js'
-import { admitPlans } from '../client/schedules.js'
 import type { Runtime } from '../client/types.js'
 import type { Endpoint } from '../embedded/embedded-runtime.js'
-import { CommitScheduler } from '../engine/commit/commit-scheduler.js'
-import { PoisonLock } from '../engine/commit/poison-lock.js'
+import { CommitScheduler } from '../engine/shared/commit-scheduler.js'
+import { PoisonLock } from '../engine/shared/poison-lock.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { queueNetwork } from './cluster-queues.js'
-import type { ColdStart } from './cold-start.js'
-import { DetachedAttempts } from './detached-attempts.js'
-import type { EmptyShards } from './empty-shards.js'
-import type { ImageKeeper } from './image-keeper.js'
-import type { MemberActors } from './member-actors.js'
-import { MemberCounts } from './member-counts.js'
-import { memberHealth } from './member-health.js'
+import { admitPlans } from '../features/schedules/client.js'
+import type { MemberActors } from './api/member-actors.js'
+import { ShardEndpoints, type ShardEndpointsDeps } from './api/shard-endpoints.js'
+import { MemberCounts, memberHealth } from './member-health.js'
 import type { MemberMetrics } from './member-metrics.js'
-import { type LogEnd, MemberShard, type MemberShardDeps } from './member-shard.js'
-import { OpeningOrder } from './opening-order.js'
-import { purgeCommands } from './purge-commands.js'
-import type { RecreatedLog } from './recreated-log.js'
-import { ShardEndpoints, type ShardEndpointsDeps } from './shard-endpoints.js'
-import { ShardFailures } from './shard-failures.js'
-import type { ShardHealing } from './shard-healing.js'
+import type { ColdStart } from './repair/cold-start.js'
+import type { EmptyShards } from './repair/empty-shards.js'
+import { type RecreatedLog, ShardFailures, type ShardHealing } from './repair/shard-repair.js'
+import type { ImageKeeper } from './shards/checkpoint-keeper.js'
+import { DetachedAttempts } from './shards/detached-attempts.js'
+import { type LogEnd, MemberShard, type MemberShardDeps } from './shards/member-shard.js'
+import { OpeningOrder } from './shards/opening-order.js'
+import { purgeCommands } from './streams.js'
 
 export interface ClusterMemberDeps
   extends Omit<

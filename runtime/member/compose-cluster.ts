@@ -3,11 +3,10 @@
  * runtime loads nothing of NATS.
  */
 
-import type { Clock } from '../../actors/clock.js'
-import type { LogPosition } from '../../actors/journal.js'
-import type { Limits } from '../../actors/limits.js'
-import { assertForMember } from '../../actors/limits.js'
-import type { QueueSettings } from '../../actors/queues.js'
+import type { QueueSettings } from '../../actors/contract/queues.js'
+import { assertForMember, type Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { LogPosition } from '../../actors/ports/journal.js'
 import {
   ClusterClient,
   ClusterCommitLog,
@@ -35,35 +34,33 @@ import {
 } from '../../cluster/index.js'
 import { commitForm, type Holder, holdJournals, ImageFiles, JournalThread } from '../../journal/index.js'
 import type { About } from '../api/live-api.js'
-import type { OwnClient } from '../client/batches.js'
-import { builtInDefinitions } from '../client/built-in.js'
-import { assertMode } from '../directory-mode.js'
-import type { VerifyOptions } from '../engine/shard-host-options.js'
+import { clientOf } from '../client/cluster/cluster-api.js'
+import { waitForServers } from '../client/cluster/connect-cluster.js'
+import type { VerifyOptions } from '../engine/shared/shard-host-options.js'
+import { StorageHealth } from '../engine/shared/storage-health.js'
 import { Bindings } from '../engine/step/bindings.js'
-import { assertVersioned } from '../engine/versions.js'
+import { assertVersioned } from '../engine/verify/versions.js'
+import type { OwnClient } from '../features/batches/client.js'
+import { builtInDefinitions } from '../features/built-in.js'
+import type { EngineMetrics } from '../observe/engine-metrics.js'
 import { EngineObserver } from '../observe/engine-observer.js'
-import type { EngineMetrics } from '../observe/metrics/engine-metrics.js'
-import type { HostLogger } from '../observe/observer.js'
-import { StorageHealth } from '../observe/storage-health.js'
-import type { Tracing } from '../observe/tracing/tracing.js'
+import type { Tracing } from '../observe/tracing.js'
+import { assertMode } from '../shard/directory-mode.js'
+import type { HostLogger } from '../util/default-logger.js'
 import { type AdmittedDirectory, admitDirectory } from './admit-directory.js'
-import { checkCommand } from './check-stream-command.js'
-import { clientOf } from './client-wire.js'
-import { ClusterErasure, type ClusterErasureDeps } from './cluster-erasure.js'
+import { ClusterErasure, type ClusterErasureDeps } from './api/cluster-erasure.js'
+import { viewsOf } from './api/member-views.js'
 import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
-import { ColdStart } from './cold-start.js'
-import { EmptyShards } from './empty-shards.js'
-import { ImageKeeper } from './image-keeper.js'
 import { openMemberEndpoints } from './member-endpoints.js'
 import { MemberMetrics } from './member-metrics.js'
-import type { ShardStreams } from './member-shard.js'
-import { viewsOf } from './member-views.js'
-import { RecreatedLog } from './recreated-log.js'
-import { openShard, setAside } from './shard-directory.js'
-import { ShardHealing } from './shard-healing.js'
-import { waitForServers } from './wait-for-streams.js'
-import { watchStreams } from './watch-streams.js'
-import { withinBatch } from './within-batch.js'
+import { ColdStart } from './repair/cold-start.js'
+import { EmptyShards } from './repair/empty-shards.js'
+import { RecreatedLog, ShardHealing } from './repair/shard-repair.js'
+import { ImageKeeper } from './shards/checkpoint-keeper.js'
+import { checkCommand } from './shards/inbox.js'
+import type { ShardStreams } from './shards/member-shard.js'
+import { openShard, setAside } from './shards/shard-directory.js'
+import { watchStreams, withinBatch } from './streams.js'
 
 export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'shards' | 'replicas'> {
   /** This member's name: a token, unique in the cluster. Made of host and process id when absent. */
@@ -385,7 +382,7 @@ function healingOf(
 /** The module is loaded only with metrics. */
 async function metricsOf({ metrics }: MemberParts): Promise<MemberMetrics | undefined> {
   if (metrics === undefined) return undefined
-  const { ClusterMetrics } = await import('../observe/metrics/cluster-metrics.js')
+  const { ClusterMetrics } = await import('../observe/cluster-metrics.js')
   return new MemberMetrics(metrics, new ClusterMetrics())
 }
 

@@ -3,9 +3,9 @@
  * about the member itself.
  */
 
-import type { Clock } from '../../actors/clock.js'
-import type { Api } from '../../actors/contract.js'
-import type { Limits } from '../../actors/limits.js'
+import type { Api } from '../../actors/contract/contract.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
 import {
   type ClusterClient,
   type ClusterConnection,
@@ -13,10 +13,10 @@ import {
   PublicService,
 } from '../../cluster/index.js'
 import type { Endpoint } from '../embedded/embedded-runtime.js'
-import type { HostLogger } from '../observe/observer.js'
-import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.js'
-import { answerMemberVerb, type MemberViews } from './member-views.js'
-import { WireService } from './wire-service.js'
+import type { HostLogger } from '../util/default-logger.js'
+import { type ClusterErasure, ERASURE_VERB } from './api/cluster-erasure.js'
+import { answerMemberVerb, type MemberViews } from './api/member-views.js'
+import { WireService } from './api/wire-service.js'
 
 export interface MemberEndpointsDeps {
   /** The API of the whole cluster, since public requests may be about actors of any shard. */

@@ -1,8 +1,8 @@
 /** The health of a member, for `/healthz` and `/readyz`. */
-import type { Membership } from '../../cluster/index.js'
+import type { ClusterConnection, Membership } from '../../cluster/index.js'
 import type { Health } from '../api/http/handler.js'
-import type { StorageHealth } from '../observe/storage-health.js'
-import type { MemberShard } from './member-shard.js'
+import type { StorageHealth } from '../engine/shared/storage-health.js'
+import type { MemberShard } from './shards/member-shard.js'
 
 export interface WatchedMember {
   readonly membership: Membership
@@ -29,4 +29,30 @@ export function memberHealth(member: WatchedMember, storage: StorageHealth): Hea
   if (missing.length > 0)
     return { unready: `shards meant for this member and not taken up yet: ${missing.join(', ')}` }
   return {}
+}
+
+/** Counts how often shards came to this member and left it, for metrics. */
+export class MemberCounts {
+  /** Taken over from an owner that died. */
+  takenFromDead = 0
+  /** Taken from an owner that released them, or that had none. */
+  takenInOrder = 0
+  /** Released to another member. */
+  given = 0
+  /** Lost to another member, after a failure, or with the lease. */
+  lost = 0
+  /** How often the connection to the servers was restored. */
+  reconnects = 0
+
+  /** Counts until the returned function is called. */
+  follow(connection: Pick<ClusterConnection, 'onChange'>): () => void {
+    return connection.onChange(state => {
+      if (state === 'connected') this.reconnects++
+    })
+  }
+
+  taken(wasKilled: boolean): void {
+    if (wasKilled) this.takenFromDead++
+    else this.takenInOrder++
+  }
 }

@@ -1,19 +1,18 @@
 /** Feeds what the engine reports into metrics, traces or both. */
 
 import type { Span } from '@opentelemetry/api'
-import type { Clock } from '../../actors/clock.js'
-import type { Command, Outcome } from '../../actors/command.js'
-import type { Commit } from '../../actors/commit.js'
-import type { AttemptOrder } from '../engine/dispatch/attempt-commands.js'
-import type { QueuedActivity } from '../engine/queues/messages.js'
+import type { Command, Outcome } from '../../actors/model/command.js'
+import type { Commit } from '../../actors/model/commit.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { AttemptObserver, BatchObserver, Difference, Observer } from '../engine/shared/observer.js'
+import type { QueuedActivity } from '../engine/shared/queues.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
+import type { AttemptOrder } from '../engine/step/attempt-commands.js'
 import { carrying } from '../engine/step/carried-trace.js'
-import type { Difference } from '../engine/verify.js'
-import type { EngineMetrics } from './metrics/engine-metrics.js'
-import { StepCounts } from './metrics/step-counts.js'
-import type { AttemptObserver, BatchObserver, Observer } from './observer.js'
-import type { Traced, Tracing } from './tracing/tracing.js'
+import type { EngineMetrics } from './engine-metrics.js'
+import { StepCounts } from './step-counts.js'
+import type { Traced, Tracing } from './tracing.js'
 
 export interface ObserverDeps {
   readonly clock: Clock

@@ -1,12 +1,12 @@
 /** Replaces the activity functions of definitions for tests. Retries, deadlines and all other settings are kept. */
 
 import type { AnyActorLogic, InputFrom } from 'xstate'
-import { type Behaviour, behaviour, type Definition } from '../../actors/definition.js'
-import { SetupError } from '../../actors/errors.js'
-import type { ActivityCall, ActorLogic, Source } from '../../actors/logic.js'
-import { refuseOption } from '../../actors/queues.js'
-import { machineOf, rememberMachine } from '../../machines/machine-of.js'
-import { activitiesOf, behavioursOf, expectedOneOf } from '../activity-names.js'
+import { refuseOption } from '../../actors/contract/queues.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import { type Behaviour, behaviour, type Definition } from '../../actors/model/definition.js'
+import type { ActivityCall, ActorLogic, Source } from '../../actors/model/logic.js'
+import { machineOf, rememberMachine } from '../../machines/statechart/machine-of.js'
+import { activitiesOf, behavioursOf, expectedOneOf } from '../engine/step/activity-names.js'
 
 /** Keyed by the activity's name in its machine or workflow. */
 export type ActivityReplacements = Readonly<

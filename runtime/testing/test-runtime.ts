@@ -6,30 +6,31 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { typeOf } from '../../actors/address.js'
-import { decode, encode } from '../../actors/codec.js'
-import { InvalidEventError } from '../../actors/errors.js'
-import { type Limits, limitsWith } from '../../actors/limits.js'
-import { OptionNames, warnOnce } from '../../actors/option-names.js'
-import { assertQueueSettings, type QueueSettings } from '../../actors/queues.js'
-import { nearMiss } from '../../actors/similar-names.js'
-import { type AnyDefinition, BATCH_TYPE, SCHEDULE_TYPE } from '../../machines/index.js'
-import { expectedOneOf, warnOfUnusedQueues } from '../activity-names.js'
+import { decode, encode } from '../../actors/codec/codec.js'
+import { assertQueueSettings, type QueueSettings } from '../../actors/contract/queues.js'
+import { InvalidEventError } from '../../actors/errors/errors.js'
+import { type Limits, limitsWith } from '../../actors/limits/limits.js'
+import { typeOf } from '../../actors/model/address.js'
+import { OptionNames, warnOnce } from '../../actors/options/option-names.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { nearMiss } from '../../actors/util/similar-names.js'
+import type { AnyDefinition } from '../../machines/index.js'
 import type { Runtime } from '../client/types.js'
 import { sequentialIds, thisProcess } from '../compose.js'
-import { quietLogger } from '../default-logger.js'
-import { openDataDirectory } from '../embedded/data-directory.js'
 import { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
-import { type AttemptOrder, idempotencyKeyOf } from '../engine/dispatch/attempt-commands.js'
-import type { HostLogger } from '../observe/observer.js'
-import { SystemClock } from '../system-clock.js'
+import { expectedOneOf, warnOfUnusedQueues } from '../engine/step/activity-names.js'
+import { type AttemptOrder, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
+import { BATCH_TYPE } from '../features/batches/batch-workflow.js'
+import { SCHEDULE_TYPE } from '../features/schedules/schedule-actor.js'
+import { openDataDirectory } from '../shard/data-directory.js'
+import { type HostLogger, quietLogger } from '../util/default-logger.js'
+import { SystemClock } from '../util/system-clock.js'
 import {
   type ActivityReplacements,
   activityNames,
   assertReplaceable,
   withActivities,
 } from './replaced-activities.js'
-import { VirtualClock } from './virtual-clock.js'
 
 /** A recorded call of an activity. */
 export interface TestCall<Input = unknown> {
@@ -226,5 +227,61 @@ export class VirtualTimeRuntime implements TestRuntime {
       for (const key of running) if (typeOf(key) !== SCHEDULE_TYPE) this.#givenUp.add(key)
       await new Promise<void>(resolve => this.#real.after(1, resolve))
     }
+  }
+}
+
+interface Alarm {
+  readonly at: number
+  readonly order: number
+  readonly task: () => void
+}
+
+/** A manually advanced clock. Only delays are virtual: `soon` uses the real event loop. */
+export class VirtualClock implements Clock {
+  #now: number
+  #order = 0
+  readonly #alarms = new Set<Alarm>()
+  readonly #real: Clock
+
+  constructor(startMs: number, real: Clock) {
+    this.#now = startMs
+    this.#real = real
+  }
+
+  now(): number {
+    return this.#now
+  }
+
+  elapsed(): number {
+    return this.#now
+  }
+
+  after(delayMs: number, task: () => void): () => void {
+    const alarm = { at: this.#now + Math.max(0, delayMs), order: this.#order++, task }
+    this.#alarms.add(alarm)
+    return () => {
+      this.#alarms.delete(alarm)
+    }
+  }
+
+  soon(task: () => void): void {
+    this.#real.soon(task)
+  }
+
+  /** Advances to the next alarm at or before `until` and fires it. Returns false if there is none. */
+  ring(until: number): boolean {
+    let next: Alarm | undefined
+    for (const alarm of this.#alarms)
+      if (next === undefined || alarm.at < next.at || (alarm.at === next.at && alarm.order < next.order))
+        next = alarm
+    if (next === undefined || next.at > until) return false
+    this.#alarms.delete(next)
+    this.#now = Math.max(this.#now, next.at)
+    next.task()
+    return true
+  }
+
+  moveTo(atMs: number): void {
+    this.#now = Math.max(this.#now, atMs)
   }
 }

@@ -6,7 +6,7 @@
  * Ids are scattered like generated ids, so each insert lands in the middle of every index.
  */
 import { rmSync } from 'node:fs'
-import type { Commit, JournalEntry, RecordChange } from '../../actors/commit.js'
+import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
 import { openJournal } from '../../journal/index.js'
 import { thisProcess } from '../../runtime/compose.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'

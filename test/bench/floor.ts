@@ -5,8 +5,8 @@
  */
 import { closeSync, fdatasyncSync, mkdirSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Commit } from '../../actors/commit.js'
-import type { Journal } from '../../actors/journal.js'
+import type { Commit } from '../../actors/model/commit.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import { openJournal } from '../../journal/index.js'
 import { packSegment } from '../../journal/segment/segment.js'
 import { thisProcess } from '../../runtime/compose.js'

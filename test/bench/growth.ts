@@ -15,7 +15,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Durability } from '../../journal/index.js'
-import { randomBits } from '../../machines/random.js'
+import { randomBits } from '../../machines/common/random.js'
 import type { Bench, BenchOptions, Figure, Line } from './bench.js'
 import { Clients } from './clients.js'
 import { fill, scatteredOrder, waitingBefore } from './fill.js'

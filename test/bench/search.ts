@@ -5,7 +5,7 @@
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { behaviour } from '../../actors/definition.js'
+import { behaviour } from '../../actors/model/definition.js'
 import { openJournal } from '../../journal/index.js'
 import { thisProcess } from '../../runtime/compose.js'
 import { createRuntime, defineActor, type Query, type Runtime } from '../../runtime/index.js'

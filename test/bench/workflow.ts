@@ -3,9 +3,9 @@
  * thousand steps, which happens when the workflow is not in memory. Targets: at most 1.5 times the cost, and 5 ms.
  */
 import { join } from 'node:path'
-import { behaviour } from '../../actors/definition.js'
-import type { Journal } from '../../actors/journal.js'
-import type { ActorRecord } from '../../actors/record.js'
+import { behaviour } from '../../actors/model/definition.js'
+import type { ActorRecord } from '../../actors/model/record.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import { commitForm } from '../../journal/segment/commit-bytes.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { activity, createRuntime, workflow } from '../../runtime/index.js'

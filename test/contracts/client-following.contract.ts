@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
-import { TimeoutError } from '../../actors/errors.js'
+import { TimeoutError } from '../../actors/errors/errors.js'
 import { type DurableSnapshot, defineActor } from '../../runtime/index.js'
 import type { counterMachine } from '../support/engine-counter.js'
 import { workerOf } from '../support/engine-worker.js'

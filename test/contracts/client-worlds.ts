@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Limits } from '../../actors/limits.js'
+import type { Limits } from '../../actors/limits/limits.js'
 import { connect } from '../../runtime/connect.js'
 import type { AnyDefinition, Client, Runtime } from '../../runtime/index.js'
 import { patient } from '../support/patience.js'

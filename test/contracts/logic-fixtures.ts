@@ -15,7 +15,7 @@ import {
   setup,
   stopChild,
 } from 'xstate'
-import type { ActorLogic, Stimulus } from '../../actors/logic.js'
+import type { ActorLogic, Stimulus } from '../../actors/model/logic.js'
 import { activity, ref, storeLogic } from '../../machines/index.js'
 import type { LogicUnderTest } from './logic.contract.js'
 

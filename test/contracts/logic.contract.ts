@@ -5,9 +5,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { digest } from '../../actors/digest.js'
-import type { Effect } from '../../actors/effect.js'
-import type { ActorLogic, Step, StepContext, Stimulus } from '../../actors/logic.js'
+import { digest } from '../../actors/codec/digest.js'
+import type { ActorLogic, Effect, Step, StepContext, Stimulus } from '../../actors/model/logic.js'
 import { runs } from '../support/effort.js'
 
 export interface LogicUnderTest {

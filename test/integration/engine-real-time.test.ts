@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { SetupError } from '../../actors/errors.js'
+import { SetupError } from '../../actors/errors/errors.js'
 import { activity, createRuntime, defineActor } from '../../runtime/index.js'
 import { PATIENCE_MS } from '../support/patience.js'
 

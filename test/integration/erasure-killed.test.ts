@@ -1,10 +1,10 @@
 /** A process that is killed during an erasure loses nothing, and the next process completes the erasure by itself. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '../../actors/limits.js'
+import { limits } from '../../actors/limits/limits.js'
 import type { SqliteJournal } from '../../journal/index.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
-import { verifyJournal } from '../../runtime/engine/verify.js'
+import { verifyJournal } from '../../runtime/engine/verify/verify.js'
 import { createRuntime } from '../../runtime/index.js'
 import { ChildProgram } from '../support/child-program.js'
 import { temporaryDirectory } from '../support/journal-files.js'

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { limits } from '../../actors/limits.js'
+import { limits } from '../../actors/limits/limits.js'
 import { openJournal } from '../../journal/index.js'
 import { bundled } from '../support/bundled.js'
 

@@ -4,11 +4,12 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
-import { MemoryJournal, openJournal, restoreJournal } from '../../journal/index.js'
+import { openJournal, restoreJournal } from '../../journal/index.js'
 import { slowTest } from '../support/effort.js'
 import { CommitMaker } from '../support/journal-commits.js'
 import { flipByte, flipEvery, openForTest, temporaryDirectory } from '../support/journal-files.js'
 import { refusal } from '../support/journal-refusal.js'
+import { MemoryJournal } from '../support/memory-journal.js'
 
 const filler = (n: number) => ({ type: 'FILL', n, text: `${n} `.repeat(2_000) })
 

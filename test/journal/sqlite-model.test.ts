@@ -7,20 +7,15 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
-import { rootOf } from '../../actors/address.js'
-import type { Attributes } from '../../actors/attributes.js'
-import type { Journal } from '../../actors/journal.js'
-import {
-  commitForm,
-  MemoryJournal,
-  openJournal,
-  type SqliteJournal,
-  type WriterOptions,
-} from '../../journal/index.js'
+import { rootOf } from '../../actors/model/address.js'
+import type { Attributes } from '../../actors/model/attributes.js'
+import type { Journal } from '../../actors/ports/journal.js'
+import { commitForm, openJournal, type SqliteJournal, type WriterOptions } from '../../journal/index.js'
 import { runs } from '../support/effort.js'
 import { assertAlike } from '../support/journal-alike.js'
 import { type Applied, CommitMaker, prune, remove, T0 } from '../support/journal-commits.js'
 import { copyJournal, lastingThread, openForTest, temporaryDirectory } from '../support/journal-files.js'
+import { MemoryJournal } from '../support/memory-journal.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/a%20b', 'stock/c', 'z/9']
 const LOG = { stream: 'PERDURE_JOURNAL', shard: 3 }

@@ -16,8 +16,8 @@ import { countLedger } from '../../examples/orders/harness/gateway/ledger.js'
 import { startGateway } from '../../examples/orders/harness/gateway/start-gateway.js'
 import { FileSource, GeneratedSource, type OrderSource } from '../../examples/orders/harness/order-source.js'
 import { type Client, connect } from '../../runtime/index.js'
-import { startNatsCluster } from '../../runtime/testing/nats-server/start-cluster.js'
 import { isSoak } from '../support/effort.js'
+import { startNatsCluster } from '../support/nats/start-cluster.js'
 import { patient } from '../support/patience.js'
 
 const REAL = join(process.cwd(), '../shared/data/orders.events.ndjson')

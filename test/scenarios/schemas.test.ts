@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { createStore } from '@xstate/store'
 import { z } from 'zod'
-import { behaviour } from '../../actors/definition.js'
+import { behaviour } from '../../actors/model/definition.js'
 import { defineActor } from '../../runtime/index.js'
 import { createTestRuntime } from '../../runtime/testing/index.js'
 

@@ -3,8 +3,9 @@
  * answered order, or reuse its id for another event. All answers are recorded.
  */
 import type { AnyActorLogic } from 'xstate'
-import { PerdureError } from '../../actors/errors.js'
-import type { ActorHandle, Runtime } from '../../runtime/client/types.js'
+import { PerdureError } from '../../actors/errors/errors.js'
+import type { ActorHandle } from '../../runtime/client/handle/types.js'
+import type { Runtime } from '../../runtime/client/types.js'
 import type { Definitions } from './definitions.js'
 import { type Order, ordersFor } from './orders.js'
 import type { Plan } from './plan.js'

@@ -13,10 +13,10 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Journal } from '../../actors/journal.js'
-import type { Limits } from '../../actors/limits.js'
-import { MemoryJournal } from '../../journal/index.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import { copyJournal, openForTest, tearWal, walSize } from '../support/journal-files.js'
+import { MemoryJournal } from '../support/memory-journal.js'
 import { instead } from './instead.js'
 import type { Random } from './random.js'
 

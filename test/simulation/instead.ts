@@ -1,5 +1,5 @@
 /** Wraps a journal, overriding the members given in `own`. */
-import type { Journal } from '../../actors/journal.js'
+import type { Journal } from '../../actors/ports/journal.js'
 
 export function instead(journal: Journal, own: Partial<Journal>): Journal {
   return new Proxy(journal, {

@@ -2,9 +2,11 @@
  * Upgrades, resets, forks and reopens subscriptions while they get events, and runs a schedule and batches. Each request is repeated
  * under its id until it is answered. checks/maintenance.ts judges the outcome.
  */
-import type { Address } from '../../actors/address.js'
-import { PerdureError } from '../../actors/errors.js'
-import { BATCH_TYPE, SCHEDULE_TYPE } from '../../machines/index.js'
+
+import { PerdureError } from '../../actors/errors/errors.js'
+import type { Address } from '../../actors/model/address.js'
+import { BATCH_TYPE } from '../../runtime/features/batches/batch-workflow.js'
+import { SCHEDULE_TYPE } from '../../runtime/features/schedules/schedule-actor.js'
 import type { Operated, OperatorDeps } from './operator.js'
 
 interface MaintenanceDeps extends Omit<OperatorDeps, 'process'> {

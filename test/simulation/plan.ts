@@ -2,7 +2,7 @@
  * The parameters that a seed fixes before a run: the runtime's limits, the kind of disk, and the kinds and rates of
  * crashes.
  */
-import { limits as defaults, type Limits } from '../../actors/limits.js'
+import { limits as defaults, type Limits } from '../../actors/limits/limits.js'
 import type { Random } from './random.js'
 import type { SettleFault, WriteFault } from './simulated-journal.js'
 

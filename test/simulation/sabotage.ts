@@ -2,9 +2,9 @@
  * Deliberate bugs that break the runtime's guarantees from outside, mostly through a faulty journal. The simulation
  * must detect each of them.
  */
-import type { Commit, InboxPosition } from '../../actors/commit.js'
-import type { Journal } from '../../actors/journal.js'
-import type { ActorRecord } from '../../actors/record.js'
+import type { Commit, InboxPosition } from '../../actors/model/commit.js'
+import type { ActorRecord } from '../../actors/model/record.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import { instead } from './instead.js'
 import type { Kind } from './kinds.js'
 

@@ -4,9 +4,10 @@
  *
  * Invariant: an append that resolves is on the disk, unless the disk is sabotaged.
  */
-import type { Commit } from '../../actors/commit.js'
-import { SetupError } from '../../actors/errors.js'
-import type { Journal } from '../../actors/journal.js'
+
+import { SetupError } from '../../actors/errors/errors.js'
+import type { Commit } from '../../actors/model/commit.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import type { Disk } from './disk.js'
 import { instead } from './instead.js'
 import type { Random } from './random.js'

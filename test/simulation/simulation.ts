@@ -5,10 +5,10 @@
  * Invariant: the seed determines everything; two runs of one seed have the same trace.
  */
 
-import { toErrorValue } from '../../actors/codec.js'
-import type { Journal } from '../../actors/journal.js'
+import { toErrorValue } from '../../actors/codec/codec.js'
+import type { Journal } from '../../actors/ports/journal.js'
 import { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
-import type { AttemptOrder } from '../../runtime/engine/dispatch/attempt-commands.js'
+import type { AttemptOrder } from '../../runtime/engine/step/attempt-commands.js'
 import { checkAll } from './checks/all.js'
 import { happenings } from './checks/happenings.js'
 import { checkMaintenance } from './checks/maintenance.js'

@@ -4,13 +4,14 @@
  *
  * It checks only the structure of commits; checks/ examines their meaning.
  */
-import type { Address } from '../../actors/address.js'
-import { normalise } from '../../actors/codec.js'
-import type { Command, InvocationToken } from '../../actors/command.js'
-import type { Commit, JournalEntry, Loss, PublishedEvent } from '../../actors/commit.js'
-import { digest } from '../../actors/digest.js'
-import type { Journal, StoredCommit } from '../../actors/journal.js'
-import type { ActorRecord } from '../../actors/record.js'
+
+import { normalise } from '../../actors/codec/codec.js'
+import { digest } from '../../actors/codec/digest.js'
+import type { Address } from '../../actors/model/address.js'
+import type { Command, InvocationToken } from '../../actors/model/command.js'
+import type { Commit, JournalEntry, Loss, PublishedEvent } from '../../actors/model/commit.js'
+import type { ActorRecord } from '../../actors/model/record.js'
+import type { Journal, StoredCommit } from '../../actors/ports/journal.js'
 
 interface DurableCommit {
   readonly first: number

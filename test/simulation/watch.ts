@@ -2,7 +2,7 @@
  * Checks the runtime's outputs while a simulation runs: nothing leaves the process before it is durable, and no
  * at-most-once effect occurs twice.
  */
-import type { ActivityPolicy } from '../../actors/logic.js'
+import type { ActivityPolicy } from '../../actors/model/logic.js'
 import type { Runtime } from '../../runtime/client/types.js'
 import type { Answer, Given } from './clients.js'
 import type { Definitions } from './definitions.js'

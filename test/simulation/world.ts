@@ -5,11 +5,12 @@
  *
  * Invariant: it knows nothing of the runtime except whether the caller is alive to receive an answer.
  */
-import type { Address } from '../../actors/address.js'
-import { readAttemptToken } from '../../actors/attempt-token.js'
-import { PerdureError } from '../../actors/errors.js'
-import { beaten, completed } from '../../runtime/client/completing.js'
-import type { ActorService } from '../../runtime/client/service.js'
+
+import { PerdureError } from '../../actors/errors/errors.js'
+import type { Address } from '../../actors/model/address.js'
+import { readAttemptToken } from '../../actors/model/attempt-token.js'
+import { beaten, completed } from '../../runtime/client/handle/completing.js'
+import type { ActorService } from '../../runtime/client/handle/service.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
 

@@ -5,14 +5,17 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Limits, limitsWith } from '../../actors/limits.js'
-import { type ClusterConnection, connectCluster } from '../../cluster/connection.js'
-import type { ClusterOptions } from '../../cluster/connection-settings.js'
+import { type Limits, limitsWith } from '../../actors/limits/limits.js'
+import { type ClusterConnection, connectCluster } from '../../cluster/connection/connection.js'
+import type { ClusterOptions } from '../../cluster/connection/connection-settings.js'
+import { namesOf } from '../../cluster/connection/names.js'
 import { Membership } from '../../cluster/members/membership.js'
-import { namesOf } from '../../cluster/names.js'
-import { SystemClock } from '../../runtime/system-clock.js'
-import type { ServerOptions } from '../../runtime/testing/nats-server/server-settings.js'
-import { type NatsServer, startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
+import {
+  type NatsServer,
+  type ServerOptions,
+  startNatsServer,
+} from '../../runtime/testing/nats-server/start-server.js'
+import { SystemClock } from '../../runtime/util/system-clock.js'
 import { PATIENCE_MS, patient } from './patience.js'
 
 export interface OwnerSetting {

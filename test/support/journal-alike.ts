@@ -1,7 +1,7 @@
 /** Compares a journal with a model: the same contents must give the same answers. */
 import assert from 'node:assert/strict'
-import type { Address } from '../../actors/address.js'
-import type { Journal, ListFilter } from '../../actors/journal.js'
+import type { Address } from '../../actors/model/address.js'
+import type { Journal, ListFilter } from '../../actors/ports/journal.js'
 import { T0 } from './journal-commits.js'
 import { pendingWorkPages } from './pending-work-pages.js'
 

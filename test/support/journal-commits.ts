@@ -1,7 +1,7 @@
 /** Builds commits for journal tests, with consistent seqs and positions. */
 
-import type { Address } from '../../actors/address.js'
-import type { Command } from '../../actors/command.js'
+import type { Address } from '../../actors/model/address.js'
+import type { Command } from '../../actors/model/command.js'
 import type {
   Commit,
   DeadLetter,
@@ -11,9 +11,9 @@ import type {
   RecordIndex,
   Removals,
   SettledLetter,
-} from '../../actors/commit.js'
-import type { Journal } from '../../actors/journal.js'
-import type { ActorRecord } from '../../actors/record.js'
+} from '../../actors/model/commit.js'
+import type { ActorRecord } from '../../actors/model/record.js'
+import type { Journal } from '../../actors/ports/journal.js'
 
 export const T0 = Date.UTC(2026, 0, 1)
 

@@ -1,7 +1,8 @@
 /** The fixture of a test of a journal on disk: a directory, an in-memory model journal, and a maker of commits for both. */
-import { MemoryJournal } from '../../journal/index.js'
+
 import { CommitMaker } from './journal-commits.js'
 import { temporaryDirectory } from './journal-files.js'
+import { MemoryJournal } from './memory-journal.js'
 
 export interface JournalGround {
   readonly path: string

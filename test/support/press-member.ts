@@ -1,6 +1,6 @@
 /** A member whose activities run until the test ends them (press.ts). Argument: a `PressProgram` as JSON. */
 import { join } from 'node:path'
-import type { Limits } from '../../actors/limits.js'
+import type { Limits } from '../../actors/limits/limits.js'
 import { createRuntime } from '../../runtime/index.js'
 import { patient } from './patience.js'
 import { pressOf } from './press.js'

@@ -1,13 +1,13 @@
 /** Serves a runtime's API over the public NATS protocol on a real server. No cluster is needed: the protocol is the same. */
 import type { TestContext } from 'node:test'
 import { headers, type MsgHdrs, type NatsConnection } from '@nats-io/transport-node'
-import { type Limits, limitsWith } from '../../actors/limits.js'
-import { connectCluster } from '../../cluster/connection.js'
-import { namesOf } from '../../cluster/names.js'
+import { type Limits, limitsWith } from '../../actors/limits/limits.js'
+import { connectCluster } from '../../cluster/connection/connection.js'
+import { namesOf } from '../../cluster/connection/names.js'
 import { PublicService } from '../../cluster/service/public-service.js'
-import { mintCommandId } from '../../runtime/command-id.js'
-import { WireService, type WireServiceDeps } from '../../runtime/member/wire-service.js'
-import { SystemClock } from '../../runtime/system-clock.js'
+import { WireService, type WireServiceDeps } from '../../runtime/member/api/wire-service.js'
+import { mintCommandId } from '../../runtime/util/command-id.js'
+import { SystemClock } from '../../runtime/util/system-clock.js'
 import { PATIENCE_MS, patient } from './patience.js'
 
 export interface WireOptions {

@@ -96,6 +96,7 @@ function foreign(source: Source, fact: ImportFact, packages: Packages): Wrong {
 
 function owned(source: Source, fact: ImportFact): Wrong {
   const rule = OWNED.find(one => one.package.test(fact.specifier))
+  if (source.path.startsWith('runtime/features/') && rule?.owner === 'machines') return undefined
   if (rule === undefined || rule.owner === source.topFolder || source.topFolder === 'examples')
     return undefined
   if (fact.typeOnly && rule.typesAlsoIn.includes(source.topFolder)) return undefined

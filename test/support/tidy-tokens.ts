@@ -16,10 +16,10 @@ import {
 type Kind = 'clock' | 'randomness' | 'timers' | 'console' | 'process'
 
 const INSTEAD: Readonly<Record<Kind, string>> = {
-  clock: 'take the time from the Clock port (actors/clock.ts), or in a step from its context',
+  clock: 'take the time from the Clock port (actors/ports/clock.ts), or in a step from its context',
   randomness:
     'derive it from the command (position, seq, seed), or take a port that the composition root fills',
-  timers: 'use after() or soon() of the Clock port (actors/clock.ts)',
+  timers: 'use after() or soon() of the Clock port (actors/ports/clock.ts)',
   console: 'return the text, or write it with the logger that the runtime was given',
   process: 'take it as an option that runtime/compose.ts fills',
 }
@@ -66,7 +66,7 @@ interface Allowed {
 
 const allowed: readonly Allowed[] = [
   {
-    path: /^actors\/option-names\.ts$/,
+    path: /^actors\/options\/option-names\.ts$/,
     kinds: ['process'],
     because: 'a definition is made before there is a runtime with a logger, so it warns through the process',
   },
@@ -86,7 +86,7 @@ const allowed: readonly Allowed[] = [
     because: 'it paces real disk writes',
   },
   {
-    path: /^runtime\/system-clock\.ts$/,
+    path: /^runtime\/util\/system-clock\.ts$/,
     kinds: ['clock', 'timers', 'process'],
     because: 'it implements the Clock port with the real clock',
   },
@@ -96,17 +96,17 @@ const allowed: readonly Allowed[] = [
     because: 'it fills the ports with what the process offers',
   },
   {
-    path: /^runtime\/default-logger\.ts$/,
+    path: /^runtime\/util\/default-logger\.ts$/,
     kinds: ['process'],
     because: 'it implements the logger port with the stderr of the process',
   },
   {
-    path: /^runtime\/api\/control\/holder\.ts$/,
+    path: /^runtime\/api\/control\/socket-path\.ts$/,
     kinds: ['process'],
     because: 'it checks whether the process that holds a directory is still running',
   },
   {
-    path: /^runtime\/command-id\.ts$/,
+    path: /^runtime\/util\/command-id\.ts$/,
     kinds: ['randomness'],
     because: 'whoever sends a command makes its id, also the command line, which loads no engine',
   },
@@ -126,12 +126,12 @@ const allowed: readonly Allowed[] = [
     because: "they are users' programs",
   },
   {
-    path: /^machines\/(deterministic-window|platform-sources)\.ts$/,
+    path: /^machines\/common\/(deterministic-window|platform-sources)\.ts$/,
     kinds: ['clock', 'randomness', 'timers', 'process'],
     because: 'they replace them while a step runs, so they have to name them',
   },
   {
-    path: /^machines\/(schedule\/format-4-(machine|setup)|batch\/batch-workflow|agent\/format-3\/tool-answers)\.ts$/,
+    path: /^(runtime\/features\/(schedules\/format-4|batches\/batch-workflow)|machines\/agent\/format-3)\.ts$/,
     kinds: ['clock'],
     because: "within a step `Date.now()` is the command's own time",
   },
@@ -147,7 +147,7 @@ const allowed: readonly Allowed[] = [
       'a lease is renewed in a thread of its own, which has no ports, and checked with a clock that both threads share',
   },
   {
-    path: /^journal\/(threads\/start-thread|sqlite\/native)\.ts$/,
+    path: /^journal\/(threads\/start-thread|files\/database)\.ts$/,
     kinds: ['process'],
     because: 'platform and paths of the native packages are known only to the process',
   },
@@ -158,7 +158,7 @@ const allowed: readonly Allowed[] = [
       'it runs in a thread of its own, which has no ports, and lets messages in between two slices of work',
   },
   {
-    path: /^journal\/sqlite\/writer\/commit-buffer\.ts$/,
+    path: /^journal\/sqlite\/writer\/thread-writer\.ts$/,
     kinds: ['timers'],
     because:
       'it limits how long the file lags behind in real time, also where the engine has a simulated clock',

@@ -5,9 +5,9 @@
  * `unsettled…Max` limits.
  */
 
-import type { Limits } from '../../../actors/limits.js'
+import type { Limits } from '../../../actors/limits/limits.js'
 import { contentsOf, type PackedSegment } from '../../segment/segment.js'
-import { MemTable, type MemTableActor, type StatesBefore } from '../mem-table.js'
+import { MemTable, type MemTableActor, type StatesBefore } from '../memtable/memtable.js'
 import { ACTORS_AT_ONCE, type Materializer } from './materializer.js'
 import type { RemovalStep, RowRemoval } from './row-removal.js'
 

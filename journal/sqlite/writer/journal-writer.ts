@@ -2,10 +2,10 @@
  * The interface between a journal and its writer, whether that runs in the same thread or another. Reports arrive in
  * the order of the writer's actions.
  */
-import type { AttributesEntry } from '../../../actors/journal.js'
-import type { JournalMetadata } from '../../journal-metadata.js'
+import type { AttributesEntry } from '../../../actors/ports/journal.js'
+import type { JournalMetadata } from '../../common/journal-metadata.js'
 import type { PackedSegment } from '../../segment/segment.js'
-import type { Damage } from '../actor-table.js'
+import type { Damage } from '../tables/actor-table.js'
 
 export type Report =
   /** This commit and all earlier ones are durable. */

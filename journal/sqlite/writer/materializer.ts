@@ -6,19 +6,20 @@
  */
 
 import { crc32 } from 'node:zlib'
-import type { Address } from '../../../actors/address.js'
-import { ERASURE_FACT, REMOVAL_FACT, readRemovalMark } from '../../compaction/file-space.js'
-import { statePaths } from '../../query.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { AttributesEntry } from '../../../actors/ports/journal.js'
+import { statePaths } from '../../common/query.js'
+import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
+import type { Connection, Statement } from '../../files/database.js'
+import { ERASURE_FACT, REMOVAL_FACT, readRemovalMark } from '../../files/file-space.js'
 import { entryBytesAt, pendingBytes } from '../../segment/segment.js'
-import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../snapshots.js'
-import { writeAttributes } from '../attribute-text.js'
-import type { Connection, Statement } from '../database.js'
-import { materializedFact } from '../load.js'
-import type { MemTable, MemTableActor } from '../mem-table.js'
+import { materializedFact } from '../memtable/load.js'
+import type { MemTable, MemTableActor } from '../memtable/memtable.js'
+import { writeAttributes } from '../tables/attribute-text.js'
+import { AttributeProgress } from '../tables/facts.js'
 import { HistoryJson } from './history-json.js'
 import type { KindRows } from './kind-rows.js'
-import type { LetterRows } from './letter-rows.js'
-import { RowRemoval } from './row-removal.js'
+import { type LetterRows, RowRemoval } from './row-removal.js'
 
 /** Entries in one row of history. */
 const PAGE_ENTRIES_MAX = 256
@@ -224,4 +225,25 @@ function showValue(value: unknown): ShownValue {
 
 function finite(dueAt: number | undefined): number | null {
   return dueAt === undefined || dueAt === Number.POSITIVE_INFINITY ? null : dueAt
+}
+
+/** Writes backfilled attributes to actor rows, within the caller's transaction. */
+export class AttributeRows {
+  readonly #progress: AttributeProgress
+  readonly #update: Statement
+
+  constructor(db: Connection) {
+    this.#progress = new AttributeProgress(db)
+    this.#update = db.prepare('UPDATE actor SET attributes = ? WHERE address = ? AND seq = ?')
+  }
+
+  /** Returns the number of actors; 0 if the previous page of the backfill was not written. */
+  enter({ type, version, from, entered, actors }: AttributesEntry): number {
+    const found = this.#progress.read(type, version)
+    if (found?.by !== from?.by || found?.to !== from?.to) return 0
+    for (const { address, seq, attributes } of actors)
+      this.#update.run(writeAttributes(attributes), address, seq)
+    this.#progress.write(type, version, entered)
+    return actors.length
+  }
 }

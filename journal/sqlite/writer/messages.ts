@@ -1,10 +1,11 @@
 /** Messages between a journal and the writer thread: requests one way, reports and replies the other, each in order. */
+
+import { SetupError, type SetupErrorCode } from '../../../actors/errors/errors.js'
+import type { JournalMetadata } from '../../common/journal-metadata.js'
+import { type Durability, translated } from '../../files/database.js'
 import type { JournalFiles } from '../../files/directory.js'
-import type { JournalMetadata } from '../../journal-metadata.js'
 import type { PackedSegment } from '../../segment/segment.js'
-import type { Durability } from '../database.js'
 import type { JournalLimits } from './backlog.js'
-import type { Failure } from './failure.js'
 import type { MaintenanceTask, Report } from './journal-writer.js'
 
 /** Sent to the thread to open a journal. */
@@ -48,3 +49,30 @@ export type Message =
   | { readonly kind: 'refused' | 'failed' | 'stalled'; readonly failure: Failure }
   | { readonly kind: 'answer'; readonly value: number }
   | { readonly kind: 'answer'; readonly failure: Failure }
+
+// Serializes errors between threads, because structured cloning loses their class and custom fields.
+
+export interface Failure {
+  /** Set for a `SetupError`. */
+  readonly code?: SetupErrorCode
+  readonly details?: Readonly<Record<string, unknown>>
+  readonly message: string
+  readonly stack?: string
+}
+
+/** @param journal the file to which disk errors are attributed. */
+export function failureOf(found: unknown, journal: string): Failure {
+  const error = translated(found, journal)
+  if (error instanceof SetupError) return { code: error.code, message: error.message, details: error.details }
+  if (!(error instanceof Error)) return { message: String(error) }
+  return error.stack === undefined
+    ? { message: error.message }
+    : { message: error.message, stack: error.stack }
+}
+
+export function errorOf({ code, details, message, stack }: Failure): Error {
+  if (code !== undefined) return new SetupError(code, message, details)
+  const error = new Error(message)
+  if (stack !== undefined) error.stack = stack
+  return error
+}

@@ -5,12 +5,15 @@
  * Invariant: repeating a memtable from its start, as after a crash, leaves the same rows.
  */
 import { crc32 } from 'node:zlib'
-import type { Address } from '../../../actors/address.js'
-import { inFamilies } from '../actor-table.js'
-import type { Connection, Statement } from '../database.js'
-import type { PageEntry, PageRow } from '../history-table.js'
-import type { KeptRecord, MemTable, MemTableActor } from '../mem-table.js'
-import type { LetterRows } from './letter-rows.js'
+import { encode, toJson } from '../../../actors/codec/codec.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { KeptLetter } from '../../../actors/ports/journal.js'
+import { letterPlace } from '../../common/query.js'
+import type { Connection, Statement } from '../../files/database.js'
+import { deadLetterRow } from '../../segment/rows.js'
+import type { KeptRecord, MemTable, MemTableActor } from '../memtable/memtable.js'
+import type { PageEntry, PageRow } from '../query/history.js'
+import { inFamilies } from '../tables/actor-table.js'
 
 /** Limits of one call. */
 const ROOTS_MAX = 32
@@ -130,5 +133,46 @@ export class RowRemoval {
     }
     this.#queue.run(JSON.stringify(positions))
     return { rows, isDone: rows < ENTRIES_MAX }
+  }
+}
+
+/** Inserts and deletes dead letter rows, within the caller's transaction. */
+export class LetterRows {
+  readonly #insert: Statement
+  readonly #delete: Statement
+  readonly #deleteFamily: Statement
+
+  constructor(db: Connection) {
+    this.#insert = db.prepare(
+      `INSERT OR REPLACE INTO dead_letter (segment, ordinal, position, address, at, command, error, bytes)
+       VALUES (@commit, @ordinal, @position, @address, @at, @command, @error, @bytes)`,
+    )
+    this.#delete = db.prepare('DELETE FROM dead_letter WHERE segment = @commit AND ordinal = @ordinal')
+    // '0' follows '/' in ASCII, so the range contains all descendants.
+    this.#deleteFamily = db.prepare(
+      `DELETE FROM dead_letter WHERE address = @address OR (address > @address || '/' AND address < @address || '0')`,
+    )
+  }
+
+  insert({ id, ...letter }: KeptLetter): void {
+    const { position, at, command, error } = letter
+    this.#insert.run({
+      ...letterPlace(id)!,
+      position,
+      address: command.target,
+      at,
+      command: toJson(command),
+      error: toJson(error),
+      bytes: encode(deadLetterRow.pack(letter)),
+    })
+  }
+
+  delete(id: string): void {
+    this.#delete.run(letterPlace(id)!)
+  }
+
+  /** Deletes the letters of an actor and its descendants. */
+  deleteFamily(address: Address): void {
+    this.#deleteFamily.run({ address })
   }
 }

@@ -7,13 +7,13 @@
  *
  * Invariant: a damaged segment gets no new hash; it is reported and left unchanged.
  */
-import { SetupError } from '../../../actors/errors.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Connection, Statement } from '../../files/database.js'
 import { entryHead } from '../../segment/rows.js'
 import { entryBytesAt, keptIndexes, type SegmentStub, withEntriesAt } from '../../segment/segment.js'
-import type { Damage } from '../actor-table.js'
-import type { Connection, Statement } from '../database.js'
-import { materializedFact } from '../load.js'
-import type { SegmentTable } from '../segment-table.js'
+import { materializedFact } from '../memtable/load.js'
+import type { Damage } from '../tables/actor-table.js'
+import type { SegmentTable } from '../tables/segment-table.js'
 
 /** Limits of one slice, for which a commit may have to wait. */
 const SLICE_SEGMENTS_MAX = 12

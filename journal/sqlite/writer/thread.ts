@@ -4,13 +4,19 @@
  * written and materialized in one transaction.
  */
 import { type MessagePort, parentPort, receiveMessageOnPort } from 'node:worker_threads'
-import { isJournalFull } from '../../../actors/errors.js'
-import type { JournalMetadata } from '../../journal-metadata.js'
+import { isJournalFull } from '../../../actors/errors/errors.js'
+import type { JournalMetadata } from '../../common/journal-metadata.js'
+import { type Connection, connect, translated } from '../../files/database.js'
 import type { PackedSegment } from '../../segment/segment.js'
-import { type Connection, connect, translated } from '../database.js'
-import { failureOf } from './failure.js'
 import type { Report } from './journal-writer.js'
-import type { CommitRequest, Message, SentSegment, ThreadSetup, WriterRequest } from './messages.js'
+import {
+  type CommitRequest,
+  failureOf,
+  type Message,
+  type SentSegment,
+  type ThreadSetup,
+  type WriterRequest,
+} from './messages.js'
 import { Writer } from './writer.js'
 
 /**

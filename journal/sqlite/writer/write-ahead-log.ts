@@ -4,10 +4,10 @@
  * A busy writer reuses the file, since overwriting and syncing blocks costs less than allocating them. A file that has
  * grown during a long read, such as a backup, shrinks in steps, since freeing it at once would hold up commits.
  */
-import { isJournalFull } from '../../../actors/errors.js'
-import type { Limits } from '../../../actors/limits.js'
+import { isJournalFull } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Connection, checkpoint, type Statement, translated } from '../../files/database.js'
 import { fileBytes } from '../../files/directory.js'
-import { type Connection, checkpoint, type Statement, translated } from '../database.js'
 
 const SHRINK_BYTES = 4 * 1024 * 1024
 

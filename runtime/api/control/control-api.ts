@@ -4,19 +4,21 @@
  * Requests and answers are MessagePack in our stored form, so results and errors are the same as those of a local call. Nothing is
  * retried here, since only the caller knows whether that is safe.
  */
-import type { Clock } from '../../../actors/clock.js'
-import { decode, encode } from '../../../actors/codec.js'
-import { type VerbName, verbOf } from '../../../actors/contract.js'
-import { PerdureError } from '../../../actors/errors.js'
-import type { Limits } from '../../../actors/limits.js'
-import type { Verb } from '../../../actors/verb.js'
+
+import { StringDecoder } from 'node:string_decoder'
+import { createParser } from 'eventsource-parser'
+import { decode, encode } from '../../../actors/codec/codec.js'
+import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import type { Verb } from '../../../actors/contract/schema.js'
+import { PerdureError, TooLargeError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
 import type { RemoteApi } from '../../client/remote/watching.js'
-import { answeredBy } from '../answered-by.js'
-import { MSGPACK } from '../http/places.js'
+import { answeredBy } from '../common/answered-by.js'
+import { MSGPACK } from '../http/paths.js'
 import { writeRequest } from '../http/write-request.js'
 import { ControlConnection, type WireStream } from './connection.js'
-import { serverEvents } from './event-stream.js'
-import { answered, errorIn } from './wire-answer.js'
+import { answered, errorIn } from './wire-reply.js'
 
 export interface ControlApiOptions {
   /** The runtime's data directory. */
@@ -121,5 +123,36 @@ async function* received(
     }
   } finally {
     opened.close()
+  }
+}
+
+// Reads server-sent events from a byte stream.
+
+export interface ServerEvent {
+  /** `message` when the sender names none. */
+  readonly event: string
+  readonly data: string
+  readonly id?: string
+}
+
+/** @throws TooLargeError when an event has more than `charsMax` characters; what the stream throws. */
+export async function* serverEvents(
+  chunks: AsyncIterable<Uint8Array>,
+  charsMax: number,
+): AsyncGenerator<ServerEvent> {
+  const decoder = new StringDecoder('utf8')
+  const events: ServerEvent[] = []
+  let isTooLarge = false
+  const parser = createParser({
+    maxBufferSize: charsMax,
+    onEvent: ({ event = 'message', data, id }) => events.push({ event, data, id }),
+    onError: ({ type }) => {
+      isTooLarge ||= type === 'max-buffer-size-exceeded'
+    },
+  })
+  for await (const chunk of chunks) {
+    parser.feed(decoder.write(chunk as Buffer))
+    yield* events.splice(0)
+    if (isTooLarge) throw new TooLargeError('stream', 'the beginning of an event', charsMax + 1, charsMax)
   }
 }

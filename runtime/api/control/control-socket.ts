@@ -8,12 +8,12 @@
 import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import type { RequestListener, Server } from 'node:http'
 import { dirname, join } from 'node:path'
-import type { Clock } from '../../../actors/clock.js'
-import { toErrorValue } from '../../../actors/codec.js'
-import type { Limits } from '../../../actors/limits.js'
-import type { HostLogger } from '../../observe/observer.js'
-import { http } from '../node-http.js'
-import { type ControlFiles, controlFiles, fitsSocket, makeOutpost, pipeOf } from './places.js'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import { http } from '../../util/node-http.js'
+import { type ControlFiles, controlFiles, fitsSocket, makeOutpost, pipeOf } from './socket-path.js'
 
 export interface ControlOptions {
   /** The data directory, held by this runtime. */

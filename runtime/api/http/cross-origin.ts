@@ -4,8 +4,8 @@
  * which only the server around the handler can allow.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
-import { isReadable, mediaType } from './body.js'
-import { HttpRefusal } from './refusal.js'
+import { isReadable, mediaType } from './read-input.js'
+import { HttpRefusal } from './replies.js'
 
 /** Headers that a page can only send after a preflight, and that proxies do not usually add. */
 const PREFLIGHTED_HEADERS = [

@@ -1,10 +1,9 @@
 /** The OpenAPI 3.1 document of the HTTP handler, made from the contract and the definitions of the runtime. */
-import { type contract, publicName, verbNames, verbOf } from '../../../actors/contract.js'
-import type { Schema } from '../../../actors/schema.js'
-import type { Verb } from '../../../actors/verb.js'
-import { components, type Description, STATE_FIELD } from '../../../actors/views.js'
-import { queryFields } from '../parameters.js'
-import { MSGPACK } from './places.js'
+import { type contract, publicName, verbNames, verbOf } from '../../../actors/contract/contract.js'
+import type { Schema, Verb } from '../../../actors/contract/schema.js'
+import { components, type Description, STATE_FIELD } from '../../../actors/contract/views.js'
+import { queryFields } from '../common/parameters.js'
+import { MSGPACK } from './paths.js'
 
 type Types = Description['types']
 type Json = Readonly<Record<string, unknown>>

@@ -1,11 +1,19 @@
 /** Writes answers as JSON or MessagePack, as requested. Answers must not be cached. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { encode, toReplyJson } from '../../../actors/codec.js'
-import { SetupError } from '../../../actors/errors.js'
-import { asPublicError, errorBody, internalError, type PublicError } from '../../../actors/wire-error.js'
-import { MSGPACK } from './places.js'
-import { HttpRefusal } from './refusal.js'
-import { requestStatuses, setupStatuses } from './statuses.js'
+import { encode, toReplyJson } from '../../../actors/codec/codec.js'
+import {
+  PerdureError,
+  type RequestErrorCode,
+  SetupError,
+  type SetupErrorCode,
+} from '../../../actors/errors/errors.js'
+import {
+  asPublicError,
+  errorBody,
+  internalError,
+  type PublicError,
+} from '../../../actors/errors/wire-error.js'
+import { MSGPACK } from './paths.js'
 
 export const SAFE_HEADERS = {
   'cache-control': 'no-store, no-transform',
@@ -95,4 +103,66 @@ function withoutState(body: object): object {
 
 function wantsPacked(request: IncomingMessage): boolean {
   return (request.headers.accept ?? '').toLowerCase().includes(MSGPACK)
+}
+
+// The HTTP status of each error code.
+
+/**
+ * `StepFailed` is 422, not 500: the request was applied as a failed entry, and the server works. Proxies repeat requests after a 5xx by
+ * themselves, which must not happen here.
+ */
+export const requestStatuses: Readonly<Record<RequestErrorCode, number>> = {
+  InvalidEvent: 400,
+  NotFound: 404,
+  AlreadyExists: 409,
+  IdConflict: 409,
+  NotHandled: 409,
+  StepFailed: 422,
+  Overloaded: 503,
+  Unavailable: 503,
+  Timeout: 504,
+  JournalFull: 507,
+}
+
+/** Errors of journals and setup: 400 and 409 for what was requested, 5xx for a problem of the journal itself. */
+export const setupStatuses: Readonly<Record<SetupErrorCode, number>> = {
+  InvalidDefinition: 400,
+  DirectoryUnwritable: 400,
+  DirectoryHeld: 409,
+  DirectoryNotEmpty: 409,
+  JournalMissing: 409,
+  PortTaken: 409,
+  JournalTooNew: 500,
+  JournalTooOld: 500,
+  JournalCorrupt: 500,
+  JournalTruncated: 500,
+  NativeModuleMissing: 500,
+  JournalFailed: 503,
+  JournalFull: 507,
+  ClusterRefused: 500,
+  ServerUnfit: 500,
+  StreamMismatch: 500,
+}
+
+// Errors of the HTTP handler itself, with their status.
+
+export class HttpRefusal extends PerdureError {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string>>
+
+  constructor(
+    status: number,
+    message: string,
+    details: Readonly<Record<string, unknown>>,
+    headers: Readonly<Record<string, string>> = {},
+  ) {
+    super(status === 404 ? 'NotFound' : 'InvalidEvent', message, { details })
+    this.status = status
+    this.headers = headers
+  }
+}
+
+/** An invalid parameter, header or body. */
+export function badRequest(what: string, expected: string, found: string): HttpRefusal {
+  return new HttpRefusal(400, `bad ${what}: expected ${expected}, found ${found}`, { what, expected, found })
 }

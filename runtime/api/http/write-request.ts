@@ -1,8 +1,9 @@
 /** Writes a verb's input as an HTTP request; read-input.ts reads it. */
-import { type Address, rootOf } from '../../../actors/address.js'
-import { type VerbName, verbOf } from '../../../actors/contract.js'
-import type { Verb } from '../../../actors/verb.js'
-import { assertTakesAddress, queryFields } from '../parameters.js'
+
+import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import type { Verb } from '../../../actors/contract/schema.js'
+import { type Address, rootOf } from '../../../actors/model/address.js'
+import { assertTakesAddress, queryFields } from '../common/parameters.js'
 
 export interface WrittenRequest {
   readonly method: string

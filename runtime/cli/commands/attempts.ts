@@ -2,12 +2,12 @@
  * `perdure done` and `perdure beat`: results and heartbeats of external workers, by the token of the attempt.
  */
 import { Command } from 'commander'
-import { defined } from '../../../actors/defined.js'
-import { json } from '../arguments.js'
-import { printJson, printLine } from '../output.js'
-import { receiptText } from '../receipt-text.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+import { defined } from '../../../actors/util/defined.js'
+import { json } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { printJson, printLine } from '../output/output.js'
+import { receiptText } from '../output/text.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly json?: boolean

@@ -3,12 +3,12 @@
  */
 import { resolve } from 'node:path'
 import { Command } from 'commander'
-import type { BackupReply } from '../../../actors/views.js'
-import { someText } from '../arguments.js'
-import { interruptible } from '../interruption.js'
-import { printJson, printLine } from '../output.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+import type { BackupReply } from '../../../actors/contract/views.js'
+import { someText } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { interruptible } from '../output/interruption.js'
+import { printJson, printLine } from '../output/output.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly json?: boolean

@@ -1,20 +1,25 @@
 /** `perdure batch`: applies one operation to all matching actors. */
 import { Command } from 'commander'
-import { addressOf } from '../../../actors/address.js'
-import type { Api } from '../../../actors/contract.js'
-import { defined } from '../../../actors/defined.js'
-import { InvalidEventError, PerdureError, StepFailedError } from '../../../actors/errors.js'
-import type { ActorView } from '../../../actors/views.js'
-import { BATCH_TYPE, type BatchContext, type BatchInput, type BatchOrder } from '../../../machines/index.js'
-import { BATCH_START_ID } from '../../client/batches.js'
-import { mintCommandId } from '../../command-id.js'
-import { eventOf, payload, someText } from '../arguments.js'
-import { exitCodes } from '../exit-codes.js'
-import { type FilterFlags, filtering, filterOf } from '../filter-flags.js'
-import { interruptible } from '../interruption.js'
-import { printError, printJson, printLine } from '../output.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { ActorView } from '../../../actors/contract/views.js'
+import { InvalidEventError, PerdureError, StepFailedError } from '../../../actors/errors/errors.js'
+import { addressOf } from '../../../actors/model/address.js'
+import { defined } from '../../../actors/util/defined.js'
+import {
+  BATCH_TYPE,
+  type BatchContext,
+  type BatchInput,
+  type BatchOrder,
+} from '../../features/batches/batch-workflow.js'
+import { BATCH_START_ID } from '../../features/batches/client.js'
+import { mintCommandId } from '../../util/command-id.js'
+import { eventOf, payload, someText } from '../input/arguments.js'
+import { type FilterFlags, filtering, filterOf } from '../input/filter-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { interruptible } from '../output/interruption.js'
+import { printError, printJson, printLine } from '../output/output.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags, FilterFlags {
   readonly id?: string

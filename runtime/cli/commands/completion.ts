@@ -3,7 +3,7 @@
  */
 import tab from '@bomb.sh/tab/commander'
 import type { Command } from 'commander'
-import { withHelp } from '../with-help.js'
+import { withHelp } from '../input/with-help.js'
 
 /** Must be called last, since it reads all commands added so far. */
 export function addCompletion(program: Command): void {

@@ -2,19 +2,17 @@
  * `perdure dead`: lists, counts, redrives or removes dead letters.
  */
 import { Command } from 'commander'
-import { idOf } from '../../../actors/address.js'
-import type { Api } from '../../../actors/contract.js'
-import { LetterNotFoundError, PerdureError } from '../../../actors/errors.js'
-import { explained } from '../../../actors/restored-error.js'
-import type { DeadLetterView, ReceiptReply, TellReply } from '../../../actors/views.js'
-import { pastTime, someText, wholeNumber } from '../arguments.js'
-import { exitCodes } from '../exit-codes.js'
-import { factsOf, printJson, printLine, printTable, printText } from '../output.js'
-import { pagesOf } from '../pages.js'
-import { receiptText } from '../receipt-text.js'
-import { shownTime, shownValue } from '../shown.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { DeadLetterView, ReceiptReply, TellReply } from '../../../actors/contract/views.js'
+import { LetterNotFoundError, PerdureError } from '../../../actors/errors/errors.js'
+import { explained } from '../../../actors/errors/wire-error.js'
+import { idOf } from '../../../actors/model/address.js'
+import { pastTime, someText, wholeNumber } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { factsOf, printJson, printLine, printTable, printText } from '../output/output.js'
+import { receiptText, shownTime, shownValue } from '../output/text.js'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly json?: boolean

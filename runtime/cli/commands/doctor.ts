@@ -4,15 +4,15 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command, Option } from 'commander'
-import { SetupError, UnavailableError } from '../../../actors/errors.js'
-import { each, someText } from '../arguments.js'
-import type { CheckUpFlags } from '../cluster/check-up.js'
-import type { Finding } from '../cluster/shard-reports.js'
-import { serversOf, withClusterOptions } from '../cluster-flags.js'
-import { exitCodes } from '../exit-codes.js'
-import { printJson, printLine, printTable } from '../output.js'
-import { dataDirectory } from '../source.js'
-import { withHelp } from '../with-help.js'
+import { SetupError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { CheckUpFlags } from '../doctor/cluster-findings.js'
+import { each, someText } from '../input/arguments.js'
+import { serversOf, withClusterOptions } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { printJson, printLine, printTable } from '../output/output.js'
+import type { Finding } from '../sources/shard-reports.js'
+import { dataDirectory } from '../sources/source.js'
 
 interface Flags extends CheckUpFlags {
   readonly path?: string
@@ -65,14 +65,14 @@ function goneFindings(error: unknown): readonly Finding[] {
 
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
   const [{ withCluster }, { checkUp }] = await Promise.all([
-    import('../cluster/in-cluster.js'),
-    import('../cluster/check-up.js'),
+    import('../sources/cluster.js'),
+    import('../doctor/cluster-findings.js'),
   ])
   return withCluster(flags, cluster => checkUp(cluster, flags)).catch(goneFindings)
 }
 
 async function ofDirectory(path: string, { actors }: Flags): Promise<readonly Finding[]> {
-  const { directoryFindings } = await import('../directory-findings.js')
+  const { directoryFindings } = await import('../doctor/directory-findings.js')
   return directoryFindings(dataDirectory(path), actors)
 }
 

@@ -5,14 +5,14 @@ import { existsSync, readdirSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { Command } from 'commander'
-import { PerdureError } from '../../../actors/errors.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
 import type { MemberRow } from '../../../cluster/index.js'
-import { livingHolder } from '../../api/control/holder.js'
-import { type ClusterFlags, withClusterOptions } from '../cluster-flags.js'
-import { exitCodes } from '../exit-codes.js'
-import { printJson, printLine } from '../output.js'
-import { dataDirectory, pathOption } from '../source.js'
-import { withHelp } from '../with-help.js'
+import { livingHolder } from '../../api/control/socket-path.js'
+import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { printJson, printLine } from '../output/output.js'
+import { dataDirectory, pathOption } from '../sources/source.js'
 
 interface Flags extends ClusterFlags {
   readonly path: string
@@ -34,8 +34,8 @@ export function drainCommand(): Command {
 
 async function drain(named: string | undefined, flags: Flags): Promise<void> {
   const [{ withCluster }, { drained }] = await Promise.all([
-    import('../cluster/in-cluster.js'),
-    import('../cluster/member-answers.js'),
+    import('../sources/cluster.js'),
+    import('../sources/member-replies.js'),
   ])
   const { member, isDrained } = await withCluster(flags, async cluster => {
     const { members } = await cluster.tables()

@@ -1,11 +1,11 @@
 /** `perdure erase` and `perdure compact`: remove an actor's bytes, and unused space, from the files. */
 import { Command } from 'commander'
-import type { Address } from '../../../actors/address.js'
-import { address } from '../arguments.js'
-import { serversOf } from '../cluster-flags.js'
-import { printJson, printLine } from '../output.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+import type { Address } from '../../../actors/model/address.js'
+import { address } from '../input/arguments.js'
+import { serversOf } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { printJson, printLine } from '../output/output.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly wait?: boolean

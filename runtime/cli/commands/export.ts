@@ -2,21 +2,19 @@
  * `perdure export`: exports a machine for diagram tools, or the histories of actors for analysis tools.
  */
 import { Command, Option } from 'commander'
-import type { Address } from '../../../actors/address.js'
-import { idOf } from '../../../actors/address.js'
-import type { JournalEntry } from '../../../actors/commit.js'
-import type { Api } from '../../../actors/contract.js'
-import type { Definition } from '../../../actors/definition.js'
-import { PerdureError, SetupError } from '../../../actors/errors.js'
-import type { ListedView, PublishedPage } from '../../../actors/views.js'
-import { address } from '../arguments.js'
-import { definitionsOf, isModulePath } from '../definitions.js'
-import { historyLine } from '../history-line.js'
-import { interruptible } from '../interruption.js'
-import { printJson, printText } from '../output.js'
-import { pagesOf } from '../pages.js'
-import { pathOption, type SourceFlags, withApi } from '../source.js'
-import { withHelp } from '../with-help.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { ListedView, PublishedPage } from '../../../actors/contract/views.js'
+import { PerdureError, SetupError } from '../../../actors/errors/errors.js'
+import { type Address, idOf } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { Definition } from '../../../actors/model/definition.js'
+import { address } from '../input/arguments.js'
+import { definitionsOf, isModulePath } from '../input/definitions.js'
+import { withHelp } from '../input/with-help.js'
+import { historyLine } from '../output/history.js'
+import { interruptible } from '../output/interruption.js'
+import { printJson, printText } from '../output/output.js'
+import { pagesOf, pathOption, type SourceFlags, withApi } from '../sources/source.js'
 
 type Machines = 'mermaid' | 'stately'
 type Lines = 'ndjson' | 'audit'
@@ -118,8 +116,8 @@ async function exportMachine(
   const asked = type ?? (isModule ? undefined : idOf(what.includes('/') ? address(what) : `${what}/`).type)
   const definition = chosen(await definitionsOf(module), asked, module)
   if (format === 'mermaid')
-    printText((await import('../../console/export/to-mermaid.js')).toMermaid(definition))
-  else printText((await import('../../console/export/to-stately.js')).toStately(definition))
+    printText((await import('../../../machines/statechart/diagram/export.js')).toMermaid(definition))
+  else printText((await import('../../../machines/statechart/diagram/export.js')).toStately(definition))
 }
 
 function chosen(definitions: readonly Definition[], type: string | undefined, module: string): Definition {

@@ -1,12 +1,12 @@
 /** `perdure get`: an actor's state, now or after an earlier entry. */
 import { Command } from 'commander'
-import type { Address } from '../../../actors/address.js'
-import { PerdureError } from '../../../actors/errors.js'
-import { address, wholeNumber } from '../arguments.js'
-import { printText, printView } from '../output.js'
-import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { viewText } from '../view-text.js'
-import { withHelp } from '../with-help.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import { address, wholeNumber } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { printText, printView } from '../output/output.js'
+import { viewText } from '../output/text.js'
+import { actorsOption, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly at?: number

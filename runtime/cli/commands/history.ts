@@ -2,18 +2,16 @@
  * `perdure history`: the entries of an actor, optionally with new ones as they are committed.
  */
 import { Command, Option } from 'commander'
-import type { Address } from '../../../actors/address.js'
-import type { JournalEntry } from '../../../actors/commit.js'
-import type { Api } from '../../../actors/contract.js'
-import { PerdureError } from '../../../actors/errors.js'
-import { address, wholeNumber } from '../arguments.js'
-import { entryLine, entryLineHead } from '../entry-text.js'
-import { terminalColumns } from '../fitting.js'
-import { interruptible } from '../interruption.js'
-import { printJson, printLine } from '../output.js'
-import { pagesOf } from '../pages.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { address, wholeNumber } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { entryLine, entryLineHead } from '../output/history.js'
+import { interruptible } from '../output/interruption.js'
+import { printJson, printLine, terminalColumns } from '../output/output.js'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly after: number

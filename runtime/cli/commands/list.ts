@@ -1,19 +1,18 @@
 /** `perdure list`: lists or counts actors by type and state. */
 
 import { Command } from 'commander'
-import type { Attributes } from '../../../actors/attributes.js'
-import type { Api, Input } from '../../../actors/contract.js'
-import { positionOf } from '../../../actors/list-order.js'
-import type { ListedView } from '../../../actors/views.js'
-import { wholeNumber } from '../arguments.js'
-import { exitCodes } from '../exit-codes.js'
-import { type FilterFlags, filtering, filterOf } from '../filter-flags.js'
-import { unknownState } from '../known-names.js'
-import { printError, printJson, printLine, printTable } from '../output.js'
-import { pagesOf } from '../pages.js'
-import { shownState, shownTime } from '../shown.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { ListedView } from '../../../actors/contract/views.js'
+import type { Attributes } from '../../../actors/model/attributes.js'
+import { positionOf } from '../../../actors/model/list.js'
+import { wholeNumber } from '../input/arguments.js'
+import { type FilterFlags, filtering, filterOf } from '../input/filter-flags.js'
+import { unknownState } from '../input/known-names.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { printError, printJson, printLine, printTable } from '../output/output.js'
+import { shownState, shownTime } from '../output/text.js'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 /** Default number of rows. */
 const defaultRows = 100

@@ -3,10 +3,10 @@
  */
 import { Command } from 'commander'
 import type { MemberRow } from '../../../cluster/index.js'
-import { type ClusterFlags, withClusterOptions } from '../cluster-flags.js'
-import { printJson, printLine, printTable } from '../output.js'
-import { shownTime } from '../shown.js'
-import { withHelp } from '../with-help.js'
+import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { printJson, printLine, printTable } from '../output/output.js'
+import { shownTime } from '../output/text.js'
 
 interface Flags extends ClusterFlags {
   readonly json?: boolean
@@ -27,7 +27,7 @@ export function membersCommand(): Command {
 }
 
 async function members(flags: Flags): Promise<void> {
-  const { withCluster } = await import('../cluster/in-cluster.js')
+  const { withCluster } = await import('../sources/cluster.js')
   const { members: rows } = await withCluster(flags, cluster => cluster.tables())
   if (flags.json) return rows.forEach(printJson)
   if (rows.length === 0) return printLine('no members')

@@ -1,16 +1,15 @@
 /** `perdure reset`, `perdure fork` and `perdure upgrade`. */
 
 import { Command } from 'commander'
-import type { Address } from '../../../actors/address.js'
-import type { Api } from '../../../actors/contract.js'
-import { defined } from '../../../actors/defined.js'
-import type { AskReply } from '../../../actors/views.js'
-import { address, someText, wholeNumberFrom1 } from '../arguments.js'
-import { printAnswer, printLine, printText } from '../output.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { viewText } from '../view-text.js'
-import { withCommandId } from '../with-command-id.js'
-import { withHelp } from '../with-help.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { AskReply } from '../../../actors/contract/views.js'
+import type { Address } from '../../../actors/model/address.js'
+import { defined } from '../../../actors/util/defined.js'
+import { address, someText, wholeNumberFrom1 } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { printAnswer, printLine, printText } from '../output/output.js'
+import { viewText } from '../output/text.js'
+import { type SourceFlags, withApi, withCommandId, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly id?: string

@@ -2,24 +2,29 @@
  * `perdure run`: runs a runtime with the definitions of a module until it is stopped.
  */
 
+import { once } from 'node:events'
 import { existsSync } from 'node:fs'
+import type { IncomingMessage } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { Command, Option } from 'commander'
-import { behaviour, type Definition } from '../../../actors/definition.js'
-import { SetupError } from '../../../actors/errors.js'
-import type { QueueSettings } from '../../../actors/queues.js'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { QueueSettings } from '../../../actors/contract/queues.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import { behaviour, type Definition } from '../../../actors/model/definition.js'
 import type { AnyDefinition } from '../../../machines/index.js'
-import type { InspectOptions } from '../../console/options.js'
-import { packageVersion } from '../../package-version.js'
-import { each, json, port, shownActors, someText, wholeNumber } from '../arguments.js'
-import { type ClusterFlags, clusterNameOption, natsOption, shownServers } from '../cluster-flags.js'
-import { definitionsOf } from '../definitions.js'
-import { withNewVersions } from '../dev-versions.js'
-import { exitCodes } from '../exit-codes.js'
-import { type HttpDoor, startHttpServer } from '../http-server.js'
-import { printError, printLine } from '../output.js'
-import { dataDirectory, pathOption } from '../source.js'
-import { withHelp } from '../with-help.js'
+import { HttpRefusal, replyError } from '../../api/http/replies.js'
+import type { Runtime } from '../../client/types.js'
+import type { InspectOptions } from '../../inspector/options.js'
+import { http } from '../../util/node-http.js'
+import { packageVersion } from '../../util/package-version.js'
+import { each, json, port, shownActors, someText, wholeNumber } from '../input/arguments.js'
+import { type ClusterFlags, clusterNameOption, natsOption, shownServers } from '../input/cluster-flags.js'
+import { definitionsOf } from '../input/definitions.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { printError, printLine } from '../output/output.js'
+import { dataDirectory, pathOption } from '../sources/source.js'
 
 interface Flags extends ClusterFlags {
   readonly path: string
@@ -171,7 +176,7 @@ async function memberClusterOptions(flags: Flags, path: string) {
         'name another directory with --path, or no servers',
       { path, servers },
     )
-  const { clusterOf } = await import('../cluster/in-cluster.js')
+  const { clusterOf } = await import('../sources/cluster.js')
   const { member, shards, replicas, acceptLogLoss, acceptShardLoss } = flags
   return {
     ...clusterOf(flags),
@@ -229,4 +234,119 @@ function untilStopped({ dev }: Flags): Promise<undefined> {
     process.on('disconnect', () => resolve(undefined))
     process.channel?.unref()
   })
+}
+
+// Versions of definitions during development: a machine whose structure has changed gets a new version.
+
+/** Called for each version that is replaced by a new one. */
+type VersionReplaced = (type: string, before: string, now: string) => void
+
+/**
+ * Calls `begin` with the definitions as they are. If some have changed since their actors started, calls it again with new
+ * versions of these.
+ * @throws what `begin` throws for any other reason
+ */
+async function withNewVersions<Result>(
+  definitions: readonly Definition[],
+  begin: (definitions: readonly Definition[]) => Promise<Result>,
+  onReplaced: VersionReplaced,
+): Promise<Result> {
+  try {
+    return await begin(definitions)
+  } catch (error) {
+    const changed = definitions.find(one => isChanged(one, error))
+    if (changed === undefined) throw error
+    const { type, version, fingerprint } = changed[behaviour]
+    const now = `${version}-${fingerprint.slice(0, 6)}`
+    onReplaced(type, version, now)
+    const renamed = { ...changed, version: now, [behaviour]: { ...changed[behaviour], version: now } }
+    return withNewVersions(
+      definitions.map(one => (one === changed ? renamed : one)),
+      begin,
+      onReplaced,
+    )
+  }
+}
+
+/**
+ * Whether the definition was refused because its structure has changed. A version that was assigned here contains the
+ * fingerprint.
+ */
+function isChanged({ [behaviour]: { type, version, fingerprint } }: Definition, error: unknown): boolean {
+  if (!(error instanceof SetupError) || error.code !== 'InvalidDefinition') return false
+  const { details } = error
+  return details?.type === type && details.version === version && details.found === fingerprint
+}
+
+// The HTTP API of a runtime on a local port, for `perdure run --http`. It has no authentication: every process on this
+// machine can use it. A service with users mounts `runtime.handler` behind its own authentication.
+//
+// Web pages can also send requests to 127.0.0.1, directly or through a host name that resolves to it. Therefore requests
+// with another host or origin are refused.
+
+const HOST = '127.0.0.1'
+/** Names of this machine in a `Host` or `Origin` header. */
+const HERE: readonly string[] = ['localhost', HOST, '[::1]']
+
+export interface HttpDoor {
+  readonly url: string
+  /** Accepts no new connections; requests on open ones are still answered. */
+  retire(): void
+  /** Closes the remaining connections, after the runtime has stopped. */
+  close(): Promise<void>
+}
+
+/** @throws SetupError `PortTaken` when the port cannot be opened. */
+export async function startHttpServer(
+  runtime: Runtime,
+  port: number,
+  withMetrics: boolean,
+): Promise<HttpDoor> {
+  const server = http.createServer((request, response) => {
+    if (!isFromHere(request)) {
+      const refusal = new HttpRefusal(403, `expected a Host and an Origin of ${HERE.join(', ')}`, {
+        hosts: HERE,
+      })
+      return replyError(request, response, refusal, () => {})
+    }
+    if (!withMetrics || request.url !== '/metrics') return runtime.handler(request, response)
+    runtime.metrics().then(
+      text =>
+        response.writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }).end(text),
+      error =>
+        response.writeHead(503, { 'content-type': 'text/plain' }).end(`${toErrorValue(error).message}\n`),
+    )
+  })
+  server.listen(port, HOST)
+  try {
+    await once(server, 'listening')
+  } catch (error) {
+    throw new SetupError(
+      'PortTaken',
+      `--http: cannot listen on ${HOST}:${port} (${toErrorValue(error).code}); give another port, or 0 for a free one`,
+      { port },
+      error,
+    )
+  }
+  const { port: given } = server.address() as AddressInfo
+  const closed = once(server, 'close')
+  return {
+    url: `http://${HOST}:${given}`,
+    retire: () => {
+      server.close()
+      server.closeIdleConnections()
+    },
+    close: async () => {
+      server.closeAllConnections()
+      await closed
+    },
+  }
+}
+
+function isFromHere({ headers: { host = '', origin } }: IncomingMessage): boolean {
+  return isHere(`http://${host}`) && (origin === undefined || isHere(origin))
+}
+
+function isHere(origin: string): boolean {
+  return URL.canParse(origin) && HERE.includes(new URL(origin).hostname)
 }

@@ -2,27 +2,28 @@
  * `perdure schedule`: creates, shows, pauses, triggers and removes schedules.
  */
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { type Address, addressOf, idOf } from '../../../actors/address.js'
-import { toErrorValue } from '../../../actors/codec.js'
-import type { ActorEvent } from '../../../actors/command.js'
-import type { Api } from '../../../actors/contract.js'
-import { InvalidEventError, NotBornError, TimeoutError, UnavailableError } from '../../../actors/errors.js'
-import { limits } from '../../../actors/limits.js'
-import type { ActorView, AskReply, ListedView } from '../../../actors/views.js'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { ActorView, AskReply, ListedView } from '../../../actors/contract/views.js'
 import {
-  assertPattern,
-  SCHEDULE_TYPE,
-  type ScheduleContext,
-  type SchedulePlan,
-} from '../../../machines/index.js'
-import { admitPattern } from '../../client/schedules.js'
-import { SystemClock } from '../../system-clock.js'
-import { payload, someText } from '../arguments.js'
-import { printJson, printLine, printTable } from '../output.js'
-import { pagesOf } from '../pages.js'
-import { shownTime, shownValue } from '../shown.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+  InvalidEventError,
+  NotBornError,
+  TimeoutError,
+  UnavailableError,
+} from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import { type Address, addressOf, idOf } from '../../../actors/model/address.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import { admitPattern } from '../../features/schedules/client.js'
+import { SCHEDULE_TYPE } from '../../features/schedules/schedule-actor.js'
+import { assertPattern } from '../../features/schedules/ticks.js'
+import type { ScheduleContext, SchedulePlan } from '../../features/schedules/types.js'
+import { SystemClock } from '../../util/system-clock.js'
+import { payload, someText } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { printJson, printLine, printTable } from '../output/output.js'
+import { shownTime, shownValue } from '../output/text.js'
+import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly json?: boolean

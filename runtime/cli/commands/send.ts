@@ -2,19 +2,17 @@
  * `perdure send` and `perdure ask`: sends an event to an actor, without and with a reply.
  */
 import { Command } from 'commander'
-import type { Address } from '../../../actors/address.js'
-import type { Api, Input } from '../../../actors/contract.js'
-import type { TellReply } from '../../../actors/views.js'
-import { address, duration, eventOf, json, payload } from '../arguments.js'
-import { exitCodes } from '../exit-codes.js'
-import { interruptible } from '../interruption.js'
-import { unknownEvent, whyUnhandled } from '../known-names.js'
-import { factsOf, printAnswer, printError, printJson, printLine, printText } from '../output.js'
-import { receiptText } from '../receipt-text.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { viewText } from '../view-text.js'
-import { withCommandId } from '../with-command-id.js'
-import { withHelp } from '../with-help.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import type { TellReply } from '../../../actors/contract/views.js'
+import type { Address } from '../../../actors/model/address.js'
+import { address, duration, eventOf, json, payload } from '../input/arguments.js'
+import { unknownEvent, whyUnhandled } from '../input/known-names.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { interruptible } from '../output/interruption.js'
+import { factsOf, printAnswer, printError, printJson, printLine, printText } from '../output/output.js'
+import { receiptText, viewText } from '../output/text.js'
+import { type SourceFlags, withApi, withCommandId, withSourceOptions } from '../sources/source.js'
 
 interface SendFlags extends SourceFlags {
   readonly start?: unknown

@@ -2,9 +2,9 @@
  * `perdure shards`: the members that have each shard, and how far the copies are.
  */
 import { Command } from 'commander'
-import { type ClusterFlags, withClusterOptions } from '../cluster-flags.js'
-import { printJson, printTable } from '../output.js'
-import { withHelp } from '../with-help.js'
+import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { printJson, printTable } from '../output/output.js'
 
 interface Flags extends ClusterFlags {
   readonly json?: boolean
@@ -28,8 +28,8 @@ export function shardsCommand(): Command {
 
 async function shards(flags: Flags): Promise<void> {
   const [{ withCluster }, { shardReports }] = await Promise.all([
-    import('../cluster/in-cluster.js'),
-    import('../cluster/shard-reports.js'),
+    import('../sources/cluster.js'),
+    import('../sources/shard-reports.js'),
   ])
   const reports = await withCluster(flags, shardReports)
   if (flags.json) return reports.forEach(printJson)

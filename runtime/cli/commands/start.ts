@@ -1,14 +1,13 @@
 /** `perdure start`: starts an actor. `create` is another name for it, and `start MODULE` another for `run`. */
 import { existsSync, statSync } from 'node:fs'
 import { Command } from 'commander'
-import type { Address } from '../../../actors/address.js'
-import { address, duration, json } from '../arguments.js'
-import { isModulePath } from '../definitions.js'
-import { printAnswer, printLine, printText } from '../output.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { viewText } from '../view-text.js'
-import { withCommandId } from '../with-command-id.js'
-import { withHelp } from '../with-help.js'
+import type { Address } from '../../../actors/model/address.js'
+import { address, duration, json } from '../input/arguments.js'
+import { isModulePath } from '../input/definitions.js'
+import { withHelp } from '../input/with-help.js'
+import { printAnswer, printLine, printText } from '../output/output.js'
+import { viewText } from '../output/text.js'
+import { type SourceFlags, withApi, withCommandId, withSourceOptions } from '../sources/source.js'
 import { runCommand } from './run.js'
 
 interface Flags extends SourceFlags {
@@ -39,7 +38,7 @@ export function startCommand(): Command {
 }
 
 /** The heading of the options that `start` takes only with a module. */
-export const MODULE_OPTIONS = "Only with a module, as in 'perdure run':"
+const MODULE_OPTIONS = "Only with a module, as in 'perdure run':"
 
 async function forward(first: string, input: string | undefined, _: object, command: Command): Promise<void> {
   const { commands, args } = command.parent!

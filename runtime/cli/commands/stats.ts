@@ -2,11 +2,11 @@
  * `perdure stats`: the runtime of a directory, and its metrics.
  */
 import { Command } from 'commander'
-import type { Description, Stats } from '../../../actors/views.js'
-import { factsOf, printJson, printLine, printTable, printText } from '../output.js'
-import { shownTime } from '../shown.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+import type { Description, Stats } from '../../../actors/contract/views.js'
+import { withHelp } from '../input/with-help.js'
+import { factsOf, printJson, printLine, printTable, printText } from '../output/output.js'
+import { shownTime } from '../output/text.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly json?: boolean

@@ -2,12 +2,12 @@
  * `perdure terminate`: ends an actor immediately.
  */
 import { Command } from 'commander'
-import type { Address } from '../../../actors/address.js'
-import { address, someText } from '../arguments.js'
-import { printJson, printLine } from '../output.js'
-import { receiptText } from '../receipt-text.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+import type { Address } from '../../../actors/model/address.js'
+import { address, someText } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { printJson, printLine } from '../output/output.js'
+import { receiptText } from '../output/text.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly json?: boolean

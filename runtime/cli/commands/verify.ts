@@ -2,13 +2,13 @@
  * `perdure verify`: replays a journal with the current code, and reports differences.
  */
 import { Command } from 'commander'
-import { type Address, rootOf } from '../../../actors/address.js'
-import type { Difference } from '../../engine/verify.js'
-import { type ClusterFlags, clusterNameOption } from '../cluster-flags.js'
-import { exitCodes } from '../exit-codes.js'
-import { printJson, printLine } from '../output.js'
-import { dataDirectory, withApi } from '../source.js'
-import { withHelp } from '../with-help.js'
+import { type Address, rootOf } from '../../../actors/model/address.js'
+import type { Difference } from '../../engine/shared/observer.js'
+import { type ClusterFlags, clusterNameOption } from '../input/cluster-flags.js'
+import { withHelp } from '../input/with-help.js'
+import { exitCodes } from '../output/exit-codes.js'
+import { printJson, printLine } from '../output/output.js'
+import { dataDirectory, withApi } from '../sources/source.js'
 
 interface Flags extends ClusterFlags {
   readonly actors?: string
@@ -43,7 +43,7 @@ export function verifyCommand(): Command {
 }
 
 async function verify(directory: string, flags: Flags): Promise<void> {
-  const { verified } = await import('../verified.js')
+  const { verified } = await import('../sources/verified.js')
   const report = await verified(dataDirectory(directory), flags.actors)
   const { actors, entries, digests, effects, edited, differences, upgrades = [] } = report
   if (differences.length > 0 || upgrades.some(({ failed }) => failed > 0)) process.exitCode = exitCodes.no

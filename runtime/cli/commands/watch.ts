@@ -2,15 +2,15 @@
  * `perdure watch`: shows the states of actors as they change.
  */
 import { Command } from 'commander'
-import type { Address } from '../../../actors/address.js'
-import type { Api } from '../../../actors/contract.js'
-import type { ActorView } from '../../../actors/views.js'
-import { address, each } from '../arguments.js'
-import { interruptible } from '../interruption.js'
-import { printLine, printView } from '../output.js'
-import { shownState, shownTime } from '../shown.js'
-import { type SourceFlags, withApi, withSourceOptions } from '../source.js'
-import { withHelp } from '../with-help.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { ActorView } from '../../../actors/contract/views.js'
+import type { Address } from '../../../actors/model/address.js'
+import { address, each } from '../input/arguments.js'
+import { withHelp } from '../input/with-help.js'
+import { interruptible } from '../output/interruption.js'
+import { printLine, printView } from '../output/output.js'
+import { shownState, shownTime } from '../output/text.js'
+import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
   readonly json?: boolean

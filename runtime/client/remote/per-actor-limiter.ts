@@ -5,9 +5,10 @@
  * to be repeated because its answer was lost, no newer one is sent. That way fewer commands than the actor remembers lie between a command
  * and its repetition.
  */
-import type { Address } from '../../../actors/address.js'
-import { OverloadedError } from '../../../actors/errors.js'
-import type { Limits } from '../../../actors/limits.js'
+
+import { OverloadedError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
 
 interface ActorQueue {
   readonly address: Address

@@ -4,10 +4,10 @@
  * Invariants: a wait ends when that time is over, or at once when the client is closed; an error from the runtime itself is never retried.
  */
 
-import type { Clock } from '../../../actors/clock.js'
-import { PerdureError, UnavailableError } from '../../../actors/errors.js'
-import type { Limits } from '../../../actors/limits.js'
-import { onAbort } from '../../../actors/on-abort.js'
+import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { onAbort } from '../../../actors/util/on-abort.js'
 
 /** One period without an answer, for one request or stream. */
 export interface Outage {

@@ -1,7 +1,12 @@
 /** A client of a runtime in another process, and the check that both have the same definitions. */
-import type { PerdureError } from '../../../actors/errors.js'
-import { SetupError, UnavailableError, UnknownTypeError } from '../../../actors/errors.js'
-import type { Description, TypeView } from '../../../actors/views.js'
+
+import type { Description, TypeView } from '../../../actors/contract/views.js'
+import {
+  type PerdureError,
+  SetupError,
+  UnavailableError,
+  UnknownTypeError,
+} from '../../../actors/errors/errors.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { LocalClient } from '../local-client.js'
 import type { Client } from '../types.js'

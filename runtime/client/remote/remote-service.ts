@@ -7,34 +7,38 @@
  * Invariant: a subscription that is begun before a read or a command shows everything that these do not show yet.
  */
 
-import type { Address } from '../../../actors/address.js'
-import type { Clock } from '../../../actors/clock.js'
-import type { ActorEvent, Command } from '../../../actors/command.js'
-import type { JournalEntry } from '../../../actors/commit.js'
-import type { Input } from '../../../actors/contract.js'
-import { OverloadedError, PerdureError, UnavailableError } from '../../../actors/errors.js'
-import type { EventPage } from '../../../actors/event-log.js'
-import type { ListedActor, ListFilter, ListQuery } from '../../../actors/journal.js'
-import type { Limits } from '../../../actors/limits.js'
-import { positionOf } from '../../../actors/list-order.js'
-import { ListenerList } from '../../../actors/listener-list.js'
-import type { CompactReply, EraseReply } from '../../../actors/views.js'
+import type { Input } from '../../../actors/contract/contract.js'
 import {
   type ActorView,
   type AskReply,
+  type CompactReply,
+  type EraseReply,
   hasFailedTimer,
   type ListedView,
   type ReceiptReply,
-} from '../../../actors/views.js'
+} from '../../../actors/contract/views.js'
+import { OverloadedError, PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { ActorEvent, Command } from '../../../actors/model/command.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { positionOf } from '../../../actors/model/list.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { EventPage } from '../../../actors/ports/event-log.js'
+import type { ListedActor, ListFilter, ListQuery } from '../../../actors/ports/journal.js'
+import { ListenerList } from '../../../actors/util/listener-list.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import type { HostLogger } from '../../observe/observer.js'
-import type { ActorService, Revisions, SeenActor, Watch } from '../service.js'
-import { EventSubscription } from './event-subscription.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import type { ActorService, Revisions, SeenActor, Watch } from '../handle/service.js'
 import { PerActorLimiter, type Place } from './per-actor-limiter.js'
 import { isAway, Reconnecting } from './reconnecting.js'
-import { appliedIn, RemoteApplied, type StateView, seenIn } from './remote-seen.js'
-import { SharedSubscription, type WatchListener } from './shared-subscription.js'
-import { SubscriptionBarrier } from './subscription-barrier.js'
+import { appliedIn, RemoteApplied, type StateView, seenIn } from './remote-snapshots.js'
+import {
+  EventSubscription,
+  SharedSubscription,
+  SubscriptionBarrier,
+  type WatchListener,
+} from './subscriptions.js'
 import { type RemoteApi, watchThroughRestarts } from './watching.js'
 
 export interface RemoteDeps {

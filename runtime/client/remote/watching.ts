@@ -1,11 +1,12 @@
 /** Follows an actor's states in a runtime that may be restarted meanwhile. */
-import type { Address } from '../../../actors/address.js'
-import type { Command } from '../../../actors/command.js'
-import type { Api } from '../../../actors/contract.js'
-import { PerdureError } from '../../../actors/errors.js'
-import type { AppliedCommand } from '../../../actors/inbox.js'
+
+import type { Api } from '../../../actors/contract/contract.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { type Outage, streamEnded } from './reconnecting.js'
-import type { StateView } from './remote-seen.js'
+import type { StateView } from './remote-snapshots.js'
 
 export interface StatesListener {
   /** Called with each answer: the runtime is there. */

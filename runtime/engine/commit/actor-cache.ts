@@ -3,15 +3,16 @@
  * is always current, so eviction writes nothing. The shards of a process share the limit equally; a cache above its
  * share shrinks gradually.
  */
-import type { Address } from '../../../actors/address.js'
-import { toErrorValue } from '../../../actors/codec.js'
-import { SetupError } from '../../../actors/errors.js'
-import type { Journal } from '../../../actors/journal.js'
-import type { Limits } from '../../../actors/limits.js'
-import type { ShardHostOptions } from '../shard-host-options.js'
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
-import { foldOnto } from './history.js'
+import { foldOnto } from '../step/history.js'
 
 interface CacheEntry {
   /** Cleared on removal, so that the old tables of a resized map do not retain the instance. */

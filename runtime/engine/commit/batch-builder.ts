@@ -4,15 +4,15 @@
  *
  * Invariant: if a commit fails, the batch stepped on top of it is discarded too.
  */
-import { type Address, rootOf } from '../../../actors/address.js'
-import type { Command } from '../../../actors/command.js'
-import type { Commit } from '../../../actors/commit.js'
-import type { Journal } from '../../../actors/journal.js'
-import type { Limits } from '../../../actors/limits.js'
-import type { BatchObserver } from '../../observe/observer.js'
+
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, rootOf } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Commit } from '../../../actors/model/commit.js'
+import type { Journal } from '../../../actors/ports/journal.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
-import type { Batch } from './batch.js'
-import type { ActorInstances, BatchDeps } from './batch-deps.js'
+import type { BatchObserver } from '../shared/observer.js'
+import type { ActorInstances, Batch, BatchDeps } from './batch.js'
 
 /**
  * Messages between actors that are stepped after each command before the next is taken. Without this bound, actors that

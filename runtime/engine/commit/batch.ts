@@ -3,35 +3,40 @@
  * the batch is discarded without any effect.
  */
 
-import { type Address, parentOf } from '../../../actors/address.js'
-import { toErrorValue, toTracedError } from '../../../actors/codec.js'
-import type { Command } from '../../../actors/command.js'
-import type { Commit, InboxPosition, JournalEntry, PublishedEvent } from '../../../actors/commit.js'
+import { toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
 import {
   type ErrorValue,
   LetterNotFoundError,
   NotBornError,
   type PerdureError,
-} from '../../../actors/errors.js'
-import type { Answer, AppliedCommand, Delivery } from '../../../actors/inbox.js'
-import { stepFailed } from '../../../actors/restored-error.js'
-import { isRevision } from '../../../actors/revision.js'
+} from '../../../actors/errors/errors.js'
+import { stepFailed } from '../../../actors/errors/wire-error.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, parentOf } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Commit, InboxPosition, JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
+import { isRevision } from '../../../actors/model/revision.js'
+import type { Answer, AppliedCommand, Delivery } from '../../../actors/ports/inbox.js'
+import type { KeptLetter } from '../../../actors/ports/journal.js'
+import type { BatchObserver } from '../shared/observer.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Application, Applied, StepDeps } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
-import { implicitStartFor } from '../step/create-actor.js'
+import type { Bindings } from '../step/bindings.js'
+import { implicitStartFor, replacedBy } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
-import { replacedBy } from '../step/reopen.js'
-import { assertKnownState, versionedChild } from '../until.js'
-import type { BatchDeps } from './batch-deps.js'
+import { assertKnownState, versionedChild } from '../step/until.js'
 import { unmetCondition, withoutCondition } from './conditions.js'
+import { awaitedAs, isAboutLetter, type LetterCommand, Letters, redrivenCommand } from './dead-letters.js'
 import { type FailureReport, failuresIn } from './failure-report.js'
-import { awaitedAs, isAboutLetter, type LetterCommand, Letters, redrivenCommand } from './letters.js'
 import {
   answerTo,
   answerToDropped,
+  holdIfQuarantined,
   isInRecord,
+  isKept,
   refusal,
   refusedBy,
   unchangedResult,
@@ -40,7 +45,6 @@ import {
   wasCreatedBy,
 } from './outcomes.js'
 import { PendingCommands } from './pending-commands.js'
-import { holdIfQuarantined, isKept } from './quarantined-commands.js'
 import { indexOf } from './record-index.js'
 
 /** A reply to send once the commit is durable. */
@@ -478,4 +482,40 @@ export class Batch {
 /** An inbox may compute these fields lazily, so they are read only for the offsets that are committed. */
 function asData({ inbox, sequence, hash, index }: InboxPosition): InboxPosition {
   return index === undefined ? { inbox, sequence, hash } : { inbox, sequence, hash, index }
+}
+
+// The state and services that a batch is stepped with.
+
+/** Looks up the actors that the batch has not changed. */
+export interface ActorInstances {
+  get(address: Address, now: number): ActorInstance | undefined
+}
+
+export interface BatchDeps {
+  readonly cache: ActorInstances
+  readonly bindings: Bindings
+  readonly limits: Limits
+  /** The newest format that may be written. */
+  readonly format: number
+  /** Position of the last entry committed. */
+  readonly position: number
+  readonly now: number
+  /** The time for commands that carry none, unless their actor's time is later. */
+  readonly stamp: number
+  /** Commands left pending by earlier commits. */
+  readonly pending: readonly Command[]
+  /** A committed dead letter; undefined once it is redriven or dropped. */
+  letter(id: string): KeptLetter | undefined
+  /** The committed record of an actor that `cache` cannot load. */
+  record?(address: Address): ActorRecord | undefined
+  /** Whether an actor belongs to this shard. Default: all do. */
+  readonly isHere?: ((address: Address) => boolean) | undefined
+  /** Lost attempts, which an actor must count before its next command. Default: none. */
+  readonly lostAttempts?: {
+    readonly isOver: boolean
+    before(command: Command, actor: ActorInstance): Command | undefined
+  }
+  /** Poison commands whose actors were never created. Default: none. */
+  readonly poisonLetters?: { refusal(command: Command): PerdureError | undefined }
+  readonly observer?: BatchObserver | undefined
 }

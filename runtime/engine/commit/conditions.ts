@@ -1,8 +1,9 @@
 /** Checks the condition of a command (`onlyIf`) against its actor as it is immediately before the step. */
-import { type Attributes, storedAttributes } from '../../../actors/attributes.js'
-import type { Command } from '../../../actors/command.js'
-import { NotBornError, PerdureError } from '../../../actors/errors.js'
-import type { Limits } from '../../../actors/limits.js'
+
+import { NotBornError, PerdureError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
+import type { Command } from '../../../actors/model/command.js'
 import { listedActor, matches } from '../../../journal/index.js'
 import { runDeterministically } from '../../../machines/index.js'
 import type { ActorInstance } from '../step/actor-instance.js'

@@ -1,7 +1,8 @@
 /** Log messages for failures in user code, with actor and entry. Each is logged once, when its entry is durable. */
-import type { Command } from '../../../actors/command.js'
-import { defined } from '../../../actors/defined.js'
-import { shownEvent } from '../../../actors/shown-event.js'
+
+import { shownEvent } from '../../../actors/contract/shown-event.js'
+import type { Command } from '../../../actors/model/command.js'
+import { defined } from '../../../actors/util/defined.js'
 import type { Application, Applied } from '../step/application.js'
 
 export interface FailureReport {

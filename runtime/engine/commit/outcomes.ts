@@ -1,21 +1,25 @@
 /** Converts the outcomes of steps into replies for clients and actors. */
-import type { Address } from '../../../actors/address.js'
-import { toErrorValue } from '../../../actors/codec.js'
-import type { Command, InvocationToken, OperatorOrder, ResultCommand } from '../../../actors/command.js'
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
 import {
   AttemptOverError,
   type ErrorValue,
   NotBornError,
   PerdureError,
+  QuarantinedError,
   UnavailableError,
-} from '../../../actors/errors.js'
-import type { Answer, AppliedCommand, Delivery } from '../../../actors/inbox.js'
-import type { RecentCommand } from '../../../actors/record.js'
-import { stepFailed } from '../../../actors/restored-error.js'
+} from '../../../actors/errors/errors.js'
+import { stepFailed } from '../../../actors/errors/wire-error.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command, InvocationToken, OperatorOrder, ResultCommand } from '../../../actors/model/command.js'
+import type { RecentCommand } from '../../../actors/model/record.js'
+import type { Answer, AppliedCommand, Delivery } from '../../../actors/ports/inbox.js'
 import { type ActorInstance, snapshotOf } from '../step/actor-instance.js'
-import type { Application, Applied } from '../step/application.js'
+import type { Application, Applied, StepDeps } from '../step/application.js'
+import { holdCommand } from '../step/apply-command.js'
 import { carried } from '../step/carried-trace.js'
 import { implicitStartIdOf } from '../step/create-actor.js'
+import { isToHold } from '../step/held-commands.js'
 
 /** A refusal, not a failed step: the actor's definition or record is unavailable. */
 export function refusedBy(error: unknown, address: Address): Extract<Application, { kind: 'refused' }> {
@@ -136,4 +140,45 @@ export function refusal(token: InvocationToken, command: Command, error: ErrorVa
     token,
     outcome: { status: 'error', error, retry: false },
   }
+}
+
+// Handles commands that a quarantined actor refuses. A sender that waits gets the refusal; other commands are held in
+// the actor's record. If the record is full, they are refused and become dead letters.
+
+type Refused = Extract<Application, { kind: 'refused' }>
+
+interface StepAccess {
+  before(of: Address): ActorInstance | undefined
+  deps(): StepDeps
+}
+
+/**
+ * Replaces a quarantine refusal with an entry that holds the command. Returns other results unchanged.
+ * @param expectsReply whether the sender waits for the result.
+ */
+export function holdIfQuarantined(
+  application: Application,
+  command: Command,
+  expectsReply: boolean,
+  access: StepAccess,
+): Application {
+  if (application.kind !== 'refused' || !(application.error instanceof QuarantinedError)) return application
+  const before = access.before(command.target)
+  const deps = access.deps()
+  if (before === undefined || !isToHold(before, command, expectsReply, deps.limits)) return application
+  try {
+    return holdCommand(before, command, deps)
+  } catch {
+    // The record would be too large.
+    return application
+  }
+}
+
+/**
+ * Whether a refused command needs no dead letter: it has one already, or it is an ask to a quarantined actor, whose
+ * sender gets the error and continues.
+ */
+export function isKept(command: Command, { isKept, error }: Refused): boolean {
+  if (isKept === true) return true
+  return error instanceof QuarantinedError && command.kind === 'message' && command.ask !== undefined
 }

@@ -1,6 +1,6 @@
 /** Derives the index fields of a record. */
-import type { RecordIndex } from '../../../actors/commit.js'
-import { type ActorRecord, type Invocation, isRetrying } from '../../../actors/record.js'
+import type { RecordIndex } from '../../../actors/model/commit.js'
+import { type ActorRecord, type Invocation, isRetrying } from '../../../actors/model/record.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Writable } from '../step/draft.js'
 

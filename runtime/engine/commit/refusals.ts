@@ -1,7 +1,7 @@
 /** Error replies for commands that the host cannot complete. */
-import { toErrorValue } from '../../../actors/codec.js'
-import { JournalFullError, OutcomeUnknownError, UnavailableError } from '../../../actors/errors.js'
-import type { Delivery } from '../../../actors/inbox.js'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { JournalFullError, OutcomeUnknownError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Delivery } from '../../../actors/ports/inbox.js'
 import type { Taken } from '../inbox/command-sources.js'
 
 export const REFUSALS = {

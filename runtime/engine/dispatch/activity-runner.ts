@@ -7,18 +7,22 @@
  * not started again while its outcome is being committed, though the record still contains it.
  */
 
-import type { Address } from '../../../actors/address.js'
-import type { Clock } from '../../../actors/clock.js'
-import type { ActorEvent, Command, InvocationToken, MemberSession, Outcome } from '../../../actors/command.js'
-import type { Limits } from '../../../actors/limits.js'
-import type { ActivitySource } from '../../../actors/logic.js'
-import type { Invocation, Task } from '../../../actors/record.js'
-import type { Observer } from '../../observe/observer.js'
-import type { PoisonLock } from '../commit/poison-lock.js'
-import type { ShardQueues } from '../queues/shard-queues.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type {
+  ActorEvent,
+  Command,
+  InvocationToken,
+  MemberSession,
+  Outcome,
+} from '../../../actors/model/command.js'
+import type { ActivitySource } from '../../../actors/model/logic.js'
+import type { Invocation, Task } from '../../../actors/model/record.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Observer } from '../shared/observer.js'
+import type { PoisonLock } from '../shared/poison-lock.js'
+import type { Queues } from '../shared/queues.js'
 import { taskSource } from '../step/apply-effects.js'
-import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
-import { Attempt, type AttemptDeps } from './attempt.js'
 import {
   type AttemptOrder,
   type AttemptReport,
@@ -27,10 +31,13 @@ import {
   idempotencyKeyOf,
   nameOf,
   orderOf,
+  type PoolKind,
   resultOf,
   TOO_LATE,
-} from './attempt-commands.js'
-import { type PoolKind, type SlotPool, SlotPools } from './slot-pools.js'
+} from '../step/attempt-commands.js'
+import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
+import { Attempt, type AttemptDeps } from './attempt.js'
+import { type SlotPool, SlotPools } from './slot-pools.js'
 import { Suspects } from './suspects.js'
 
 export interface RunnerDeps {
@@ -59,7 +66,7 @@ export interface RunnerDeps {
   /** Decides which shard of the process may begin suspected attempts. */
   readonly suspectsLock: PoisonLock
   warn(facts: object, message: string): void
-  readonly queues: Pick<ShardQueues, 'note' | 'activate' | 'isElsewhere'>
+  readonly queues: Pick<Queues, 'note' | 'activate' | 'isElsewhere'>
   readonly observer?: Observer
 }
 

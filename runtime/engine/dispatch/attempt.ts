@@ -2,19 +2,20 @@
  * One running attempt of an activity: its deadline, heartbeat, cancellation, and its outcome as it is recorded. It ends
  * exactly once, whatever the user's function does.
  */
-import type { Address } from '../../../actors/address.js'
-import { attemptToken } from '../../../actors/attempt-token.js'
-import type { Clock } from '../../../actors/clock.js'
-import { copyKnown, takePayload, toErrorValue } from '../../../actors/codec.js'
-import type { ActorEvent, Outcome } from '../../../actors/command.js'
-import { stackOf } from '../../../actors/error-value.js'
-import { type ErrorValue, TooLargeError } from '../../../actors/errors.js'
-import type { Limits } from '../../../actors/limits.js'
-import type { ActivityCall } from '../../../actors/logic.js'
-import type { AttemptObserver } from '../../observe/observer.js'
+
+import { isDeepStrictEqual } from 'node:util'
+import { copyKnown, takePayload, toErrorValue } from '../../../actors/codec/codec.js'
+import { stackOf } from '../../../actors/codec/error-value.js'
+import { type ErrorValue, TooLargeError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import { attemptToken } from '../../../actors/model/attempt-token.js'
+import type { ActorEvent, Outcome } from '../../../actors/model/command.js'
+import type { ActivityCall } from '../../../actors/model/logic.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { AttemptObserver } from '../shared/observer.js'
+import { type AttemptOrder, idempotencyKeyOf } from '../step/attempt-commands.js'
 import { OUTCOME_UNKNOWN } from '../step/lost-attempts.js'
-import { type AttemptOrder, idempotencyKeyOf } from './attempt-commands.js'
-import { HeartbeatStore } from './heartbeat-store.js'
 import { failureOf, isCutOff } from './thrown-failure.js'
 
 /** Shared by all attempts of a runner. */
@@ -275,5 +276,61 @@ class Call implements ActivityCall {
       return this.#of.signal
     },
     enumerable: true,
+  }
+}
+
+// Stores the details of an attempt's latest heartbeat: the first at once, the others at intervals that grow with their
+// size. The next attempt gets the last stored details, even after the process has ended.
+
+export interface HeartbeatStoreDeps {
+  readonly clock: Clock
+  readonly limits: Pick<Limits, 'heartbeatStoreMs' | 'heartbeatStoreBytes'>
+  store(details: unknown): void
+}
+
+export class HeartbeatStore {
+  readonly #deps: HeartbeatStoreDeps
+  #latest: unknown
+  #bytes = 0
+  #stored: unknown
+  /** In the time of `clock.elapsed()`. */
+  #nextMs = Number.NEGATIVE_INFINITY
+  #cancelAlarm: (() => void) | undefined
+
+  /** @param stored details left by an earlier attempt. */
+  constructor(deps: HeartbeatStoreDeps, stored: unknown) {
+    this.#deps = deps
+    this.#stored = stored
+  }
+
+  get latest(): unknown {
+    return this.#latest
+  }
+
+  /** @param bytes size of the encoded details. */
+  record(details: unknown, bytes: number): void {
+    this.#latest = details
+    this.#bytes = bytes
+    if (this.#cancelAlarm !== undefined) return
+    const leftMs = this.#nextMs - this.#deps.clock.elapsed()
+    if (leftMs <= 0) this.flush()
+    else this.#cancelAlarm = this.#deps.clock.after(leftMs, () => this.flush())
+  }
+
+  /** Stores the latest details now, if they are not stored yet. */
+  flush(): void {
+    this.end()
+    if (this.#latest === undefined || isDeepStrictEqual(this.#latest, this.#stored)) return
+    const { clock, limits, store } = this.#deps
+    const shares = Math.max(1, this.#bytes / limits.heartbeatStoreBytes)
+    this.#nextMs = clock.elapsed() + shares * limits.heartbeatStoreMs
+    this.#stored = this.#latest
+    store(this.#latest)
+  }
+
+  /** Stores nothing more, except by `flush`. */
+  end(): void {
+    this.#cancelAlarm?.()
+    this.#cancelAlarm = undefined
   }
 }

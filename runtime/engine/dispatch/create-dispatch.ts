@@ -2,13 +2,13 @@
  * Creates all parts through which a host has effects outside: the dispatcher, the activity runner and the scan for pending
  * work.
  */
-import type { Address } from '../../../actors/address.js'
-import type { Command } from '../../../actors/command.js'
-import { PoisonLock } from '../commit/poison-lock.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
 import type { CommandSources } from '../inbox/command-sources.js'
 import type { LostAttempts } from '../recovery/lost-attempts.js'
 import { PendingWorkScan } from '../recovery/pending-work-scan.js'
-import type { ShardHostOptions } from '../shard-host-options.js'
+import { PoisonLock } from '../shared/poison-lock.js'
+import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { ActivityRunner, type RunnerDeps } from './activity-runner.js'
 import { Dispatcher } from './dispatcher.js'
 

@@ -2,14 +2,12 @@
  * The slots for running attempts, and the bounded queues of attempts that wait for one. Users' activities share one pool,
  * and each built-in type has its own: a backlog in one pool delays nothing in another.
  */
-import { type Address, isBuiltIn, typeOf } from '../../../actors/address.js'
-import type { InvocationToken } from '../../../actors/command.js'
-import type { Limits } from '../../../actors/limits.js'
-import { Queue } from '../inbox/queue.js'
-import { nameOf } from './attempt-commands.js'
 
-/** Whose attempts a scan of the records is for. */
-export type PoolKind = 'users' | 'builtIn'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, isBuiltIn, typeOf } from '../../../actors/model/address.js'
+import type { InvocationToken } from '../../../actors/model/command.js'
+import { Queue } from '../../util/queue.js'
+import { nameOf, type PoolKind } from '../step/attempt-commands.js'
 
 export class SlotPool {
   running = 0

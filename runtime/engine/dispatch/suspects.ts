@@ -8,13 +8,14 @@
  * group is being tried in this shard or in another one of the process. A group is finished when all its attempts have ended
  * or its time is over.
  */
-import { isBuiltIn } from '../../../actors/address.js'
-import type { Clock } from '../../../actors/clock.js'
-import type { Command, InvocationToken, Outcome } from '../../../actors/command.js'
-import type { Limits } from '../../../actors/limits.js'
-import type { PoisonLock } from '../commit/poison-lock.js'
+
+import type { Limits } from '../../../actors/limits/limits.js'
+import { isBuiltIn } from '../../../actors/model/address.js'
+import type { Command, InvocationToken, Outcome } from '../../../actors/model/command.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { PoisonLock } from '../shared/poison-lock.js'
+import { idempotencyKeyOf, nameOf, resultOf, type Suspect, trialOf } from '../step/attempt-commands.js'
 import { SUSPECT_DEATHS } from '../step/lost-attempts.js'
-import { idempotencyKeyOf, nameOf, resultOf, type Suspect, trialOf } from './attempt-commands.js'
 
 export interface SuspectsDeps {
   readonly clock: Clock

@@ -2,11 +2,11 @@
  * Converts an error that an activity threw to the outcome of its attempt. The error's class is known only here, so this
  * decides whether the policy allows a retry and reads the delay that the error asks for.
  */
-import { toErrorValue } from '../../../actors/codec.js'
-import type { Failure } from '../../../actors/command.js'
-import { classesOf, read, stackOf } from '../../../actors/error-value.js'
-import { limits } from '../../../actors/limits.js'
-import type { ActivityPolicy, ErrorClass } from '../../../actors/logic.js'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { classesOf, read, stackOf } from '../../../actors/codec/error-value.js'
+import { limits } from '../../../actors/limits/limits.js'
+import type { Failure } from '../../../actors/model/command.js'
+import type { ActivityPolicy, ErrorClass } from '../../../actors/model/logic.js'
 
 export function failureOf(
   thrown: unknown,

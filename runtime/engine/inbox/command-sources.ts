@@ -5,14 +5,14 @@
  *
  * Invariant: due commands are requested again only after all earlier ones are committed.
  */
-import type { Address } from '../../../actors/address.js'
-import type { Command } from '../../../actors/command.js'
-import type { RecordIndex } from '../../../actors/commit.js'
-import type { Delivery, Inbox } from '../../../actors/inbox.js'
-import type { ShardHostOptions } from '../shard-host-options.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { RecordIndex } from '../../../actors/model/commit.js'
+import type { Delivery, Inbox } from '../../../actors/ports/inbox.js'
+import { Queue } from '../../util/queue.js'
+import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import { DueActors } from './due-actors.js'
-import { Queue } from './queue.js'
 
 /** A command and the callback for its reply. */
 export interface Taken {

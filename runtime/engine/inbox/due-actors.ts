@@ -4,17 +4,17 @@
  * actors use none.
  */
 
-import type { Address } from '../../../actors/address.js'
-import type { Command } from '../../../actors/command.js'
-import type { RecordIndex } from '../../../actors/commit.js'
-import type { Journal } from '../../../actors/journal.js'
-import type { Limits } from '../../../actors/limits.js'
-import { comparePlaces, type Place } from '../../../actors/place.js'
-import type { Invocation, Timer } from '../../../actors/record.js'
-import { idempotencyKeyOf, TOO_LATE } from '../dispatch/attempt-commands.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { RecordIndex } from '../../../actors/model/commit.js'
+import type { Invocation, Timer } from '../../../actors/model/record.js'
+import { comparePlaces, type Place } from '../../../actors/model/sort-key.js'
+import type { Journal } from '../../../actors/ports/journal.js'
 import type { ActorInstance } from '../step/actor-instance.js'
+import { idempotencyKeyOf, TOO_LATE } from '../step/attempt-commands.js'
 import { carried } from '../step/carried-trace.js'
-import { overdue } from '../step/elsewhere.js'
+import { overdue } from '../step/external-attempts.js'
 import { policyOf } from '../step/lost-attempts.js'
 import { timerCommand } from '../step/timer-command.js'
 

@@ -2,10 +2,10 @@
  * The inbox of the embedded runtime: a bounded queue in memory for commands of this process. The sender gets its reply
  * after the commit.
  */
-import { OverloadedError } from '../../../actors/errors.js'
-import type { Delivery, Inbox } from '../../../actors/inbox.js'
-import type { Limits } from '../../../actors/limits.js'
-import { Queue } from './queue.js'
+import { OverloadedError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Delivery, Inbox } from '../../../actors/ports/inbox.js'
+import { Queue } from '../../util/queue.js'
 
 export class MemoryInbox implements Inbox {
   readonly #queue = new Queue<Delivery>()

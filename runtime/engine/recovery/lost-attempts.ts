@@ -13,12 +13,12 @@
  * 4. A process that stopped in an orderly way lost nothing. It records this by a mark without actors at its last position,
  * which must be removed before the next process begins an attempt.
  */
-import type { Address } from '../../../actors/address.js'
-import type { Command, InvocationToken, OperatorCommand } from '../../../actors/command.js'
-import type { Commit, Loss } from '../../../actors/commit.js'
-import { CURRENT_FORMAT, type FormatGate } from '../../../actors/formats.js'
-import type { ActorRecord, Invocation, Task } from '../../../actors/record.js'
-import type { ShardHostOptions } from '../shard-host-options.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command, InvocationToken, OperatorCommand } from '../../../actors/model/command.js'
+import type { Commit, Loss } from '../../../actors/model/commit.js'
+import { CURRENT_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
+import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
+import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { currentTask } from '../step/apply-result.js'
 import { type ActorWork, policyOf, withLosses } from '../step/lost-attempts.js'
 

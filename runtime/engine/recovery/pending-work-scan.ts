@@ -4,15 +4,18 @@
  *
  * Reads ahead a bounded number of records. Invariant: an actor is dispatched as last committed.
  */
-import { type Address, isBuiltIn } from '../../../actors/address.js'
-import { toErrorValue } from '../../../actors/codec.js'
-import type { Loss } from '../../../actors/commit.js'
-import type { StoredRecord, WorkCursor } from '../../../actors/journal.js'
-import type { ActorRecord } from '../../../actors/record.js'
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, BUILT_IN_PREFIX, isBuiltIn } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Loss } from '../../../actors/model/commit.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
+import type { Journal, StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
+import type { PoolKind } from '../step/attempt-commands.js'
+import type { Bindings } from '../step/bindings.js'
 import type { ActorWork } from '../step/lost-attempts.js'
-import { BuiltInScan } from './built-in-scan.js'
 import type { LostAttempts } from './lost-attempts.js'
-import type { ScanDeps } from './scan-deps.js'
 
 const TURNS_A_PAGE = 4
 /** How many activities a log line names. */
@@ -199,4 +202,90 @@ export class PendingWorkScan {
     this.#isWantedAgain = false
     this.#cursor = this.#deps.journal.pendingWork()
   }
+}
+
+/**
+ * Dispatches the pending work of built-in actors. The scan of all actors (pending-work-scan.ts) goes in address order and
+ * waits while users' activities have a backlog, so it may reach them late.
+ *
+ * A mark of losses covers all addresses up to one, so this scan cannot use marks: each actor counts its losses by an order
+ * first. Invariant: an actor is dispatched as last committed, since nothing is read ahead.
+ */
+class BuiltInScan {
+  readonly #deps: ScanDeps
+  readonly #lostAttempts: LostAttempts
+  readonly #actorOf: (stored: StoredRecord) => ActorWork | undefined
+  #cursor: WorkCursor | undefined
+  #isWanted: boolean
+  /** Whether the scan has found an actor, and waits until attempts may begin. */
+  #isArriving = false
+
+  constructor(
+    lostAttempts: LostAttempts,
+    deps: ScanDeps,
+    actorOf: (stored: StoredRecord) => ActorWork | undefined,
+  ) {
+    this.#deps = deps
+    this.#lostAttempts = lostAttempts
+    this.#actorOf = actorOf
+    this.#isWanted = deps.journal.position > 0
+  }
+
+  get canAdvance(): boolean {
+    if (this.#deps.wantsMore('builtIn')) return true
+    if (this.#cursor === undefined && !this.#isWanted) return false
+    return this.#deps.hasRoom('builtIn') && (!this.#isArriving || this.#lostAttempts.arrive())
+  }
+
+  again(): void {
+    this.#isWanted = true
+  }
+
+  /** Dispatches up to `limit` actors. */
+  advance(limit: number): void {
+    if (this.#deps.takeOverflow('builtIn')) this.#isWanted = true
+    if (!this.canAdvance) return
+    if (this.#cursor === undefined) this.#isWanted = false
+    this.#cursor ??= this.#deps.journal.pendingWork(BUILT_IN_PREFIX)
+    const page = this.#cursor.next(limit)
+    const found = page.filter(({ record }) => isBuiltIn(record.address))
+    if (found.length === 0 || found.length < page.length) this.#cursor = undefined
+    this.#isArriving = found.length > 0 && !this.#lostAttempts.arrive()
+    if (this.#isArriving) {
+      this.#cursor = undefined
+      this.#isWanted = true
+    } else for (const stored of found) this.begin(stored)
+  }
+
+  /**
+   * Also for the scan of all actors. If that began an attempt by its mark, an order that is stored and not yet stepped would
+   * miss the loss of this attempt.
+   */
+  begin(stored: StoredRecord): void {
+    const actor = this.#actorOf(stored)
+    if (actor === undefined) return
+    if (this.#lostAttempts.holds(actor)) this.#deps.submit(this.#lostAttempts.order(actor.record))
+    else this.#deps.run(this.#lostAttempts.counted(actor))
+  }
+}
+
+/** What the scans for pending work need of their shard. */
+export interface ScanDeps {
+  readonly journal: Journal
+  readonly bindings: Bindings
+  readonly limits: Limits
+  /** The actor as last committed; rebuilt from its entries if the record is damaged. */
+  read(address: Address): ActorWork | undefined
+  /** Whether waits start when a record is committed. Then an actor with waits must count its losses at once. */
+  readonly countsWaiting: boolean
+  /** Whether there is room for the work of more actors and for its results. */
+  hasRoom(kind: PoolKind): boolean
+  /** Whether the dispatch queue overflowed and has room again. */
+  wantsMore(kind: PoolKind): boolean
+  /** As `wantsMore`, but resets the overflow. */
+  takeOverflow(kind: PoolKind): boolean
+  /** Runs the pending work of an actor whose losses are counted. */
+  run(counted: ActorWork): void
+  submit(command: Command): void
+  warn(facts: object, message: string): void
 }

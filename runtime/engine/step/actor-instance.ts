@@ -5,11 +5,11 @@
  * Invariant: `state` is what `record.state` encodes. User code could break this by changing the state in place, so a
  * state that a step keeps is compared with the record, and decoded again if it differs.
  */
-import { encode } from '../../../actors/codec.js'
-import type { ActorEvent } from '../../../actors/command.js'
-import type { Behaviour } from '../../../actors/definition.js'
-import type { ActorLogic, ActorSnapshot } from '../../../actors/logic.js'
-import type { ActorRecord } from '../../../actors/record.js'
+import { encode } from '../../../actors/codec/codec.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import type { Behaviour } from '../../../actors/model/definition.js'
+import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
 
 export interface ActorInstance {
   readonly record: ActorRecord

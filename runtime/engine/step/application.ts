@@ -1,11 +1,12 @@
 /**
  * Types for the input and the result of applying a command.
  */
-import type { Command } from '../../../actors/command.js'
-import type { DeadLetter, JournalEntry, PublishedEvent } from '../../../actors/commit.js'
-import type { PerdureError, TracedErrorValue } from '../../../actors/errors.js'
-import type { Limits } from '../../../actors/limits.js'
-import type { RecentCommand } from '../../../actors/record.js'
+
+import type { PerdureError, TracedErrorValue } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { DeadLetter, JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import type { RecentCommand } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Bindings } from './bindings.js'
 import type { Act, FailedAttempt } from './draft.js'
@@ -17,7 +18,7 @@ export interface StepDeps {
   readonly now: number
   readonly limits: Limits
   readonly bindings: Bindings
-  /** The newest storage format that every reader of the step supports (actors/formats.ts). */
+  /** The newest storage format that every reader of the step supports (actors/model/formats.ts). */
   readonly format: number
   /** How many commands the step may send before the queue of commands sent by actors is full. */
   readonly sendsMax: number

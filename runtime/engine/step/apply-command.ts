@@ -5,12 +5,9 @@
  * Invariant: it returns either a new instance with its entry, or leaves everything as it was.
  */
 
-import type { Address } from '../../../actors/address.js'
-import { toErrorValue, toTracedError } from '../../../actors/codec.js'
-import type { Command, MessageCommand, StartCommand } from '../../../actors/command.js'
-import type { JournalEntry } from '../../../actors/commit.js'
-import { digest } from '../../../actors/digest.js'
-import { stackOf } from '../../../actors/error-value.js'
+import { toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
+import { digest } from '../../../actors/codec/digest.js'
+import { stackOf } from '../../../actors/codec/error-value.js'
 import {
   AlreadyStartedError,
   type ErrorValue,
@@ -18,26 +15,27 @@ import {
   NotHandledError,
   OverloadedError,
   type TracedErrorValue,
-} from '../../../actors/errors.js'
-import { FIRST_FORMAT } from '../../../actors/formats.js'
-import { isInstance } from '../../../actors/instance.js'
-import type { Limits } from '../../../actors/limits.js'
-import { isRevision, type RevisionCommand } from '../../../actors/revision.js'
+} from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command, MessageCommand, StartCommand } from '../../../actors/model/command.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { FIRST_FORMAT } from '../../../actors/model/formats.js'
+import { isInstance } from '../../../actors/model/record.js'
+import { isRevision, type RevisionCommand } from '../../../actors/model/revision.js'
 import { isReservedType, runDeterministically } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, sendResult } from './apply-effects.js'
-import { applyOrder, concerns } from './apply-order.js'
+import { applyOrder, concerns } from './apply-operation.js'
 import { applyResult, awaits } from './apply-result.js'
 import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
-import { childCreation, rootCreation } from './create-actor.js'
+import { childCreation, mayReopen, rootCreation } from './create-actor.js'
 import { type Creation, Draft, type Writable } from './draft.js'
 import { failed } from './failed-step.js'
-import { duringQuarantine, hold } from './quarantine.js'
+import { duringQuarantine, hold, isForSuccessor } from './held-commands.js'
 import { remember, repetition, withoutId } from './recent-commands.js'
-import { mayReopen } from './reopen.js'
-import { isForSuccessor } from './successor.js'
 import { isOwnTimer } from './timer-command.js'
 
 export function applyCommand(

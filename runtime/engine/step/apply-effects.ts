@@ -3,22 +3,21 @@
  * from the committed record later.
  */
 
-import { type Address, addressOf, childAddress, type InstanceId } from '../../../actors/address.js'
-import { toErrorValue } from '../../../actors/codec.js'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { isQueued } from '../../../actors/contract/queues.js'
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import { type Address, addressOf, childAddress, type InstanceId } from '../../../actors/model/address.js'
 import type {
   ActorEvent,
   InvocationToken,
   MessageCommand,
   OperatorOrder,
   Outcome,
-} from '../../../actors/command.js'
-import type { Effect } from '../../../actors/effect.js'
-import type { ErrorValue } from '../../../actors/errors.js'
-import type { Source, TaskSource } from '../../../actors/logic.js'
-import { OptionNames } from '../../../actors/option-names.js'
-import type { Place } from '../../../actors/place.js'
-import { isQueued } from '../../../actors/queues.js'
-import type { Child, Invocation, Task, Timer } from '../../../actors/record.js'
+} from '../../../actors/model/command.js'
+import type { Effect, Source, TaskSource } from '../../../actors/model/logic.js'
+import type { Child, Invocation, Task, Timer } from '../../../actors/model/record.js'
+import type { Place } from '../../../actors/model/sort-key.js'
+import { OptionNames } from '../../../actors/options/option-names.js'
 import type { Question } from '../../../machines/index.js'
 import { carried } from './carried-trace.js'
 import type { Draft, Writable } from './draft.js'
@@ -41,7 +40,7 @@ export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
 }
 
 /**
- * The ordering key (actors/place.ts) of the step. Undefined when its effects need none: neither this step nor the
+ * The ordering key (actors/model/sort-key.ts) of the step. Undefined when its effects need none: neither this step nor the
  * parent's step that caused it starts a child, or sends to one, before it sets a timer.
  */
 function placeOfStep(draft: Draft, effects: readonly Effect[]): Place | undefined {

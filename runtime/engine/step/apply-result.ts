@@ -2,18 +2,18 @@
  * Applies a result to its invocation: ends it, schedules the next attempt, or continues an `each`. apply-command.ts
  * drops a result for which `awaits` is false.
  */
-import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../actors/command.js'
-import { defined } from '../../../actors/defined.js'
-import type { ErrorValue } from '../../../actors/errors.js'
-import type { ActivityPolicy, Source, Stimulus } from '../../../actors/logic.js'
-import type { Invocation, Task } from '../../../actors/record.js'
+
+import { createHash } from 'node:crypto'
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../actors/model/command.js'
+import type { ActivityPolicy, Source, Stimulus } from '../../../actors/model/logic.js'
+import type { Invocation, Task } from '../../../actors/model/record.js'
+import { defined } from '../../../actors/util/defined.js'
 import { endingIn } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import { beginTask, startState, taskSource } from './apply-effects.js'
-import { backoffMs } from './backoff.js'
-import type { Draft } from './draft.js'
+import { type Draft, replaceTask } from './draft.js'
 import { withoutDeaths } from './lost-attempts.js'
-import { replaceTask } from './replace-task.js'
 
 /** What follows from a result: a stimulus for the actor's logic, or only a change in the record. */
 export type ResultMeaning = { readonly stimulus: Stimulus } | 'bookkeeping'
@@ -169,4 +169,14 @@ export function parkResult(draft: Draft, token: InvocationToken): void {
   const task = invocation?.tasks[token.task]
   if (invocation !== undefined && task !== undefined)
     replaceTask(draft, invocation, token.task, { ...task, state: 'parked' })
+}
+
+// The wait before the next attempt: exponential, bounded, with jitter from a hash of the attempt's identity. So
+// replay gives the same wait, and attempts that failed together are retried at different times.
+
+/** Milliseconds to wait after attempt number `attempt` failed: between half of the exponential wait and all of it. */
+export function backoffMs(policy: ActivityPolicy, invocation: string, attempt: number): number {
+  const whole = Math.min(policy.maxMs, policy.initialMs * policy.factor ** (attempt - 1))
+  const hash = createHash('sha1').update(`${invocation}.${attempt}`).digest().readUInt32BE(0)
+  return Math.round(whole * (0.5 + hash / 2 ** 33))
 }

@@ -1,8 +1,6 @@
-/** Applies the orders `reset`, `fork` and `upgrade` (actors/revision.ts). */
+/** Applies the orders `reset`, `fork` and `upgrade` (actors/model/revision.ts). */
 
-import { type Address, typeOf } from '../../../actors/address.js'
-import { copyKnown, decode, normalise, toErrorValue } from '../../../actors/codec.js'
-import type { UpgradeOrder } from '../../../actors/command.js'
+import { copyKnown, decode, normalise, toErrorValue } from '../../../actors/codec/codec.js'
 import {
   AlreadyStartedError,
   NotBornError,
@@ -10,15 +8,27 @@ import {
   QuarantinedError,
   TooLargeError,
   UnavailableError,
-} from '../../../actors/errors.js'
-import type { ActorRecord } from '../../../actors/record.js'
-import type { RestorePoint, RevisionCommand } from '../../../actors/revision.js'
-import { runDeterministically } from '../../../machines/index.js'
-import type { ActorInstance, Binding } from './actor-instance.js'
+} from '../../../actors/errors/errors.js'
+import { type Address, typeOf } from '../../../actors/model/address.js'
+import type { UpgradeOrder } from '../../../actors/model/command.js'
+import {
+  type ActorRecord,
+  childInstance,
+  type Invocation,
+  type Task,
+  type Timer,
+} from '../../../actors/model/record.js'
+import { Reference } from '../../../actors/model/reference.js'
+import {
+  type RestorePoint,
+  type RevisionCommand,
+  WorkInProgressError,
+} from '../../../actors/model/revision.js'
+import { endingIn, type Relocated, relocateMachine, runDeterministically } from '../../../machines/index.js'
+import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
-import { applyEffects } from './apply-effects.js'
+import { applyEffects, beginTask, startState, stop, taskSource } from './apply-effects.js'
 import { Draft } from './draft.js'
-import { restore } from './restore.js'
 
 type DraftStep = ConstructorParameters<typeof Draft>[1]
 
@@ -117,4 +127,140 @@ function upgrade(
   draft.effects = effects
   applyEffects(draft, effects)
   return { draft, recorded: { ...command, order: { type: 'upgrade', version, migrated } } }
+}
+
+// Gives an actor the state of a restore point, for `reset` and `fork`.
+//
+// Invariants: epochs and timer numbers only grow, so a late result of undone work is dropped. Work that was in progress at the point
+// continues if it still is and was not cancelled since; otherwise it runs again, and only with `rerun`.
+
+interface Restoring {
+  readonly point: RestorePoint
+  readonly rerun: boolean
+}
+
+/** @param now for a fork, a record without state or work. @throws WorkInProgressError */
+function restore(
+  now: ActorRecord,
+  order: Restoring,
+  binding: Binding,
+  step: ConstructorParameters<typeof Draft>[1],
+): Draft {
+  const { point } = order
+  const isSameActor = point.address === now.address && point.incarnation === now.incarnation
+  const present = [...now.invocations, ...now.children]
+  const running = isSameActor ? continuing(now, point.state) : new Set<number>()
+  const then = new Map([...point.invocations, ...point.children].map(one => [one.epoch, one]))
+  const again = [...then.values()].filter(({ epoch }) => !running.has(epoch))
+  assertMayRerun(order, again)
+  const epochOf = (index: number): number => now.epoch + 1 + index
+  const instances = new Map(
+    again.map(({ id }, index) => [id, childInstance(now.incarnation, epochOf(index))]),
+  )
+  const { state, relocate }: Relocated =
+    binding.behaviour.kind === 'machine'
+      ? relocateMachine(point.state, { from: point.address, to: now.address, instances })
+      : { state: point.state, relocate: value => value }
+  const { attributes: _, ...rest } = now
+  const draft = new Draft(
+    revive({ ...rest, version: point.version, status: point.status, state }, binding),
+    step,
+  )
+  draft.terminated = point.terminated
+  for (const { id, epoch } of present) if (!running.has(epoch) || !then.has(epoch)) stop(draft, id)
+  // An upgrade since the point may have renamed them.
+  draft.invocations = draft.invocations.map(one => {
+    const { id, src } = then.get(one.epoch)!
+    return { ...one, id, src }
+  })
+  draft.timers = point.timers.map(timer => restoredTimer(draft, timer, relocate))
+  draft.epoch += again.length
+  const spawns = again.flatMap((one, index) => {
+    const epoch = epochOf(index)
+    if (!('tasks' in one))
+      return { type: 'spawn' as const, id: one.id, src: one.src, epoch, ...relocate(one.start!) }
+    rerun(draft, { ...relocate(one), epoch })
+    return []
+  })
+  draft.weigh([draft.timers, draft.invocations])
+  applyEffects(draft, spawns)
+  return draft
+}
+
+/** The epochs of an actor's work that can continue in an earlier state: all, except what it has cancelled since. */
+export function continuing(now: ActorRecord, stateThen: Uint8Array): Set<number> {
+  const cancelled = new Set(endingIn(now.state))
+  for (const id of endingIn(stateThen)) cancelled.delete(id)
+  return new Set(
+    [...now.invocations, ...now.children].filter(({ id }) => !cancelled.has(id)).map(({ epoch }) => epoch),
+  )
+}
+
+function assertMayRerun(
+  { point, rerun }: Restoring,
+  again: readonly (Invocation | RestorePoint['children'][number])[],
+): void {
+  const refuse = (work: typeof again, why: string): void => {
+    if (work.length === 0) return
+    const ids = work.map(({ id }) => id)
+    throw new WorkInProgressError(
+      point.address,
+      ids,
+      names => `entry ${point.seq} has ${names} in progress, ${why}`,
+    )
+  }
+  const ending = new Set(endingIn(point.state))
+  refuse(
+    again.filter(({ id }) => ending.has(id)),
+    'which was cancelled and runs its clean-up: choose another entry',
+  )
+  refuse(
+    again.filter(one => 'tasks' in one && one.tasks.some(({ state }) => state === 'linked')),
+    'an actor with a key of its own that cannot be started twice: choose another entry',
+  )
+  if (!rerun) refuse(again, "which would run a second time: choose another entry, or allow that with 'rerun'")
+  refuse(
+    again.filter(one => !('tasks' in one) && one.start === undefined),
+    'a child whose input is no longer kept: choose another entry',
+  )
+}
+
+/** A timer whose time has passed gets the time that it had left, or a reset could never undo a time-out. */
+function restoredTimer(
+  draft: Draft,
+  { leftMs, id, dueAt, event, to, instance }: RestorePoint['timers'][number],
+  relocate: Relocated['relocate'],
+): Timer {
+  const due = leftMs !== undefined && dueAt <= draft.at ? draft.at + leftMs : dueAt
+  const target = to === undefined ? undefined : relocate(new Reference(to, instance))
+  return {
+    number: ++draft.timer,
+    id,
+    // A timer whose step had failed is tried again.
+    dueAt: Number.isFinite(due) ? due : draft.at,
+    event: relocate(event),
+    position: draft.position,
+    ...(target !== undefined && { to: target.address }),
+    ...(target?.instance !== undefined && { instance: target.instance }),
+  }
+}
+
+/** Starts the unfinished tasks of an invocation from their first attempt. Finished items of an `each` keep their results. */
+function rerun(draft: Draft, { id, src, epoch, tasks, startedAt, deadlineAt }: Invocation): void {
+  if (tasks.length === 0) return applyEffects(draft, [{ type: 'invoke', id, src, epoch, input: [] }])
+  const source = taskSource(draft.binding.logic.source(src))!
+  const isBegun = ({ state }: Task): boolean => state !== 'done' && state !== 'failed' && state !== 'queued'
+  const invocation: Invocation = {
+    id,
+    src,
+    epoch,
+    position: draft.position,
+    startedAt: draft.at,
+    deadlineAt: draft.at + (deadlineAt - startedAt),
+    tasks: tasks.map(task =>
+      isBegun(task) ? { input: task.input, attempt: 1, state: startState(source, draft) } : task,
+    ),
+  }
+  draft.invocations = [...draft.invocations, invocation]
+  for (const [index, task] of tasks.entries()) if (isBegun(task)) beginTask(draft, invocation, index, source)
 }

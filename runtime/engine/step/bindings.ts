@@ -1,11 +1,12 @@
 /**
  * Finds the code for an actor: by type and version for a root actor, and by its path of sources for a child.
  */
-import { idOf } from '../../../actors/address.js'
-import { type Behaviour, behaviour, type Definition } from '../../../actors/definition.js'
-import { SetupError, UnavailableError, UnknownTypeError } from '../../../actors/errors.js'
-import type { ActorLogic, ChildSource } from '../../../actors/logic.js'
-import type { ActorRecord } from '../../../actors/record.js'
+
+import { SetupError, UnavailableError, UnknownTypeError } from '../../../actors/errors/errors.js'
+import { idOf } from '../../../actors/model/address.js'
+import { type Behaviour, behaviour, type Definition } from '../../../actors/model/definition.js'
+import type { ActorLogic, ChildSource } from '../../../actors/model/logic.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
 import { frozenLogic } from '../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
 

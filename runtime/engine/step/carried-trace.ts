@@ -2,7 +2,7 @@
  * Passes a trace context from a step to the commands and records that it causes. Without one, no field is stored and
  * no object is allocated.
  */
-import type { Command } from '../../../actors/command.js'
+import type { Command } from '../../../actors/model/command.js'
 
 const NONE: Carried = {}
 

@@ -1,13 +1,15 @@
 /**
  * Creates actors: a root by a start command or by its first message, a child by its parent.
  */
-import { addressOf, idOf, parentOf } from '../../../actors/address.js'
-import { decode, encodePayload } from '../../../actors/codec.js'
-import type { Command, OperatorCommand, StartCommand } from '../../../actors/command.js'
-import { NotBornError } from '../../../actors/errors.js'
+
+import { decode, encodePayload } from '../../../actors/codec/codec.js'
+import { NotBornError } from '../../../actors/errors/errors.js'
+import { addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
+import type { Command, OperatorCommand, StartCommand } from '../../../actors/model/command.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
-import { isOrderFromOutside } from './apply-order.js'
+import { isOrderFromOutside } from './apply-operation.js'
 import type { Creation } from './draft.js'
 
 /** Id of the start command that is applied before a message to a new actor. */
@@ -92,4 +94,34 @@ export function childCreation(
     seqBefore: before?.record.seq ?? 0,
     atBefore: before?.record.at ?? Number.NEGATIVE_INFINITY,
   }
+}
+
+// Decides whether a command starts a new actor at the address of one that has ended.
+
+/** By the `reopen` option of the newest definition. */
+export function mayReopen({ address, status, child }: ActorRecord, { bindings, format }: StepDeps): boolean {
+  if (status === 'active' || child !== undefined || format < 4) return false
+  const { reopen } = bindings.current(typeOf(address))
+  return reopen === 'ended' || (reopen === 'failed' && status !== 'done')
+}
+
+/**
+ * An ended actor whose version is no longer registered, if the command replaces it. The instance has no state: the start of its
+ * successor reads only the record.
+ */
+export function replacedBy(
+  command: Command,
+  record: ActorRecord | undefined,
+  deps: StepDeps,
+): ActorInstance | undefined {
+  const { bindings } = deps
+  const type = typeOf(command.target)
+  if (record === undefined || record.status === 'active') return undefined
+  if (!bindings.has(type) || bindings.hasVersion(type, record.version)) return undefined
+  if (record.recent.some(({ commandId }) => commandId === command.commandId)) return undefined
+  const isSpawn = command.kind === 'operator' && command.order.type === 'spawn'
+  const isStart = command.kind === 'start' || (command.kind === 'message' && command.start !== undefined)
+  if (!isSpawn && !(isStart && mayReopen(record, deps))) return undefined
+  const binding = bindings.find(type, bindings.current(type).version, [], record.address)
+  return { record, state: undefined, binding, weight: 0 }
 }

@@ -2,29 +2,30 @@
  * The mutable state of an actor during one step, and the effects of that step. Discarded when the step fails, so that
  * a failure changes nothing; otherwise turned into a new instance.
  */
-import { type Address, parentOf } from '../../../actors/address.js'
-import { type Attributes, storedAttributes } from '../../../actors/attributes.js'
-import { copyKnown, encodedLength, takePayload } from '../../../actors/codec.js'
-import type { ActorEvent, Command, InvocationToken } from '../../../actors/command.js'
-import type { JournalEntry, PublishedEvent } from '../../../actors/commit.js'
-import { defined } from '../../../actors/defined.js'
-import type { Effect } from '../../../actors/effect.js'
-import { TooLargeError } from '../../../actors/errors.js'
-import { FIRST_FORMAT, type FormatGate } from '../../../actors/formats.js'
-import type { Limits } from '../../../actors/limits.js'
-import type { ActorStatus, Step, StepContext, Stimulus } from '../../../actors/logic.js'
-import type { Place } from '../../../actors/place.js'
+
+import { copyKnown, encodedLength, takePayload } from '../../../actors/codec/codec.js'
+import { TooLargeError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, parentOf } from '../../../actors/model/address.js'
+import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
+import type { ActorEvent, Command, InvocationToken } from '../../../actors/model/command.js'
+import type { JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import { FIRST_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
+import type { ActorStatus, Effect, Step, StepContext, Stimulus } from '../../../actors/model/logic.js'
 import type {
   ActorRecord,
+  Child,
   ChildBond,
   Invocation,
   Quarantine,
   RecentCommand,
+  Task,
   Timer,
-} from '../../../actors/record.js'
+} from '../../../actors/model/record.js'
+import type { Place } from '../../../actors/model/sort-key.js'
+import { defined } from '../../../actors/util/defined.js'
 import { runDeterministically, seedWithActor } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, keptState, weightOf } from './actor-instance.js'
-import { ChildList } from './child-list.js'
 
 /** A custom action, to be run once after the commit. */
 export interface Act {
@@ -84,7 +85,7 @@ export class Draft implements FormatGate {
   sends: readonly Command[] = NONE
   published: readonly PublishedEvent[] = NONE
   acts: readonly Act[] = NONE
-  /** Ordering key of the command, when the parent's step set timers after sending it (actors/place.ts). */
+  /** Ordering key of the command, when the parent's step set timers after sending it (actors/model/sort-key.ts). */
   place: Place | undefined
   handled = true
   /** What the logic reports as thrown when it ends in an error. */
@@ -393,4 +394,64 @@ function seedOf(incarnation: number, seq: number): number {
   h ^= h >>> 12
   h = Math.imul(h, 0x297a2d39)
   return (h ^ (h >>> 15)) >>> 0
+}
+
+const COPIES_MAX = 8
+
+/**
+ * An actor's children during a step. The first changes copy the record's list. After `COPIES_MAX` changes it uses a
+ * Map instead, so that time grows linearly with the number of changes.
+ */
+export class ChildList {
+  #list: readonly Child[]
+  /** By id, in the order of the list. */
+  #many: Map<string, Child> | undefined
+  #copies = 0
+
+  constructor(list: readonly Child[]) {
+    this.#list = list
+  }
+
+  get size(): number {
+    return this.#many?.size ?? this.#list.length
+  }
+
+  toArray(): readonly Child[] {
+    return this.#many === undefined ? this.#list : [...this.#many.values()]
+  }
+
+  get(id: string): Child | undefined {
+    if (this.#many !== undefined) return this.#many.get(id)
+    return this.#list.length === 0 ? undefined : this.#list.find(one => one.id === id)
+  }
+
+  /** The id must not be in the list. */
+  add(child: Child): void {
+    if (this.#isForMany()) this.#many!.set(child.id, child)
+    else this.#list = this.#list.length === 0 ? [child] : [...this.#list, child]
+  }
+
+  remove({ id }: Child): void {
+    if (this.#isForMany()) this.#many!.delete(id)
+    else this.#list = this.#list.filter(one => one.id !== id)
+  }
+
+  #isForMany(): boolean {
+    if (this.#copies++ === COPIES_MAX) this.#many = new Map(this.#list.map(one => [one.id, one]))
+    return this.#many !== undefined
+  }
+}
+
+/**
+ * Replaces one task of an invocation in the draft.
+ */
+export function replaceTask(
+  draft: Pick<Draft, 'invocations'>,
+  invocation: Invocation,
+  index: number,
+  task: Task,
+): Invocation {
+  const changed: Invocation = { ...invocation, tasks: invocation.tasks.with(index, task) }
+  draft.invocations = draft.invocations.map(one => (one === invocation ? changed : one))
+  return changed
 }

@@ -1,9 +1,11 @@
 /**
  * Records a failed step.
  */
-import type { Command } from '../../../actors/command.js'
-import type { DeadLetter } from '../../../actors/commit.js'
-import type { TracedErrorValue } from '../../../actors/errors.js'
+
+import type { ErrorValue, TracedErrorValue } from '../../../actors/errors/errors.js'
+import type { Command, ResultCommand } from '../../../actors/model/command.js'
+import type { DeadLetter } from '../../../actors/model/commit.js'
+import { isWorkflowMistake } from '../../../machines/index.js'
 import { type ActorInstance, revive } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
 import { sendResult } from './apply-effects.js'
@@ -11,7 +13,6 @@ import { parkResult } from './apply-result.js'
 import { carried } from './carried-trace.js'
 import { type Creation, Draft } from './draft.js'
 import { remember } from './recent-commands.js'
-import { asStepFailed, followWithError } from './refused-result.js'
 
 /**
  * The state stays as it was, the entry holds the error, and the command becomes a dead letter. A failed timer or
@@ -103,4 +104,25 @@ function park(draft: Draft, command: Command): void {
       one.number === command.timer ? { ...one, dueAt: Number.POSITIVE_INFINITY } : one,
     )
   if (command.kind === 'result') parkResult(draft, command.token)
+}
+
+// Handles a result on which the actor's own code threw. The step changed nothing and the invocation would wait
+// forever, so an error result with the same token follows.
+
+/**
+ * Sends no error where the code must be fixed first: a workflow waits for the fix. When a dead letter is redriven,
+ * the operator gets the error.
+ */
+function followWithError(draft: Draft, { token, outcome, redriven }: ResultCommand, error: ErrorValue): void {
+  if (redriven !== undefined || outcome.status === 'snapshot' || isWorkflowMistake(error)) return
+  if (outcome.status === 'error' && outcome.ends === 'actor') return
+  const ends = outcome.status === 'error' ? 'actor' : 'invocation'
+  sendResult(draft, token, { status: 'error', error: asStepFailed(error), retry: false, ends })
+}
+
+/** The error as machines receive it. If it already has a code, the original error becomes its cause. */
+function asStepFailed(error: ErrorValue): ErrorValue {
+  const { name, message, details } = error
+  if (error.code === undefined) return { ...error, code: 'StepFailed' }
+  return { name, message, code: 'StepFailed', ...(details === undefined ? {} : { details }), cause: error }
 }

@@ -6,15 +6,14 @@
  * actor's address.
  */
 
-import { type Address, addressOf } from '../../../actors/address.js'
-import { toErrorValue } from '../../../actors/codec.js'
-import type { InvocationToken } from '../../../actors/command.js'
-import type { StartSource } from '../../../actors/logic.js'
-import { OptionNames } from '../../../actors/option-names.js'
-import type { Invocation, Task } from '../../../actors/record.js'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { type Address, addressOf } from '../../../actors/model/address.js'
+import type { InvocationToken } from '../../../actors/model/command.js'
+import type { StartSource } from '../../../actors/model/logic.js'
+import type { Invocation, Task } from '../../../actors/model/record.js'
+import { OptionNames } from '../../../actors/options/option-names.js'
 import type { Start } from '../../../machines/index.js'
-import type { Draft } from './draft.js'
-import { replaceTask } from './replace-task.js'
+import { type Draft, replaceTask } from './draft.js'
 
 /** Replaces the input of a linked task. */
 interface LinkedActor {

@@ -3,11 +3,11 @@
  * records the loss, and before it to predict the result.
  */
 
-import type { ErrorValue } from '../../../actors/errors.js'
-import type { FormatGate } from '../../../actors/formats.js'
-import type { ActivityPolicy } from '../../../actors/logic.js'
-import { isQueued } from '../../../actors/queues.js'
-import type { Invocation, Task } from '../../../actors/record.js'
+import { isQueued } from '../../../actors/contract/queues.js'
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import type { FormatGate } from '../../../actors/model/formats.js'
+import type { ActivityPolicy } from '../../../actors/model/logic.js'
+import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import { taskSource } from './apply-effects.js'
 

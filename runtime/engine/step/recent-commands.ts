@@ -4,16 +4,16 @@
  * by their token or commit.
  */
 
-import type { ActorEvent, Command, MessageCommand } from '../../../actors/command.js'
-import { payloadHash } from '../../../actors/digest.js'
-import { type ErrorValue, IdConflictError } from '../../../actors/errors.js'
-import { limits } from '../../../actors/limits.js'
-import type { RecentCommand } from '../../../actors/record.js'
-import { requestOf } from '../../../actors/revision.js'
-import { BoundedMap } from '../../../machines/bounded-map.js'
+import { payloadHash } from '../../../actors/codec/digest.js'
+import { type ErrorValue, IdConflictError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import type { ActorEvent, Command, MessageCommand } from '../../../actors/model/command.js'
+import type { RecentCommand } from '../../../actors/model/record.js'
+import { requestOf } from '../../../actors/model/revision.js'
+import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application } from './application.js'
-import { isOrderFromOutside } from './apply-order.js'
+import { isOrderFromOutside } from './apply-operation.js'
 import type { Draft } from './draft.js'
 
 /** Remembers a command and forgets the oldest ones. */

@@ -2,8 +2,8 @@
  * The command for a due timer. Its id contains the actor's incarnation, because a restarted child numbers its timers
  * from 1 again and must not accept a due timer of the previous child.
  */
-import type { TimerCommand } from '../../../actors/command.js'
-import type { ActorRecord, Timer } from '../../../actors/record.js'
+import type { TimerCommand } from '../../../actors/model/command.js'
+import type { ActorRecord, Timer } from '../../../actors/model/record.js'
 import { carried } from './carried-trace.js'
 
 export function timerCommand(record: ActorRecord, { number, trace }: Timer): TimerCommand {

@@ -2,13 +2,14 @@
  * Finds a nats-server, or downloads one into the user's cache. Tries `$PERDURE_NATS_SERVER`, `PATH`, the cache, the
  * official release, then the newest Debian build through apt. Installs nothing and writes only to the cache.
  */
+
+import { chmod, mkdir, mkdtemp, open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { UnavailableError } from '../../../actors/errors.js'
-import { BinaryCache } from './binary-cache.js'
-import { fetchDebianBuild } from './debian-build.js'
-import { fetchRelease, releasesUrl } from './release.js'
-import { type FoundServer, isRecent, oldestVersion, serverAt } from './server-version.js'
+import { setTimeout as delay } from 'node:timers/promises'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import { fetchDebianBuild, fetchRelease, releasesUrl } from './download.js'
+import { run } from './programs.js'
 
 export interface FindOptions {
   readonly env?: NodeJS.ProcessEnv
@@ -84,4 +85,134 @@ function reason(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   const cause = error.cause instanceof Error ? ` (${error.cause.message})` : ''
   return `${error.message.split('\n', 1).join()}${cause}`
+}
+
+const lockMsMax = 300_000
+const pollMs = 50
+
+/**
+ * The user's cache of nats-server binaries, one file per version: `nats-server-2.15.1`. A file gets its final name only
+ * when it is complete. One process downloads at a time; the others wait and use the result.
+ */
+export class BinaryCache {
+  readonly folder: string
+  readonly #lock: string
+
+  constructor(folder: string) {
+    this.folder = folder
+    this.#lock = join(folder, 'nats-server.lock')
+  }
+
+  async newest(): Promise<FoundServer | undefined> {
+    const names = await readdir(this.folder).catch(() => [])
+    const found: FoundServer[] = []
+    for (const name of names.filter(one => /^nats-server-\d[^/]*$/.test(one))) {
+      const server = await serverAt(join(this.folder, name))
+      if (server !== undefined && isRecent(server)) found.push(server)
+    }
+    return found.sort((a, b) => compareVersions(b.version, a.version))[0]
+  }
+
+  /**
+   * Caches the binary that `fetch` downloads into the given folder.
+   * @returns undefined if there is none, it does not run, or it is too old.
+   */
+  async fill(fetch: (folder: string) => Promise<string | undefined>): Promise<FoundServer | undefined> {
+    await mkdir(this.folder, { recursive: true })
+    await this.#take()
+    try {
+      const there = await this.newest()
+      if (there !== undefined) return there
+      const folder = await mkdtemp(join(this.folder, 'fetching-'))
+      try {
+        const binary = await fetch(folder)
+        return binary === undefined ? undefined : await this.#place(binary)
+      } finally {
+        await rm(folder, { recursive: true, force: true })
+      }
+    } finally {
+      await rm(this.#lock, { force: true })
+    }
+  }
+
+  async #place(binary: string): Promise<FoundServer | undefined> {
+    await chmod(binary, 0o755)
+    const server = await serverAt(binary)
+    if (server === undefined || !isRecent(server)) return undefined
+    const path = join(this.folder, `nats-server-${server.version}`)
+    await rename(binary, path)
+    return { path, version: server.version }
+  }
+
+  async #take(): Promise<void> {
+    const until = Date.now() + lockMsMax
+    for (;;) {
+      try {
+        const file = await open(this.#lock, 'wx')
+        await file.writeFile(String(process.pid))
+        await file.close()
+        return
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
+      }
+      if (!(await this.#isHeld())) await rm(this.#lock, { force: true })
+      else if (Date.now() > until)
+        throw new UnavailableError(`${this.#lock}: another process has held it for ${lockMsMax} ms`)
+      else await delay(pollMs)
+    }
+  }
+
+  /** Whether the lock's owner is alive. A lock that was just created has no pid yet. */
+  async #isHeld(): Promise<boolean> {
+    const text = await readFile(this.#lock, 'utf8').catch(() => '')
+    if (text === '') return true
+    try {
+      process.kill(Number(text), 0)
+      return true
+    } catch (error) {
+      return (error as NodeJS.ErrnoException).code === 'EPERM'
+    }
+  }
+}
+
+// Reads the version of a nats-server binary and compares it with the oldest supported one.
+
+/** The first version with atomic batches. */
+const OLDEST = [2, 12] as const
+
+export interface FoundServer {
+  readonly path: string
+  /** For example `2.15.1`. */
+  readonly version: string
+}
+
+/** @returns undefined if the program is missing or is not a nats-server. */
+async function serverAt(path: string): Promise<FoundServer | undefined> {
+  const output = await run(path, ['--version']).catch(() => '')
+  const version = /nats-server: v?(\d+\.\d+\.\d+\S*)/.exec(output)?.[1]
+  return version === undefined ? undefined : { path, version }
+}
+
+function isRecent({ version }: FoundServer): boolean {
+  return compareVersions(version, OLDEST.join('.')) >= 0
+}
+
+const oldestVersion = OLDEST.join('.')
+
+/** Compares numerically and ignores suffixes such as `-RC.1`. */
+function compareVersions(a: string, b: string): number {
+  const [left, right] = [numbers(a), numbers(b)]
+  for (const [index, number] of left.entries()) {
+    const difference = number - (right[index] ?? 0)
+    if (difference !== 0) return difference
+  }
+  return 0
+}
+
+function numbers(version: string): number[] {
+  return version
+    .split('-', 1)
+    .join()
+    .split('.')
+    .map(part => Number.parseInt(part, 10) || 0)
 }

@@ -9,8 +9,8 @@
  */
 import { openSync, readSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import type { ImageFacts } from '../../../actors/image.js'
-import { type Limits, limits as usual } from '../../../actors/limits.js'
+import { type Limits, limits as usual } from '../../../actors/limits/limits.js'
+import type { ImageFacts } from '../../../actors/ports/checkpoint.js'
 import {
   ClusterCommitLog,
   type ClusterConnection,
@@ -22,7 +22,7 @@ import {
 } from '../../../cluster/index.js'
 import { commitForm, ImageFiles, openJournal } from '../../../journal/index.js'
 import { thisProcess } from '../../../runtime/compose.js'
-import { SystemClock } from '../../../runtime/system-clock.js'
+import { SystemClock } from '../../../runtime/util/system-clock.js'
 import type { BenchOptions } from '../bench.js'
 import {
   commitOf,

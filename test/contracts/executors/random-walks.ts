@@ -2,9 +2,8 @@
  * Random walks over random statecharts, both executors side by side.
  */
 import fc from 'fast-check'
-import type { Effect } from '../../../actors/effect.js'
-import type { Stimulus } from '../../../actors/logic.js'
-import { chosenLogic } from '../../../machines/machine-logic.js'
+import type { Effect, Stimulus } from '../../../actors/model/logic.js'
+import { chosenLogic } from '../../../machines/statechart/machine-logic.js'
 import type { Statechart } from './drawings.js'
 import { executorsOf, SideBySide } from './side-by-side.js'
 import { events, machineOf } from './statecharts.js'

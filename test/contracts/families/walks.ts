@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { type AnyActor, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate'
-import { childAddress } from '../../../actors/address.js'
+import { childAddress } from '../../../actors/model/address.js'
 import { snapshotOf } from '../../../runtime/engine/step/actor-instance.js'
 import { defineActor } from '../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'

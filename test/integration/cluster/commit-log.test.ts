@@ -1,16 +1,16 @@
 /** Writing to the commit log of a cluster, on a real server. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import type { Command } from '../../../actors/command.js'
 import {
   CommitTooLargeError,
   FencedError,
   LogMismatchError,
   SetupError,
   UnavailableError,
-} from '../../../actors/errors.js'
+} from '../../../actors/errors/errors.js'
+import type { Command } from '../../../actors/model/command.js'
+import { shardOf } from '../../../cluster/connection/names.js'
 import type { ShardLog } from '../../../cluster/log/commit-log.js'
-import { shardOf } from '../../../cluster/shard-of.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { commitsOf, type LogMember, memberFor } from '../../support/cluster-log.js'
 import { Link } from '../../support/faults/link.js'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { setup } from 'xstate'
-import { PerdureError, SetupError } from '../../../actors/errors.js'
+import { PerdureError, SetupError } from '../../../actors/errors/errors.js'
 import { connect, defineActor } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { parcel, strict } from '../../support/http-world.js'

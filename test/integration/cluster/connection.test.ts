@@ -5,16 +5,20 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { PerdureError, SetupError } from '../../../actors/errors.js'
-import { limits } from '../../../actors/limits.js'
-import { type ClusterConnection, clusterOptionsOf, connectCluster } from '../../../cluster/connection.js'
-import type { ClusterOptions } from '../../../cluster/connection-settings.js'
-import { freePort } from '../../../runtime/testing/nats-server/free-port.js'
-import { startNatsCluster } from '../../../runtime/testing/nats-server/start-cluster.js'
+import { PerdureError, SetupError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import {
+  type ClusterConnection,
+  clusterOptionsOf,
+  connectCluster,
+} from '../../../cluster/connection/connection.js'
+import type { ClusterOptions } from '../../../cluster/connection/connection-settings.js'
+import { freePort } from '../../../runtime/testing/nats-server/start-server.js'
 import { Link } from '../../support/faults/link.js'
 import { certificatesIn } from '../../support/nats/certificates.js'
 import { nkeyUser, operatorUser, token, userAndPassword } from '../../support/nats/credentials.js'
 import { serverFor } from '../../support/nats/nats-world.js'
+import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until } from '../../support/until.js'
 
 async function fileFor(t: TestContext, text: string): Promise<string> {

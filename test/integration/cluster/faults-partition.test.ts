@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '../../../actors/limits.js'
+import { limits } from '../../../actors/limits/limits.js'
 import { between } from '../../support/faults/link.js'
 import { TillWorld } from '../../support/faults/till-world.js'
 import { serverFor } from '../../support/nats/nats-world.js'

@@ -1,7 +1,7 @@
 /** Three servers with three replicas: one is partitioned, one is killed, all are killed. Service recovers each time. */
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '../../../actors/limits.js'
+import { limits } from '../../../actors/limits/limits.js'
 import { between } from '../../support/faults/link.js'
 import { startPartitionableCluster } from '../../support/faults/partitionable-cluster.js'
 import { kill } from '../../support/faults/processes.js'

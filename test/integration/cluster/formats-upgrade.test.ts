@@ -3,7 +3,7 @@
  *
  * `support/released/bf38792.tar.gz` is that release without its dependencies, so that a checkout without history has
  * it. It was built from `git archive bf38792` by `esbuild runtime/index.ts journal/sqlite/writer/thread.ts
- * journal/image/worker.ts cluster/members/heartbeat-worker.ts --bundle --splitting --packages=external --platform=node
+ * journal/checkpoint/worker.ts cluster/members/heartbeat-worker.ts --bundle --splitting --packages=external --platform=node
  * --format=esm --target=node20 --minify --keep-names '--entry-names=[name]'`.
  */
 import assert from 'node:assert/strict'
@@ -14,9 +14,9 @@ import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
-import type { JournalEntry } from '../../../actors/commit.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { MemberRow } from '../../../cluster/index.js'
-import { withCluster } from '../../../runtime/cli/cluster/in-cluster.js'
+import { withCluster } from '../../../runtime/cli/sources/cluster.js'
 import * as current from '../../../runtime/index.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { KEYS, travelWith } from '../../support/journey.js'

@@ -1,7 +1,7 @@
 /** A member whose disk is full: its accepted commands are in the log, and the shard continues on a member with space. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PerdureError } from '../../../actors/errors.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { HealingWorld } from '../../support/healing-world.js'
 import { PATIENCE_MS } from '../../support/patience.js'

@@ -1,10 +1,10 @@
 /** Members on three servers: the leader of their buckets is killed, and no member loses a shard. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '../../../actors/limits.js'
-import { startNatsCluster } from '../../../runtime/testing/nats-server/start-cluster.js'
+import { limits } from '../../../actors/limits/limits.js'
 import { reignsOf, ShardOwner, until } from '../../support/cluster-member.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until as untilFound } from '../../support/until.js'
 
 const SHARDS = 16

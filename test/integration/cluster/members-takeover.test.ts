@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { limits } from '../../../actors/limits.js'
+import { limits } from '../../../actors/limits/limits.js'
 import { ChildProgram } from '../../support/child-program.js'
 import {
   OwnersWorld,

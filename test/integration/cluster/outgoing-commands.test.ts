@@ -1,13 +1,18 @@
 /** Batching of the commands that a client sends in one turn of the event loop, on a real server. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { type Limits, limitsWith, limits as usual } from '../../../actors/limits.js'
+import { type Limits, limitsWith, limits as usual } from '../../../actors/limits/limits.js'
 import { ClusterClient } from '../../../cluster/client/cluster-client.js'
 import { OutgoingCommands } from '../../../cluster/client/outgoing-commands.js'
 import { Requests } from '../../../cluster/requests/requests.js'
-import { batchedCommand, commandBatchAddress, packCommands } from '../../../cluster/wire/command-batch.js'
-import { commandMessage, writtenCommand } from '../../../cluster/wire/command-message.js'
-import { SystemClock } from '../../../runtime/system-clock.js'
+import {
+  batchedCommand,
+  commandBatchAddress,
+  commandMessage,
+  packCommands,
+  writtenCommand,
+} from '../../../cluster/wire/command-message.js'
+import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { freeze, thaw } from '../../support/faults/processes.js'
 import { HealingWorld } from '../../support/healing-world.js'
 import { strict } from '../../support/http-world.js'

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Command } from '../../../actors/command.js'
-import { PerdureError } from '../../../actors/errors.js'
-import { limits } from '../../../actors/limits.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import type { Command } from '../../../actors/model/command.js'
 import { counter, unborn, worker } from '../../support/troubled-actors.js'
 import { TroubledMembers } from '../../support/troubled-members.js'
 import { until } from '../../support/until.js'

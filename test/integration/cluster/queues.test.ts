@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, type TestContext, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { LeasedTask } from '../../../actors/queues.js'
+import type { LeasedTask } from '../../../actors/contract/queues.js'
 import { activity, connect, createWorker } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { gate, listeningLogger } from '../../support/engine-world.js'

@@ -1,7 +1,7 @@
 /** Messages and events that were written to the log with commits are purged after their delivery, and not before. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SentRetention } from '../../../cluster/images/sent-retention.js'
+import { SentRetention } from '../../../cluster/checkpoints/sent-retention.js'
 import { connectionFor, memberFor } from '../../support/cluster-log.js'
 import { serverFor } from '../../support/nats/nats-world.js'
 import { until } from '../../support/until.js'

@@ -1,7 +1,7 @@
 /** Stopping a member while the servers are down. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { UnavailableError } from '../../../actors/errors.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
 import { strict } from '../../support/http-world.js'
 import { serverFor } from '../../support/nats/nats-world.js'
 import { runningMember } from '../../support/running-member.js'

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { followCommits } from '../../../cluster/log/commit-reader.js'
-import { startNatsCluster } from '../../../runtime/testing/nats-server/start-cluster.js'
 import { commitsOf, memberFor } from '../../support/cluster-log.js'
+import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until } from '../../support/until.js'
 
 test("commits are written and read once, in order, across kills of the stream's leader", async t => {

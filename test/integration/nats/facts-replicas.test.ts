@@ -6,10 +6,10 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import { nuid } from '@nats-io/transport-node'
-import { type NatsCluster, startNatsCluster } from '../../../runtime/testing/nats-server/start-cluster.js'
 import type { NatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { type BatchAnswer, commitBatch } from '../../support/nats/atomic-batch.js'
 import { connectionTo, managerOf, streamFor } from '../../support/nats/nats-world.js'
+import { type NatsCluster, startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until } from '../../support/until.js'
 
 const BATCH = 20

@@ -18,7 +18,6 @@ import {
   nkeyAuthenticator,
 } from '@nats-io/transport-node'
 import * as testing from '../../../runtime/testing/index.js'
-import { startNatsCluster } from '../../../runtime/testing/nats-server/start-cluster.js'
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { certificatesIn } from '../../support/nats/certificates.js'
 import { accounts, nkeyUser, operatorUser, token, userAndPassword } from '../../support/nats/credentials.js'
@@ -30,6 +29,7 @@ import {
   serverFor,
   streamFor,
 } from '../../support/nats/nats-world.js'
+import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until } from '../../support/until.js'
 
 const OWNER = fileURLToPath(new URL('../../support/nats/server-owner.js', import.meta.url))

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import type { Command } from '../../../actors/command.js'
-import type { Commit } from '../../../actors/commit.js'
-import { LogMismatchError } from '../../../actors/errors.js'
-import { limits } from '../../../actors/limits.js'
-import type { StatesBefore } from '../../../actors/logged-commit.js'
-import { commitForm, MemoryJournal } from '../../../journal/index.js'
+import { LogMismatchError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Commit, StatesBefore } from '../../../actors/model/commit.js'
+import { commitForm } from '../../../journal/index.js'
 import { runs } from '../../support/effort.js'
 import { assertAlike } from '../../support/journal-alike.js'
 import { type Applied, CommitMaker, remove } from '../../support/journal-commits.js'
+import { MemoryJournal } from '../../support/memory-journal.js'
 
 const LOG = { stream: 'PERDURE_JOURNAL', shard: 3 }
 const there: Command = { kind: 'message', commandId: 's-1', target: 'stock/a', event: { type: 'TAKE' } }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
-import type { Commit } from '../../../actors/commit.js'
+import type { Commit } from '../../../actors/model/commit.js'
 import { contentsOf, packSegment } from '../../../journal/segment/segment.js'
 import { anyCharacter } from '../../support/any-value.js'
 import { runs } from '../../support/effort.js'

@@ -6,20 +6,16 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import Database from 'better-sqlite3'
-import { SetupError } from '../../../actors/errors.js'
-import type { LogPosition } from '../../../actors/journal.js'
-import {
-  type MemoryJournal,
-  openJournal,
-  type SqliteJournal,
-  type WriterOptions,
-} from '../../../journal/index.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { LogPosition } from '../../../actors/ports/journal.js'
+import { openJournal, type SqliteJournal, type WriterOptions } from '../../../journal/index.js'
 import { CopyLag } from '../../../journal/sqlite/copy-lag.js'
 import { ACTORS_AT_ONCE } from '../../../journal/sqlite/writer/materializer.js'
 import { assertAlike } from '../../support/journal-alike.js'
 import { type Applied, type CommitExtras, CommitMaker } from '../../support/journal-commits.js'
 import { copyJournal, openForTest, temporaryDirectory } from '../../support/journal-files.js'
 import { journalGround } from '../../support/journal-ground.js'
+import type { MemoryJournal } from '../../support/memory-journal.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/3']
 const FOREVER_MS = 1_000_000

@@ -8,13 +8,14 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import type { Worker } from 'node:worker_threads'
-import { JournalThread, MemoryJournal, openJournal, type SqliteJournal } from '../../../journal/index.js'
+import { JournalThread, openJournal, type SqliteJournal } from '../../../journal/index.js'
 import { slowTest } from '../../support/effort.js'
 import { assertAlike } from '../../support/journal-alike.js'
 import { type Applied, type CommitExtras, CommitMaker, T0 } from '../../support/journal-commits.js'
 import { openForTest, testHolder, walSize } from '../../support/journal-files.js'
 import { journalGround } from '../../support/journal-ground.js'
 import { refusal } from '../../support/journal-refusal.js'
+import { MemoryJournal } from '../../support/memory-journal.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/a']
 const HELD_MS_MAX = 20_000

@@ -1,6 +1,7 @@
 /**
  * The shard host with a failing journal: every sender gets a reply, and the host keeps running where it can.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,17 +9,19 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import Database from 'better-sqlite3'
 import { assign, sendTo, setup } from 'xstate'
-import type { Command } from '../../../actors/command.js'
-import { SetupError } from '../../../actors/errors.js'
-import type { Answer, Delivery } from '../../../actors/inbox.js'
-import { limits } from '../../../actors/limits.js'
-import { MemoryJournal, openJournal } from '../../../journal/index.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Answer, Delivery } from '../../../actors/ports/inbox.js'
+import { openJournal } from '../../../journal/index.js'
 import { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime.js'
-import { Followers } from '../../../runtime/engine/dispatch/followers.js'
 import { ShardHost } from '../../../runtime/engine/shard-host.js'
+import { Followers } from '../../../runtime/engine/shared/followers.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import { shardFeatures } from '../../../runtime/features/built-in.js'
 import { defineActor, PerdureError, ref } from '../../../runtime/index.js'
-import { SystemClock } from '../../../runtime/system-clock.js'
+import { SystemClock } from '../../../runtime/util/system-clock.js'
+import { MemoryJournal } from '../../support/memory-journal.js'
 import { createRuntime } from '../../support/runtime-here.js'
 
 const note = defineActor({
@@ -131,6 +134,7 @@ suite('a shard host', () => {
       })
       let appends = 0
       const host = new ShardHost({
+        features: shardFeatures,
         journal,
         log: {
           append: async commit => {

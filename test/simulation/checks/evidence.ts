@@ -1,10 +1,11 @@
 /** The data that the checks examine when a run has finished. */
-import type { Address } from '../../../actors/address.js'
-import type { JournalEntry } from '../../../actors/commit.js'
-import type { Journal } from '../../../actors/journal.js'
-import type { Limits } from '../../../actors/limits.js'
-import type { EmbeddedService } from '../../../runtime/embedded/embedded-service.js'
+
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { Journal } from '../../../actors/ports/journal.js'
 import type { Bindings } from '../../../runtime/engine/step/bindings.js'
+import type { EmbeddedService } from '../../../runtime/shard/shard-service.js'
 import type { Given } from '../clients.js'
 import type { Truth } from '../truth.js'
 import type { Books } from '../world.js'

@@ -1,14 +1,10 @@
 /** Checks subscriptions against a model that is folded from their commands, and the outcome of the schedule and the batches. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Address } from '../../../actors/address.js'
-import type { JournalEntry } from '../../../actors/commit.js'
-import {
-  BATCH_TYPE,
-  type BatchContext,
-  SCHEDULE_TYPE,
-  type ScheduleContext,
-} from '../../../machines/index.js'
-import type { RunsContext } from '../../../machines/schedule/types.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { BATCH_TYPE, type BatchContext } from '../../../runtime/features/batches/batch-workflow.js'
+import { SCHEDULE_TYPE } from '../../../runtime/features/schedules/schedule-actor.js'
+import type { RunsContext, ScheduleContext } from '../../../runtime/features/schedules/types.js'
 import { UNMIGRATABLE_NOTES } from '../machines/subscription.js'
 import { SCHEDULE } from '../maintenance.js'
 import { actorsOf, type Evidence, entriesOf } from './evidence.js'

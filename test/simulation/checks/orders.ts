@@ -1,6 +1,7 @@
 /** Checks the answers that clients received against the journal. */
-import type { JournalEntry } from '../../../actors/commit.js'
-import { digest } from '../../../actors/digest.js'
+
+import { digest } from '../../../actors/codec/digest.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Answer, Given } from '../clients.js'
 import type { Truth } from '../truth.js'
 import type { Evidence } from './evidence.js'

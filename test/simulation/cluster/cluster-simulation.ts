@@ -6,7 +6,7 @@
  * Invariant: the seed determines everything; two runs of one seed have the same trace.
  */
 
-import { shardOf } from '../../../cluster/shard-of.js'
+import { shardOf } from '../../../cluster/connection/names.js'
 import { checkAll } from '../checks/all.js'
 import type { ShardEvidence } from '../checks/evidence.js'
 import { happenings } from '../checks/happenings.js'

@@ -2,12 +2,12 @@
  * The cluster's streams as one member uses them for one shard. Writes take time, and the member may die at each commit:
  * before it is in the log, before the append is acknowledged, or before the local journal has it.
  */
-import type { Commit } from '../../../actors/commit.js'
-import { FencedError, UnavailableError } from '../../../actors/errors.js'
-import type { LogPosition } from '../../../actors/journal.js'
-import type { StatesBefore } from '../../../actors/logged-commit.js'
+
+import { FencedError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Commit, StatesBefore } from '../../../actors/model/commit.js'
+import type { LogPosition } from '../../../actors/ports/journal.js'
 import { commitForm } from '../../../journal/index.js'
-import type { Follower, ShardInboxes, ShardStreams } from '../../../runtime/member/member-shard.js'
+import type { Follower, ShardInboxes, ShardStreams } from '../../../runtime/member/shards/member-shard.js'
 import type { Random } from '../random.js'
 import type { Owner, Scheduler } from '../scheduler.js'
 import { LOG, type Logged, positionOf, type SharedStreams, type Writing } from './shared-streams.js'

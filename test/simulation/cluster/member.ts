@@ -3,20 +3,20 @@
  * more.
  */
 
-import type { Address } from '../../../actors/address.js'
-import type { Commit } from '../../../actors/commit.js'
-import { SetupError, UnavailableError } from '../../../actors/errors.js'
-import type { Journal } from '../../../actors/journal.js'
-import { shardOf } from '../../../cluster/shard-of.js'
-import type { ActorService } from '../../../runtime/client/service.js'
-import { CommitScheduler } from '../../../runtime/engine/commit/commit-scheduler.js'
-import { PoisonLock } from '../../../runtime/engine/commit/poison-lock.js'
-import type { AttemptOrder } from '../../../runtime/engine/dispatch/attempt-commands.js'
-import type { ShardQueues } from '../../../runtime/engine/queues/shard-queues.js'
+import { SetupError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Commit } from '../../../actors/model/commit.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { shardOf } from '../../../cluster/connection/names.js'
+import type { ActorService } from '../../../runtime/client/handle/service.js'
+import { CommitScheduler } from '../../../runtime/engine/shared/commit-scheduler.js'
+import { PoisonLock } from '../../../runtime/engine/shared/poison-lock.js'
+import type { Queues } from '../../../runtime/engine/shared/queues.js'
+import { StorageHealth } from '../../../runtime/engine/shared/storage-health.js'
+import type { AttemptOrder } from '../../../runtime/engine/step/attempt-commands.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
-import { DetachedAttempts } from '../../../runtime/member/detached-attempts.js'
-import { MemberShard } from '../../../runtime/member/member-shard.js'
-import { StorageHealth } from '../../../runtime/observe/storage-health.js'
+import { DetachedAttempts } from '../../../runtime/member/shards/detached-attempts.js'
+import { MemberShard } from '../../../runtime/member/shards/member-shard.js'
 import { definitionsFor } from '../definitions.js'
 import { instead } from '../instead.js'
 import { MAILING_QUEUES } from '../machines/mailing.js'
@@ -49,7 +49,7 @@ export interface MemberDeps extends Omit<MemberStreamsDeps, 'process' | 'member'
   /** The service of the actor's current owner, which takes heartbeats and results of external work. */
   door(actor: Address): ActorService | undefined
   /** The queues at the shard's current owner. */
-  queuesOf(shard: number): ShardQueues | undefined
+  queuesOf(shard: number): Queues | undefined
   count(what: string): void
 }
 

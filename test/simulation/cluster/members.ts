@@ -2,14 +2,15 @@
  * The members of a simulated cluster. They take over and transfer shards, leave, die, and lose their lease while alive.
  * Owners are chosen at random, and every shard eventually gets one.
  */
-import type { Commit } from '../../../actors/commit.js'
-import { PerdureError } from '../../../actors/errors.js'
-import type { Journal } from '../../../actors/journal.js'
-import { shardOf } from '../../../cluster/shard-of.js'
+
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Commit } from '../../../actors/model/commit.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { shardOf } from '../../../cluster/connection/names.js'
 import { LiveApi } from '../../../runtime/api/live-api.js'
-import type { EmbeddedService } from '../../../runtime/embedded/embedded-service.js'
-import type { AttemptOrder } from '../../../runtime/engine/dispatch/attempt-commands.js'
-import type { LogEnd } from '../../../runtime/member/member-shard.js'
+import type { AttemptOrder } from '../../../runtime/engine/step/attempt-commands.js'
+import type { LogEnd } from '../../../runtime/member/shards/member-shard.js'
+import type { EmbeddedService } from '../../../runtime/shard/shard-service.js'
 import type { Operated } from '../operator.js'
 import type { Random } from '../random.js'
 import type { Sabotage } from '../sabotage.js'

@@ -5,13 +5,13 @@
  * Invariants: a commit is appended atomically with all that it sends; it must follow the last log message of its shard,
  * or is refused; a second publish under the same message id is not stored.
  */
-import { normalise } from '../../../actors/codec.js'
-import type { Command } from '../../../actors/command.js'
-import type { Commit } from '../../../actors/commit.js'
-import type { PerdureError } from '../../../actors/errors.js'
-import type { Answer } from '../../../actors/inbox.js'
-import type { LogPosition } from '../../../actors/journal.js'
-import { shardOf } from '../../../cluster/shard-of.js'
+import { normalise } from '../../../actors/codec/codec.js'
+import type { PerdureError } from '../../../actors/errors/errors.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Commit } from '../../../actors/model/commit.js'
+import type { Answer } from '../../../actors/ports/inbox.js'
+import type { LogPosition } from '../../../actors/ports/journal.js'
+import { shardOf } from '../../../cluster/connection/names.js'
 
 export interface Stored {
   readonly sequence: number

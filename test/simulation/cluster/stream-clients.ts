@@ -2,9 +2,10 @@
  * Clients that publish their commands to a stream, which stores each message id once. A client that waits for a reply
  * and gets none publishes again under a new message id. A client that wants no reply need not retry.
  */
-import type { Command } from '../../../actors/command.js'
-import { InvalidEventError } from '../../../actors/errors.js'
-import type { Answer as Reply } from '../../../actors/inbox.js'
+
+import { InvalidEventError } from '../../../actors/errors/errors.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Answer as Reply } from '../../../actors/ports/inbox.js'
 import { AGAIN, type Answer, type Given, REFUSALS } from '../clients.js'
 import { type Order, ordersFor } from '../orders.js'
 import type { Random } from '../random.js'

@@ -1,5 +1,5 @@
 /** A workflow with queued activities: for workers only, for workers or the runtime, and under a limit without a queue. */
-import type { QueueSettings } from '../../../actors/queues.js'
+import type { QueueSettings } from '../../../actors/contract/queues.js'
 import { activity, each, workflow } from '../../../runtime/index.js'
 import type { World } from '../world.js'
 import type { Receipt } from './job.js'

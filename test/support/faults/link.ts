@@ -6,7 +6,7 @@
  * middlebox that loses its connection state.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { freePort } from '../../../runtime/testing/nats-server/free-port.js'
+import { freePort } from '../../../runtime/testing/nats-server/start-server.js'
 import { PATIENCE_MS } from '../patience.js'
 import { Lane } from './lane.js'
 

@@ -2,11 +2,7 @@
  * Three nats-servers whose routes go through links, so that a server can be partitioned from the others. Client
  * connections need a separate link (`between`).
  */
-import {
-  type NatsCluster,
-  type NatsClusterOptions,
-  startNatsCluster,
-} from '../../../runtime/testing/nats-server/start-cluster.js'
+import { type NatsCluster, type NatsClusterOptions, startNatsCluster } from '../nats/start-cluster.js'
 import { Link } from './link.js'
 
 class PartitionableCluster {

@@ -7,12 +7,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { limitsWith } from '../../../actors/limits.js'
-import { connectCluster } from '../../../cluster/connection.js'
+import { limitsWith } from '../../../actors/limits/limits.js'
+import { connectCluster } from '../../../cluster/connection/connection.js'
 import { commitForm } from '../../../journal/segment/commit-bytes.js'
+import { waitForStreams } from '../../../runtime/client/cluster/connect-cluster.js'
 import { connect } from '../../../runtime/connect.js'
-import { waitForStreams } from '../../../runtime/member/wait-for-streams.js'
-import { SystemClock } from '../../../runtime/system-clock.js'
+import { SystemClock } from '../../../runtime/util/system-clock.js'
 import {
   checkAcknowledged,
   checkHeard,

@@ -10,8 +10,11 @@ import {
   type StreamConfig,
 } from '@nats-io/jetstream'
 import { connect, type NatsConnection, type NodeConnectionOptions } from '@nats-io/transport-node'
-import type { ServerOptions } from '../../../runtime/testing/nats-server/server-settings.js'
-import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import {
+  type NatsServer,
+  type ServerOptions,
+  startNatsServer,
+} from '../../../runtime/testing/nats-server/start-server.js'
 import { ANSWER_MS } from '../patience.js'
 import { until } from '../until.js'
 

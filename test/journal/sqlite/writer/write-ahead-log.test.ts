@@ -4,7 +4,7 @@ import { copyFileSync, mkdtempSync, rmSync, statSync, truncateSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { type Connection, connect } from '../../../../journal/sqlite/database.js'
+import { type Connection, connect } from '../../../../journal/files/database.js'
 import { WriteAheadLog } from '../../../../journal/sqlite/writer/write-ahead-log.js'
 
 const MB = 2 ** 20

@@ -16,10 +16,10 @@ import { connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterEach, suite, test } from 'node:test'
-import { type Limits, limitsWith } from '../../../../actors/limits.js'
+import { type Limits, limitsWith } from '../../../../actors/limits/limits.js'
 import { openControlSocket } from '../../../../runtime/api/control/control-socket.js'
-import { findControl } from '../../../../runtime/api/control/places.js'
-import { SystemClock } from '../../../../runtime/system-clock.js'
+import { findControl } from '../../../../runtime/api/control/socket-path.js'
+import { SystemClock } from '../../../../runtime/util/system-clock.js'
 import { gate } from '../../../support/engine-world.js'
 
 const made: string[] = []

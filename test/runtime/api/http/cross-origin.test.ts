@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { test } from 'node:test'
-import { verbNames, verbOf } from '../../../../actors/contract.js'
+import { verbNames, verbOf } from '../../../../actors/contract/contract.js'
 import { HttpWorld } from '../../../support/http-world.js'
 
 type Headers = Readonly<Record<string, string>>

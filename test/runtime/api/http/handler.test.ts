@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { behaviour } from '../../../../actors/definition.js'
+import { behaviour } from '../../../../actors/model/definition.js'
 import { codeOf, HttpWorld, parcel, strict } from '../../../support/http-world.js'
 
 const P = '/actors/parcel/p-1'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Validator } from '@seriousme/openapi-schema-validator'
-import { verbNames, verbOf } from '../../../../actors/contract.js'
+import { verbNames, verbOf } from '../../../../actors/contract/contract.js'
 import { HttpWorld } from '../../../support/http-world.js'
 
 suite('the OpenAPI document', () => {

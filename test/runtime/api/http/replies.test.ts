@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { toReplyJson } from '../../../../actors/codec.js'
+import { toReplyJson } from '../../../../actors/codec/codec.js'
 import { HttpWorld } from '../../../support/http-world.js'
 
 const P = '/actors/parcel/p-1'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitsWith } from '../../../../actors/limits.js'
+import { limitsWith } from '../../../../actors/limits/limits.js'
 import { PerActorLimiter, type Place } from '../../../../runtime/client/remote/per-actor-limiter.js'
 
 /** Submits `count` commands to an actor that remembers eight ids, so four may be unanswered. */

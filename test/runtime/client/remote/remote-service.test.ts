@@ -1,7 +1,7 @@
 /** A remote client whose requests overtake each other, as they may on separate connections. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { answeredBy } from '../../../../runtime/api/answered-by.js'
+import { answeredBy } from '../../../../runtime/api/common/answered-by.js'
 import { RemoteService } from '../../../../runtime/client/remote/remote-service.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limits } from '../../../../actors/limits.js'
-import { MemoryJournal } from '../../../../journal/index.js'
+import { limits } from '../../../../actors/limits/limits.js'
 import { ActorCache } from '../../../../runtime/engine/commit/actor-cache.js'
 import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { CommitMaker } from '../../../support/journal-commits.js'
+import { MemoryJournal } from '../../../support/memory-journal.js'
 
 const maker = new CommitMaker()
 const counter = defineActor({ machine: counterMachine, version: '1' })

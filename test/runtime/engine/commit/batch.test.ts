@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, enqueueActions, log, sendTo, setup } from 'xstate'
-import { StepFailedError } from '../../../../actors/errors.js'
-import type { Answer } from '../../../../actors/inbox.js'
+import { StepFailedError } from '../../../../actors/errors/errors.js'
+import type { Answer } from '../../../../actors/ports/inbox.js'
 import { activity, defineActor, ref } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { enqueueActions, setup } from 'xstate'
-import { OverloadedError, StepFailedError } from '../../../../actors/errors.js'
+import { OverloadedError, StepFailedError } from '../../../../actors/errors/errors.js'
 import { defineActor, ref } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { assertRefolds, deadLetters, engineWorld } from '../../../support/engine-world.js'

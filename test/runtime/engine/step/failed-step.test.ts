@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, emit, raise, setup } from 'xstate'
-import { PerdureError, StepFailedError } from '../../../../actors/errors.js'
+import { PerdureError, StepFailedError } from '../../../../actors/errors/errors.js'
 import { activity, defineActor } from '../../../../runtime/index.js'
 import { assertRefolds, deadLetters, engineWorld, historyOf } from '../../../support/engine-world.js'
 

@@ -1,0 +1,456 @@
+/**
+ * Encodes values of users and of the engine: MessagePack for plain data, and a form of our own (special.ts) for undefined, Date, Map, Set,
+ * Error, bigint, -0, bytes and references. How records and entries are laid out is in journal/segment/.
+ *
+ * Invariants: bytes are self-contained; `decode(encode(x))` equals `x`, or `encode` throws. Values are trees: an object that is referenced
+ * twice is decoded as two; holes in arrays become undefined; class and stack of an error are not kept.
+ */
+import { Packr } from 'msgpackr'
+import { type ErrorValue, type TracedErrorValue, UnserialisableError } from '../errors/errors.js'
+import { limits } from '../limits/limits.js'
+import { prototypeHere } from '../util/realm.js'
+import { describe, errorValueOf, stackOf } from './error-value.js'
+import { PlainWriter } from './plain-writer.js'
+import {
+  assemble,
+  dismantle,
+  dismantleBigint,
+  dismantleText,
+  LONG_BIGINT,
+  type Parts,
+  setOwn,
+} from './special.js'
+
+// Without its native addon, msgpackr reads long strings with a `TextDecoder`, which drops one leading U+FEFF. Such strings
+// get a second one before they are read, so stored bytes are the same with the addon and without.
+
+const MARK = Buffer.from('\uFEFF')
+
+/** For the type bytes 0xc0 to 0xdf: the size of the header, and of the length in it if data of that length follows. */
+const HEADER_BYTES = [
+  1, 1, 1, 1, 2, 3, 5, 3, 4, 6, 5, 9, 2, 3, 5, 9, 2, 3, 5, 9, 3, 4, 6, 10, 18, 2, 3, 5, 3, 5, 3, 5,
+]
+const LENGTH_BYTES: Readonly<Record<number, number>> = {
+  196: 1,
+  197: 2,
+  198: 4,
+  199: 1,
+  200: 2,
+  201: 4,
+  217: 1,
+  218: 2,
+  219: 4,
+}
+const STRING_8 = 0xd9
+const STRING_32 = 0xdb
+
+/** `packr.unpack`, which keeps a leading U+FEFF of every string. */
+export function unpackerOf(packr: Packr): (bytes: Uint8Array) => unknown {
+  const drops = (string: Uint8Array): boolean => {
+    const text = packr.unpack(string) as string
+    const first = HEADER_BYTES[string[0]! - 0xc0]!
+    return text !== Buffer.from(string.subarray(first)).toString()
+  }
+  if (!drops(packr.pack('\uFEFF'.padEnd(1_000)))) return bytes => packr.unpack(bytes)
+  return given => {
+    const bytes = Buffer.isBuffer(given) ? given : Buffer.from(given.buffer, given.byteOffset, given.length)
+    return packr.unpack(bytes.includes(MARK) ? withDoubledMarks(bytes, drops) : given)
+  }
+}
+
+/** MessagePack is a flat sequence of headers and data, so nesting need not be followed. Damaged bytes are left to msgpackr. */
+function withDoubledMarks(bytes: Buffer, drops: (string: Uint8Array) => boolean): Buffer {
+  const parts: Uint8Array[] = []
+  let copied = 0
+  for (let at = 0; at < bytes.length; ) {
+    const type = bytes[at]!
+    const data = at + (HEADER_BYTES[type - 0xc0] ?? 1)
+    if (data > bytes.length) break
+    const lengthBytes = LENGTH_BYTES[type]
+    const shortLength = type >= 0xa0 && type < 0xc0 ? type - 0xa0 : 0
+    const end = data + (lengthBytes === undefined ? shortLength : bytes.readUIntBE(at + 1, lengthBytes))
+    const isString = type >= STRING_8 && type <= STRING_32 && end <= bytes.length
+    if (isString && MARK.equals(bytes.subarray(data, data + MARK.length)) && drops(bytes.subarray(at, end))) {
+      const header = Buffer.of(STRING_32, 0, 0, 0, 0)
+      header.writeUInt32BE(end - data + MARK.length, 1)
+      parts.push(bytes.subarray(copied, at), header, MARK)
+      copied = data
+    }
+    at = end
+  }
+  return Buffer.concat([...parts, bytes.subarray(copied)])
+}
+
+/** Other MessagePack encoders, such as Go's, write 64-bit integers: those that fit a number are decoded as numbers. */
+const packr = new Packr({
+  useRecords: false,
+  variableMapSize: true,
+  useToJSON: false,
+  // Documented by msgpackr but missing in its types.
+  int64AsType: 'auto' as 'number',
+})
+
+const unpack = unpackerOf(packr)
+
+/** First byte of an encoding with special values; MessagePack never begins with it. */
+const SPECIAL = 0xc1
+/** The only key of an object that stands for a special value. */
+const TAG = '\u0000'
+
+/** Nesting levels that the engine may add around a payload in a record or an entry. */
+const WRAPPING_LEVELS = 32
+const LEVELS_MAX = limits.payloadDepthMax + WRAPPING_LEVELS
+
+/**
+ * Encodes a value.
+ * @throws UnserialisableError with the path of the first part that cannot be restored.
+ */
+export function encode(value: unknown): Uint8Array {
+  return encodeWithin(value, LEVELS_MAX)
+}
+
+/**
+ * Encodes a value from a user. It may be nested less deeply than the engine's own values, so that the engine can store whatever it has
+ * accepted.
+ * @throws UnserialisableError as `encode` does.
+ */
+export function encodePayload(value: unknown): Uint8Array {
+  return encodeWithin(value, limits.payloadDepthMax)
+}
+
+/** A writer of plain values in the same encoding. */
+export function plainWriter(): PlainWriter {
+  return new PlainWriter(stored.reserved, LEVELS_MAX)
+}
+
+/**
+ * Writes lists and objects of the engine around values that were checked or encoded before. The bytes are those of `encode`, but keys are not
+ * checked again.
+ */
+export function writeKnown(to: PlainWriter, value: unknown): void {
+  if (!to.write(value, LEVELS_MAX, false)) to.writeBytes(encode(value))
+}
+
+function encodeWithin(value: unknown, levels: number): Uint8Array {
+  return plainBytes(value, levels) ?? specialBytes(value, levels)
+}
+
+/** Undefined when the value is not plain. */
+function plainBytes(value: unknown, levels: number): Uint8Array | undefined {
+  const start = scratch.length
+  try {
+    return scratch.write(value, levels, true) ? scratch.since(start) : undefined
+  } finally {
+    scratch.truncate(start)
+  }
+}
+
+/** The number of bytes that would make. */
+function plainLength(value: unknown, levels: number): number | undefined {
+  const start = scratch.length
+  try {
+    return scratch.write(value, levels, true) ? scratch.length - start : undefined
+  } finally {
+    scratch.truncate(start)
+  }
+}
+
+function specialBytes(value: unknown, levels: number): Uint8Array {
+  const packed = packr.pack(rewriteWhole(value, stored, levels))
+  const bytes = Buffer.allocUnsafe(packed.length + 1)
+  bytes[0] = SPECIAL
+  packed.copy(bytes, 1)
+  return bytes
+}
+
+/** Restores the value that `encode` was given. */
+export function decode(bytes: Uint8Array): unknown {
+  if (bytes[0] === SPECIAL) {
+    // Unpacked from a Buffer, byte strings become Buffers, which tells them from objects.
+    return revive(unpack(Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.byteLength - 1)))
+  }
+  return unpack(bytes)
+}
+
+/**
+ * A deep copy as decoding would give it, which is what a replay sees.
+ * @throws UnserialisableError as `encode` does.
+ */
+export function normalise<Value>(value: Value): Value {
+  if (plainLength(value, LEVELS_MAX) === undefined) rewriteWhole(value, stored)
+  return copy(value) as Value
+}
+
+/** `normalise` for a value that was decoded or checked before. */
+export function copyKnown<Value>(value: Value): Value {
+  return copy(value) as Value
+}
+
+/** A copy of a user's value as it will be decoded, and its encoded size. */
+export interface PayloadCopy {
+  readonly value: unknown
+  readonly bytes: number
+}
+
+/**
+ * Equivalent to encoding and decoding the value, but cheaper.
+ * @param isFresh whether the value was just parsed and nobody else has it: then plain parts are not copied.
+ * @throws UnserialisableError as `encodePayload` does.
+ */
+export function takePayload(value: unknown, isFresh = false): PayloadCopy {
+  const plain = plainLength(value, limits.payloadDepthMax)
+  if (plain !== undefined) return { value: isFresh ? value : copy(value), bytes: plain }
+  const bytes = encodePayload(value)
+  return { value: decode(bytes), bytes: bytes.length }
+}
+
+/**
+ * The number of bytes that `encode` makes of a value.
+ * @throws UnserialisableError as `encode` does.
+ */
+export function encodedLength(value: unknown): number {
+  return plainLength(value, LEVELS_MAX) ?? encode(value).length
+}
+
+/** The stored form of anything that was thrown. Never throws. */
+export function toErrorValue(thrown: unknown): ErrorValue {
+  return errorValueOf(thrown, storable)
+}
+
+/** Like `toErrorValue`, with the stack, for entries and logs. */
+export function toTracedError(thrown: unknown): TracedErrorValue {
+  return { ...toErrorValue(thrown), stack: stackOf(thrown) }
+}
+
+/**
+ * JSON for people, without loss: what JSON lacks is tagged, `{"$date":"2026-01-01T00:00:00.000Z"}`, `{"$map":[[key,value]]}`,
+ * `{"$undefined":true}`, `{"$number":"-0"}`. A key that begins with `$` itself is written with `$$`.
+ */
+export function toJson(value: unknown): string {
+  return JSON.stringify(rewriteWhole(value, shown))
+}
+
+/** Like `toJson`, but undefined is left out, or null in a list, as programs expect. */
+export function toReplyJson(value: unknown): string {
+  return JSON.stringify(rewriteWhole(value, replied)) ?? 'null'
+}
+
+/** How special values are written in a target form. */
+interface Form {
+  /** Called only for 0, NaN and the infinities. */
+  number(value: number): unknown
+  readonly missing: unknown
+  special(parts: Parts): unknown
+  /** Whether an object with this key needs a special form. */
+  reserved(key: string): boolean
+  /** An object with a reserved key; its values are rewritten already. */
+  object(entries: [string, unknown][]): unknown
+}
+
+const stored: Form = {
+  number: value => (Object.is(value, -0) ? { [TAG]: ['-0', null] } : value),
+  missing: undefined,
+  special: ({ kind, parts }) => ({ [TAG]: [kind, parts] }),
+  reserved: key => key === TAG || key === '__proto__' || !key.isWellFormed(),
+  object: entries => ({
+    [TAG]: ['object', entries.map(([key, value]) => [rewrite(key, stored, 0), value])],
+  }),
+}
+
+const scratch = plainWriter()
+
+const shown: Form = {
+  number: value =>
+    value === 0 && !Object.is(value, -0) ? 0 : { $number: Object.is(value, -0) ? '-0' : String(value) },
+  missing: { $undefined: true },
+  special: ({ kind, parts }) => {
+    if (kind === 'date') return { $date: shownDate(parts) }
+    if (kind === 'utf16') return assemble(kind, parts)
+    if (kind === 'ref' && Array.isArray(parts)) return { $ref: parts[0], instance: parts[1] }
+    return { [`$${kind}`]: Buffer.isBuffer(parts) ? parts.toString('base64') : parts }
+  },
+  reserved: key => key.startsWith('$') || key === '__proto__',
+  object: entries => {
+    const object = {}
+    for (const [key, value] of entries) setOwn(object, key.startsWith('$') ? `$${key}` : key, value)
+    return object
+  },
+}
+
+const replied: Form = { ...shown, missing: undefined }
+
+function shownDate(time: unknown): string {
+  return typeof time === 'number' ? new Date(time).toISOString() : 'invalid'
+}
+
+/** Keys from the top to the present value, for error messages. */
+const trail: (string | number)[] = []
+
+/** Deepest level allowed. */
+let levelsMax = 0
+
+function rewriteWhole(value: unknown, form: Form, levels = LEVELS_MAX): unknown {
+  trail.length = 0
+  levelsMax = levels
+  return rewrite(value, form, 0)
+}
+
+/** The value itself if everything in it is plain; otherwise a copy with special values rewritten. */
+function rewrite(value: unknown, form: Form, depth: number): unknown {
+  switch (typeof value) {
+    case 'string':
+      return value.isWellFormed() ? value : form.special(dismantleText(value))
+    case 'number':
+      return value === 0 || !Number.isFinite(value) ? form.number(value) : value
+    case 'boolean':
+      return value
+    case 'undefined':
+      return form.missing
+    case 'object':
+      if (value === null) return value
+      if (depth > levelsMax) refuseDepth(value)
+      return rewriteObject(value, form, depth)
+    case 'bigint':
+      return form.special(dismantleBigint(value) ?? refuse(LONG_BIGINT))
+    default:
+      return refuse(`a ${typeof value}`)
+  }
+}
+
+function rewriteObject(value: object, form: Form, depth: number): unknown {
+  const prototype = prototypeHere(value)
+  if (prototype === Array.prototype) return rewriteArray(value as unknown[], form, depth)
+  if (prototype === Object.prototype) return rewritePlain(value as Record<string, unknown>, form, depth)
+  const special = dismantle(value)
+  if (special === undefined) return refuse(describe(value))
+  if (Buffer.isBuffer(special.parts)) return form.special(special)
+  return form.special({ kind: special.kind, parts: rewrite(special.parts, form, depth + 1) })
+}
+
+function rewriteArray(value: unknown[], form: Form, depth: number): unknown {
+  let copied: unknown[] | undefined
+  for (let index = 0; index < value.length; index++) {
+    const item = value[index]
+    trail.push(index)
+    const next = rewrite(item, form, depth + 1)
+    trail.pop()
+    if (Object.is(next, item)) continue
+    copied ??= [...value]
+    copied[index] = next
+  }
+  return copied ?? value
+}
+
+function rewritePlain(value: Record<string, unknown>, form: Form, depth: number): unknown {
+  let copied: Record<string, unknown> | undefined
+  let reserved = false
+  if (Object.getOwnPropertySymbols(value).length > 0) refuse('an object with a symbol for a key')
+  for (const key in value) {
+    const item = value[key]
+    if (form.reserved(key)) {
+      reserved = true
+      break
+    }
+    trail.push(key)
+    const next = rewrite(item, form, depth + 1)
+    trail.pop()
+    if (Object.is(next, item)) continue
+    copied ??= { ...value }
+    copied[key] = next
+  }
+  return reserved ? rewriteReserved(value, form, depth) : (copied ?? value)
+}
+
+function rewriteReserved(value: object, form: Form, depth: number): unknown {
+  const entries = Object.entries(value).map(([key, item]): [string, unknown] => {
+    trail.push(key)
+    const next = rewrite(item, form, depth + 1)
+    trail.pop()
+    return [key, next]
+  })
+  return form.object(entries)
+}
+
+/** Restores special values from their tagged parts, in place. */
+function revive(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) return value
+  if (Array.isArray(value)) {
+    for (let index = 0; index < value.length; index++) value[index] = revive(value[index])
+    return value
+  }
+  const object = value as Record<string, unknown>
+  const tagged = object[TAG] as [string, unknown] | undefined
+  if (tagged !== undefined) return assemble(tagged[0], revive(tagged[1]))
+  for (const key in object) object[key] = revive(object[key])
+  return object
+}
+
+/** A deep copy of a value that `rewrite` has accepted. */
+function copy(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  const prototype = prototypeHere(value)
+  if (prototype === Array.prototype) return copyItems(value as unknown[])
+  if (prototype !== Object.prototype) {
+    const { kind, parts } = dismantle(value) as Parts
+    // `assemble` copies bytes itself.
+    return assemble(kind, Buffer.isBuffer(parts) ? parts : copy(parts))
+  }
+  const copied: Record<string, unknown> = {}
+  for (const key of Object.keys(value)) setOwn(copied, key, copy((value as Record<string, unknown>)[key]))
+  return copied
+}
+
+/** A loop, because `Array.from` with a function is several times slower, and `map` would keep holes. */
+function copyItems(items: readonly unknown[]): unknown[] {
+  const copied = [...items]
+  for (let index = 0; index < copied.length; index++) copied[index] = copy(copied[index])
+  return copied
+}
+
+function storable(details: unknown, bytesMax: number): PayloadCopy {
+  try {
+    const bytes = encodePayload(details)
+    if (bytes.length <= bytesMax) return { value: decode(bytes), bytes: bytes.length }
+    return { value: `${bytes.length} bytes of details, left out`, bytes: 0 }
+  } catch {
+    return { value: describe(details), bytes: 0 }
+  }
+}
+
+function refuse(found: string): never {
+  throw new UnserialisableError(written(trail), found)
+}
+
+function written(keys: readonly (string | number)[]): string {
+  const path = keys.map(key => (typeof key === 'number' ? `[${key}]` : `.${key}`)).join('')
+  return path.startsWith('.') ? path.slice(1) : path
+}
+
+function refuseDepth(value: object): never {
+  const period = cycleFrom(value)
+  if (period === undefined) refuse(`nested deeper than ${levelsMax} levels`)
+  // The walk has gone round the cycle many times: cut the path where it first returned.
+  trail.length = Math.min(trail.length, period)
+  return refuse('a part of itself (a cycle)')
+}
+
+// Finds how a value contains itself, for an error message that names the place.
+
+/** Number of values that are searched. Cycles beyond that are refused too, for their depth. */
+const CYCLE_VALUES_MAX = 10_000
+
+/** How many keys lead from a value back to itself; undefined when no short path does. */
+export function cycleFrom(start: object): number | undefined {
+  const seen = new Set<unknown>()
+  const queue: [unknown, number][] = [[start, 0]]
+  for (const [value, steps] of queue) {
+    if (typeof value !== 'object' || value === null || seen.has(value)) {
+      if (value === start && steps > 0) return steps
+      continue
+    }
+    if (seen.size >= CYCLE_VALUES_MAX) return undefined
+    seen.add(value)
+    for (const item of Object.values(value)) queue.push([item, steps + 1])
+  }
+  return undefined
+}

@@ -1,0 +1,162 @@
+/**
+ * Digests of values: equal values have equal digests, in any process and with any order of keys.
+ *
+ * Object keys are sorted; the order of a Map and of a Set counts, and so does a key with the value undefined. 128 bits are enough against
+ * accidents, not against somebody who searches for two values with the same digest.
+ */
+import { hash } from 'node:crypto'
+import { UnserialisableError } from '../errors/errors.js'
+import { prototypeHere } from '../util/realm.js'
+import { codeAt } from './plain-writer.js'
+import { dismantle } from './special.js'
+
+const DIGEST_CHARS = 32
+/** A digest is copied from here, because a substring would keep its whole string in memory and be slow to encode. */
+const hex = Buffer.allocUnsafeSlow(64)
+
+const FIRST_BYTES = 4 * 1024
+/** If a large value has made the buffer larger than that, the buffer is released. */
+const KEPT_BYTES_MAX = 1024 * 1024
+const UTF8_BYTES_A_CHAR = 3
+/** Longer texts are written by native functions; for shorter ones the call costs more than a loop. */
+const SHORT_CHARS = 256
+const QUOTES = 2
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+const FIRST_SHOWN = 0x20
+const ASCII_MAX = 0x7e
+
+/**
+ * 32 hex digits.
+ * @throws UnserialisableError when the value holds what cannot be stored.
+ */
+export function digest(value: unknown): string {
+  end = 0
+  putValue(value)
+  hex.write(hash('sha256', bytes.subarray(0, end), 'hex'), 'latin1')
+  if (bytes.length > KEPT_BYTES_MAX) bytes = Buffer.allocUnsafeSlow(FIRST_BYTES)
+  return hex.toString('latin1', 0, DIGEST_CHARS)
+}
+
+/** Hash of a command's payload, by which a second command with the same id and another payload is noticed. */
+export function payloadHash(payload: unknown): string {
+  return digest(payload)
+}
+
+/** Writes an unambiguous text: each part has its type and an end. */
+function putValue(value: unknown): void {
+  switch (typeof value) {
+    case 'string':
+      return putQuoted(value)
+    case 'number':
+      return put(Object.is(value, -0) ? '-0' : String(value))
+    case 'boolean':
+      return put(value ? 'true' : 'false')
+    case 'undefined':
+      return put('undefined')
+    case 'bigint':
+      return put(`${value}n`)
+    case 'object':
+      return value === null ? put('null') : putObject(value)
+    default:
+      throw new UnserialisableError('', `a ${typeof value}`)
+  }
+}
+
+function putObject(value: object): void {
+  if (Array.isArray(value)) return putItems(value)
+  const prototype = prototypeHere(value)
+  if (prototype === Object.prototype || prototype === null) return putFields(value)
+  const special = dismantle(value)
+  if (special === undefined) throw new UnserialisableError('', 'an instance of a class')
+  const { kind, parts } = special
+  put(`${kind}(`)
+  if (Buffer.isBuffer(parts)) put(parts.toString('base64'))
+  else putValue(parts)
+  put(')')
+}
+
+function putItems(items: readonly unknown[]): void {
+  put('[')
+  for (let index = 0; index < items.length; index++) {
+    if (index > 0) put(',')
+    putValue(items[index])
+  }
+  put(']')
+}
+
+function putFields(value: object): void {
+  const fields = value as Record<string, unknown>
+  put('{')
+  let isFirst = true
+  for (const key of sortedKeys(fields)) {
+    if (!isFirst) put(',')
+    isFirst = false
+    putQuoted(key)
+    put(':')
+    putValue(fields[key])
+  }
+  put('}')
+}
+
+/** The canonical text in UTF-8. As a string it would need five times the memory. */
+let bytes = Buffer.allocUnsafeSlow(FIRST_BYTES)
+let end = 0
+
+function put(text: string): void {
+  makeRoom(text.length)
+  const start = end
+  for (let index = 0, length = text.length; index < length; index++) {
+    const code = codeAt(text, index)
+    if (code > ASCII_MAX) {
+      end = start + bytes.write(text, start, 'utf8')
+      return
+    }
+    bytes[end++] = code
+  }
+}
+
+/** A text as JSON. Most need no escapes. */
+function putQuoted(text: string): void {
+  if (text.length > SHORT_CHARS) return putLong(JSON.stringify(text))
+  makeRoom(text.length)
+  const start = end
+  bytes[end++] = QUOTE
+  for (let index = 0, length = text.length; index < length; index++) {
+    const code = codeAt(text, index)
+    if (code < FIRST_SHOWN || code > ASCII_MAX || code === QUOTE || code === BACKSLASH) {
+      end = start
+      return put(JSON.stringify(text))
+    }
+    bytes[end++] = code
+  }
+  bytes[end++] = QUOTE
+}
+
+function putLong(text: string): void {
+  makeRoom(text.length)
+  end += bytes.write(text, end, 'utf8')
+}
+
+function makeRoom(chars: number): void {
+  const needed = end + chars * UTF8_BYTES_A_CHAR + QUOTES
+  if (needed <= bytes.length) return
+  const larger = Buffer.allocUnsafeSlow(Math.max(needed, bytes.length * 2))
+  bytes.copy(larger, 0, 0, end)
+  bytes = larger
+}
+
+/** Up to that many keys are sorted faster by a simple loop. */
+const FEW = 16
+
+function sortedKeys(fields: object): readonly string[] {
+  const keys = Object.keys(fields)
+  if (keys.length > FEW) return keys.sort()
+  for (let index = 1; index < keys.length; index++) {
+    const key = keys[index]!
+    let at = index
+    for (; at > 0 && keys[at - 1]! > key; at--) keys[at] = keys[at - 1]!
+    keys[at] = key
+  }
+  return keys
+}

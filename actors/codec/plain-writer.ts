@@ -1,0 +1,273 @@
+/**
+ * Writes plain values (numbers, texts, lists, objects) as MessagePack, in one pass into one growing buffer. Nearly all payloads, states, entries and records
+ * are plain. At the first value that is not, `write` returns false and removes what it has written. The bytes are the same as msgpackr's.
+ */
+import { prototypeHere } from '../util/realm.js'
+
+const FIRST_BYTES = 16 * 1024
+/** If a large value has made the buffer larger than that, the buffer is released. */
+const KEPT_BYTES_MAX = 4 * 1024 * 1024
+/** Most bytes that anything but a text or bytes takes. */
+const WORD_BYTES = 9
+/** Longer texts are written by native functions; for shorter ones the call costs more than a loop. */
+const SHORT_CHARS = 28
+const UTF8_BYTES_A_CHAR = 3
+/** Up to that many bytes are copied in a loop, for the same reason. */
+const COPIED_BY_HAND_MAX = 64
+
+/** Whether a key has a meaning in the stored form or in JavaScript. */
+export type IsReserved = (key: string) => boolean
+
+export class PlainWriter {
+  readonly #isReserved: IsReserved
+  readonly #levelsMax: number
+  #bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES)
+  #view = viewOf(this.#bytes)
+  #end = 0
+  #levels = 0
+  #looksForSymbols = true
+
+  /** @param levelsMax nesting depth allowed for the engine's own values. */
+  constructor(isReserved: IsReserved, levelsMax: number) {
+    this.#isReserved = isReserved
+    this.#levelsMax = levelsMax
+  }
+
+  /** Number of bytes written. */
+  get length(): number {
+    return this.#end
+  }
+
+  /** A copy of everything written since a position. */
+  since(start: number): Buffer {
+    const length = this.#end - start
+    const copy = Buffer.allocUnsafe(length)
+    if (length > COPIED_BY_HAND_MAX) this.#bytes.copy(copy, 0, start, this.#end)
+    else for (let at = 0; at < length; at++) copy[at] = this.#bytes[start + at]!
+    return copy
+  }
+
+  /** Copies everything written since a position into other bytes, which must have space. */
+  copySince(start: number, target: Buffer, at: number): void {
+    this.#bytes.copy(target, at, start, this.#end)
+  }
+
+  /** Removes everything written after a position. */
+  truncate(length: number): void {
+    this.#end = length
+    if (length === 0 && this.#bytes.length > KEPT_BYTES_MAX) this.#use(Buffer.allocUnsafeSlow(FIRST_BYTES))
+  }
+
+  /**
+   * Writes a value if it is plain and not nested deeper than `levels`.
+   * @param looksForSymbols whether to check objects for symbols as keys, which cannot be stored.
+   */
+  write(value: unknown, levels: number, looksForSymbols: boolean): boolean {
+    const start = this.#end
+    this.#levels = levels
+    this.#looksForSymbols = looksForSymbols
+    if (this.#value(value, 0)) return true
+    this.#end = start
+    return false
+  }
+
+  /**
+   * Begins a list of `count` items, each to be written with `item`; so no array has to be created. If an item is not plain, the caller removes the list with
+   * `truncate`.
+   */
+  list(count: number): void {
+    this.#levels = this.#levelsMax
+    this.#looksForSymbols = false
+    this.#makeRoom(WORD_BYTES)
+    this.#head(count, 0x90, 0xdc)
+  }
+
+  /** Writes the next item of the list, if it is plain. */
+  item(value: unknown): boolean {
+    return this.#value(value, 1)
+  }
+
+  /** `item` for a text. */
+  text(text: string): boolean {
+    return this.#text(text)
+  }
+
+  /** `item` for a number. */
+  number(value: number): boolean {
+    this.#makeRoom(WORD_BYTES)
+    return this.#number(value)
+  }
+
+  writeBytes(bytes: Uint8Array): void {
+    this.#makeRoom(bytes.length)
+    this.#bytes.set(bytes, this.#end)
+    this.#end += bytes.length
+  }
+
+  /** Reserves bytes for a number that is set later. Returns their position. */
+  reserve(length: number): number {
+    this.#makeRoom(length)
+    this.#end += length
+    return this.#end - length
+  }
+
+  setUint32(at: number, value: number): void {
+    this.#view.setUint32(at, value, true)
+  }
+
+  /** Not a `switch`: V8 would compute the name of the type, where it compiles these comparisons to type checks. */
+  #value(value: unknown, depth: number): boolean {
+    if (typeof value === 'string') return this.#text(value)
+    this.#makeRoom(WORD_BYTES)
+    if (typeof value === 'number') return this.#number(value)
+    if (value === undefined) {
+      // An extension type with one byte, as in msgpackr.
+      this.#bytes[this.#end++] = 0xd4
+      this.#bytes[this.#end++] = 0
+      this.#bytes[this.#end++] = 0
+    } else if (value === null) this.#bytes[this.#end++] = 0xc0
+    else if (typeof value === 'boolean') this.#bytes[this.#end++] = value ? 0xc3 : 0xc2
+    else return typeof value === 'object' && depth <= this.#levels && this.#object(value, depth)
+    return true
+  }
+
+  #object(value: object, depth: number): boolean {
+    const prototype = prototypeHere(value)
+    if (prototype === Array.prototype) return this.#list(value as readonly unknown[], depth)
+    if (prototype !== Object.prototype) return false
+    if (this.#looksForSymbols && Object.getOwnPropertySymbols(value).length > 0) return false
+    // Not `for…in`: after one unusual object, Node 26 optimizes and deoptimizes that loop without end (a quarter more CPU in a member).
+    const keys = Object.keys(value)
+    this.#head(keys.length, 0x80, 0xde)
+    for (let index = 0; index < keys.length; index++) {
+      const key = keys[index]!
+      if (mayBeReserved(key) && this.#isReserved(key)) return false
+      if (!this.#text(key) || !this.#value((value as Record<string, unknown>)[key], depth + 1)) return false
+    }
+    return true
+  }
+
+  #list(items: readonly unknown[], depth: number): boolean {
+    this.#head(items.length, 0x90, 0xdc)
+    for (let index = 0; index < items.length; index++) if (!this.#value(items[index], depth + 1)) return false
+    return true
+  }
+
+  /** The number of items: within the first byte, or after a byte that tells its length. */
+  #head(count: number, short: number, long: number): void {
+    if (count < 16) this.#bytes[this.#end++] = short | count
+    else if (count <= 0xffff) {
+      this.#bytes[this.#end] = long
+      this.#view.setUint16(this.#end + 1, count)
+      this.#end += 3
+    } else {
+      this.#bytes[this.#end] = long + 1
+      this.#view.setUint32(this.#end + 1, count)
+      this.#end += 5
+    }
+  }
+
+  #number(value: number): boolean {
+    if (value >>> 0 === value && !Object.is(value, -0)) {
+      if (value < 0x80) this.#bytes[this.#end++] = value
+      else if (value <= 0xff) {
+        this.#bytes[this.#end++] = 0xcc
+        this.#bytes[this.#end++] = value
+      } else if (value <= 0xffff) {
+        this.#bytes[this.#end] = 0xcd
+        this.#view.setUint16(this.#end + 1, value)
+        this.#end += 3
+      } else {
+        this.#bytes[this.#end] = 0xce
+        this.#view.setUint32(this.#end + 1, value)
+        this.#end += 5
+      }
+      return true
+    }
+    if (value === 0) return false
+    this.#bytes[this.#end] = 0xcb
+    this.#view.setFloat64(this.#end + 1, value)
+    this.#end += 9
+    return true
+  }
+
+  #text(text: string): boolean {
+    const { length } = text
+    this.#makeRoom(length * UTF8_BYTES_A_CHAR + WORD_BYTES)
+    if (length > SHORT_CHARS) return this.#longText(text)
+    const start = this.#end
+    let at = this.#textHead(start, length)
+    const bytes = this.#bytes
+    for (let index = 0; index < length; index++) {
+      const code = codeAt(text, index)
+      if (code > 0x7f) return this.#longText(text)
+      bytes[at++] = code
+    }
+    this.#end = at
+    return true
+  }
+
+  #longText(text: string): boolean {
+    const start = this.#textHead(this.#end, text.length)
+    // If it is not ASCII, or has lone surrogates, it takes more bytes than characters.
+    if (this.#bytes.write(text, start) === text.length) {
+      this.#end = start + text.length
+      return true
+    }
+    if (!text.isWellFormed()) return false
+    const length = Buffer.byteLength(text)
+    this.#end = this.#textHead(this.#end, length)
+    this.#end += this.#bytes.write(text, this.#end, length, 'utf8')
+    return true
+  }
+
+  /** Returns the position of the text itself. */
+  #textHead(at: number, length: number): number {
+    if (length < 32) {
+      this.#bytes[at] = 0xa0 | length
+      return at + 1
+    }
+    if (length <= 0xff) {
+      this.#bytes[at] = 0xd9
+      this.#bytes[at + 1] = length
+      return at + 2
+    }
+    const isLong = length > 0xffff
+    this.#bytes[at] = isLong ? 0xdb : 0xda
+    if (isLong) this.#view.setUint32(at + 1, length)
+    else this.#view.setUint16(at + 1, length)
+    return at + (isLong ? 5 : 3)
+  }
+
+  #makeRoom(length: number): void {
+    const needed = this.#end + length
+    if (needed <= this.#bytes.length) return
+    const larger = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2))
+    this.#bytes.copy(larger, 0, 0, this.#end)
+    this.#use(larger)
+  }
+
+  #use(bytes: Buffer): void {
+    this.#bytes = bytes
+    this.#view = viewOf(bytes)
+  }
+}
+
+/** Reserved keys begin with NUL or an underscore, or contain lone surrogates, which is found when the key is written. */
+function mayBeReserved(key: string): boolean {
+  const first = key.charCodeAt(0)
+  return first === 0 || first === UNDERSCORE
+}
+
+const UNDERSCORE = 0x5f
+
+function viewOf(bytes: Buffer): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+}
+
+const { charCodeAt } = String.prototype
+
+/** `text.charCodeAt(index)` for hot loops. V8 has many kinds of string, and would look the method up for each character. */
+export function codeAt(text: string, index: number): number {
+  return charCodeAt.call(text, index)
+}

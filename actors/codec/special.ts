@@ -1,0 +1,183 @@
+/**
+ * Special values (Date, Map, Error, …): takes each apart into plainer parts and restores it from them. Storing, showing and comparing values all use this list.
+ *
+ * Invariant: `assemble` of the parts from `dismantle(x)` equals `x`. Unknown types are refused, never approximated.
+ */
+import { UnserialisableError } from '../errors/errors.js'
+import { limits } from '../limits/limits.js'
+import { Reference } from '../model/reference.js'
+import { isError, prototypeHere } from '../util/realm.js'
+
+/** The parts of a special value, which may be special values again. */
+export interface Parts {
+  readonly kind: string
+  readonly parts: unknown
+}
+
+const errors = { Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError }
+const arrays = {
+  Int8Array,
+  Uint8ClampedArray,
+  Int16Array,
+  Uint16Array,
+  Int32Array,
+  Uint32Array,
+  Float32Array,
+  Float64Array,
+  BigInt64Array,
+  BigUint64Array,
+}
+
+const dismantlers = new Map<unknown, (value: never) => Parts>([
+  [null, (value: object) => ({ kind: 'bare', parts: Object.entries(value) })],
+  [Date.prototype, (value: Date) => ({ kind: 'date', parts: value.getTime() })],
+  [Map.prototype, (value: Map<unknown, unknown>) => ({ kind: 'map', parts: [...value] })],
+  [Set.prototype, (value: Set<unknown>) => ({ kind: 'set', parts: [...value] })],
+  [RegExp.prototype, (value: RegExp) => ({ kind: 'regexp', parts: [value.source, value.flags] })],
+  [Reference.prototype, dismantleReference],
+  [Uint8Array.prototype, (value: Uint8Array) => ({ kind: 'bytes', parts: bufferOf(value) })],
+  [Buffer.prototype, (value: Buffer) => ({ kind: 'buffer', parts: value })],
+  [
+    ArrayBuffer.prototype,
+    (value: ArrayBuffer) => ({ kind: 'arraybuffer', parts: bufferOf(new Uint8Array(value)) }),
+  ],
+  ...Object.values(arrays).map(
+    type =>
+      [type.prototype, (value: ArrayBufferView) => ({ kind: type.name, parts: bufferOf(value) })] as const,
+  ),
+])
+
+/** The parts of an object that is neither a plain object nor an array; undefined when it cannot be stored. */
+export function dismantle(value: object): Parts | undefined {
+  const how = dismantlers.get(prototypeHere(value)) as ((value: object) => Parts) | undefined
+  if (how !== undefined) return how(value)
+  // Subclasses of Reference (for a machine itself, or a child) are stored as plain references.
+  if (value instanceof Reference) return dismantleReference(value)
+  // The class of an error is not kept, only its contents.
+  if (isError(value)) return { kind: 'error', parts: errorParts(value) }
+  return undefined
+}
+
+function dismantleReference({ address, instance }: Reference): Parts {
+  return { kind: 'ref', parts: instance === undefined ? address : [address, instance] }
+}
+
+/** Restores a value. Its parts must be restored already. */
+export function assemble(kind: string, parts: unknown): unknown {
+  switch (kind) {
+    case 'bare':
+      return Object.assign(Object.create(null), ownEntries(parts))
+    case 'object':
+      return ownEntries(parts)
+    case 'date':
+      return new Date(parts as number)
+    case 'map':
+      return new Map(parts as [unknown, unknown][])
+    case 'set':
+      return new Set(parts as unknown[])
+    case 'regexp':
+      return new RegExp(...(parts as [string, string]))
+    case 'ref':
+      return typeof parts === 'string' ? new Reference(parts) : new Reference(...(parts as [string, string]))
+    case 'bigint':
+      return assembleBigint(parts as string)
+    case 'utf16':
+      return (parts as Buffer).toString('utf16le')
+    case '-0':
+      return -0
+    case 'error':
+      return assembleError(parts as ErrorParts)
+    case 'buffer':
+      return Buffer.from(parts as Buffer)
+    default:
+      return assembleBinary(kind, parts as Buffer)
+  }
+}
+
+const BIGINT_END = 10n ** BigInt(limits.bigintDigitsMax)
+
+/** Undefined for a bigint with more than `bigintDigitsMax` digits. The check is fast. */
+export function dismantleBigint(value: bigint): Parts | undefined {
+  if (value >= BIGINT_END || value <= -BIGINT_END) return undefined
+  return { kind: 'bigint', parts: String(value) }
+}
+
+export const LONG_BIGINT = `a bigint of more than ${limits.bigintDigitsMax} digits`
+
+function assembleBigint(digits: string): bigint {
+  if (digits.length > limits.bigintDigitsMax + '-'.length) throw new UnserialisableError('', LONG_BIGINT)
+  return BigInt(digits)
+}
+
+/** A string with a lone surrogate, which has no UTF-8 encoding. */
+export function dismantleText(text: string): Parts {
+  return { kind: 'utf16', parts: Buffer.from(text, 'utf16le') }
+}
+
+/** Sets an own property of any name, also `__proto__`. */
+export function setOwn(object: object, key: string, value: unknown): void {
+  if (key === '__proto__')
+    Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true })
+  else (object as Record<string, unknown>)[key] = value
+}
+
+interface ErrorParts {
+  readonly name: string
+  readonly message: string
+  readonly cause?: unknown
+  readonly errors?: unknown
+  /** Own enumerable fields: `code`, `details`, … */
+  readonly fields: [string, unknown][]
+}
+
+function errorParts(error: Error): ErrorParts {
+  const own = (name: string) => Object.hasOwn(error, name)
+  return {
+    name: String(error.name),
+    message: String(error.message),
+    ...(own('cause') && { cause: error.cause }),
+    ...(isAggregate(error) && { errors: error.errors }),
+    fields: Object.entries(error).filter(
+      ([key]) => !['name', 'message', 'cause', 'errors', 'stack'].includes(key),
+    ),
+  }
+}
+
+function isAggregate(error: Error): error is AggregateError {
+  return (
+    error instanceof AggregateError || (error.name === 'AggregateError' && Object.hasOwn(error, 'errors'))
+  )
+}
+
+function assembleError(parts: ErrorParts): Error {
+  const options = 'cause' in parts ? { cause: parts.cause } : undefined
+  const Class = Object.hasOwn(errors, parts.name) ? errors[parts.name as keyof typeof errors] : Error
+  const error =
+    'errors' in parts
+      ? new AggregateError(parts.errors as unknown[], parts.message, options)
+      : new Class(parts.message, options)
+  const hidden = { writable: true, enumerable: false, configurable: true }
+  if (error.name !== parts.name) Object.defineProperty(error, 'name', { value: parts.name, ...hidden })
+  // The stack of this function would be misleading and differ between processes.
+  Object.defineProperty(error, 'stack', { value: `${parts.name}: ${parts.message}`, ...hidden })
+  for (const [key, value] of parts.fields) setOwn(error, key, value)
+  return error
+}
+
+function assembleBinary(kind: string, parts: Buffer): unknown {
+  const bytes = new Uint8Array(parts)
+  if (kind === 'bytes') return bytes
+  if (kind === 'arraybuffer') return bytes.buffer
+  if (Object.hasOwn(arrays, kind)) return new arrays[kind as keyof typeof arrays](bytes.buffer)
+  throw new Error(`stored bytes hold a '${kind}': expected a kind this version knows`)
+}
+
+function ownEntries(parts: unknown): object {
+  const object = {}
+  for (const [key, value] of parts as [string, unknown][]) setOwn(object, key, value)
+  return object
+}
+
+function bufferOf(view: ArrayBufferView): Buffer {
+  return Buffer.from(view.buffer, view.byteOffset, view.byteLength)
+}

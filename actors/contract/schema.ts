@@ -1,0 +1,136 @@
+/**
+ * JSON Schemas with the TypeScript type of what they describe. A schema library could do this, but would load some 700 modules at every start.
+ */
+
+declare const value: unique symbol
+
+/** A JSON Schema of values of one type. */
+export interface Schema<Value = unknown> {
+  /** Only for the compiler. */
+  readonly [value]?: Value
+  readonly type?: string
+  /** Name of its component in the OpenAPI document. */
+  readonly title?: string
+  readonly description?: string
+  readonly enum?: readonly unknown[]
+  readonly const?: unknown
+  readonly minimum?: number
+  readonly items?: Schema
+  readonly properties?: Readonly<Record<string, Schema>>
+  readonly required?: readonly string[]
+  readonly additionalProperties?: boolean | Schema
+}
+
+/** The type that a schema describes. */
+export type Described<Of extends Schema> = Of extends Schema<infer Value> ? Value : never
+
+type Fields = Readonly<Record<string, Schema>>
+type Flat<Value> = { readonly [Name in keyof Value]: Value[Name] }
+type Properties<Required extends Fields, Optional extends Fields> = Flat<
+  { [Name in keyof Required]: Described<Required[Name]> } & {
+    [Name in keyof Optional]?: Described<Optional[Name]>
+  }
+>
+
+export interface ObjectSchema<Value = object> extends Schema<Value> {
+  readonly type: 'object'
+  readonly properties: Fields
+  readonly required: readonly string[]
+}
+
+/** An object with required and optional fields. */
+export function object<Required extends Fields, Optional extends Fields = Record<never, never>>(
+  required: Required,
+  optional?: Optional,
+): ObjectSchema<Properties<Required, Optional>> {
+  return { type: 'object', properties: { ...required, ...optional }, required: Object.keys(required) }
+}
+
+export function array<Item>(items: Schema<Item>): Schema<readonly Item[]> {
+  return { type: 'array', items }
+}
+
+/** An object with arbitrary keys. */
+export function record<Value>(values: Schema<Value>): Schema<Readonly<Record<string, Value>>> {
+  return { type: 'object', additionalProperties: values }
+}
+
+export function oneOf<const Value extends string>(...values: readonly Value[]): Schema<Value> {
+  return { type: 'string', enum: values }
+}
+
+/** A schema that is less precise than the type. */
+export function typed<Value>(schema: Schema = {}): Schema<Value> {
+  return schema as Schema<Value>
+}
+
+/** Gives the schema a name, under which it is a component of the OpenAPI document. */
+export function named<Of extends Schema>(title: string, schema: Of): Of {
+  return { ...schema, title }
+}
+
+export function described<Of extends Schema>(schema: Of, description: string): Of {
+  return { ...schema, description }
+}
+
+export const text: Schema<string> = { type: 'string' }
+export const number: Schema<number> = { type: 'number' }
+export const whole: Schema<number> = { type: 'integer', minimum: 0 }
+export const truth: Schema<boolean> = { type: 'boolean' }
+export const anything: Schema<unknown> = {}
+
+// What the contract states about each verb.
+
+/** The body of a request. */
+interface Body {
+  /** Name of its component in the OpenAPI document. */
+  readonly name: string
+  /** Input fields in the body. `event` may also be the whole body. */
+  readonly fields: readonly string[]
+  /** Whether a request may have no body. */
+  readonly isOptional?: true
+}
+
+export interface HttpForm {
+  readonly method: 'GET' | 'POST'
+  readonly path: string
+  /** A deprecated path of the same verb. Perdure's own clients use it, because runtimes of every version serve it. */
+  readonly alias?: string
+  /** The input field for the path's parameter `:id` or `:selector`. */
+  readonly id?: string
+  readonly body?: Body
+  /** The field of an answer that holds the result; absent: the result's fields are beside `ok`. */
+  readonly reply?: string
+  /** Status 201 when the answer has `created: true`, otherwise 200. */
+  readonly gives201?: true
+  /** Whether `?child=` may name a child of the actor. */
+  readonly takesChild?: true
+  /** `local`: only on the control socket, because it writes to a path that the caller gives, or is internal. */
+  readonly open?: 'local'
+}
+
+export interface Verb {
+  /** What it does, in a sentence. */
+  readonly summary: string
+  readonly input: ObjectSchema
+  /** For a stream: one item. */
+  readonly answer: Schema
+  readonly http: HttpForm
+  /** It is a command for the actor's inbox, with an id and a trace context. */
+  readonly isCommand?: true
+  /** It may wait, up to `timeoutMs` or `limits.askTimeoutMs`, and until the caller's signal aborts. */
+  readonly waits?: true
+  /** It may take up to `limits.waitMsMax`. */
+  readonly isLong?: true
+  /** It returns items until the caller's signal aborts. `id`: the field of an item after which the stream can be continued. */
+  readonly stream?: { readonly event: string; readonly id?: string }
+  /** It returns undefined if there is nothing of that name; over HTTP `NotFound`. */
+  readonly mayBeMissing?: true
+  /**
+   * Who answers in a cluster: the owner of the shard of `address` (or of the attempt's `token`), all shards together (merged in
+   * `runtime/client/cluster/cluster-api.ts`), or the shard's inbox. Absent: it is not available there.
+   */
+  readonly answeredBy?: 'owner' | 'shards' | 'inbox'
+  /** It changes nothing and does not wait, so it may be repeated, also at the next owner. */
+  readonly isRead?: true
+}

@@ -1,0 +1,465 @@
+/**
+ * The errors that callers can get, one class for each. A message names the actor or id, what was expected and what was found; `code` is stable and
+ * meant for programs; `retryable` tells whether the same call may succeed later without a change.
+ */
+
+import { defined } from '../util/defined.js'
+import { nearestFirst } from '../util/similar-names.js'
+
+/** Codes of errors about one request to one actor. */
+export const requestErrorCodes = [
+  'NotFound',
+  'AlreadyExists',
+  'InvalidEvent',
+  'NotHandled',
+  'IdConflict',
+  'Overloaded',
+  'Timeout',
+  'StepFailed',
+  'Unavailable',
+  'JournalFull',
+] as const
+
+export type RequestErrorCode = (typeof requestErrorCodes)[number]
+
+interface Facts {
+  readonly actorId?: string | undefined
+  readonly retryable?: boolean
+  readonly details?: Readonly<Record<string, unknown>>
+  readonly cause?: unknown
+}
+
+/** A request was refused or failed. Nothing of it is half done. */
+export class PerdureError extends Error {
+  readonly code: RequestErrorCode
+  readonly retryable: boolean
+  /** The actor concerned: `order/o-1`. */
+  readonly actorId?: string
+  readonly details?: Readonly<Record<string, unknown>>
+
+  constructor(code: RequestErrorCode, message: string, facts: Facts = {}) {
+    super(message, facts.cause === undefined ? undefined : { cause: facts.cause })
+    this.name = new.target.name
+    this.code = code
+    this.retryable = facts.retryable ?? false
+    if (facts.actorId !== undefined) this.actorId = facts.actorId
+    if (facts.details !== undefined) this.details = facts.details
+  }
+}
+
+/** The names that there are, the nearest first. */
+function quotedNames(asked: string, names: readonly string[]): string {
+  const quoted = nearestFirst(asked, names).map(name => `'${name}'`)
+  return quoted.join(', ') || 'none'
+}
+
+/** This runtime has no definition of that type. */
+export class UnknownTypeError extends PerdureError {
+  constructor(type: string, known: readonly string[]) {
+    super('NotFound', `no actor type '${type}' here: expected one of ${quotedNames(type, known)}`, {
+      details: { type, known },
+    })
+  }
+}
+
+/** A journal without a runtime has no actor of that type, and no definition was given. */
+export class NoneOfTypeError extends PerdureError {
+  constructor(type: string, found: readonly string[]) {
+    super('NotFound', `the journal has no actor of type '${type}': it has ${quotedNames(type, found)}`, {
+      details: { type, found },
+    })
+  }
+}
+
+/** The actor was never started, and its definition has no `create`. */
+export class NotBornError extends PerdureError {
+  constructor(actorId: string) {
+    super('NotFound', `${actorId} was never started, and its definition has no 'create'`, { actorId })
+  }
+}
+
+/** An actor that was waited for is gone, or does not come. */
+export class RemovedError extends PerdureError {
+  constructor(actorId: string, why = 'was erased, or deleted by retention, during the wait') {
+    super('NotFound', `${actorId} ${why}`, { actorId })
+  }
+}
+
+/** An actor tried to start another under a key that is in use, or was used by an actor that has ended. */
+export class AlreadyStartedError extends PerdureError {
+  constructor(actorId: string, status: string) {
+    super(
+      'AlreadyExists',
+      `${actorId} was started before, and is ${status}: give each actor a key of its own`,
+      {
+        actorId,
+        details: { status },
+      },
+    )
+  }
+}
+
+/** There is no state to show: the actor does not exist, did not exist then, or that part of its history was removed. */
+export class NoStateError extends PerdureError {
+  constructor(actorId: string, atSeq?: number) {
+    const then = atSeq === undefined ? '' : `, or nothing is kept of it as it was after entry ${atSeq}`
+    super('NotFound', `${actorId} was never started${then}`, { actorId })
+  }
+}
+
+/** The journal began with an image of its shard, which has no history, and the requested entries are older. */
+export class HistoryElsewhereError extends PerdureError {
+  constructor(actorId: string, after: number, lastSeq: number, historyFrom: number) {
+    super(
+      'NotFound',
+      `${actorId}: entries ${after + 1} to ${lastSeq} are not here: the journal of its shard began with an image, and has what came from position ${historyFrom} on; another member's, or a backup, may have them`,
+      { actorId, details: { after, lastSeq, historyFrom } },
+    )
+  }
+}
+
+/** The requested state is from before the part of the history that is kept. */
+export class HistoryPrunedError extends PerdureError {
+  constructor(actorId: string, seq: number, firstSeq: number) {
+    super(
+      'NotFound',
+      `${actorId}: entry ${seq} is no longer kept: its history begins with entry ${firstSeq}`,
+      {
+        actorId,
+        details: { seq, firstSeq },
+      },
+    )
+  }
+}
+
+/** The requested entry does not exist yet. */
+export class LaterEntryError extends PerdureError {
+  constructor(actorId: string, atSeq: number, lastSeq: number) {
+    super('NotFound', `${actorId} has no entry ${atSeq}: its last is ${lastSeq}`, {
+      actorId,
+      details: { atSeq, lastSeq },
+    })
+  }
+}
+
+/** There is no such dead letter, or not any more. */
+export class LetterNotFoundError extends PerdureError {
+  constructor(id: string) {
+    super('NotFound', `there is no dead letter '${id}': it never was, or it is settled`, {
+      details: { letter: id },
+    })
+  }
+}
+
+/** Nobody waits for the attempt: it has a result, took too long and was repeated, or its invocation was stopped. */
+export class AttemptOverError extends PerdureError {
+  constructor(actorId: string, attempt: number) {
+    super(
+      'NotFound',
+      `${actorId} no longer waits for attempt ${attempt} of that activity: its result is ignored`,
+      {
+        actorId,
+        details: { attempt, void: true },
+      },
+    )
+  }
+}
+
+/** An invalid type, key, child id or command id. */
+export class InvalidKeyError extends PerdureError {
+  constructor(what: string, expected: string, found: string, actorId?: string) {
+    super('InvalidEvent', `bad ${what}: expected ${expected}, found ${found}`, {
+      actorId,
+      details: { what, expected, found },
+    })
+  }
+}
+
+/** An invalid event, input or option. */
+export class InvalidEventError extends PerdureError {
+  constructor(actorId: string, expected: string, found: string) {
+    super('InvalidEvent', `${actorId}: expected ${expected}, found ${found}`, {
+      actorId,
+      details: { expected, found },
+    })
+  }
+}
+
+/** An option of a call has a wrong name, or the options are not an object. */
+export class InvalidOptionError extends PerdureError {
+  constructor(actorId: string, problem: string, details: Readonly<Record<string, unknown>>) {
+    super('InvalidEvent', `${actorId}: ${problem}`, { actorId, details })
+  }
+}
+
+/** A payload, state or result above its limit. */
+export class TooLargeError extends PerdureError {
+  constructor(actorId: string, what: string, bytes: number, bytesMax: number) {
+    super('InvalidEvent', `${actorId}: ${what} has ${bytes} bytes, at most ${bytesMax} are allowed`, {
+      actorId,
+      details: { what, bytes, bytesMax },
+    })
+  }
+}
+
+/** The actor's state has no transition for the event, and its definition says `unhandled: 'refuse'`. */
+export class NotHandledError extends PerdureError {
+  constructor(actorId: string, event: string, value: unknown) {
+    super('NotHandled', `${actorId} does not handle '${event}' in state ${JSON.stringify(value)}`, {
+      actorId,
+      details: { event, value },
+    })
+  }
+}
+
+/** The command id was used before with another payload. */
+export class IdConflictError extends PerdureError {
+  constructor(actorId: string, commandId: string) {
+    super('IdConflict', `${actorId}: command id '${commandId}' was used before with another payload`, {
+      actorId,
+      details: { commandId },
+    })
+  }
+}
+
+/** A bounded queue is full; nothing was accepted. */
+export class OverloadedError extends PerdureError {
+  constructor(queue: string, max: number, actorId?: string) {
+    super('Overloaded', `${queue} is full: ${max} are waiting already`, {
+      actorId,
+      retryable: true,
+      details: { queue, max },
+    })
+  }
+}
+
+/** The wait was over before the answer. The command may still be applied: ask again with the same id. */
+export class TimeoutError extends PerdureError {
+  constructor(actorId: string, what: string, timeoutMs: number, commandId?: string) {
+    const again = commandId === undefined ? '' : `; ask again with id '${commandId}' to learn the outcome`
+    super('Timeout', `${actorId}: ${what} took longer than ${timeoutMs} ms${again}`, {
+      actorId,
+      retryable: true,
+      details: commandId === undefined ? { timeoutMs } : { timeoutMs, commandId },
+    })
+  }
+}
+
+/** The awaited state can no longer occur. If the wait was for a command, that command was applied. */
+export class NeverReachedError extends PerdureError {
+  constructor(
+    actorId: string,
+    until: string | undefined,
+    why: string,
+    facts: {
+      readonly status: string
+      readonly value: unknown
+      readonly commandId: string | undefined
+    },
+  ) {
+    const { status, value, commandId } = facts
+    const what = until === undefined ? 'what is waited for' : `'${until}'`
+    const applied = commandId === undefined ? '' : `; command '${commandId}' is applied`
+    super('NotFound', `${actorId}: ${what} cannot be reached: ${why}${applied}`, {
+      actorId,
+      details: {
+        status,
+        ...defined({ until, value, commandId }),
+      },
+    })
+  }
+}
+
+/**
+ * The runtime ended, or its disk failed, while the command was in progress: it may have been applied. For the sender this is a time-out, with the id
+ * to ask again with.
+ */
+export class OutcomeUnknownError extends PerdureError {
+  constructor(actorId: string, reason: string, commandId: string) {
+    super(
+      'Timeout',
+      `${actorId}: ${reason}; the outcome is unknown: ask again with id '${commandId}' to learn it`,
+      { actorId, retryable: true, details: { commandId, outcome: 'unknown' } },
+    )
+  }
+}
+
+/** There is no space for the command's commit: on the disk, or in the account of the cluster's servers. */
+export class JournalFullError extends PerdureError {
+  /** @param commandId id of a command that is kept and applied once there is space; absent: the command is refused. */
+  constructor(actorId: string, reason: string, commandId?: string) {
+    const [then, details] =
+      commandId === undefined
+        ? ['it is refused, and may be sent again once there is space', undefined]
+        : [
+            `and may be applied once there is space: ask again with id '${commandId}' to learn the outcome`,
+            { commandId, outcome: 'unknown' },
+          ]
+    super('JournalFull', `${actorId}: the command cannot be committed now, ${then}: ${reason}`, {
+      actorId,
+      retryable: true,
+      details,
+    })
+  }
+}
+
+/** The actor's own code threw on this command. Its state is unchanged; the command is a dead letter. */
+export class StepFailedError extends PerdureError {
+  /** @param cause what the actor's code has thrown. */
+  constructor(actorId: string, seq: number, reason: string, cause?: unknown) {
+    super('StepFailed', `${actorId} failed on entry ${seq}: ${reason}`, {
+      actorId,
+      details: { seq, reason },
+      cause,
+    })
+  }
+}
+
+/** The actor is quarantined until an operator releases it. `details.quarantined` holds the reason. */
+export class QuarantinedError extends PerdureError {
+  constructor(actorId: string, reason: string) {
+    super('Unavailable', `${actorId} is quarantined (${reason}): it takes nothing until it is released`, {
+      actorId,
+      details: { quarantined: reason },
+    })
+  }
+}
+
+/** The runtime cannot take the request now: it is stopping, has lost its journal, or lacks the actor's version. */
+export class UnavailableError extends PerdureError {
+  constructor(reason: string, actorId?: string, retryable = true) {
+    super('Unavailable', actorId === undefined ? reason : `${actorId}: ${reason}`, { actorId, retryable })
+  }
+}
+
+/** Another member has committed to the shard, so nothing more of this one's can become durable. */
+export class FencedError extends PerdureError {
+  readonly shard: number
+
+  constructor(shard: number, holder: { readonly member: string; readonly epoch: number }, epoch: number) {
+    super(
+      'Unavailable',
+      `shard ${shard}: expected to be its owner in epoch ${epoch}, found member '${holder.member}' in epoch ${holder.epoch}`,
+      { retryable: true, details: { shard, epoch, holder } },
+    )
+    this.shard = shard
+  }
+}
+
+/** A commit that does not fit an atomic batch of the cluster. Nothing was written. */
+export class CommitTooLargeError extends PerdureError {
+  constructor(shard: number, what: string, found: number, max: number) {
+    super('InvalidEvent', `shard ${shard}: a commit has ${found} ${what}, at most ${max} are allowed`, {
+      details: { shard, what, found, max },
+    })
+  }
+}
+
+/** Why a position does not hold in a stream any more. */
+export type LogMismatch =
+  /** The stream ends before the position: it has lost its end, or was restored from an older backup. */
+  | 'gone backwards'
+  /** The message there, or what came after it, was purged. */
+  | 'purged'
+  /** There is another message: the stream was recreated. */
+  | 'another stream'
+  /** A commit holds the difference to a state that the journal does not have. */
+  | 'another state'
+
+/** A position in a stream does not hold any more. The shard must not continue from it. */
+export class LogMismatchError extends Error {
+  readonly kind: LogMismatch
+  readonly details: Readonly<Record<string, unknown>>
+
+  constructor(
+    kind: LogMismatch,
+    where: { readonly stream: string; readonly shard: number; readonly [fact: string]: unknown },
+    expected: string,
+    found: string,
+  ) {
+    super(`${where.stream}, shard ${where.shard}: ${kind}: expected ${expected}, found ${found}`)
+    this.name = new.target.name
+    this.kind = kind
+    this.details = { ...where, expected, found }
+  }
+}
+
+/** Codes of errors that keep a runtime from starting, or a journal from being used. */
+export const setupErrorCodes = [
+  'InvalidDefinition',
+  'DirectoryHeld',
+  'DirectoryUnwritable',
+  /** A backup, and a restore, need a new or empty directory. */
+  'DirectoryNotEmpty',
+  'JournalMissing',
+  'JournalTooNew',
+  'JournalTooOld',
+  'JournalCorrupt',
+  'JournalTruncated',
+  'JournalFull',
+  /** The thread that writes the journal has ended or does not answer. */
+  'JournalFailed',
+  /** SQLite's native module was not built when the package was installed. */
+  'NativeModuleMissing',
+  /** The inspector's server cannot listen on its port. */
+  'PortTaken',
+  /** A server of the cluster refused the credentials or the TLS connection. */
+  'ClusterRefused',
+  /** A server of the cluster is too old, has no JetStream, or has too low limits. */
+  'ServerUnfit',
+  /** A stream or bucket of the cluster has other settings than required. */
+  'StreamMismatch',
+] as const
+
+export type SetupErrorCode = (typeof setupErrorCodes)[number]
+
+/** A start, a definition or a journal was refused. Thrown before any command is accepted. */
+export class SetupError extends Error {
+  readonly code: SetupErrorCode
+  readonly details: Readonly<Record<string, unknown>>
+
+  constructor(
+    code: SetupErrorCode,
+    message: string,
+    details: Readonly<Record<string, unknown>> = {},
+    cause?: unknown,
+  ) {
+    super(message, cause === undefined ? undefined : { cause })
+    this.name = new.target.name
+    this.code = code
+    this.details = details
+  }
+}
+
+/** Whether the journal had no space: nothing was written, and the call may be repeated. */
+export function isJournalFull(error: unknown): error is SetupError {
+  return error instanceof SetupError && error.code === 'JournalFull'
+}
+
+/** A value that cannot be encoded and restored. `path` names the part of it. */
+export class UnserialisableError extends Error {
+  readonly path: string
+
+  constructor(path: string, found: string) {
+    super(`${path === '' ? 'the value' : path} is ${found}, which cannot be stored and restored`)
+    this.name = new.target.name
+    this.path = path
+  }
+}
+
+/** An error in stored form, as machines see it, live and in a replay. */
+export interface ErrorValue {
+  readonly name: string
+  readonly message: string
+  readonly code?: string
+  readonly details?: unknown
+  /** Its cause, and so on down to `errorDepthMax`. */
+  readonly cause?: ErrorValue
+  /** The errors that an `AggregateError` has collected. */
+  readonly errors?: readonly ErrorValue[]
+}
+
+/** An error with its stack: only in entries. */
+export interface TracedErrorValue extends ErrorValue {
+  readonly stack?: string
+}

@@ -1,0 +1,136 @@
+/** Errors as they are sent to other processes, in JSON and MessagePack, and back. */
+import { toErrorValue } from '../codec/codec.js'
+import { defined } from '../util/defined.js'
+import {
+  type ErrorValue,
+  PerdureError,
+  type RequestErrorCode,
+  SetupError,
+  type SetupErrorCode,
+  StepFailedError,
+  type TracedErrorValue,
+  UnavailableError,
+} from './errors.js'
+
+/** Errors that callers may see. Others are logged and replaced by `internalError`. */
+export type PublicError = PerdureError | SetupError
+
+export interface WireError {
+  readonly code: RequestErrorCode | SetupErrorCode
+  readonly message: string
+  readonly retryable: boolean
+  readonly actorId?: string
+  readonly details?: Readonly<Record<string, unknown>>
+  /** What the actor's code has thrown, for `StepFailed`, without the stack, which is only in the actor's history. */
+  readonly cause?: ErrorValue
+}
+
+const REQUEST_CODES: Readonly<Record<RequestErrorCode, true>> = {
+  NotFound: true,
+  AlreadyExists: true,
+  InvalidEvent: true,
+  NotHandled: true,
+  IdConflict: true,
+  Overloaded: true,
+  Timeout: true,
+  StepFailed: true,
+  Unavailable: true,
+  JournalFull: true,
+}
+
+const SETUP_CODES: Readonly<Record<SetupErrorCode, true>> = {
+  InvalidDefinition: true,
+  DirectoryHeld: true,
+  DirectoryUnwritable: true,
+  DirectoryNotEmpty: true,
+  JournalMissing: true,
+  JournalTooNew: true,
+  JournalTooOld: true,
+  JournalCorrupt: true,
+  JournalTruncated: true,
+  JournalFull: true,
+  JournalFailed: true,
+  NativeModuleMissing: true,
+  PortTaken: true,
+  ClusterRefused: true,
+  ServerUnfit: true,
+  StreamMismatch: true,
+}
+
+export function toWireError(error: PublicError): WireError {
+  const { code, message, details } = error
+  const { retryable, actorId } =
+    error instanceof SetupError ? { retryable: false, actorId: undefined } : error
+  return {
+    code,
+    message,
+    retryable,
+    ...defined({ actorId, details }),
+    ...(code === 'StepFailed' && error.cause !== undefined ? { cause: toErrorValue(error.cause) } : {}),
+  }
+}
+
+/** The body of every error over HTTP and NATS, and the output of the command line with `--json`. */
+export function errorBody(error: PublicError): { readonly ok: false; readonly error: WireError } {
+  return { ok: false, error: toWireError(error) }
+}
+
+/** The error if callers may see it; undefined for an internal one. */
+export function asPublicError(thrown: unknown): PublicError | undefined {
+  return thrown instanceof PerdureError || thrown instanceof SetupError ? thrown : undefined
+}
+
+/** Replaces an internal error. */
+export function internalError(what: string, retryable = false): UnavailableError {
+  return new UnavailableError(`${what} failed for a reason that was logged`, undefined, retryable)
+}
+
+/** Undefined for anything but a Perdure error. */
+export function fromWireError(value: unknown): PublicError | undefined {
+  const { code, message, retryable, actorId, details, cause } = (value ?? {}) as Partial<WireError>
+  // `JournalFull` exists as a request error, which is retryable, and as a setup error.
+  const isRequest = code === 'JournalFull' && retryable === true
+  if (!isRequest && isOneOf(SETUP_CODES, code)) return new SetupError(code, String(message), details)
+  if (!isOneOf(REQUEST_CODES, code)) return undefined
+  return new PerdureError(code, String(message), {
+    retryable: retryable === true,
+    actorId: typeof actorId === 'string' ? actorId : undefined,
+    details,
+    cause: cause === undefined ? undefined : errorOf(cause),
+  })
+}
+
+function isOneOf<Code extends string>(codes: Readonly<Record<Code, true>>, code: unknown): code is Code {
+  return typeof code === 'string' && Object.hasOwn(codes, code)
+}
+
+// Turns stored errors into errors again, with name, code, details, causes and, if known, their stack. Their class is not restored.
+
+const HIDDEN = { writable: true, enumerable: false, configurable: true }
+
+export function errorOf(value: TracedErrorValue): Error {
+  const { name, message, code, details, cause, errors } = value
+  const options = cause === undefined ? undefined : { cause: errorOf(cause) }
+  const error =
+    errors === undefined
+      ? new Error(message, options)
+      : new AggregateError(errors.map(errorOf), message, options)
+  Object.defineProperty(error, 'name', { value: name, ...HIDDEN })
+  // The place where the error is restored would be misleading.
+  Object.defineProperty(error, 'stack', { value: value.stack ?? `${name}: ${message}`, ...HIDDEN })
+  return Object.assign(error, defined({ code, details }))
+}
+
+/** An error and its causes in one line. */
+export function explained({ message, cause }: ErrorValue): string {
+  const reasons = [message]
+  for (let of = cause; of !== undefined; of = of.cause)
+    // Many errors repeat the message of their cause.
+    if (!reasons.some(one => one.includes(of.message))) reasons.push(`caused by ${of.name}: ${of.message}`)
+  return reasons.join('; ')
+}
+
+/** The error for the sender of a command on which the actor's code has thrown. */
+export function stepFailed(actorId: string, seq: number, error: TracedErrorValue): StepFailedError {
+  return new StepFailedError(actorId, seq, explained(error), errorOf(error))
+}

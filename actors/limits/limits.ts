@@ -1,0 +1,200 @@
+/**
+ * The limits and defaults that concern users (docs/limits.md); the others are in internal-limits.ts. Names end with their unit. `Max` marks
+ * a limit that is enforced; others are defaults or intervals.
+ */
+
+import { SetupError } from '../errors/errors.js'
+import { suggestion, type WarningLogger, warnOnce } from '../options/option-names.js'
+import { internalLimits } from './internal-limits.js'
+
+export const documentedLimits = {
+  /** Encoded bytes of an event, an input or an activity's result. */
+  payloadBytesMax: 512 * 1024,
+  /** Encoded bytes of one actor's state. */
+  stateBytesMax: 1024 * 1024,
+  /** Nesting depth of a value. A runtime's value has no effect. */
+  payloadDepthMax: 500,
+
+  /** Encoded bytes of an actor's record: its state with everything in its timers and invocations. */
+  recordBytesMax: 4 * 1024 * 1024,
+
+  /** Waiting commands from outside, and their bytes; further ones are refused with `Overloaded`. */
+  inboxBytesMax: 64 * 1024 * 1024,
+  inboxCommandsMax: 20_000,
+  /** Commands that one batch steps. */
+  batchCommandsMax: 512,
+  /** A command that has killed so many processes becomes a dead letter. At least 2, in a cluster 3. */
+  poisonAttemptsMax: 3,
+  /** Effects of one step. */
+  stepEffectsMax: 1_000,
+  /** Microsteps of one macrostep; stops an `always` that never ends. A runtime's value has no effect. */
+  microstepsMax: 1_000,
+
+  /** Command ids that an actor remembers: number and age. */
+  recentCommandsMax: 64,
+  recentCommandAgeMsMax: 24 * 3600_000,
+
+  /** Actors in memory, for the whole process; its shards have equal shares. The one that was unused longest is removed. */
+  activeActorsMax: 20_000,
+  /** An actor that was unused that long is removed from memory. */
+  idleMsMax: 60_000,
+  /** Timers, invocations and children of one actor at a time. */
+  actorTimersMax: 1_000,
+  actorInvocationsMax: 1_000,
+  actorChildrenMax: 1_000,
+  /** Depth of children below a root. */
+  childDepthMax: 8,
+  /** What one actor is searched by: attributes, and characters of a name or a text. */
+  attributesMax: 32,
+  attributeCharsMax: 1_024,
+
+  /** Activities that run at a time in one process; further ones wait in their actors' records. */
+  activitiesRunningMax: 1_000,
+  /** Items of one `each`. */
+  eachItemsMax: 1_000,
+  /** Items of one `each` worked on at a time, if it does not say otherwise. A runtime's value has no effect. */
+  eachConcurrency: 16,
+  /** Shortest interval at which details of heartbeats are stored. With more than `heartbeatStoreBytes` it is proportionally longer. */
+  heartbeatStoreMs: 5_000,
+  heartbeatStoreBytes: 16 * 1024,
+  /** Default time-out of an attempt, and of all attempts together. Activities do not use a runtime's value. */
+  attemptMs: 60_000,
+  overallMs: 7 * 24 * 3600_000,
+  /** Default attempts of a consumer group's handler. Activities do not use a runtime's value. */
+  retryAttempts: 10,
+  /** How long an ask waits for its answer, from outside and from a machine. */
+  askTimeoutMs: 30_000,
+
+  /** A persisted snapshot is written after that many entries of an actor. A runtime's value has no effect. */
+  snapshotEvery: 100,
+  /** One in so many entries of an actor has a digest, besides those with a persisted snapshot. */
+  digestEvery: 16,
+  /** Bytes that may wait in all journals of one writer thread together, including states restored from patches. */
+  unsettledSharedBytesMax: 64 * 1024 * 1024,
+  /** Size of the write-ahead log at which a commit empties it. */
+  walBytesMax: 4 * 1024 * 1024,
+  /** How often expired actors and old entries are searched for. */
+  retentionSweepMs: 60_000,
+  /** Expired actors of a type that a process removes in a second; more when it steps more actors than that. */
+  retentionPerSecond: 8_000,
+  /** A period in which actors expired ends with a compaction, which removes their bytes from the files. */
+  retentionEraseMs: 86_400_000,
+  /** A journal compacts itself when so many bytes, and half of its file, are free. */
+  compactFreeBytesMin: 64 * 1024 * 1024,
+  /** Rows in one page of a query. */
+  pageRowsMax: 1_000,
+  /** Bytes of entries in one page of a history (one entry may exceed them). */
+  pageBytesMax: 8 * 1024 * 1024,
+  /** Events that wait for a reader; one that falls further behind gets an error. */
+  eventsWaitingMax: 1_000,
+  /** Bytes of an HTTP request's body. More than a payload's, since JSON is longer. */
+  requestBytesMax: 2 * 1024 * 1024,
+  /** How long a stream waits for a client that reads nothing. The client can continue later from where it was. */
+  streamStallMsMax: 600_000,
+  /** How long a stop waits for work in progress. */
+  stopMsMax: 10_000,
+
+  /** Actors that a client follows at a time, each over its own connection; as many may read histories. */
+  remoteStreamsMax: 256,
+  /** How long a client waits for a runtime that is away. */
+  remoteAwayMsMax: 20_000,
+
+  /** Waiting attempts of one activity that a shard keeps in memory; further ones wait only in their actors' records. */
+  queueOffersMax: 100_000,
+  /** Attempts in the answer to one poll, and reports in one request. */
+  queueBatchMax: 100,
+
+  /**
+   * Commands kept for one quarantined actor, not counting results of its own work; further ones become dead letters.
+   */
+  heldCommandsMax: 256,
+  /** Dead letters of a shard: their number, encoded bytes and age. Beyond that the oldest are dropped. */
+  deadLettersMax: 10_000,
+  deadLetterBytesMax: 64 * 1024 * 1024,
+  deadLetterAgeMsMax: 30 * 24 * 3600_000,
+
+  /** How long a member's heartbeat is valid. */
+  leaseMs: 3_000,
+  /** How far a member's wall clock may differ from the servers'; beyond that it may not own shards. */
+  clockSkewMsMax: 2_000,
+  /** Shards that a member takes from living members, or hands to them, at a time. */
+  shardMovesMax: 4,
+  /** How long a new format waits after the last member is gone that does not read it, since that may be restarting. */
+  formatWaitMs: 60_000,
+  /** How long a leaving member waits until others have taken its shards. */
+  leaveMsMax: 10_000,
+
+  /** How long a request waits for a shard that has no owner. */
+  shardAwayMsMax: 5_000,
+
+  /** Entries since the last image of a shard after which the next may be due. */
+  imageEntriesMin: 50_000,
+}
+
+export interface Limits extends Readonly<typeof documentedLimits>, Readonly<typeof internalLimits> {}
+
+export const limits: Limits = { ...documentedLimits, ...internalLimits }
+
+/** Longest delay of an event: any whole number of milliseconds that can be added to a time. */
+export const DELAY_MS_MAX = Number.MAX_SAFE_INTEGER
+
+const FOR_CONSUMERS = 'applies to consumers of groups, not to activities'
+const FIXED = 'is ignored: it is fixed'
+
+/** Limits that are read where there is no runtime, each with where to set it instead. */
+const SET_ELSEWHERE: { readonly [Name in keyof Limits]?: string } = {
+  retryAttempts: `${FOR_CONSUMERS}: set 'retry.attempts' in the options of activity()`,
+  retryInitialMs: `${FOR_CONSUMERS}: set 'retry.initialMs' in the options of activity()`,
+  retryFactor: `${FOR_CONSUMERS}: set 'retry.factor' in the options of activity()`,
+  retryMaxMs: `${FOR_CONSUMERS}: set 'retry.maxMs' in the options of activity()`,
+  attemptMs: `${FOR_CONSUMERS}: set 'attemptMs' in the options of activity()`,
+  overallMs: "is ignored: set 'overallMs' in the options of activity()",
+  eachConcurrency: "is ignored: set 'concurrency' in the options of each()",
+  snapshotEvery: "is ignored: set 'snapshotEvery' in defineActor() or workflow()",
+  microstepsMax: "is ignored: set a machine's 'options.maxIterations', which can only lower it",
+  payloadDepthMax: `${FIXED} at ${limits.payloadDepthMax} levels and cannot be set anywhere`,
+}
+
+/**
+ * The limits with some replaced. Warns of those that have no effect when they are given here.
+ * @throws SetupError `InvalidDefinition` for an unknown name or an invalid value.
+ */
+export function limitsWith(given: Partial<Limits> = {}, logger?: WarningLogger): Limits {
+  for (const [name, value] of Object.entries(given)) {
+    if (!Object.hasOwn(limits, name))
+      throw new SetupError(
+        'InvalidDefinition',
+        `there is no limit '${name}'${suggestion(name, Object.keys(limits))}`,
+        { name },
+      )
+    if (typeof value !== 'number' || !Number.isFinite(value) || value < leastOf(name))
+      throw new SetupError(
+        'InvalidDefinition',
+        `limit '${name}': expected a number of at least ${leastOf(name)}, found ${String(value)}`,
+        { name, found: value },
+      )
+    const advice = SET_ELSEWHERE[name as keyof Limits]
+    if (advice !== undefined) warnOnce(`limits.${name}`, `limits.${name} ${advice}`, { limit: name }, logger)
+  }
+  return { ...limits, ...given }
+}
+
+/** Times may be 0; a number or size of 0 would let nothing pass. */
+function leastOf(name: string): number {
+  if (name === 'poisonAttemptsMax') return 2
+  return /Ms(Max)?$/.test(name) ? 0 : 1
+}
+
+/** After the first death it is not known which command was the cause; at the second, each shard may have marked one. */
+const MEMBER_POISON_ATTEMPTS_MIN = 3
+
+/** @throws SetupError `InvalidDefinition` for limits that are allowed for a single shard but not for a member. */
+export function assertForMember({ poisonAttemptsMax: found }: { readonly poisonAttemptsMax: number }): void {
+  if (found >= MEMBER_POISON_ATTEMPTS_MIN) return
+  throw new SetupError(
+    'InvalidDefinition',
+    `limit 'poisonAttemptsMax': expected at least ${MEMBER_POISON_ATTEMPTS_MIN} in a cluster, found ${found}: a member ` +
+      'steps several shards at once, so it takes that many crashes to tell which command causes them',
+    { name: 'poisonAttemptsMax', found },
+  )
+}

@@ -1,0 +1,165 @@
+/**
+ * A commit: everything that one batch of steps has made in one shard. It becomes durable completely or not at all; before that nothing in it
+ * has happened.
+ *
+ * Once it is durable the following is dispatched, in this order: answers to the senders of commands, published events, custom actions, attempts
+ * of activities that the records require.
+ */
+
+import type { ErrorValue, TracedErrorValue } from '../errors/errors.js'
+import type { Address } from './address.js'
+import type { Attributes } from './attributes.js'
+import type { ActorEvent, Command } from './command.js'
+import type { ActorRecord } from './record.js'
+
+export interface Commit {
+  /** Position of its first entry: one more than the last of the commit before. */
+  readonly first: number
+  /** Milliseconds since 1970, for people; nothing is decided by it. */
+  readonly at: number
+  /** The applied commands in order, at positions `first`, `first + 1`, … */
+  readonly entries: readonly JournalEntry[]
+  /** Each touched actor as it is after the batch, once. */
+  readonly records: readonly RecordChange[]
+  /** All commands that actors have sent and no batch has stepped yet. Replaces the list of the commit before. */
+  readonly pending: readonly Command[]
+  readonly published: readonly PublishedEvent[]
+  readonly deadLetters: readonly DeadLetter[]
+  /** Dead letters of earlier commits that are removed. */
+  readonly settledLetters: readonly SettledLetter[]
+  /** Commands to actors in other shards, which are written together with the commit, in this order. Absent: none. */
+  readonly sent?: readonly Command[]
+  /** How far each stream was read, for inboxes whose position has changed. Absent: none has. */
+  readonly taken?: readonly InboxPosition[]
+  /** All losses that are not counted in records yet. Absent: as in the commit before. */
+  readonly losses?: readonly Loss[]
+  /** Applied after its entries. Absent: none. */
+  readonly removals?: Removals
+}
+
+/** What a commit removes. It is invisible once the commit is durable; rows and bytes are deleted later. */
+export interface Removals {
+  /** Removed with their children: records, histories, published events and dead letters. */
+  readonly roots: readonly Address[]
+  /** For each history that is pruned, the record after its last removed entry. */
+  readonly bases: readonly ActorRecord[]
+  /** Whether each journal must also compact its file, so that no byte of the roots is left. */
+  readonly isErasure: boolean
+}
+
+/**
+ * A process has ended with attempts in progress. For each actor up to an address, every attempt counts as lost whose invocation was begun or
+ * recovered at or before a position.
+ */
+export interface Loss {
+  readonly until: number
+  /** The last actor concerned, in address order. Attempts of later actors have not begun since. */
+  readonly to: Address
+}
+
+/** An applied command and its outcome. Immutable; an actor can be rebuilt from its entries. */
+export interface JournalEntry {
+  readonly address: Address
+  readonly seq: number
+  readonly position: number
+  /** When the owner applied it, in ms since 1970; never less than in the actor's entry before. */
+  readonly at: number
+  readonly command: Command
+  /** `held`: not stepped because the actor is quarantined; the command gets another entry after the release. */
+  readonly outcome: 'applied' | 'unhandled' | 'failed' | 'held'
+  /** Why the step failed, or the error in which it ended the actor; with the stack, which no replay compares. */
+  readonly error?: TracedErrorValue
+  /** The state's value after it, if that has changed, for people. */
+  readonly value?: unknown
+  /** Hash of the canonical state and effects after it, on a sample of entries. */
+  readonly digest?: string
+  /** The newest format that the step has used (formats.ts). Absent: the first. */
+  readonly format?: number
+  /** Changes of its code that a workflow has adopted in this step. */
+  readonly patches?: readonly string[]
+}
+
+export interface RecordChange {
+  readonly record: ActorRecord
+  /** Values by which the record is found. */
+  readonly index: RecordIndex
+  /** Whether to keep this record as a persisted snapshot too. */
+  readonly persistSnapshot: boolean
+}
+
+/** Values by which records are found without decoding them. */
+export interface RecordIndex {
+  readonly value: unknown
+  readonly tags: readonly string[]
+  /** When the actor's first timer is due, in its own time; undefined: none. */
+  readonly timerDueAt?: number
+  /** When the engine must act next for the actor, in real time (retries, deadlines). */
+  readonly retryDueAt?: number
+  /** Whether it has attempts to dispatch or answers to wait for. */
+  readonly owes: boolean
+  /** Set while it is quarantined; then nothing of it is due. */
+  readonly quarantined?: true
+  /** Whether an activity of it has failed and waits for its next attempt. */
+  readonly retrying?: true
+  readonly attributes?: Attributes
+}
+
+export interface PublishedEvent {
+  readonly address: Address
+  readonly seq: number
+  readonly position: number
+  readonly at: number
+  readonly event: ActorEvent
+}
+
+/** A command that could not be applied, and why. Kept until somebody retries or drops it. */
+export interface DeadLetter {
+  readonly position: number
+  readonly at: number
+  readonly command: Command
+  readonly error: ErrorValue
+}
+
+/** A position in a stream that an inbox reads: what comes after it has not been stepped. */
+export interface InboxPosition {
+  /** Which of the shard's inboxes. */
+  readonly inbox: 'commands' | 'sends'
+  /** Sequence of the last message read, from 1; 0: none. */
+  readonly sequence: number
+  /** Hash of that message, which proves later that the stream is the same. */
+  readonly hash: string
+  /** How many commands of that message were taken, if not all. Reading continues within it. */
+  readonly index?: number
+}
+
+/** How a dead letter was removed. */
+export interface SettledLetter {
+  readonly id: string
+  readonly how: 'redriven' | 'dropped'
+  readonly reason?: string
+}
+
+// A commit as it is read from the log of a cluster. The record of a large state may hold only the difference to the state
+// that the commit before left, with the digest of that state; whoever has the state can restore the record. Everything else
+// can be read without it.
+//
+// A state is written whole after a claim of the shard, with a persisted snapshot, after `logPatchesMax` differences in a row,
+// and when these have grown larger than the state itself.
+
+/** An actor's encoded state after entry `seq`. */
+export interface StateAt {
+  readonly seq: number
+  readonly state: Uint8Array
+}
+
+/** Returns an actor's state after the commit before; undefined when there is none or it cannot be read. */
+export type StatesBefore = (address: Address) => StateAt | undefined
+
+export interface LoggedCommit extends Omit<Commit, 'records'> {
+  /**
+   * The complete commit.
+   * @param log where it was read, for error messages.
+   * @throws LogMismatchError `another state` when a difference was made against another state than `before` returns.
+   */
+  whole(before: StatesBefore, log: { readonly stream: string; readonly shard: number }): Commit
+}

@@ -1,0 +1,91 @@
+/**
+ * A definition as the engine sees it: a logic with a type, a version and policies. Made by `defineActor` and
+ * `workflow`.
+ */
+
+import type { ActorEvent } from './command.js'
+import type { ActorLogic, ActorSnapshot, Effect, StepContext } from './logic.js'
+import type { ActorRecord } from './record.js'
+import type { StartInput } from './revision.js'
+
+/** The property of a public definition that holds its behaviour. */
+export const behaviour: unique symbol = Symbol.for('perdure.behaviour')
+
+export interface Behaviour {
+  readonly type: string
+  readonly kind: 'machine' | 'store' | 'workflow'
+  /** The given version, or the fingerprint. */
+  readonly version: string
+  /** Whether a version was given. */
+  readonly versioned: boolean
+  /** Hash of the definition's structure. */
+  readonly fingerprint: string
+  /** Hash of structure and source code of the functions. */
+  readonly sources: string
+  readonly logic: ActorLogic
+  /** Stores only: the event types that the store accepts. */
+  readonly storeEvents?: readonly string[]
+  /** How the machine is executed; absent for other kinds. */
+  readonly executor?: Executor
+  /** Returns the input for an actor that gets a message before it was started. If absent, such a message is refused. */
+  readonly create?: (key: string) => unknown
+  /** Named functions of a state that other actors and clients may call. */
+  readonly selectors: Readonly<Record<string, (snapshot: ActorSnapshot, nowMs: number) => unknown>>
+  /** Computes the search attributes of an actor. */
+  readonly attributes?: SearchedBy
+  /** Older versions, for actors that were started on them. */
+  readonly previous: readonly Behaviour[]
+  readonly migration: Migration
+  /** Which ended actors a start replaces; absent: none. */
+  readonly reopen?: 'ended' | 'failed'
+  readonly unhandled: 'ignore' | 'refuse'
+  /** The event that requests cancellation. If absent, the logic's own `cancel` is used. */
+  readonly cancelEvent?: ActorEvent
+  readonly snapshotEvery: number
+  /** How long an actor is kept after it has ended; undefined: forever. */
+  readonly retainMs?: number
+  /** The part of a history that is kept: the newest `entries`, and all entries younger than `ms`. Absent: all. */
+  readonly keep?: { readonly entries?: number; readonly ms?: number }
+  /** Validators return a problem, or undefined. They run before a command is accepted, not in a step. */
+  /** Whether it declares an input: by a schema, or by a parameter of its `run` or its `context`. */
+  readonly readsInput?: boolean
+  checkInput(input: unknown): Promise<string | undefined> | string | undefined
+  checkEvent(event: ActorEvent): Promise<string | undefined> | string | undefined
+}
+
+/** How actors of older versions continue on this one. Both functions are pure, and throw to refuse the upgrade. */
+export interface Migration {
+  /** Whether the definition has a `migrate`. */
+  readonly isDefined: boolean
+  /** Calls `migrate`. */
+  run(old: OldActor, start: StartInput | undefined): unknown
+  /** @param migrated the result of `run`, live or from an entry */
+  resume(migrated: unknown, old: OldActor, context: StepContext): Resumed
+}
+
+export interface OldActor {
+  readonly behaviour: Behaviour
+  readonly record: ActorRecord
+}
+
+/** The new state, the invocations and timers that continue, and the effects to apply after that. */
+export interface Resumed extends Pick<ActorRecord, 'state' | 'invocations' | 'timers'> {
+  readonly effects: readonly Effect[]
+}
+
+export interface SearchedBy {
+  /** User code: call it within a step or another deterministic window. */
+  of(snapshot: ActorSnapshot): unknown
+  /** Changes when the code of `of` changes. */
+  readonly fingerprint: string
+}
+
+/** Compiled plans, or XState's own interpreter with the reason why the machine was not compiled. */
+export type Executor = { readonly kind: 'compiled' } | { readonly kind: 'reference'; readonly reason: string }
+
+/** What `defineActor` returns, without its types. */
+export interface Definition {
+  readonly type: string
+  readonly version: string
+  readonly [behaviour]: Behaviour
+}

@@ -1,0 +1,244 @@
+/**
+ * The interface between the engine and an actor's behaviour: an XState machine, an `@xstate/store`, a workflow, or any other pure function of state and
+ * stimulus.
+ */
+
+import type { ErrorValue } from '../errors/errors.js'
+import type { Address, InstanceId } from './address.js'
+import type { ActorEvent } from './command.js'
+import type { FormatGate } from './formats.js'
+
+/** What a step reacts to. */
+export type Stimulus =
+  | { readonly type: 'event'; readonly event: ActorEvent }
+  /** The result of the invocation or child `id`. */
+  | { readonly type: 'done'; readonly id: string; readonly output: unknown }
+  | { readonly type: 'error'; readonly id: string; readonly error: ErrorValue; readonly isOfCleanUp?: true }
+  | { readonly type: 'snapshot'; readonly id: string; readonly snapshot: unknown }
+  /** An error that the logic's own code cannot handle: the actor ends with it. */
+  | { readonly type: 'fatal'; readonly error: ErrorValue }
+  /** A timer of the logic, with the `id` and `event` it was set with. */
+  | { readonly type: 'timer'; readonly id: string; readonly event: ActorEvent }
+
+/** Everything a step may know besides state and stimulus. Clock and randomness are computed from it. */
+export interface StepContext {
+  readonly self: Address
+  readonly parent: Address | undefined
+  /** Number of the entry within the actor; new ids derive from it. */
+  readonly seq: number
+  /** Milliseconds since 1970; the value of `Date` during the step. */
+  readonly at: number
+  /** An integer from which random values derive during the step (machines/common/random.ts). */
+  readonly seed: number
+  /**
+   * Distinguishes the actor and its parent from others at their addresses (record.ts), and the last epoch that was used. Absent: references contain
+   * only addresses.
+   */
+  readonly incarnation?: number
+  readonly parentIncarnation?: number | undefined
+  readonly epoch?: number
+  /** What the step may write. Absent: everything. */
+  readonly formats?: FormatGate
+}
+
+export interface Step<State> {
+  readonly state: State
+  readonly effects: readonly Effect[]
+  /** Whether the state had a transition for the stimulus, even one that changes nothing. */
+  readonly handled: boolean
+  /** True when no user code had access to the state, so it cannot have been changed in place. */
+  readonly isUnseen?: boolean
+  /** What user code threw, if that ended the actor. Only its stack is used, for the log and the entry. */
+  readonly thrown?: unknown
+}
+
+export type ActorStatus = 'active' | 'done' | 'error' | 'stopped'
+
+/**
+ * Invariants: `initial` and `step` are synchronous and pure, pass on what user code throws, and never change the given state; `decode(encode(state))`
+ * behaves as `state` does; `decode`, `encode`, `status` and `snapshot` run no user code.
+ */
+export interface ActorLogic<State = unknown> {
+  initial(input: unknown, context: StepContext): Step<State>
+  step(state: State, stimulus: Stimulus, context: StepContext): Step<State>
+  /** Asks the actor to end after any clean-up. Without this method it ends at once. */
+  cancel?(state: State, context: StepContext): Step<State>
+  /** Whether `cancel` was applied to that state or an earlier one. */
+  isCancelled?(state: State): boolean
+  /** Whether it runs the clean-up of a cancellation or of a stopped part, which an upgrade would drop. May run user code. */
+  isCleaningUp?(state: State, self: Address): boolean
+  status(state: State): ActorStatus
+  /** @throws UnserialisableError when the state contains something that cannot be encoded. */
+  encode(state: State): Uint8Array
+  decode(bytes: Uint8Array): State
+  /** The state as users see it. */
+  snapshot(state: State): ActorSnapshot
+  /** What `src` in an effect refers to; undefined when there is nothing of that name. */
+  source(src: string): Source | undefined
+  /** The names that `source` knows, for checks of names that users give. Absent: none. */
+  readonly sourceNames?: readonly string[] | undefined
+  /** Plain data that are equal for equal states, for digests. */
+  canonical(state: State): unknown
+}
+
+/** A state as users see it. Machines add `matches`, `hasTag` and `can`. */
+export interface ActorSnapshot {
+  readonly value: unknown
+  readonly context: unknown
+  readonly status: ActorStatus
+  readonly output: unknown
+  readonly error: unknown
+  readonly tags: ReadonlySet<string>
+}
+
+/** What an actor can invoke. */
+export type Source = TaskSource | EachSource | ChildSource
+export type TaskSource = ActivitySource | AskSource | StartSource
+
+/** Work outside the actor. */
+export interface ActivitySource {
+  readonly kind: 'activity'
+  run(call: ActivityCall): Promise<unknown>
+  readonly policy: ActivityPolicy
+}
+
+/** A question to another actor. Its input is `{ key, event }`. */
+export interface AskSource {
+  readonly kind: 'ask'
+  readonly actorType: string
+  readonly selector: string
+  readonly timeoutMs: number
+}
+
+/** Starts another root actor and waits for its end. Its input is `{ key, input, cancel }`. */
+export interface StartSource {
+  readonly kind: 'start'
+  readonly actorType: string
+  /** Only waits for the end of an actor that exists, and never cancels it. Format 5. */
+  readonly isWatch?: true
+}
+
+/** Runs one task for each item of an array. Its output is a settled result for each item, in order. */
+export interface EachSource {
+  readonly kind: 'each'
+  readonly of: TaskSource
+  readonly concurrency: number
+}
+
+export interface ChildSource {
+  readonly kind: 'child'
+  readonly logic: ActorLogic
+  /** That of the child's definition. */
+  readonly cancelEvent?: ActorEvent | undefined
+}
+
+/** Whether a child that is stopped may run code before it ends. */
+export function isCancellable({ logic, cancelEvent }: Omit<ChildSource, 'kind'>): boolean {
+  return logic.cancel !== undefined || cancelEvent !== undefined
+}
+
+/** The argument of an activity's function. */
+export interface ActivityCall {
+  readonly input: unknown
+  /** Aborted when the invocation is stopped, when its time is over, and when the runtime stops. */
+  readonly signal: AbortSignal
+  /** From 1. Repetitions after a crash count. */
+  readonly attempt: number
+  /** Unique to the invocation, and stable across its attempts. */
+  readonly idempotencyKey: string
+  /** Reports that the attempt is alive, with details for the next attempt. */
+  heartbeat(details?: unknown): void
+  /** Details that were stored last, by an earlier attempt, or by this one before its process stopped. */
+  readonly lastHeartbeat?: unknown
+  /** Sends an event to present listeners; it is not stored. */
+  emit(live: ActorEvent): void
+  /** Identifies the attempt, for completing it from outside. */
+  readonly token: string
+  /** Leaves the completion of the attempt to whoever has its token. Never resolves. */
+  elsewhere(): Promise<never>
+  /** The committed state of an actor in the same shard, for Perdure's own activities. Valid only before their first `await`. */
+  storedState?(address: Address): Uint8Array | undefined
+}
+
+/** Any class, also one with a private constructor. */
+export interface ErrorClass {
+  readonly name: string
+  readonly prototype: object
+  [Symbol.hasInstance](value: unknown): boolean
+}
+
+/** How often and how long an activity is attempted. All fields are set; defaults are in `limits`. */
+export interface ActivityPolicy {
+  readonly attempts: number
+  readonly initialMs: number
+  readonly factor: number
+  readonly maxMs: number
+  /** Classes, names or codes of errors that are not retried. */
+  readonly nonRetryable: readonly string[]
+  /** Those of them that were given as classes. Their instances match under any name. */
+  readonly nonRetryableClasses?: readonly ErrorClass[]
+  readonly attemptMs: number
+  readonly overallMs: number
+  /** An attempt fails without a heartbeat for that long; 0: never. */
+  readonly heartbeatMs: number
+  /** Never repeat an attempt that may have begun: if its process dies, the result is the error `OutcomeUnknown`. */
+  readonly once: boolean
+  /** The work queue it belongs to, for external workers. */
+  readonly queue: string | undefined
+  /** Limits over all processes, shared by the activities with the same key; without a key, by those with the same name. */
+  readonly throttle?: { readonly concurrency?: number; readonly perSecond?: number; readonly key?: string }
+}
+
+/**
+ * Effects: what a step wants done, as data. The engine carries them out once their commit is durable. Effects are applied in order, and everything
+ * sent to one actor arrives in that order; so a logic lists the start of a child before messages to it.
+ */
+export type Effect =
+  /**
+   * Start an activity, an ask or an `each` under `id`; `src` names it among the logic's sources. `epoch` tells it from earlier ones under that id,
+   * if the logic has to know it (`StepContext.epoch`). Absent: the next epoch.
+   */
+  | {
+      readonly type: 'invoke'
+      readonly id: string
+      readonly src: string
+      readonly input: unknown
+      readonly epoch?: number
+    }
+  /** Start the child `id`. */
+  | {
+      readonly type: 'spawn'
+      readonly id: string
+      readonly src: string
+      readonly input: unknown
+      readonly syncSnapshot: boolean
+      readonly epoch?: number
+    }
+  /**
+   * End what runs under `id`: cancel the activity, or stop the child. No effect if there is nothing. `isAwaited`: only ask the
+   * child or started actor under `id` to end, and still report its end.
+   */
+  | { readonly type: 'stop'; readonly id: string; readonly isAwaited?: true }
+  /** Give `event` to `to` (default: the actor itself) `delayMs` after the command's `at`. A second timer with the same `id` is added to the first. */
+  | {
+      readonly type: 'timer'
+      readonly id: string
+      readonly delayMs: number
+      readonly event: ActorEvent
+      readonly to?: Address
+      readonly instance?: InstanceId
+    }
+  /** Remove the newest timer with that `id`. */
+  | { readonly type: 'cancel'; readonly id: string }
+  /** `instance`: only for that one, if another actor is at the address by then. */
+  | {
+      readonly type: 'send'
+      readonly to: Address
+      readonly event: ActorEvent
+      readonly instance?: InstanceId
+    }
+  /** An event for listeners: `emit`. */
+  | { readonly type: 'publish'; readonly event: ActorEvent }
+  /** A custom action. It runs at most once, after the commit, and never in a replay. */
+  | { readonly type: 'act'; readonly name: string; readonly run: () => void }
+  | { readonly type: 'log'; readonly label?: string; readonly value: unknown }

@@ -1,0 +1,195 @@
+/**
+ * The record of an actor: everything about it after a certain entry. Whatever else the journal keeps (due timers, actors with work, lists by state) is an
+ * index on records. A record is a pure fold of the actor's entries; `verify` proves that.
+ */
+
+import type { ErrorValue } from '../errors/errors.js'
+import type { Address, InstanceId } from './address.js'
+import type { Attributes } from './attributes.js'
+import type { ActorEvent, Command, InvocationToken, MemberSession } from './command.js'
+import type { ActorStatus } from './logic.js'
+import type { Place } from './sort-key.js'
+
+export interface ActorRecord {
+  readonly address: Address
+  /** Position of the entry that created it. */
+  readonly incarnation: number
+  /** Version of the definition that it stays on. */
+  readonly version: string
+  /** Number of its last entry, from 1. */
+  readonly seq: number
+  /** Position of its last entry in the shard. */
+  readonly position: number
+  /** `at` of its last entry. */
+  readonly at: number
+  readonly status: ActorStatus
+  /** State of its logic, encoded. */
+  readonly state: Uint8Array
+  /** For a child: its logic, and whom to tell when it ends. */
+  readonly child?: ChildBond
+  readonly timers: readonly Timer[]
+  readonly invocations: readonly Invocation[]
+  readonly children: readonly Child[]
+  /** Last epoch and last timer number that were used. */
+  readonly epoch: number
+  readonly timer: number
+  /** Recently applied commands, oldest first. */
+  readonly recent: readonly RecentCommand[]
+  /** Reason of its termination, if it was terminated. */
+  readonly terminated?: string
+  /** Set while it is quarantined. */
+  readonly quarantine?: Quarantine
+  /** Of a root that another actor started: the invocation that gets its end as a result. */
+  readonly link?: InvocationToken
+  /** Invocations of other actors that wait for its end: the order `watch`. */
+  readonly watchers?: readonly InvocationToken[]
+  /** What it is searched by, as its definition said when it was last stepped: no part of its state. */
+  readonly attributes?: Attributes
+  /** Of a child that cleans up: the order `spawn` of the next child at its address, and the messages for that one. */
+  readonly successor?: readonly Command[]
+}
+
+/** Whether an activity has failed and waits for its next attempt. */
+export function isRetrying({ invocations }: Pick<ActorRecord, 'invocations'>): boolean {
+  return invocations.some(({ tasks }) => tasks.some(({ state }) => state === 'waiting'))
+}
+
+export interface Quarantine {
+  readonly reason: string
+  /** `at` of the entry that began it. */
+  readonly since: number
+  /** Commands that came meanwhile and nobody waits for, oldest first. They are stepped first after the release. */
+  readonly held: readonly Command[]
+}
+
+/** A child's link to its parent. */
+export interface ChildBond {
+  /** Names of its logic among the sources, from the root down. */
+  readonly srcs: readonly string[]
+  readonly token: InvocationToken
+  /** Whether the parent gets every state. */
+  readonly syncSnapshot: boolean
+}
+
+/** A parent's link to a child. */
+export interface Child {
+  readonly id: string
+  readonly src: string
+  readonly epoch: number
+}
+
+export interface Timer {
+  readonly number: number
+  readonly id: string
+  /** Infinity after the machine has failed on it: then a dead letter holds the timer. */
+  readonly dueAt: number
+  readonly event: ActorEvent
+  /** Receiver of the event; absent: the actor itself. */
+  readonly to?: Address
+  /** Trace context of the step that has set it. */
+  readonly trace?: string
+  /** Which of successive actors at `to` is meant (record.ts); absent: whichever is there. */
+  readonly instance?: InstanceId
+  /** Position of the entry that has set it. Among timers due at the same moment, the one set first fires first. */
+  readonly position?: number
+  /** Orders the timer instead of `position` where that would give the wrong order (sort-key.ts). */
+  readonly place?: Place
+}
+
+/** An activity, ask or `each` in progress. */
+export interface Invocation {
+  readonly id: string
+  readonly src: string
+  readonly epoch: number
+  /** `at` of the entry that has started it. */
+  readonly startedAt: number
+  /** Position of that entry, or of the one that recovered it; tells whether its attempts were begun by this process. */
+  readonly position: number
+  /** After that time no attempt begins, and an ask is given up. */
+  readonly deadlineAt: number
+  /** One task, or one for each item of an `each`. */
+  readonly tasks: readonly Task[]
+  /** Trace context of the step that has started it, for its attempts. */
+  readonly trace?: string
+}
+
+export interface Task {
+  readonly input: unknown
+  /** The attempt that is running or will run next, from 1. */
+  readonly attempt: number
+  readonly state: TaskState
+  /** When `waiting`: when the next attempt is due. When `elsewhere`: when the attempt has been silent for too long. When `offered`: since when, if not since the invocation began. */
+  readonly dueAt?: number
+  readonly output?: unknown
+  readonly error?: ErrorValue
+  /** Details of the last heartbeat of a finished attempt. */
+  readonly heartbeat?: unknown
+  /** The member on which the attempt runs, if the shard has moved since it began. */
+  readonly away?: MemberSession
+  /** When an attempt that is `elsewhere` has taken too long, with or without heartbeats. */
+  readonly endsAt?: number
+  /** Number of processes in a row that ended while it ran. After three it is suspected of ending them. */
+  readonly deaths?: number
+  /** Of a suspect: number of others that were started together with it the last time. */
+  readonly begunWith?: number
+  /** Of an attempt that a worker holds: the position of its claim, and the longest silence that the worker asked for (0: any). */
+  readonly lease?: { readonly id: number; readonly ms: number }
+}
+
+/**
+ * - `offered`: waits in a queue or for a limit, until it is claimed.
+ * - `ready`: to be dispatched once this state is durable. For `once` and for suspects, dispatching it only asks for the state `started`.
+ * - `started`: to be dispatched, for `once` and for suspects.
+ * - `waiting`: for the time of its next attempt.
+ * - `elsewhere`: completed from outside by its token; no process runs it.
+ * - `asked`: the question to another actor is sent.
+ * - `linked`: another actor was started, and its end is awaited.
+ * - `queued`: waits for a free place in its `each`.
+ * - `parked`: its result is on its way after a recovery, or has come and the machine failed on it (a dead letter holds it).
+ * - `done`, `failed`.
+ */
+export type TaskState =
+  | 'offered'
+  | 'ready'
+  | 'started'
+  | 'waiting'
+  | 'elsewhere'
+  | 'asked'
+  | 'linked'
+  | 'queued'
+  | 'parked'
+  | 'done'
+  | 'failed'
+
+/** A recently applied command, with everything needed to answer the same id again. */
+export interface RecentCommand {
+  readonly commandId: string
+  /** Hash of the payload. The same id with another payload is a conflict. */
+  readonly payload: string
+  readonly seq: number
+  readonly position: number
+  readonly at: number
+  readonly handled: boolean
+  /** Set if the step failed. */
+  readonly error?: ErrorValue
+  /** For a start: whether it created the actor. */
+  readonly created?: boolean
+}
+
+// Distinguishes successive actors at one address: a child that was stopped and invoked again is another one, and must not get messages for the one before.
+//
+// A parent names its child by the epoch of the invocation, which is known before the child exists. The child itself and its own children use its
+// incarnation. Roots are addressed without an instance, since users and `ref(type, key)` do not know it.
+
+export function ownInstance(incarnation: number): InstanceId {
+  return String(incarnation)
+}
+
+export function childInstance(parentIncarnation: number, epoch: number): InstanceId {
+  return `${parentIncarnation}.${epoch}`
+}
+
+export function isInstance({ incarnation, child }: ActorRecord, instance: InstanceId): boolean {
+  if (instance === ownInstance(incarnation)) return true
+  return child !== undefined && instance === childInstance(child.token.incarnation, child.token.epoch)
+}

@@ -1,0 +1,64 @@
+/**
+ * Revisions: the orders `reset`, `fork` and `upgrade`, which give an actor a state that no event led to. The order carries that state, so
+ * a record stays a fold of its own entries. A revision that cannot be applied is refused and leaves no entry.
+ */
+
+import { PerdureError } from '../errors/errors.js'
+import type { Address } from './address.js'
+import type { Command, OperatorCommand, OperatorOrder, RevisionOrder } from './command.js'
+import type { ActorRecord, Child, Timer } from './record.js'
+
+/** The input that an actor was started with. A wrapper, since the input itself may be undefined. */
+export interface StartInput {
+  readonly input: unknown
+}
+
+/** An actor as it was after one of its entries. */
+export interface RestorePoint
+  extends Pick<
+    ActorRecord,
+    'address' | 'incarnation' | 'version' | 'seq' | 'at' | 'status' | 'state' | 'invocations' | 'terminated'
+  > {
+  /** `leftMs`: the time that the timer had left then; only for one that has fired or was cancelled since. */
+  readonly timers: readonly (Timer & { readonly leftMs?: number })[]
+  /** `start`: only with `rerun`, and if the child's first entry is kept. */
+  readonly children: readonly (Child & { readonly start?: StartInput & { readonly syncSnapshot: boolean } })[]
+  /** For a later `migrate` of a fork. Absent in a reset, and if the first entry is not kept. */
+  readonly start?: StartInput
+}
+
+export type RevisionCommand = OperatorCommand & { readonly order: RevisionOrder }
+
+export function isRevision(command: Command): command is RevisionCommand {
+  if (command.kind !== 'operator') return false
+  const { type } = command.order
+  return type === 'reset' || type === 'fork' || type === 'upgrade'
+}
+
+/** An order as it was requested, without the state that a revision carries. Equal for each repetition of the request. */
+export function requestOf(order: OperatorOrder): {
+  readonly type: string
+  readonly [field: string]: unknown
+} {
+  if (order.type === 'upgrade') return { type: order.type, version: order.version }
+  if (order.type !== 'reset' && order.type !== 'fork') return { ...order }
+  const { point: _, version: __, incarnation: ___, ...request } = { incarnation: 0, ...order }
+  return request
+}
+
+/** Ids named in a message; `details.running` has all. */
+const NAMED_MAX = 5
+
+/** A revision would repeat or lose activities, asks or children that are in progress. */
+export class WorkInProgressError extends PerdureError {
+  constructor(actorId: Address, running: readonly string[], explain: (names: string) => string) {
+    const names = running.slice(0, NAMED_MAX).map(id => `'${id}'`)
+    const more = running.length > NAMED_MAX ? ` and ${running.length - NAMED_MAX} more` : ''
+    super('NotHandled', `${actorId}: ${explain(names.join(', ') + more)}`, { actorId, details: { running } })
+  }
+}
+
+/** Also for an error that came from another process. */
+export function isWorkInProgress(error: unknown): error is PerdureError {
+  return error instanceof PerdureError && error.details?.running !== undefined
+}

@@ -1,0 +1,59 @@
+/** Checks the fields of queries, batches and schedules. An unknown field is refused: a misspelled condition would match every actor. */
+
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import { whereProblem } from '../model/attributes.js'
+import { suggestion } from './option-names.js'
+
+/** Returns what is wrong with a value, or undefined. */
+export type Check = (value: unknown) => string | undefined
+
+type Fields = Readonly<Record<string, Check>>
+
+export const isText: Check = value => (typeof value === 'string' ? undefined : 'must be a text')
+export const isNumber: Check = value => (Number.isFinite(value) ? undefined : 'must be a number')
+export const isObject: Check = value =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) ? undefined : 'must be an object'
+
+export function isOneOf(...allowed: readonly unknown[]): Check {
+  return value => (allowed.includes(value) ? undefined : `must be ${allowed.join(' or ')}`)
+}
+
+export function hasFields(required: Fields, optional: Fields = {}): Check {
+  const all = { ...required, ...optional }
+  const names = Object.keys(all).join(', ')
+  return value => {
+    if (isObject(value) !== undefined) return `must be an object with ${names}`
+    const given = value as Readonly<Record<string, unknown>>
+    const unknown = Object.keys(given).find(name => !Object.hasOwn(all, name))
+    if (unknown !== undefined)
+      return `'${unknown}' is none of ${names}${suggestion(unknown, Object.keys(all))}`
+    for (const [name, check] of Object.entries(all)) {
+      const problem = given[name] === undefined && name in optional ? undefined : check(given[name])
+      if (problem !== undefined) return `${name}: ${problem}`
+    }
+    return undefined
+  }
+}
+
+/** The conditions of `list`, `count` and `batch`. */
+export const filterFields = {
+  state: isText,
+  tag: isText,
+  status: isOneOf('active', 'done', 'error', 'stopped'),
+  version: isText,
+  retrying: isOneOf(true, false),
+  idleMs: isNumber,
+  where: value => {
+    const expected = whereProblem(value)
+    return expected && `needs ${expected}`
+  },
+} satisfies Fields
+
+/** For the `schemas` of a definition. */
+export function asSchema<Value>(check: Check): StandardSchemaV1<Value> {
+  const validate = (value: unknown): StandardSchemaV1.Result<Value> => {
+    const message = check(value)
+    return message === undefined ? { value: value as Value } : { issues: [{ message }] }
+  }
+  return { '~standard': { version: 1, vendor: 'perdure', validate } }
+}

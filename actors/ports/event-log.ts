@@ -1,0 +1,79 @@
+/**
+ * The event log: the events that the root actors of one type have published, in one order. Embedded it is read from the journal's commits, in a
+ * cluster from the stream `EVENTS`.
+ *
+ * An offset is a list of whole numbers joined by dots. The first two give the order; further ones help its reader to find the place.
+ */
+
+import {
+  array,
+  type Described,
+  described,
+  named,
+  number,
+  object,
+  text,
+  truth,
+  whole,
+} from '../contract/schema.js'
+import { Event } from '../contract/views.js'
+import { InvalidEventError } from '../errors/errors.js'
+import { type Address, parentOf, typeOf } from '../model/address.js'
+
+/** Before all events. */
+export const START_OFFSET = '0.0'
+
+/** A page without events is sent after this many entries or events were skipped, so that a reader can store its progress. */
+export const SKIPPED_MAX = 1_000
+
+const LoggedEvent = named(
+  'LoggedEvent',
+  object({ offset: text, address: text, seq: whole, at: number, event: Event }),
+)
+export type LoggedEvent = Described<typeof LoggedEvent>
+
+export const EventPage = named(
+  'EventPage',
+  object(
+    { events: array(LoggedEvent), offset: described(text, 'How far the log was read.') },
+    { gap: described(truth, 'Events before this page may have expired unread.') },
+  ),
+)
+export type EventPage = Described<typeof EventPage>
+
+/** @throws InvalidEventError */
+export function parseOffset(offset: string): readonly [number, number, ...number[]] {
+  if (!/^\d{1,15}(\.\d{1,15}){1,3}$/.test(offset))
+    throw new InvalidEventError(
+      'the event log',
+      `an offset that it gave, or '${START_OFFSET}'`,
+      `'${offset}'`,
+    )
+  return offset.split('.').map(Number) as [number, number]
+}
+
+export function isAfter(offset: string, other: string): boolean {
+  const difference = Number.parseInt(offset, 10) - Number.parseInt(other, 10)
+  return difference === 0 ? secondOf(offset) > secondOf(other) : difference > 0
+}
+
+function secondOf(offset: string): number {
+  return Number.parseInt(offset.slice(offset.indexOf('.') + 1), 10)
+}
+
+/** The part of an offset that identifies its event. */
+export function eventIdOf(offset: string): string {
+  return offset.split('.', 2).join('.')
+}
+
+/** The offset after which reading begins with that event. */
+export function offsetBefore(offset: string): string {
+  return parseOffset(offset)
+    .map((part, index) => (index === 1 || index === 2 ? part - 1 : part))
+    .join('.')
+}
+
+/** Whether the events of that actor belong to the log of that type. Those of children do not. */
+export function isRootOfType(address: Address, type: string): boolean {
+  return typeOf(address) === type && parentOf(address) === undefined
+}

@@ -1,0 +1,251 @@
+/**
+ * The interfaces of storage: `CommitLog` for writing, `Journal` for everything else. Each shard has its own journal.
+ *
+ * Invariants: a commit is visible completely or not at all; only the holder appends; what was appended is there after any crash, or opening the journal
+ * fails.
+ */
+import type { Address } from '../model/address.js'
+import type { Attributes } from '../model/attributes.js'
+import type { Command } from '../model/command.js'
+import type {
+  Commit,
+  DeadLetter,
+  InboxPosition,
+  JournalEntry,
+  Loss,
+  PublishedEvent,
+  StateAt,
+} from '../model/commit.js'
+import type { ListFilter } from '../model/list.js'
+import type { ActorStatus } from '../model/logic.js'
+import type { ActorRecord } from '../model/record.js'
+
+/** Makes commits durable. */
+export interface CommitLog {
+  /**
+   * Resolves once the commit is durable; until then all reads show the commit before. Only one at a time, each beginning at the position where the last
+   * one ended.
+   * @param at the commit's position in the log that has made it durable already. After a crash the journal may stand at an earlier commit; later ones are
+   * still in the log.
+   * @throws SetupError `JournalFull` when there is no space: nothing was written, and the call may be repeated.
+   */
+  append(commit: Commit, at?: LogPosition): Promise<void>
+}
+
+/** The position of a commit in a cluster's log. */
+export interface LogPosition {
+  /** Incarnation of the log: it grows when the log was recreated. */
+  readonly incarnation: number
+  /** Sequence of the commit's first message in the stream. */
+  readonly sequence: number
+  /** Hash of that message, which proves later that the stream is the same. */
+  readonly hash: string
+}
+
+/** What the engine and the tools read. Everything is synchronous and runs no user code. */
+export interface Journal extends CommitLog {
+  /** Position of the last entry; 0 when empty. */
+  readonly position: number
+  /** Whether the last holder ended without closing the journal: a command may have killed its process. */
+  readonly wasKilled: boolean
+  /** Commands that the last commit has left to be stepped. */
+  pending(): readonly Command[]
+  /** How far the commits have read the stream of each inbox. */
+  taken(): readonly InboxPosition[]
+  /** Position of the newest commit in a cluster's log; undefined if it never was in one. */
+  readonly logPosition: LogPosition | undefined
+  /**
+   * Position of the first entry it may have, apart from pruning: 1, or the position after the image that the journal began with. Actors whose last entry
+   * is older have no history here.
+   */
+  readonly historyFrom: number
+  /** The actor as last committed. */
+  read(address: Address): StoredRecord | undefined
+  /** Only the encoded state; undefined when there is none, or it is damaged. */
+  stateOf(address: Address): StateAt | undefined
+  /** Actors whose `timerDueAt` (or `retryDueAt`) is at most `until`, earliest first. */
+  due(kind: 'timer' | 'retry', until: number, limit: number): readonly DueActor[]
+  /** The earliest `timerDueAt` (or `retryDueAt`) of all, or undefined. */
+  nextDueAt(kind: 'timer' | 'retry'): number | undefined
+  /** Losses that are not counted in records yet, oldest first. */
+  losses(): readonly Loss[]
+  /** A cursor over the actors with work to do, in address order: all, or those after `from`. */
+  pendingWork(from?: Address): WorkCursor
+  /**
+   * An actor's entries after `after`, in order: at most `limit`, and none after the one that reaches `bytesMax` encoded bytes (default: `pageBytesMax`).
+   * Only an empty page is the end.
+   */
+  entries(address: Address, after: number, limit: number, bytesMax?: number): readonly JournalEntry[]
+  /** The newest record at or before `seq` that is kept, from which later states are folded. */
+  recordAt(address: Address, seq: number): ActorRecord | undefined
+  /** A page of actors, in address order: fewer than `limit` are the last. */
+  list(query: ListQuery): readonly ListedActor[]
+  count(query: ListFilter): number
+  /** `list` in shares. An actor that changes meanwhile is judged by its state when it is read. */
+  listing(query: ListQuery): Shares<readonly ListedActor[]>
+  /** `count` in shares. */
+  counting(query: ListFilter): Shares<number>
+  /** Number of roots by type, version and status. */
+  counts(): readonly ActorCount[]
+  /** How far idle actors of a version are in the attribute index; undefined: none of them. */
+  attributesEntered(type: string, version: string): AttributesEntered | undefined
+  /**
+   * Adds idle actors to the attribute index, now or soon after. Skips actors whose last entry is not `seq` any more, and the whole entry when the
+   * index has not come as far as `from`.
+   */
+  enterAttributes(entry: AttributesEntry): void
+  /** Dead letters after the one with that id, oldest first. */
+  deadLetters(after: string | undefined, limit: number): readonly KeptLetter[]
+  /** Undefined when there is no such letter, or not any more. */
+  deadLetter(id: string): KeptLetter | undefined
+  countDeadLetters(): number
+  /** All commits after a position, in order, as far as they are kept. For `verify`. */
+  commits(after: number): IterableIterator<StoredCommit>
+  /** The fingerprint stored for a version of a type. If there is none, `found` is stored. */
+  fingerprint(type: string, version: string, found: string): string
+  /** The published events of each kept commit that reaches past a position, in order. Decodes no entries. */
+  published(after: number): IterableIterator<CommitEvents>
+  /** Roots of a type that have ended between two times, both included, oldest first. */
+  ended(type: string, until: number, limit: number, from?: number): readonly EndedActor[]
+  /** Whether the files may still hold bytes of an erased actor. The journal compacts itself until they do not. */
+  readonly hasErasure: boolean
+  /** Time of the first commit that removed actors after the last erasure; Infinity if none did. Their bytes may still be in the files. */
+  readonly removedSince: number
+  /**
+   * Rewrites the file without free pages and without anything that was removed before the call. Commits continue meanwhile.
+   * @throws SetupError `JournalFull` without room for the copy, `DirectoryHeld` while another program reads the file.
+   */
+  compact(): Promise<Compacted>
+  /** Size of all files. */
+  bytes(): number
+  /** Commits that are durable but not written into tables yet. */
+  backlog(): JournalBacklog
+  /**
+   * Copies the journal as of one commit into a new or empty directory, without stopping work. After a failure nothing remains.
+   * @throws SetupError when that fails; the signal's reason.
+   */
+  backup(directory: string, options?: { readonly signal?: AbortSignal }): Promise<BackedUp>
+  /** To be called in a pause between commits: brings the tables up to date, now or soon after. Reads do not depend on it. */
+  materialize(): void
+  /** Writes everything to the files, for processes that read them. */
+  flush(): void
+  close(): void
+}
+
+export interface AttributesEntered {
+  /** Fingerprint of the code that computed the attributes. */
+  readonly by: string
+  /** The last actor; undefined: all actors are done. */
+  readonly to: Address | undefined
+}
+
+export interface AttributesEntry {
+  readonly type: string
+  readonly version: string
+  readonly from: AttributesEntered | undefined
+  readonly entered: AttributesEntered
+  readonly actors: readonly {
+    readonly address: Address
+    readonly seq: number
+    readonly attributes: Attributes
+  }[]
+}
+
+/** Actors with work to do, in address order. */
+export interface WorkCursor {
+  /**
+   * The next ones as last committed, at most `limit`; only an empty list is the end. Actors that were committed after the cursor was made may be missing.
+   * Those that cannot be read are left out and reported.
+   */
+  next(limit: number): readonly StoredRecord[]
+}
+
+/** A record from the journal. `stale`: the newest one was damaged, and this is an older snapshot onto which entries up to `seq` must be folded. */
+export interface StoredRecord {
+  readonly record: ActorRecord
+  readonly stale?: { readonly seq: number; readonly reason: string }
+}
+
+/** A commit from the journal. Removed entries and their events may be missing; once it is settled, so may its dead letters. */
+export interface StoredCommit extends Omit<Commit, 'records' | 'pending' | 'removals'> {
+  /** Records that are still kept in the form they were committed in, for comparison by `verify`. */
+  readonly records: readonly ActorRecord[]
+}
+
+export interface JournalBacklog {
+  readonly segments: number
+  readonly bytes: number
+  /** `at` of the oldest of them; undefined when there is none. */
+  readonly since: number | undefined
+  /** Removed root actors whose rows are not deleted yet. */
+  readonly removed: number
+}
+
+export interface DueActor {
+  readonly address: Address
+  readonly dueAt: number
+}
+
+/** Work divided into shares of about half a millisecond. The caller lets other work run between them. */
+export type Shares<Result> = Generator<undefined, Result, undefined>
+
+export interface ListQuery extends ListFilter {
+  /** An attribute of `type`; then `after` is a position in that order (actors/model/list.ts). */
+  readonly orderBy?: string
+  readonly after?: Address
+  readonly limit: number
+}
+
+export type { ListFilter }
+
+export interface ListedActor {
+  readonly address: Address
+  readonly value: unknown
+  readonly tags: readonly string[]
+  readonly status: ActorStatus
+  readonly version: string
+  readonly seq: number
+  readonly at: number
+  /** Absent: not quarantined. */
+  readonly quarantined?: true
+  readonly retrying?: true
+  /** Absent: none. */
+  readonly attributes?: Attributes
+}
+
+export interface ActorCount {
+  readonly type: string
+  readonly version: string
+  readonly status: ActorStatus
+  readonly count: number
+}
+
+/** A dead letter with its id. */
+export interface KeptLetter extends DeadLetter {
+  /** Sorts by age: the number of its commit and its number within that. */
+  readonly id: string
+}
+
+export interface BackedUp {
+  /** Position of the last entry in it. */
+  readonly position: number
+  /** Bytes of the journal. */
+  readonly bytes: number
+}
+
+export interface EndedActor extends Pick<ActorRecord, 'address' | 'at' | 'position'> {
+  /** Whether a child, or one of its children, still runs its clean-up. */
+  readonly hasActiveChild: boolean
+}
+
+export interface CommitEvents {
+  /** Position of the commit's last entry. */
+  readonly last: number
+  readonly published: readonly PublishedEvent[]
+}
+
+/** Size of the database, without its write-ahead log. */
+export interface Compacted {
+  readonly bytesBefore: number
+  readonly bytesAfter: number
+}

@@ -1,0 +1,283 @@
+/**
+ * Stores images of shards in a stream of their own: chunks first, then a manifest that completes the image.
+ *
+ * Invariants: a manifest is written only if no other was written since its journal was packed, so of two members that make
+ * an image at once one gives up, and a newer image never holds an older state; only images older than those kept are
+ * dropped; the hash of every chunk is checked when it is read.
+ */
+import { createHash } from 'node:crypto'
+import { AckPolicy, type Consumer, DeliverPolicy, type JsMsg } from '@nats-io/jetstream'
+import { headers, nanos, nuid } from '@nats-io/transport-node'
+import { UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { ImageFacts } from '../../actors/ports/checkpoint.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { type ClusterConnection, messagesAtOnce } from '../connection/connection.js'
+import { isRevisionConflict } from '../members/buckets.js'
+import type { ClusterLayout } from '../streams/stream-plans.js'
+
+export interface ImageStoreDeps {
+  readonly connection: ClusterConnection
+  readonly layout: Pick<ClusterLayout, 'names' | 'maxPayload'>
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+/** An image that does not match its manifest. */
+export class ImageDamagedError extends Error {
+  constructor(shard: number, id: string, expected: string, found: string) {
+    super(`image ${id} of shard ${shard}: expected ${expected}, found ${found}`)
+    this.name = new.target.name
+  }
+}
+
+const HASH = 'Perdure-Sha256'
+const CHUNK = 'Perdure-Chunk'
+
+export class ImageStore {
+  readonly #deps: ImageStoreDeps
+
+  constructor(deps: ImageStoreDeps) {
+    this.#deps = deps
+  }
+
+  /** The images of a shard, newest first, as many as are kept. */
+  async kept(shard: number): Promise<readonly StoredImage[]> {
+    const { connection, layout, limits } = this.#deps
+    const { imagesStream: stream } = layout.names
+    const subject = layout.names.imageManifest(shard)
+    const images: StoredImage[] = []
+    let query: { seq: number } | { last_by_subj: string } = { last_by_subj: subject }
+    while (images.length < limits.imagesKept) {
+      const found = await connection.jsm.streams.getMessage(stream, query)
+      const image = found?.subject === subject ? readManifest(found.data, found.seq) : undefined
+      if (image === undefined) break
+      images.push(image)
+      if (image.before === 0) break
+      query = { seq: image.before }
+    }
+    return images
+  }
+
+  /** Those of the images whose chunks are all there. */
+  async whole(shard: number, images: readonly StoredImage[]): Promise<readonly StoredImage[]> {
+    if (images.length === 0) return images
+    const counts = await this.#chunkCounts(shard)
+    return images.filter(image => counts.get(image.id) === image.chunks)
+  }
+
+  /** Size of every chunk except the last, in bytes. */
+  get chunkBytes(): number {
+    const { limits, layout } = this.#deps
+    return Math.min(limits.imageChunkBytes, layout.maxPayload - limits.clusterHeadroomBytes)
+  }
+
+  /**
+   * Stores an image and drops those older than the ones kept.
+   * @param before sequence of the newest manifest before the journal was packed; 0: there was none.
+   * @param read reads so many bytes of the image from an offset.
+   * @returns false when another member stored an image meanwhile; then nothing of this one remains.
+   * @throws what the servers report, or what `read` throws. Chunks that remain are dropped when the next image is stored.
+   */
+  async store(
+    shard: number,
+    {
+      facts,
+      member,
+      before,
+    }: { readonly facts: ImageFacts; readonly member: string; readonly before: number },
+    read: (offset: number, bytes: number) => Promise<Uint8Array>,
+  ): Promise<boolean> {
+    const { connection, layout, clock } = this.#deps
+    if (((await this.kept(shard))[0]?.sequence ?? 0) !== before) return false
+    const id = imageId(before, nuid.next())
+    const chunks = await this.#sendChunks(shard, id, facts.bytes, read)
+    const manifest: ImageManifest = { ...facts, id, member, at: clock.now(), chunks, before }
+    try {
+      await connection.js.publish(layout.names.imageManifest(shard), JSON.stringify(manifest), {
+        expect: { lastSubjectSequence: before },
+      })
+    } catch (error) {
+      if (!isRevisionConflict(error)) throw error
+      await this.#purge({ filter: layout.names.imageChunks(shard, id) })
+      return false
+    }
+    await this.#dropOlder(shard)
+    return true
+  }
+
+  async #sendChunks(
+    shard: number,
+    id: string,
+    bytes: number,
+    read: (offset: number, bytes: number) => Promise<Uint8Array>,
+  ): Promise<number> {
+    const { connection, layout, limits, clock } = this.#deps
+    const subject = layout.names.imageChunks(shard, id)
+    const since = clock.elapsed()
+    let chunk = 0
+    for (let offset = 0; offset < bytes; chunk++) {
+      const body = await read(offset, Math.min(this.chunkBytes, bytes - offset))
+      const own = headers()
+      own.set(CHUNK, `${chunk}`)
+      own.set(HASH, createHash('sha256').update(body).digest('hex'))
+      await connection.js.publish(subject, body, { headers: own })
+      offset += body.length
+      const aheadMs = (offset / limits.imageBytesPerSecond) * 1000 - (clock.elapsed() - since)
+      if (aheadMs > 0) await new Promise<void>(resolve => clock.after(aheadMs, resolve))
+    }
+    return chunk
+  }
+
+  /**
+   * Passes the chunks of an image to `take`, in order.
+   * @throws ImageDamagedError when chunks are missing or differ; UnavailableError when they exist but do not arrive.
+   */
+  async read(shard: number, image: StoredImage, take: (chunk: Uint8Array) => Promise<void>): Promise<void> {
+    const { connection, layout, limits } = this.#deps
+    const { imagesStream } = layout.names
+    await this.#assertWhole(shard, image)
+    const { name } = await connection.jsm.consumers.add(imagesStream, {
+      ack_policy: AckPolicy.None,
+      deliver_policy: DeliverPolicy.All,
+      filter_subject: layout.names.imageChunks(shard, image.id),
+      inactive_threshold: nanos(4 * limits.imageSilenceMs),
+      mem_storage: true,
+      num_replicas: 1,
+    })
+    const consumer = await connection.js.consumers.get(imagesStream, name)
+    try {
+      for (let next = 0; next < image.chunks; )
+        next = await this.#readSome(shard, image, consumer, next, take)
+    } finally {
+      consumer.delete().catch(() => undefined)
+    }
+  }
+
+  async #assertWhole(shard: number, image: StoredImage): Promise<void> {
+    if ((await this.whole(shard, [image])).length === 0)
+      throw new ImageDamagedError(shard, image.id, `${image.chunks} chunks`, 'another number of them')
+  }
+
+  /** Reads some chunks. Returns the number of the next one. */
+  async #readSome(
+    shard: number,
+    image: StoredImage,
+    consumer: Consumer,
+    from: number,
+    take: (chunk: Uint8Array) => Promise<void>,
+  ): Promise<number> {
+    const { limits, layout } = this.#deps
+    const { id, chunks } = image
+    const share = await messagesAtOnce(consumer, limits.imageReadAheadBytes / this.chunkBytes)
+    const wanted = Math.min(chunks - from, share)
+    let next = from
+    for await (const message of await consumer.fetch({
+      max_messages: wanted,
+      expires: limits.imageSilenceMs,
+    })) {
+      this.#check(shard, id, message, next++)
+      await take(message.data)
+      if (next === from + wanted) break
+    }
+    if (next > from) return next
+    await this.#assertWhole(shard, image)
+    throw new UnavailableError(
+      `stream ${layout.names.imagesStream}: expected chunk ${from} of image ${id}, found ${limits.imageSilenceMs} ms of silence`,
+    )
+  }
+
+  #check(shard: number, id: string, { headers: own, data }: JsMsg, chunk: number): void {
+    const found = `chunk ${own?.get(CHUNK)}`
+    if (own?.get(CHUNK) !== `${chunk}`) throw new ImageDamagedError(shard, id, `chunk ${chunk}`, found)
+    const hash = createHash('sha256').update(data).digest('hex')
+    if (own.get(HASH) !== hash)
+      throw new ImageDamagedError(shard, id, `${found} with SHA-256 ${own.get(HASH)}`, hash)
+  }
+
+  /** Drops images older than those kept, and chunks left by members that were killed while storing. */
+  async #dropOlder(shard: number): Promise<void> {
+    const { layout, limits } = this.#deps
+    const kept = await this.kept(shard)
+    await this.#purge({ filter: layout.names.imageManifest(shard), keep: limits.imagesKept })
+    const newest = kept[0]?.sequence ?? 0
+    for (const id of (await this.#chunkCounts(shard)).keys()) {
+      // Chunks that follow the newest manifest belong to an image in the making.
+      if (followedBy(id) >= newest || kept.some(one => one.id === id)) continue
+      await this.#purge({ filter: layout.names.imageChunks(shard, id) })
+    }
+  }
+
+  /** Number of chunks by id of the image. */
+  async #chunkCounts(shard: number): Promise<ReadonlyMap<string, number>> {
+    const { connection, layout } = this.#deps
+    const prefix = layout.names.imageChunks(shard, '')
+    const { state } = await connection.jsm.streams.info(layout.names.imagesStream, {
+      subjects_filter: `${prefix}*`,
+    })
+    return new Map(
+      Object.entries(state.subjects ?? {}).map(([subject, count]) => [subject.slice(prefix.length), count]),
+    )
+  }
+
+  async #purge(what: { readonly filter: string; readonly keep?: number }): Promise<void> {
+    const { connection, layout } = this.#deps
+    await connection.jsm.streams.purge(layout.names.imagesStream, what)
+  }
+}
+
+// The description of an image in its stream. It is written after all chunks, so an image with a manifest is complete.
+
+export interface ImageManifest extends ImageFacts {
+  /** Id of the image: the sequence of the manifest before it, and something unique. */
+  readonly id: string
+  /** The member that made it, and when, in ms since 1970 by its clock. */
+  readonly member: string
+  readonly at: number
+  readonly chunks: number
+  /** Sequence of the manifest before it in the stream; 0: there was none. */
+  readonly before: number
+}
+
+/** An image that is in the stream. */
+export interface StoredImage extends ImageManifest {
+  /** Sequence of its manifest. */
+  readonly sequence: number
+}
+
+/** The id begins with the sequence of the manifest before it, which tells whether chunks without a manifest are left over. */
+export function imageId(before: number, unique: string): string {
+  return `${before}-${unique}`
+}
+
+/** The sequence an id begins with; 0 for an invalid id. */
+export function followedBy(id: string): number {
+  return Number(/^(\d+)-/.exec(id)?.[1] ?? 0)
+}
+
+const NUMBERS = [
+  'position',
+  'commits',
+  'historyFrom',
+  'actors',
+  'schema',
+  'bytes',
+  'journalBytes',
+  'chunks',
+  'before',
+  'at',
+] as const
+
+/** Undefined for what no member wrote. */
+export function readManifest(bytes: Uint8Array, sequence: number): StoredImage | undefined {
+  try {
+    const manifest = JSON.parse(Buffer.from(bytes).toString()) as ImageManifest
+    const { id, member, chain, journalSha256, log } = manifest
+    if (!NUMBERS.every(name => Number.isSafeInteger(manifest[name]))) return undefined
+    if (![id, member, chain, journalSha256, log.hash].every(one => typeof one === 'string')) return undefined
+    if (![log.incarnation, log.sequence].every(Number.isSafeInteger)) return undefined
+    return { ...manifest, sequence }
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * The floor of a shard's log: everything before it may be purged. It is stored in the bucket of shards before anything is
+ * purged, so a member that finds the beginning of the log missing can tell since when, and up to where.
+ *
+ * Invariants: a floor only rises. It is the position of a commit that an image ends with; that commit's message stays in the
+ * log, since images are checked against it. So the last message of a shard is never purged.
+ */
+import { type KV, Kvm } from '@nats-io/kv'
+import type { LogPosition } from '../../actors/ports/journal.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import { isRevisionConflict } from '../members/buckets.js'
+import type { ClusterLayout } from '../streams/stream-plans.js'
+
+export interface LogFloor {
+  readonly log: LogPosition
+  /** Position of the last entry that the log no longer has. */
+  readonly position: number
+  /** When it was raised, in ms since 1970 by the writer's clock, and by which member. */
+  readonly at: number
+  readonly member: string
+}
+
+const KEY = 'floor'
+
+export class LogFloors {
+  readonly #connection: Pick<ClusterConnection, 'js' | 'jsm'>
+  readonly #layout: Pick<ClusterLayout, 'names'>
+
+  constructor(connection: Pick<ClusterConnection, 'js' | 'jsm'>, layout: Pick<ClusterLayout, 'names'>) {
+    this.#connection = connection
+    this.#layout = layout
+  }
+
+  async get(shard: number): Promise<LogFloor | undefined> {
+    const entry = await (await this.#bucket()).get(floorKey(shard))
+    return entry === null || entry.operation !== 'PUT' ? undefined : readFloor(entry.value)
+  }
+
+  /**
+   * Raises the floor unless it is as high already, then purges the shard's commits below it, but not what they sent.
+   * @returns false when another member raised it meanwhile: nothing was purged.
+   */
+  async raise(shard: number, floor: LogFloor): Promise<boolean> {
+    const bucket = await this.#bucket()
+    const entry = await bucket.get(floorKey(shard))
+    const known = entry === null || entry.operation !== 'PUT' ? undefined : readFloor(entry.value)
+    if (known === undefined || isBelow(known.log, floor.log)) {
+      try {
+        await bucket.put(floorKey(shard), JSON.stringify(floor), { previousSeq: entry?.revision ?? 0 })
+      } catch (error) {
+        if (!isRevisionConflict(error)) throw error
+        return false
+      }
+    } else if (isBelow(floor.log, known.log)) return false
+    const { journalStream, commits } = this.#layout.names
+    await this.#connection.jsm.streams.purge(journalStream, {
+      filter: commits(shard),
+      seq: floor.log.sequence,
+    })
+    return true
+  }
+
+  #bucket(): Promise<KV> {
+    return new Kvm(this.#connection.js).open(this.#layout.names.shardsBucket)
+  }
+}
+
+/** Key of a shard's floor in the bucket. */
+function floorKey(shard: number): string {
+  return `${KEY}.${shard}`
+}
+
+/** Undefined for an invalid floor. */
+function readFloor(bytes: Uint8Array): LogFloor | undefined {
+  try {
+    const floor = JSON.parse(Buffer.from(bytes).toString()) as LogFloor
+    const { log, position, at } = floor
+    return [log.incarnation, log.sequence, position, at].every(Number.isFinite) ? floor : undefined
+  } catch {
+    return undefined
+  }
+}
+
+function isBelow(a: LogPosition, b: LogPosition): boolean {
+  return a.incarnation < b.incarnation || (a.incarnation === b.incarnation && a.sequence < b.sequence)
+}

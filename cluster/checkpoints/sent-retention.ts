@@ -1,0 +1,67 @@
+/**
+ * Purges messages from the log that have arrived: commands to other shards that these have committed, and events that the
+ * stream `EVENTS` has copied.
+ *
+ * Invariants: the message at a shard's read position is never purged, since it proves later that the stream is the same. A
+ * position is purged one round after it was reported, because a log may lose what it acknowledged last.
+ */
+import type { InboxPosition } from '../../actors/model/commit.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import type { ClusterLayout } from '../streams/stream-plans.js'
+
+/** Header written by the server: the stream that a message was copied from, and its sequence there. */
+const SOURCE = 'Nats-Stream-Source'
+
+export class SentRetention {
+  readonly #connection: ClusterConnection
+  readonly #layout: Pick<ClusterLayout, 'names'>
+  /** Read positions reported in the round before; below, how far each shard was purged. */
+  #given: ReadonlyMap<number, number> = new Map()
+  readonly #purged = new Map<number, number>()
+  #eventsGiven = 0
+  #eventsPurged = 0
+
+  constructor(connection: ClusterConnection, layout: Pick<ClusterLayout, 'names'>) {
+    this.#connection = connection
+    this.#layout = layout
+  }
+
+  /**
+   * One round for the shards owned here. A shard that was not reported in the round before is left alone.
+   * @param places committed read positions of the shards in what others sent them.
+   * @param span how many messages of the log a purge must remove to be worth its cost.
+   */
+  async forgetSent(places: ReadonlyMap<number, InboxPosition>, span: number): Promise<void> {
+    const before = this.#given
+    this.#given = new Map([...places].map(([shard, { sequence }]) => [shard, sequence]))
+    for (const [shard, sequence] of before) {
+      if (!places.has(shard) || sequence - (this.#purged.get(shard) ?? 0) < span) continue
+      await this.#purge(this.#layout.names.sentTo(shard), sequence)
+      this.#purged.set(shard, sequence)
+    }
+  }
+
+  /** One round for the events of all shards. Only one member does this. */
+  async forgetEvents(span: number): Promise<void> {
+    const upTo = this.#eventsGiven
+    this.#eventsGiven = await eventsCopiedTo(this.#connection, this.#layout.names)
+    if (upTo - this.#eventsPurged < span) return
+    await this.#purge(this.#layout.names.publishedOfAll, upTo)
+    this.#eventsPurged = upTo
+  }
+
+  async #purge(filter: string, seq: number): Promise<void> {
+    await this.#connection.jsm.streams.purge(this.#layout.names.journalStream, { filter, seq })
+  }
+}
+
+/** Sequence in the log of the last event that `EVENTS` has copied; 0 when that is not known. */
+export async function eventsCopiedTo(
+  { jsm }: Pick<ClusterConnection, 'jsm'>,
+  { eventsStream, journalStream }: ClusterLayout['names'],
+): Promise<number> {
+  const { last_seq: seq } = (await jsm.streams.info(eventsStream)).state
+  const last = seq === 0 ? null : await jsm.streams.getMessage(eventsStream, { seq })
+  const [stream = '', sequence] = last?.header.get(SOURCE).split(' ') ?? []
+  return stream.split(':')[0] === journalStream ? Number(sequence) || 0 : 0
+}

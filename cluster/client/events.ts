@@ -1,0 +1,88 @@
+/**
+ * Reads published events from the stream `EVENTS`, which the servers copy from the log. After a change of its leader some
+ * may be copied again; they are recognised by their position in the log and left out.
+ */
+import type { MsgHdrs, NatsConnection } from '@nats-io/transport-node'
+import { decode, encode } from '../../actors/codec/codec.js'
+import type { Address } from '../../actors/model/address.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import { onAbort } from '../../actors/util/on-abort.js'
+import type { Names } from '../connection/names.js'
+import { HEADER } from '../log/log-message.js'
+
+/** Header written by the server: stream, sequence, filter, transform and subject that the message was copied from. */
+const SOURCE = 'Nats-Stream-Source'
+
+export class PublishedEvents {
+  #last: { incarnation: number; sequence: number }
+
+  /** @param after events up to this place in the log are left out. */
+  constructor(after = { incarnation: 0, sequence: 0 }) {
+    this.#last = after
+  }
+
+  /** Undefined for an event that was read before. */
+  read(body: Uint8Array, head: MsgHdrs): ActorEvent | undefined {
+    return this.#isNew(head) ? eventIn(body, head) : undefined
+  }
+
+  #isNew(head: MsgHdrs): boolean {
+    const place = sourceOf(head)
+    if (place === undefined) return true
+    const last = this.#last
+    if (place.incarnation < last.incarnation) return false
+    if (place.incarnation === last.incarnation && place.sequence <= last.sequence) return false
+    this.#last = place
+    return true
+  }
+}
+
+/** Where in the log a message was copied from. */
+export function sourceOf(head: MsgHdrs): { incarnation: number; sequence: number } | undefined {
+  const [, sequence, , , subject] = head.get(SOURCE).split(' ')
+  const place = { incarnation: Number(subject?.split('.')[2]), sequence: Number(sequence) }
+  return Number.isInteger(place.incarnation) && Number.isInteger(place.sequence) ? place : undefined
+}
+
+export function eventIn(body: Uint8Array, head: MsgHdrs): ActorEvent {
+  const isPacked = head.get(HEADER.contentType) === 'application/msgpack'
+  return (isPacked ? decode(body) : JSON.parse(Buffer.from(body).toString('utf8'))) as ActorEvent
+}
+
+/** Events that running activities emit, as core NATS messages: they reach present subscribers and are not stored. */
+export class LiveEvents {
+  readonly #nc: NatsConnection
+  readonly #names: Names
+
+  constructor(nc: NatsConnection, names: Names) {
+    this.#nc = nc
+    this.#names = names
+  }
+
+  /** @throws for an event that cannot be encoded, or exceeds the server's `max_payload` */
+  publish(address: Address, event: ActorEvent): void {
+    if (!this.#nc.isClosed()) this.#nc.publish(this.#names.live(address), encode([address, event]))
+  }
+
+  /** A client without permission for the subject gets no events. */
+  subscribe(address: Address, listener: (event: ActorEvent) => void, signal: AbortSignal): void {
+    if (signal.aborted) return
+    const subscription = this.#nc.subscribe(this.#names.live(address), {
+      callback: (error, message) => {
+        const event = error === null ? eventOf(address, message.data) : undefined
+        if (event !== undefined) listener(event)
+      },
+    })
+    onAbort(signal, () => subscription.unsubscribe())
+  }
+}
+
+/** Undefined for another actor under the same root, and for a malformed message. */
+function eventOf(address: Address, bytes: Uint8Array): ActorEvent | undefined {
+  try {
+    const [from, event] = decode(bytes) as [Address, ActorEvent]
+    return from === address && typeof event.type === 'string' ? event : undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,118 @@
+/** Turns the options of a cluster into options of the NATS client: addresses, credentials, reconnecting. */
+
+import { readFile } from 'node:fs/promises'
+import { credsAuthenticator, type NodeConnectionOptions, nkeyAuthenticator } from '@nats-io/transport-node'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import { messageOf } from './message-of.js'
+
+export interface ClusterOptions {
+  /** `nats://host:port`; several as a list or separated by commas. `user:password@` or `token@` may stand before the host. */
+  readonly servers: string | readonly string[]
+  /** Name of the cluster, the prefix of everything in NATS; `perdure` unless given. */
+  readonly name?: string
+  readonly user?: string
+  readonly password?: string
+  readonly token?: string
+  /** Path of a `.creds` file. */
+  readonly credentialsFile?: string
+  /** The seed itself, `SU…`, or the path of a file with it. */
+  readonly nkeySeed?: string
+  /** Paths of files. If given, even empty, a connection without TLS is refused. */
+  readonly tls?: { readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string }
+}
+
+const DEFAULT_PORT = 4222
+
+/** Addresses apart from credentials: the client does not accept a user in an address, and messages must not show one. */
+export interface Servers {
+  readonly addresses: readonly string[]
+  readonly user?: string
+  readonly password?: string
+  readonly token?: string
+}
+
+/** `host:port` of an address, as the client lists its servers. */
+export function placeOf(address: string): string {
+  const place = address.replace(/^[a-z]+:\/\//, '')
+  return /:\d+$/.test(place) ? place : `${place}:${DEFAULT_PORT}`
+}
+
+/** @throws SetupError `InvalidDefinition` when there is none. */
+export function serversOf(servers: string | readonly string[]): Servers {
+  const list = (typeof servers === 'string' ? servers.split(',') : [...servers]).map(one => one.trim())
+  const named = list.filter(one => one !== '')
+  if (named.length === 0)
+    throw new SetupError(
+      'InvalidDefinition',
+      'servers: expected at least one, `nats://host:port`, found none',
+    )
+  const parts = named.map(one => /^([a-z]+:\/\/)?(?:(.*)@)?(.*)$/s.exec(one)!)
+  const addresses = parts.map(([, scheme = '', , place]) => `${scheme}${place}`)
+  const who = parts.find(part => part[2] !== undefined)?.[2]
+  if (who === undefined) return { addresses }
+  const [user = '', ...rest] = who.split(':')
+  return rest.length === 0
+    ? { addresses, token: decodeURIComponent(user) }
+    : { addresses, user: decodeURIComponent(user), password: decodeURIComponent(rest.join(':')) }
+}
+
+/** @throws SetupError `ClusterRefused` when a file of credentials cannot be read. */
+export async function settingsOf(
+  options: ClusterOptions,
+  servers: Servers,
+  label: string,
+  limits: Limits,
+): Promise<NodeConnectionOptions> {
+  const { credentialsFile, nkeySeed, tls } = options
+  const { user = servers.user, password = servers.password, token = servers.token } = options
+  const bytes = new TextEncoder()
+  const authenticator =
+    credentialsFile !== undefined
+      ? credsAuthenticator(bytes.encode(await textOf('credentials file', credentialsFile)))
+      : nkeySeed !== undefined
+        ? nkeyAuthenticator(bytes.encode(await seedOf(nkeySeed)))
+        : undefined
+  return {
+    servers: [...servers.addresses],
+    name: label,
+    timeout: limits.clusterConnectMs,
+    maxReconnectAttempts: -1,
+    reconnectTimeWait: limits.clusterReconnectMs,
+    reconnectJitter: limits.clusterReconnectMs,
+    ignoreAuthErrorAbort: true,
+    pingInterval: limits.clusterPingMs,
+    noAsyncTraces: true,
+    ...given({ user, pass: password, token, authenticator, tls }),
+  }
+}
+
+async function seedOf(nkeySeed: string): Promise<string> {
+  if (/^S[A-Z2-7]{57}$/.test(nkeySeed)) return nkeySeed
+  const seed = /^S[A-Z2-7]{57}/m.exec(await textOf('nkey seed', nkeySeed))?.[0]
+  if (seed === undefined)
+    throw new SetupError('ClusterRefused', `nkey seed: expected one in ${nkeySeed}, found none`)
+  return seed
+}
+
+async function textOf(what: string, path: string): Promise<string> {
+  try {
+    return await readFile(path, 'utf8')
+  } catch (error) {
+    throw new SetupError(
+      'ClusterRefused',
+      `${what}: expected to read ${path}, found ${messageOf(error)}`,
+      { path },
+      error,
+    )
+  }
+}
+
+type Given<T> = { [Key in keyof T]?: Exclude<T[Key], undefined> }
+
+/** Drops fields that are undefined or empty. */
+export function given<T extends object>(fields: T): Given<T> {
+  return Object.fromEntries(
+    Object.entries(fields).filter(([, value]) => value !== undefined && value !== ''),
+  ) as Given<T>
+}

@@ -1,0 +1,384 @@
+/**
+ * A connection to the servers of a cluster: makes it, checks the server, and tells listeners when it is lost and restored.
+ * Once made it reconnects without limit until it is closed.
+ *
+ * Does not own the streams (streams/) or what is sent over it.
+ */
+import {
+  type Consumer,
+  type JetStreamClient,
+  type JetStreamManager,
+  jetstream,
+  jetstreamManager,
+} from '@nats-io/jetstream'
+import {
+  AuthorizationError,
+  connect,
+  type NatsConnection,
+  type NodeConnectionOptions,
+  type ReconnectToServerHandler,
+  TimeoutError,
+} from '@nats-io/transport-node'
+import { type PerdureError, SetupError, UnavailableError } from '../../actors/errors/errors.js'
+import { type Limits, limits as usual } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { type ClusterOptions, given, placeOf, serversOf, settingsOf } from './connection-settings.js'
+import { messageOf } from './message-of.js'
+
+interface JetStreamClients {
+  readonly js: JetStreamClient
+  readonly jsm: JetStreamManager
+}
+
+/** `nc`, `js` and `jsm` are for `cluster/` alone; other folders only pass the connection on. */
+export interface ClusterConnection extends JetStreamClients {
+  readonly nc: NatsConnection
+  /** `js` and `jsm` with a long time-out: for work that takes the servers long and is not retried, such as an erasure. */
+  readonly slow: JetStreamClients
+  /** The name under which the servers list this connection. */
+  readonly label: string
+  /** Version of the server it is connected to now. */
+  readonly serverVersion: string
+  /** Bytes that a message may have, headers included. */
+  readonly maxPayload: number
+  readonly isConnected: boolean
+  /**
+   * Resolves as soon as there is a connection.
+   * @throws UnavailableError when it is closed.
+   */
+  connected(): Promise<void>
+  /** Calls the listener at every change, before anything arrives over a new connection. Returns a function that stops it. */
+  onChange(listener: (state: 'connected' | 'disconnected' | 'closed') => void): () => void
+  /** Reconnects to another server, if there is one: the present one responds but may be cut off from the leader. */
+  goElsewhere(): void
+  /** Sends first what was published. */
+  close(): Promise<void>
+}
+
+/** The oldest servers with atomic batches. */
+const VERSION_MIN = [2, 12] as const
+const SLOW_REQUEST_MS = 30_000
+
+/**
+ * Options from the environment, with the variables of the `nats` command line: NATS_URL, NATS_USER, NATS_PASSWORD,
+ * NATS_TOKEN, NATS_CREDS, NATS_NKEY, NATS_CA, NATS_CERT, NATS_KEY. Undefined without NATS_URL.
+ */
+export function clusterOptionsOf(
+  env: Readonly<Record<string, string | undefined>>,
+): ClusterOptions | undefined {
+  if (!env.NATS_URL) return undefined
+  const tls = given({ caFile: env.NATS_CA, certFile: env.NATS_CERT, keyFile: env.NATS_KEY })
+  return {
+    servers: env.NATS_URL,
+    ...given({
+      user: env.NATS_USER,
+      password: env.NATS_PASSWORD,
+      token: env.NATS_TOKEN,
+      credentialsFile: env.NATS_CREDS,
+      nkeySeed: env.NATS_NKEY,
+    }),
+    ...(Object.keys(tls).length === 0 ? {} : { tls }),
+  }
+}
+
+/**
+ * @param label name under which the servers list the connection, such as the member's id.
+ * @throws SetupError `ClusterRefused` for credentials that are refused or cannot be read, `ServerUnfit`;
+ * UnavailableError, retryable, with the servers that were tried, when none answers.
+ */
+export async function connectCluster(
+  options: ClusterOptions,
+  label: string,
+  limits: Limits = usual,
+): Promise<ClusterConnection> {
+  const servers = serversOf(options.servers)
+  const settings = await settingsOf(options, servers, label, limits)
+  const serverChoice = new ServerChoice()
+  const nc = await connect({ ...settings, reconnectToServer: serverChoice.next }).catch(
+    async (error: unknown) => {
+      const reason = serverChoice.isExhausted ? await refusalOfGivenServers(settings) : undefined
+      throw refusal(reason ?? error, servers.addresses, options)
+    },
+  )
+  serverChoice.connected()
+  try {
+    checkServer(nc, limits)
+    rememberAll(nc, servers.addresses)
+    await jetstreamManager(nc, { timeout: limits.clusterConnectMs }).catch((error: unknown) => {
+      const [expected, found] = ['JetStream for this account', messageOf(error)]
+      // JetStream may be electing its leader.
+      if (error instanceof TimeoutError)
+        throw new UnavailableError(
+          `NATS at ${nc.getServer()}: expected ${expected}, found: ${found}. The servers may have no leader: most of them must run`,
+        )
+      throw unfit(nc, expected, found, error)
+    })
+    const slow = await clientsOf(nc, Math.max(limits.clusterAckMs, SLOW_REQUEST_MS))
+    return wrap(nc, { ...(await clientsOf(nc, limits.clusterAckMs)), slow, label }, serverChoice)
+  } catch (error) {
+    await nc.close()
+    throw error
+  }
+}
+
+async function clientsOf(nc: NatsConnection, timeout: number): Promise<JetStreamClients> {
+  const js = jetstream(nc, { timeout })
+  return { js, jsm: await js.jetstreamManager(false) }
+}
+
+/** The client's own error is lost when `ServerChoice` ends its attempts, so the given servers are asked once more. */
+function refusalOfGivenServers(settings: NodeConnectionOptions): Promise<unknown> {
+  return connect({ ...settings, ignoreClusterUpdates: true }).then(
+    nc => nc.close(),
+    (error: unknown) => error,
+  )
+}
+
+function refusal(
+  error: unknown,
+  tried: readonly string[],
+  { tls }: ClusterOptions,
+): PerdureError | SetupError {
+  const where = tried.join(', ')
+  const found = messageOf(error)
+  if (error instanceof AuthorizationError || /authoriz|authentic|tls|certificate/i.test(found))
+    return new SetupError(
+      'ClusterRefused',
+      `NATS at ${where}: expected the connection to be accepted, found: ${found}`,
+      { servers: tried },
+      error,
+    )
+  // The client may report a missing client certificate as a time-out.
+  const mayLackCertificate = error instanceof TimeoutError && tls !== undefined && tls.certFile === undefined
+  const hint = mayLackCertificate ? '. It may require a client certificate (NATS_CERT and NATS_KEY)' : ''
+  return new UnavailableError(`NATS at ${where}: expected an answer, found: ${found}${hint}`)
+}
+
+/**
+ * Chooses the server to connect to next. Without it the client may return to the one it has just left. And before its
+ * first connection it would try for ever, without a pause: a server that refuses it also advertises those that did so before.
+ */
+class ServerChoice {
+  /** Address of the server to leave, as the client lists it. Avoided once only, since no other may be reachable. */
+  avoided: string | undefined
+  /** Whether every known server was tried for the first connection. */
+  isExhausted = false
+  /** Servers tried for the first connection; undefined once it is made. */
+  #tried: Set<string> | undefined = new Set()
+
+  connected(): void {
+    this.#tried = undefined
+  }
+
+  /** Null leaves the choice to the client. An error ends its attempts. */
+  readonly next: ReconnectToServerHandler = pool => {
+    const tried = this.#tried
+    if (tried !== undefined) {
+      const server = pool.find(({ listen }) => !tried.has(listen))
+      this.isExhausted = server === undefined
+      if (server === undefined) throw new Error('every server was tried')
+      tried.add(server.listen)
+      return server
+    }
+    const { avoided } = this
+    this.avoided = undefined
+    return avoided === undefined ? null : (pool.find(server => server.listen !== avoided) ?? null)
+  }
+}
+
+/** The client forgets servers that did not answer when it first connected; they may be the only ones left later. */
+function rememberAll(nc: NatsConnection, given: readonly string[]): void {
+  const pool = () => nc.getServers().map(server => server.listen)
+  const known = pool()
+  if (given.every(address => known.includes(placeOf(address)))) return
+  nc.setServers([...given])
+  nc.setServers([...new Set([...pool(), ...known])])
+}
+
+function checkServer(nc: NatsConnection, limits: Limits): void {
+  const info = nc.info
+  const [major = 0, minor = 0] = (info?.version ?? '').split('.').map(Number)
+  const [wantedMajor, wantedMinor] = VERSION_MIN
+  if (major < wantedMajor || (major === wantedMajor && minor < wantedMinor))
+    throw unfit(nc, `version ${VERSION_MIN.join('.')} or newer`, `${info?.version}`)
+  const bytesMin = limits.payloadBytesMax + limits.clusterHeadroomBytes
+  if ((info?.max_payload ?? 0) < bytesMin)
+    throw unfit(nc, `max_payload of at least ${bytesMin} bytes`, `${info?.max_payload}`)
+}
+
+function unfit(nc: NatsConnection, expected: string, found: string, cause?: unknown): SetupError {
+  const server = nc.getServer()
+  return new SetupError(
+    'ServerUnfit',
+    `NATS at ${server}: expected ${expected}, found ${found}`,
+    { server, expected, found },
+    cause,
+  )
+}
+
+function wrap(
+  nc: NatsConnection,
+  { js, jsm, slow, label }: Pick<ClusterConnection, 'js' | 'jsm' | 'slow' | 'label'>,
+  serverChoice: ServerChoice,
+): ClusterConnection {
+  const state = { isConnected: true, isClosed: false }
+  // The client reports no limit while it is disconnected; then the last one known holds.
+  let maxPayload = nc.info?.max_payload ?? 0
+  const listeners = new Set<(state: 'connected' | 'disconnected' | 'closed') => void>()
+  const notify = (news: 'connected' | 'disconnected' | 'closed'): void => {
+    state.isConnected = news === 'connected'
+    if (news === 'closed') state.isClosed = true
+    for (const listener of [...listeners]) listener(news)
+  }
+  void watch(nc, notify)
+  return {
+    nc,
+    js,
+    jsm,
+    slow,
+    label,
+    get serverVersion() {
+      return nc.info?.version ?? ''
+    },
+    get maxPayload() {
+      maxPayload = nc.info?.max_payload ?? maxPayload
+      return maxPayload
+    },
+    get isConnected() {
+      return state.isConnected
+    },
+    connected: () =>
+      new Promise((resolve, reject) => {
+        const settle = (): void => {
+          if (!state.isConnected && !state.isClosed) return
+          listeners.delete(settle)
+          if (state.isConnected) resolve()
+          else reject(new UnavailableError(`the connection '${label}' to NATS is closed`))
+        }
+        listeners.add(settle)
+        settle()
+      }),
+    onChange(listener) {
+      listeners.add(listener)
+      return () => listeners.delete(listener)
+    },
+    goElsewhere() {
+      // When disconnected the client already tries other servers.
+      if (!state.isConnected) return
+      serverChoice.avoided = nc.getServer()
+      nc.reconnect().catch(() => {})
+    },
+    async close() {
+      if (nc.isClosed()) return
+      if (state.isConnected) await nc.drain().catch(() => nc.close())
+      else await nc.close()
+    },
+  }
+}
+
+async function watch(
+  nc: NatsConnection,
+  notify: (news: 'connected' | 'disconnected' | 'closed') => void,
+): Promise<void> {
+  for await (const { type } of nc.status()) {
+    if (type === 'disconnect') notify('disconnected')
+    if (type === 'reconnect') notify('connected')
+  }
+  notify('closed')
+}
+
+// Notices when the connection to the servers is lost for longer than a given time.
+
+export interface LongDisconnect {
+  /** Resolves once there has been no connection for that long. */
+  readonly lasted: Promise<void>
+  readonly hasLasted: boolean
+  /** Stops watching. */
+  cancel(): void
+}
+
+export function watchDisconnect(connection: ClusterConnection, clock: Clock, ms: number): LongDisconnect {
+  let hasLasted = false
+  let stopWaiting = () => {}
+  let resolve = () => {}
+  const lasted = new Promise<void>(done => {
+    resolve = done
+  })
+  const look = () => {
+    stopWaiting()
+    stopWaiting = connection.isConnected
+      ? () => {}
+      : clock.after(ms, () => {
+          hasLasted = true
+          resolve()
+        })
+  }
+  const stopListening = connection.onChange(look)
+  look()
+  return {
+    lasted,
+    get hasLasted() {
+      return hasLasted
+    },
+    cancel() {
+      stopWaiting()
+      stopListening()
+    },
+  }
+}
+
+/** Limits the number of messages in one request to what the servers allow (`max_request_batch`); they refuse larger requests. */
+export async function messagesAtOnce(consumer: Consumer, wanted: number): Promise<number> {
+  const { config } = await consumer.info(true)
+  return Math.max(1, Math.floor(Math.min(wanted, config.max_batch || wanted)))
+}
+
+// Waits for a reply only while there is a connection: a reply to a lost one never comes.
+
+/** @throws Error when there is no connection, or it is lost before the reply; what `ask` throws. */
+export async function whileConnected<T>(connection: ClusterConnection, ask: () => Promise<T>): Promise<T> {
+  if (!connection.isConnected) throw new Error('there is no connection')
+  let end: (() => void) | undefined
+  const gone = new Promise<never>((_, reject) => {
+    end = connection.onChange(state => reject(new Error(`the connection was ${state}`)))
+  })
+  try {
+    return await Promise.race([ask(), gone])
+  } finally {
+    end?.()
+  }
+}
+
+/** The longest time a server gets, in terms of `termMs`. */
+const PATIENCE_TERMS_MAX = 4
+
+/**
+ * Leaves a server that responds but completes no work: it may be cut off from the leader. Each further server gets twice as long as
+ * the one before, up to four terms, since a leader may have to be elected first.
+ */
+export class StalledServer {
+  readonly #connection: Pick<ClusterConnection, 'goElsewhere'>
+  readonly #termMs: number
+  #patienceMs: number
+  #since: number
+
+  /** @param now by the clock that is used for all calls. */
+  constructor(connection: Pick<ClusterConnection, 'goElsewhere'>, termMs: number, now: number) {
+    this.#connection = connection
+    this.#termMs = termMs
+    this.#patienceMs = termMs
+    this.#since = now
+  }
+
+  /** To be called repeatedly while nothing succeeds. @param heardAt when something succeeded last. */
+  leave(now: number, heardAt: number): void {
+    if (heardAt > this.#since) {
+      this.#since = heardAt
+      this.#patienceMs = this.#termMs
+    }
+    if (now - this.#since < this.#patienceMs) return
+    this.#since = now
+    this.#patienceMs = Math.min(2 * this.#patienceMs, PATIENCE_TERMS_MAX * this.#termMs)
+    this.#connection.goElsewhere()
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * Names of subjects, streams and buckets in NATS. All begin with the name of the cluster, so several clusters fit one account.
+ *
+ * Invariant: the tokens of an address are used as tokens of a subject without change (`actors/model/address.ts`).
+ */
+import { createHash } from 'node:crypto'
+import { SetupError } from '../../actors/errors/errors.js'
+import { limits } from '../../actors/limits/limits.js'
+import { type Address, encodeToken, rootOf } from '../../actors/model/address.js'
+
+export interface Names {
+  /** Name of the cluster. */
+  readonly name: string
+  readonly commandsStream: string
+  readonly journalStream: string
+  readonly eventsStream: string
+  readonly imagesStream: string
+  readonly membersBucket: string
+  readonly shardsBucket: string
+  /** Subject for commands to an actor, by the type and key of its root. */
+  command(address: Address): string
+  /** The commands of one shard, as the stream stores them. */
+  shardCommands(shard: number): string
+  commit(incarnation: number, shard: number): string
+  /** The commits of a shard in all incarnations of the log. */
+  commits(shard: number): string
+  /** Commands that a commit of one shard sends to another. */
+  sent(incarnation: number, shard: number, target: number): string
+  /** Commands that all shards sent to one. */
+  sentTo(target: number): string
+  /** An event as it is written with its commit. */
+  published(incarnation: number, shard: number, address: Address, eventType: string): string
+  /** The events of all shards in all incarnations of the log. */
+  readonly publishedOfAll: string
+  /** A published event in the stream `EVENTS`. */
+  event(address: Address, eventType: string): string
+  /** All images of a shard; the manifests; the chunks of one image. */
+  images(shard: number): string
+  imageManifest(shard: number): string
+  imageChunks(shard: number, image: string): string
+  reply(client: string, token: string): string
+  /** A request that the owner of a shard answers. */
+  owner(shard: number, verb: string): string
+  /** Where a new owner of a shard announces itself. */
+  begins(shard: number | '*'): string
+  /** Events that the running activities of an actor emit. Below `b`, where members may already publish. */
+  live(address: Address): string
+  /** A request that only this member answers. */
+  member(id: string, verb: string): string
+  /** A public request about an actor: `ask`, `get`, `history`. */
+  request(verb: string, address: Address): string
+  /** A public request about an attempt that is worked on elsewhere: `done`, `beat`. */
+  attempt(verb: string, token: string): string
+  /** The polls of workers, for all queues. */
+  readonly polls: string
+}
+
+/** The parts of a subject of the log. */
+export interface JournalSubject {
+  readonly incarnation: number
+  readonly shard: number
+  /** `commit`, `send`, `event`. */
+  readonly kind: string
+}
+
+const PLAIN = /^[a-z][a-z0-9_-]{0,31}$/
+
+/**
+ * @param name of the cluster.
+ * @throws SetupError `InvalidDefinition` for one that cannot be a token of a subject or, in capitals, the name of a stream.
+ */
+export function namesOf(name = 'perdure'): Names {
+  if (!PLAIN.test(name))
+    throw new SetupError(
+      'InvalidDefinition',
+      `cluster name: expected a lower-case letter, then up to 31 of a–z 0–9 _ -, found '${name}'`,
+      { name },
+    )
+  const stream = name.toUpperCase()
+  return {
+    name,
+    commandsStream: `${stream}_COMMANDS`,
+    journalStream: `${stream}_JOURNAL`,
+    eventsStream: `${stream}_EVENTS`,
+    imagesStream: `${stream}_IMAGES`,
+    membersBucket: `${name}_members`,
+    shardsBucket: `${name}_shards`,
+    command: address => `${name}.cmd.${rootTokens(address)}`,
+    shardCommands: shard => `${name}.shard.${shard}.>`,
+    commit: (incarnation, shard) => `${name}.j.${incarnation}.${shard}.commit`,
+    commits: shard => `${name}.j.*.${shard}.commit`,
+    sent: (incarnation, shard, target) => `${name}.j.${incarnation}.${shard}.send.${target}`,
+    sentTo: target => `${name}.j.*.*.send.${target}`,
+    published: (incarnation, shard, address, eventType) =>
+      `${name}.j.${incarnation}.${shard}.event.${rootTokens(address)}.${eventToken(eventType)}`,
+    publishedOfAll: `${name}.j.*.*.event.>`,
+    event: (address, eventType) => `${name}.event.${rootTokens(address)}.${eventToken(eventType)}`,
+    images: shard => `${name}.image.${shard}.>`,
+    imageManifest: shard => `${name}.image.${shard}.manifest`,
+    imageChunks: (shard, image) => `${name}.image.${shard}.chunks.${image}`,
+    reply: (client, token) => `${name}.r.${client}.${token}`,
+    owner: (shard, verb) => `${name}.o.${shard}.${verb}`,
+    begins: shard => `${name}.b.${shard}`,
+    live: address => `${name}.b.live.${rootTokens(address)}`,
+    member: (id, verb) => `${name}.m.${id}.${verb}`,
+    request: (verb, address) => `${name}.${verb}.${rootTokens(address)}`,
+    attempt: (verb, token) => `${name}.${verb}.${token}`,
+    polls: `${name}.poll.>`,
+  }
+}
+
+/** Undefined for a subject that is not of the log. */
+export function journalSubject(subject: string): JournalSubject | undefined {
+  const [, j, incarnation, shard, kind = ''] = subject.split('.', 5)
+  if (j !== 'j' || !(Number(incarnation) >= 1) || !(Number(shard) >= 0)) return undefined
+  return { incarnation: Number(incarnation), shard: Number(shard), kind }
+}
+
+function rootTokens(address: Address): string {
+  return rootOf(address).replace('/', '.')
+}
+
+/** An event's type as one token. Machines may emit any type: a long one is replaced by its hash, an empty one by `%`. */
+function eventToken(type: string): string {
+  const token = encodeToken(type)
+  if (token === '') return '%'
+  if (token.length <= limits.addressTokenBytesMax) return token
+  return `%${createHash('sha256').update(type).digest('hex').slice(0, 32)}`
+}
+
+const OFFSET_BASIS = 0x811c9dc5
+const PRIME = 0x01000193
+const SLASH = 0x2f
+
+/**
+ * Computes the shard of an actor, with the same result as the servers' subject transform `partition(<shards>,1,2)`. So clients in
+ * any language can publish a command without knowing shards. A child belongs to the shard of its root.
+ *
+ * The servers hash the bytes of type and key as written in the subject, without a separator, with FNV-1a (32 bits), and take the
+ * remainder.
+ */
+export function shardOf(address: Address, shards: number): number {
+  const root = rootOf(address)
+  let hash = OFFSET_BASIS
+  for (let index = 0; index < root.length; index++) {
+    // Tokens are ASCII: one character is one byte.
+    const byte = root.charCodeAt(index)
+    if (byte !== SLASH) hash = Math.imul(hash ^ byte, PRIME)
+  }
+  return (hash >>> 0) % shards
+}

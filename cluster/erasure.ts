@@ -1,0 +1,95 @@
+/**
+ * Removes bytes from the files of the NATS servers. A purge alone does not: a server keeps messages in block files, and a purged message
+ * stays in its block for as long as that holds a live one. So a stream is padded until its present block is closed, and then purged up to
+ * the end of the padding.
+ */
+import type { Address } from '../actors/model/address.js'
+import { eventsCopiedTo } from './checkpoints/sent-retention.js'
+import type { ClusterConnection } from './connection/connection.js'
+import { HEADER } from './log/log-message.js'
+import type { ClusterLayout } from './streams/stream-plans.js'
+
+/** The largest block file of nats-server. */
+const BLOCK_BYTES = 8 * 1024 * 1024
+const PADDING_BYTES_MAX = 256 * 1024
+
+/** Sequences of the last padding in each stream: everything before is in blocks of its own. */
+export interface StreamMarks {
+  readonly commands: number
+  readonly journal: number
+  readonly images: number
+  /** The last published event in the log at that time; 0: none that `EVENTS` has yet to copy. */
+  readonly event: number
+}
+
+export class StreamErasure {
+  readonly #connection: ClusterConnection
+  readonly #names: ClusterLayout['names']
+
+  constructor(connection: ClusterConnection, { names }: Pick<ClusterLayout, 'names'>) {
+    this.#connection = connection
+    this.#names = names
+  }
+
+  /** @param sendCommand sends a command of so many bytes that has no effect: every message of that stream is read by a shard. */
+  async pad(sendCommand: (bytes: number) => Promise<void>): Promise<StreamMarks> {
+    const { maxPayload } = this.#connection
+    const { js, jsm } = this.#connection.slow
+    const padding = new Uint8Array(Math.min(PADDING_BYTES_MAX, Math.floor(maxPayload / 2)))
+    let [journal, images] = [0, 0]
+    for (let bytes = 0; bytes <= BLOCK_BYTES; bytes += padding.length) {
+      await sendCommand(padding.length)
+      journal = (await js.publish(this.#padding('j'), padding)).seq
+      images = (await js.publish(this.#padding('image'), padding)).seq
+    }
+    const commands = (await jsm.streams.info(this.#names.commandsStream)).state.last_seq
+    return { commands, journal, images, event: await this.#lastEvent() }
+  }
+
+  async hasCopiedEvents({ event }: StreamMarks): Promise<boolean> {
+    return (await eventsCopiedTo(this.#connection.slow, this.#names)) >= event
+  }
+
+  /** Requires that every shard has read past the marks and has an image after them, and that events are copied. */
+  async purge({ commands, journal, images }: StreamMarks): Promise<void> {
+    const { streams } = this.#connection.slow.jsm
+    await streams.purge(this.#names.imagesStream, { seq: images + 1 })
+    await streams.purge(this.#names.journalStream, { seq: journal + 1 })
+    await streams.purge(this.#names.commandsStream, { seq: commands + 1 })
+  }
+
+  /** After a failure. Padding among commands is purged as other commands are. */
+  async removePadding(): Promise<void> {
+    const { streams } = this.#connection.slow.jsm
+    await streams.purge(this.#names.journalStream, { filter: this.#padding('j') })
+    await streams.purge(this.#names.imagesStream, { filter: this.#padding('image') })
+  }
+
+  /** Has the servers overwrite the events that a root and its children have published up to a position of their shard. */
+  async eraseEvents(root: Address, position: number): Promise<void> {
+    const { streams } = this.#connection.slow.jsm
+    const { eventsStream, event } = this.#names
+    const subjects = event(root, 'any').replace(/any$/, '*')
+    for (let seq = 1; ; ) {
+      const next = { seq, next_by_subj: subjects }
+      const message = await streams.getMessage(eventsStream, next)
+      if (message === null || Number(message.header.get(HEADER.position)) > position) return
+      await streams.deleteMessage(eventsStream, message.seq, true)
+      seq = message.seq + 1
+    }
+  }
+
+  async #lastEvent(): Promise<number> {
+    const { streams } = this.#connection.slow.jsm
+    const { journalStream, eventsStream, publishedOfAll } = this.#names
+    const last = await streams.getMessage(journalStream, { last_by_subj: publishedOfAll })
+    if (last === null) return 0
+    const { state } = await streams.info(eventsStream)
+    // Its copy may have expired.
+    return state.messages === 0 && Date.parse(state.last_ts) >= last.time.getTime() ? 0 : last.seq
+  }
+
+  #padding(stream: 'j' | 'image'): string {
+    return `${this.#names.name}.${stream}.padding`
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * The identity of a cluster, which outlives its streams: a key in the bucket of shards, and a file in each member's directory. A new
+ * cluster derives it from the creation time of its log, so members agree on it also when the streams were created by a release without
+ * identities. A recreated log gets it from the first member that brings a directory.
+ */
+import { createHash } from 'node:crypto'
+import type { ClusterConnection } from '../connection/connection.js'
+import { namesOf } from '../connection/names.js'
+import { streamInfo } from '../streams/check-streams.js'
+import { type ClusterLayout, shardsOf } from '../streams/stream-plans.js'
+import { ClusterNotes } from './buckets.js'
+
+/** What the servers hold of a cluster, before a member creates anything. */
+export interface StoredCluster {
+  readonly name: string
+  readonly logStream: string
+  /** Undefined when the stream of the log is missing. */
+  readonly log: { readonly created: string; readonly isUnused: boolean } | undefined
+  /** Streams that show, while the log is missing, that the cluster has existed. */
+  readonly remains: readonly string[]
+  readonly id: string | undefined
+  readonly shards: number | undefined
+}
+
+interface IdentityNote {
+  readonly id: string
+}
+
+const KEY = 'cluster'
+
+export async function readStoredCluster(
+  connection: ClusterConnection,
+  name: string | undefined,
+): Promise<StoredCluster> {
+  const names = namesOf(name)
+  const info = async (stream: string) => {
+    const found = await streamInfo(connection, stream)
+    return found === 'gone' ? undefined : found
+  }
+  const shardsBucket = `KV_${names.shardsBucket}`
+  const others = [names.eventsStream, names.imagesStream, `KV_${names.membersBucket}`, shardsBucket]
+  // These are created after the log and read before it, so a cluster that is being created does not look like one that lost its log.
+  const [commands, ...later] = await Promise.all([names.commandsStream, ...others].map(info))
+  const log = await info(names.journalStream)
+  const existing = others.filter((_, index) => later[index] !== undefined)
+  const note = existing.includes(shardsBucket)
+    ? await new ClusterNotes(connection, names).get<IdentityNote>(KEY)
+    : undefined
+  return {
+    name: names.name,
+    logStream: names.journalStream,
+    log: log && { created: log.created, isUnused: log.state.last_seq === 0 },
+    remains: (commands?.state.last_seq ?? 0) > 0 ? [names.commandsStream, ...existing] : existing,
+    id: note?.id,
+    shards: commands && shardsOf(commands),
+  }
+}
+
+/** The identity of a cluster that begins with this log. */
+export function identityFromLog({ names, journalCreated }: ClusterLayout): string {
+  return createHash('sha256').update(`${names.name}\n${journalCreated}`).digest('hex').slice(0, 16)
+}
+
+/** Stores `proposed` unless the cluster has an identity. Returns the one that it has afterwards. */
+export async function agreeOnIdentity(
+  notes: ClusterNotes,
+  proposed: string | undefined,
+): Promise<string | undefined> {
+  const note = await notes.update<IdentityNote>(KEY, known =>
+    known === undefined && proposed !== undefined ? { id: proposed } : undefined,
+  )
+  return note?.id
+}

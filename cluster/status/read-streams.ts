@@ -1,0 +1,119 @@
+/** The state of servers and streams, for the command line. */
+import type { StreamInfo } from '@nats-io/jetstream'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { ImageStore, type StoredImage } from '../checkpoints/checkpoint-store.js'
+import { type LogFloor, LogFloors } from '../checkpoints/log-floor.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import type { Names } from '../connection/names.js'
+import { type LogDeps, lastMessage } from '../log/stream-reads.js'
+import type { ClusterLayout } from '../streams/stream-plans.js'
+
+export interface StreamRow {
+  readonly stream: string
+  /** Replicas requested, and those that are up to date. */
+  readonly replicas: number
+  readonly replicasCurrent: number
+  readonly messages: number
+  readonly bytes: number
+  /** Absent: no limit of its own. */
+  readonly bytesMax?: number
+  readonly ageMsMax?: number
+  readonly firstSequence: number
+  readonly lastSequence: number
+  readonly isAsynchronous: boolean
+}
+
+export interface ServerRow {
+  /** Address that this connection uses. */
+  readonly server: string
+  readonly name: string
+  readonly version: string
+  readonly cluster: string | undefined
+  /** Addresses of other servers that it knows. */
+  readonly others: readonly string[]
+  readonly roundTripMs: number
+}
+
+/** Value of a limit that is not set. */
+const UNBOUNDED = 0
+
+export async function readStreams({ jsm }: ClusterConnection, names: Names): Promise<readonly StreamRow[]> {
+  const streams = [
+    names.commandsStream,
+    names.journalStream,
+    names.eventsStream,
+    names.imagesStream,
+    `KV_${names.membersBucket}`,
+    `KV_${names.shardsBucket}`,
+  ]
+  return Promise.all(streams.map(async stream => streamRow(await jsm.streams.info(stream))))
+}
+
+function streamRow({ config, state, cluster }: StreamInfo): StreamRow {
+  const followers = cluster?.replicas ?? []
+  const current = followers.filter(one => one.current && one.offline !== true).length
+  return {
+    stream: config.name,
+    replicas: config.num_replicas,
+    // The leader itself is up to date.
+    replicasCurrent: current + 1,
+    messages: state.messages,
+    bytes: state.bytes,
+    ...(config.max_bytes > UNBOUNDED ? { bytesMax: config.max_bytes } : {}),
+    ...(config.max_age > UNBOUNDED ? { ageMsMax: config.max_age / 1e6 } : {}),
+    firstSequence: state.first_seq,
+    lastSequence: state.last_seq,
+    isAsynchronous: config.persist_mode === 'async',
+  }
+}
+
+export async function readServer({ nc }: ClusterConnection): Promise<ServerRow> {
+  const roundTripMs = await nc.rtt()
+  const { server_name: name = '', version = '', cluster, connect_urls: others = [] } = nc.info ?? {}
+  return { server: nc.getServer(), name, version, cluster, others, roundTripMs }
+}
+
+/** The last message on a shard's commit subject. */
+export async function readTail(
+  deps: LogDeps,
+  shard: number,
+): Promise<{ readonly sequence: number; readonly incarnation: number; readonly epoch: number } | undefined> {
+  const last = await lastMessage(deps, shard)
+  return last && { sequence: last.sequence, incarnation: last.incarnation, epoch: last.epoch }
+}
+
+// Images and log floors of all shards, for the command line.
+
+export interface ImageRow {
+  readonly shard: number
+  /** Newest first. */
+  readonly images: readonly StoredImage[]
+  /** Whether all chunks of these images exist. */
+  readonly areWhole: boolean
+  /** Absent: nothing of the shard's log was purged. */
+  readonly floor?: LogFloor
+}
+
+/** One row for each shard, in their order. */
+export async function readImages(deps: {
+  readonly connection: ClusterConnection
+  readonly layout: ClusterLayout
+  readonly clock: Clock
+  readonly limits: Limits
+}): Promise<readonly ImageRow[]> {
+  const store = new ImageStore(deps)
+  const floors = new LogFloors(deps.connection, deps.layout)
+  return Promise.all(
+    Array.from({ length: deps.layout.shards }, async (_, shard): Promise<ImageRow> => {
+      const [images, floor] = await Promise.all([store.kept(shard), floors.get(shard)])
+      const whole = await store.whole(shard, images)
+      return {
+        shard,
+        images,
+        areWhole: whole.length === images.length,
+        floor,
+      }
+    }),
+  )
+}

@@ -1,0 +1,145 @@
+/**
+ * Which members are alive and which shards they own, read once from the two buckets, for processes that are not members.
+ *
+ * Only for display. Whether a silent member is dead is decided by members (members/failure-detector.ts).
+ */
+
+import { Kvm } from '@nats-io/kv'
+import { UnavailableError } from '../../actors/errors/errors.js'
+import { defined } from '../../actors/util/defined.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import { messageOf } from '../connection/message-of.js'
+import { assign } from '../members/assignment.js'
+import { type MemberRecord, readMember, readObject, sessionOf } from '../members/member-record.js'
+import type { ShardRecord } from '../members/shard-table.js'
+import { mayOwn, readsAll, readWrittenFormat, WRITTEN_FORMAT } from '../members/written-format.js'
+import { NOTHING_STORED } from '../streams/check-streams.js'
+import type { ClusterLayout } from '../streams/stream-plans.js'
+
+export interface MemberRow extends Omit<MemberRecord, 'clock' | 'life'> {
+  /** Time since its last heartbeat by the servers' clock, in ms. */
+  readonly silentMs: number
+  /** How far its wall clock was ahead of the servers' at that heartbeat, at most; negative when it was behind. */
+  readonly aheadMs: number
+  /** It does not read the format that the others write, so it gets no shards. */
+  readonly isOutdated: boolean
+  readonly owns: readonly number[]
+  readonly standsBy: readonly number[]
+}
+
+export interface ShardRow {
+  readonly shard: number
+  /** Absent: no member owns it now. */
+  readonly owner?: string
+  /** The member that takes over if the owner dies. */
+  readonly standby?: string
+  readonly epoch: number
+  /** When it was claimed or released, ms since 1970 by the writer's clock. */
+  readonly since?: number
+}
+
+export interface ClusterTables {
+  readonly members: readonly MemberRow[]
+  readonly shards: readonly ShardRow[]
+  /** The servers' time at the request, and how far this process's clock is ahead of it, at least. */
+  readonly serverNowMs: number
+  readonly aheadMs: number
+}
+
+interface Entry {
+  readonly key: string
+  readonly bytes: Uint8Array
+  readonly revision: number
+  readonly createdMs: number
+}
+
+/** @param now wall clock of this process, ms since 1970. @throws UnavailableError when the servers do not reply */
+export async function readTables(
+  connection: ClusterConnection,
+  layout: ClusterLayout,
+  now: () => number,
+): Promise<ClusterTables> {
+  const { names } = layout
+  try {
+    const [members, owners] = await Promise.all([
+      entriesOf(connection, names.membersBucket),
+      entriesOf(connection, names.shardsBucket),
+    ])
+    const time = await serverTime(connection, names.membersBucket, now)
+    return { ...tablesOf(members, owners, layout.shards, time.serverNowMs), ...time }
+  } catch (error) {
+    const said = messageOf(error)
+    const found = /creating store|no space/.test(said) ? `${said}; ${NOTHING_STORED}` : said
+    throw new UnavailableError(`the buckets of the cluster: expected an answer, found: ${found}`)
+  }
+}
+
+interface Bucket {
+  readonly created: string
+  readonly entries: readonly Entry[]
+}
+
+async function entriesOf({ js }: ClusterConnection, bucket: string): Promise<Bucket> {
+  const kv = await new Kvm(js).open(bucket)
+  const { streamInfo } = await kv.status()
+  const entries: Entry[] = []
+  for await (const key of await kv.keys()) {
+    const entry = await kv.get(key)
+    if (entry === null || entry.operation !== 'PUT') continue
+    const { value: bytes, revision, created } = entry
+    entries.push({ key, bytes, revision, createdMs: created.getTime() })
+  }
+  return { created: streamInfo.created, entries }
+}
+
+/** Information about a stream contains the server's time. */
+async function serverTime({ jsm }: ClusterConnection, bucket: string, now: () => number) {
+  const before = now()
+  const info = await jsm.streams.info(`KV_${bucket}`)
+  const after = now()
+  const serverNowMs = Date.parse((info as { readonly ts?: string }).ts ?? '') || after
+  // If the clocks agree, the server's time is between request and reply.
+  const aheadMs = Math.max(0, before - serverNowMs) - Math.max(0, serverNowMs - after)
+  return { serverNowMs, aheadMs }
+}
+
+function tablesOf(members: Bucket, owners: Bucket, count: number, serverNowMs: number) {
+  const living = members.entries.flatMap(entry => {
+    const record = readMember(entry.key, entry.bytes)
+    return record === undefined ? [] : [{ record, entry }]
+  })
+  const sessions = new Map(
+    living.map(({ record, entry }) => [record.id, record.life ?? sessionOf(members.created, entry.revision)]),
+  )
+  const formats = members.entries.find(({ key }) => key === WRITTEN_FORMAT)
+  const written = formats === undefined ? undefined : readWrittenFormat(formats.bytes)
+  const fit = living.map(one => one.record).filter(one => mayOwn(one, written))
+  const assignments = assign(fit, count)
+  const records = new Map(owners.entries.map(({ key, bytes }) => [key, shardRecord(bytes)]))
+  const shards = assignments.map((shardAssignment, shard): ShardRow => {
+    const record = records.get(String(shard))
+    const isOwned = record?.owner !== undefined && sessions.get(record.owner) === record.life
+    const standby =
+      isOwned && record.owner === shardAssignment.standby ? shardAssignment.owner : shardAssignment.standby
+    return {
+      shard,
+      ...(isOwned ? { owner: record.owner } : {}),
+      ...defined({ standby }),
+      epoch: record?.epoch ?? 0,
+      ...defined({ since: record?.since }),
+    }
+  })
+  const rows = living.map(({ record: { clock, life: _, ...about }, entry }): MemberRow => {
+    const owns = shards.filter(({ owner }) => owner === about.id).map(({ shard }) => shard)
+    const standsBy = shards.filter(({ standby }) => standby === about.id).map(({ shard }) => shard)
+    const silentMs = Math.max(0, serverNowMs - entry.createdMs)
+    const isOutdated = !readsAll(about, written)
+    return { ...about, silentMs, aheadMs: clock - entry.createdMs, isOutdated, owns, standsBy }
+  })
+  return { members: rows.sort((a, b) => (a.id < b.id ? -1 : 1)), shards }
+}
+
+function shardRecord(bytes: Uint8Array): ShardRecord | undefined {
+  const value = readObject(bytes)
+  return typeof value?.epoch === 'number' ? (value as unknown as ShardRecord) : undefined
+}

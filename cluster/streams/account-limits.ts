@@ -1,0 +1,119 @@
+/**
+ * The limits of the account on the servers: bytes, whether each stream must be bounded, consumers. New streams are made to fit, and
+ * an account that cannot hold a cluster is refused with the name of the limit.
+ *
+ * How much space a server itself has is only known when a stream is created (setup.ts).
+ */
+import type { JetStreamManager } from '@nats-io/jetstream'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { StreamShape } from './stream-plans.js'
+
+export interface AccountRoom {
+  /** Bytes for new streams in all, for each replica; Infinity without a limit. */
+  readonly bytes: number
+  readonly streamBytesMax: number
+  /** Whether streams without a bound are refused. */
+  readonly mustBound: boolean
+  /** Consumers for each stream; Infinity without a limit. */
+  readonly consumersMax: number
+}
+
+/** With less space the streams would refuse their first large commits. */
+const BYTES_MIN = 16 * 1024 ** 2
+/** Size of the log when the account has no limit in all but requires one for each stream. */
+const JOURNAL_BYTES = 64 * 1024 ** 3
+/** A smaller stream could not take the largest message. */
+export const STREAM_BYTES_MIN = 1024 ** 2
+const BUCKET_BYTES_MAX = 64 * 1024 ** 2
+/**
+ * Consumers of the log for each shard: one for its owner, one for its standby, and as many left behind by members that were killed,
+ * which the servers remove after two minutes.
+ */
+const CONSUMERS_PER_SHARD = 4
+
+export async function accountRoom(jsm: JetStreamManager, replicas: number): Promise<AccountRoom> {
+  const account = await jsm.getAccountInfo()
+  const tier = account.tiers?.[`R${replicas}`]
+  const { limits, reserved_storage: reserved = 0 } = tier ?? account
+  const { max_storage: max = -1 } = limits
+  const most = (limit: number | undefined) =>
+    limit !== undefined && limit > 0 ? limit : Number.POSITIVE_INFINITY
+  return {
+    // The limit of a tier counts each byte once; that of an account counts it in every replica.
+    bytes:
+      max < 0 ? Number.POSITIVE_INFINITY : Math.max(0, max - reserved) / (tier === undefined ? replicas : 1),
+    streamBytesMax: most(limits.storage_max_stream_bytes),
+    mustBound: limits.max_bytes_required === true,
+    consumersMax: most(limits.max_consumers),
+  }
+}
+
+/** @throws SetupError `ServerUnfit` when there is too little space for a cluster. */
+export function assertRoom(room: AccountRoom): void {
+  if (room.bytes < BYTES_MIN)
+    throw unfit('room for streams (max_storage)', `at least ${BYTES_MIN} bytes`, `${Math.floor(room.bytes)}`)
+}
+
+/** Sizes for new streams, which leave space for streams without a bound. */
+export function sizesWithin(room: AccountRoom, shape: StreamShape): StreamShape {
+  const share = (part: number, most: number) => shareOf(room, part, most)
+  const sizes = {
+    ...shape,
+    commandBytesMax: share(1 / 8, shape.commandBytesMax),
+    eventBytesMax: share(1 / 8, shape.eventBytesMax),
+  }
+  if (!room.mustBound) return sizes
+  const journalBytes = Number.isFinite(room.bytes) ? room.bytes : JOURNAL_BYTES
+  return {
+    ...sizes,
+    journalBytesMax: share(1 / 2, journalBytes),
+    imageBytesMax: share(1 / 8, journalBytes),
+    ...bucketSize(room),
+  }
+}
+
+/** Also for a bucket that is recreated. */
+export function bucketSize(room: AccountRoom): Pick<StreamShape, 'bucketBytesMax'> {
+  return room.mustBound ? { bucketBytesMax: shareOf(room, 1 / 32, BUCKET_BYTES_MAX) } : {}
+}
+
+function shareOf({ bytes, streamBytesMax }: AccountRoom, part: number, most: number): number {
+  return Math.min(most, Math.max(STREAM_BYTES_MIN, Math.floor(Math.min(bytes * part, streamBytesMax))))
+}
+
+/** As many shards as the account has consumers for, up to a limit. */
+export function shardsWithin({ consumersMax }: AccountRoom, shardsMax: number): number {
+  return Math.max(1, Math.min(shardsMax, Math.floor(consumersMax / CONSUMERS_PER_SHARD)))
+}
+
+/**
+ * Warnings for a cluster whose shards may need more consumers than the account allows.
+ * @throws SetupError `ServerUnfit` when not even one member could own all shards.
+ */
+export function consumerWarnings({ consumersMax }: AccountRoom, shards: number): string[] {
+  const wanted = CONSUMERS_PER_SHARD * shards
+  if (consumersMax >= wanted) return []
+  const advice = `raise max_consumers, or make a cluster of at most ${Math.floor(consumersMax / CONSUMERS_PER_SHARD)} shards`
+  if (consumersMax < shards)
+    throw unfit(
+      'consumers of a stream (max_consumers)',
+      `${wanted} for ${shards} shards`,
+      `${consumersMax}: ${advice}`,
+    )
+  return [
+    `this account allows ${consumersMax} consumers of a stream, and ${shards} shards may want ${wanted}: ` +
+      `members may wait for each other when they take over; ${advice}`,
+  ]
+}
+
+function unfit(what: string, expected: string, found: string): SetupError {
+  return new SetupError(
+    'ServerUnfit',
+    `the account of the cluster's servers: expected ${what}: ${expected}, found ${found}`,
+    {
+      what,
+      expected,
+      found,
+    },
+  )
+}

@@ -1,0 +1,136 @@
+/**
+ * Encodes the result of a command for the subject on which its sender waits, and decodes it. This form is complete and used between
+ * members and our own clients; answers in the public protocol are made in runtime/member/api/wire-service.ts.
+ */
+import { decode, encode, toErrorValue } from '../../actors/codec/codec.js'
+import { OutcomeUnknownError, PerdureError, UnavailableError } from '../../actors/errors/errors.js'
+import { fromWireError, toWireError, type WireError } from '../../actors/errors/wire-error.js'
+import type { ActorSnapshot } from '../../actors/model/logic.js'
+import type { Answer, AppliedCommand, LetterReceipt } from '../../actors/ports/inbox.js'
+
+/** First item of an answer: its kind. */
+const APPLIED = 1
+const LETTER = 2
+const ERROR = 3
+
+const DUPLICATE = 1
+const HANDLED = 2
+const CREATED = 4
+
+/** Values of the user, by name, so that an error names the one that cannot be encoded. Undefined ones are left out. */
+type Shown = Partial<Pick<ActorSnapshot, 'value' | 'context' | 'output' | 'error'>>
+
+/**
+ * Never throws: if the answer cannot be encoded, the result is an error that says so.
+ * @param isBare whether only value, tags and status of the state are included besides its encoded form.
+ */
+export function answerBytes(answer: Answer, isBare = false): Uint8Array {
+  try {
+    if (!answer.ok) return packFrame([ERROR, passingOf(answer.error)])
+    return 'letter' in answer ? packFrame([LETTER, answer.letter]) : appliedBytes(answer.applied, isBare)
+  } catch (error) {
+    const { message } = toErrorValue(error)
+    const internalError = new UnavailableError(`the answer cannot be encoded: ${message}`, undefined, false)
+    return packFrame([ERROR, toWireError(internalError)])
+  }
+}
+
+/** `Unavailable` makes clients ask again with the same id, which is right while the outcome is unknown to this owner. */
+function passingOf(error: PerdureError): WireError {
+  const wire = toWireError(error)
+  return error instanceof OutcomeUnknownError ? { ...wire, code: 'Unavailable' } : wire
+}
+
+/** Never throws: malformed bytes give an error. The snapshot is plain data, without methods. */
+export function readAnswer(bytes: Uint8Array): Answer {
+  try {
+    const { head, state } = readFrame(bytes)
+    const [kind, ...facts] = head as [number, ...unknown[]]
+    if (kind === APPLIED) return { ok: true, applied: appliedIn(facts, state) }
+    if (kind === LETTER) return { ok: true, letter: facts[0] as LetterReceipt }
+    const { code } = facts[0] as WireError
+    const error = fromWireError(facts[0])
+    if (error instanceof PerdureError) return { ok: false, error }
+    throw new Error(`an error of code '${code}'`)
+  } catch (error) {
+    const { message } = toErrorValue(error)
+    return { ok: false, error: new UnavailableError(`expected an answer of a member, found ${message}`) }
+  }
+}
+
+/** Copies single fields, since an XState snapshot has more than its data. */
+function appliedBytes(applied: AppliedCommand, isBare: boolean): Uint8Array {
+  const { commandId, position, seq, version, at, state, durability, duplicate, handled, created } = applied
+  const { value, context, status, output, error, tags } = applied.snapshot
+  const flags = (duplicate ? DUPLICATE : 0) + (handled ? HANDLED : 0) + (created ? CREATED : 0)
+  const shown: Record<string, unknown> = {}
+  if (value !== undefined) shown.value = value
+  if (!isBare) {
+    if (context !== undefined) shown.context = context
+    if (output !== undefined) shown.output = output
+    if (error !== undefined) shown.error = error
+  }
+  const head: unknown[] = [APPLIED, commandId, position, seq, version, at, flags, status, [...tags], shown]
+  if (durability !== undefined) head.push(durability)
+  return packFrame(head, state)
+}
+
+function appliedIn(facts: readonly unknown[], state: Uint8Array): AppliedCommand {
+  const [commandId, position, seq, version, at, flags, status, tags, shown, durability] = facts as [
+    string,
+    number,
+    number,
+    string,
+    number,
+    number,
+    ActorSnapshot['status'],
+    readonly string[],
+    Shown,
+    AppliedCommand['durability'] | undefined,
+  ]
+  const { value, context, output, error } = shown
+  return {
+    commandId,
+    position,
+    seq,
+    version,
+    at,
+    state,
+    duplicate: (flags & DUPLICATE) !== 0,
+    handled: (flags & HANDLED) !== 0,
+    created: (flags & CREATED) !== 0,
+    snapshot: { value, context, status, output, error, tags: new Set(tags) },
+    ...(durability === undefined ? {} : { durability }),
+  }
+}
+
+// Encodes facts about an actor together with its encoded state. The state follows them as raw bytes, since bytes inside a MessagePack
+// value are slow to write and read.
+
+export interface StateFrame {
+  readonly head: unknown
+  /** A view of the bytes that were read. */
+  readonly state: Uint8Array
+}
+
+const LENGTH_BYTES = 4
+const NO_STATE = new Uint8Array(0)
+
+/** @throws UnserialisableError when the head cannot be encoded. */
+export function packFrame(head: unknown, state: Uint8Array = NO_STATE): Uint8Array {
+  const packed = encode(head)
+  const bytes = Buffer.allocUnsafe(LENGTH_BYTES + packed.length + state.length)
+  bytes.writeUInt32LE(packed.length)
+  bytes.set(packed, LENGTH_BYTES)
+  bytes.set(state, LENGTH_BYTES + packed.length)
+  return bytes
+}
+
+/** @throws Error for a malformed frame. */
+export function readFrame(bytes: Uint8Array): StateFrame {
+  const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const end = LENGTH_BYTES + (all.length < LENGTH_BYTES ? 0 : all.readUInt32LE())
+  if (end > all.length) throw new Error(`${all.length} bytes are not a valid answer from a member`)
+  const state = new Uint8Array(bytes.buffer, bytes.byteOffset + end, bytes.length - end)
+  return { head: decode(all.subarray(LENGTH_BYTES, end)), state }
+}

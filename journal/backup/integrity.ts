@@ -1,0 +1,99 @@
+/** Checks that a journal holds what was written: the hash chain of its commits, SQLite's own structures, and the records of actors. */
+
+import { SetupError } from '../../actors/errors/errors.js'
+import { limits } from '../../actors/limits/limits.js'
+import type { Address } from '../../actors/model/address.js'
+import { type Connection, connect, translating } from '../files/database.js'
+import { type JournalFiles, journalFiles } from '../files/directory.js'
+import { type SpaceNeeded, spaceNeeded } from '../files/file-space.js'
+import type { HighWaterMark } from '../files/high-water.js'
+import { contentsOf } from '../segment/segment.js'
+import { endOf, unmaterializedSegments } from '../sqlite/memtable/load.js'
+import { ActorTable, MaterializedStates } from '../sqlite/tables/actor-table.js'
+import { migrate } from '../sqlite/tables/schema.js'
+import { SegmentTable } from '../sqlite/tables/segment-table.js'
+import { Backlog } from '../sqlite/writer/backlog.js'
+
+export interface JournalIntegrity extends SpaceNeeded {
+  /** Position of the last entry that was checked. */
+  readonly position: number
+  /** Actors whose record does not match its checksum. */
+  readonly damagedRecords: readonly Address[]
+}
+
+const RECORDS_AT_ONCE = 1_000
+
+/**
+ * Reads all of a journal as of one commit, whether or not a runtime writes to it.
+ * @throws SetupError `JournalCorrupt`, `JournalTooNew`, `JournalTooOld`
+ */
+export function checkIntegrity(directory: string): JournalIntegrity {
+  const files = journalFiles(directory)
+  return translating(files.journal, () => {
+    const db = connect(files.journal, { readOnly: true, durability: 'full', bytesMax: undefined })
+    try {
+      migrate(db, files.journal, true)
+      db.exec('BEGIN')
+      const end = endOf(new SegmentTable(db, files.journal).newest())
+      assertSound(db)
+      assertWhole(db, files, end)
+      const damagedRecords = findDamagedRecords(db, files)
+      return {
+        position: end.position,
+        damagedRecords,
+        ...spaceNeeded(db, files.journal, backlogBytes(db, files), limits),
+      }
+    } finally {
+      db.close()
+    }
+  })
+}
+
+/** What the commits that are not in tables yet will take there. */
+function backlogBytes(db: Connection, files: JournalFiles): number {
+  const states = new MaterializedStates(db)
+  const backlog = new Backlog(
+    limits,
+    address => states.find(address),
+    () => 1,
+  )
+  for (const segment of unmaterializedSegments(db, new SegmentTable(db, files.journal))) backlog.add(segment)
+  return backlog.rowBytes
+}
+
+function findDamagedRecords(db: Connection, files: JournalFiles): Address[] {
+  const damaged: Address[] = []
+  const table = new ActorTable(db, files.journal, ({ what, address }) => {
+    if (what === 'record' && address !== undefined) damaged.push(address)
+  })
+  let page = table.addresses('', RECORDS_AT_ONCE)
+  for (; page.length > 0; page = table.addresses(page.at(-1)!, RECORDS_AT_ONCE))
+    for (const address of page)
+      try {
+        table.read(address)
+      } catch (error) {
+        // The record was reported, and has no snapshot to fall back to.
+        if (damaged.at(-1) !== address) throw error
+      }
+  return damaged
+}
+
+/** Verifies the whole hash chain, and that all segments not yet materialized are readable. */
+export function assertWhole(db: Connection, files: JournalFiles, end: HighWaterMark): void {
+  const segments = new SegmentTable(db, files.journal)
+  let number = segments.base()?.number ?? 0
+  for (const { stub } of segments.walkFrom(1)) number = stub.number
+  if (number !== end.number)
+    throw new SetupError(
+      'JournalCorrupt',
+      `${files.journal} ends with commit ${number}: expected ${end.number}`,
+      { file: files.journal },
+    )
+  for (const segment of unmaterializedSegments(db, segments)) contentsOf(segment)
+}
+
+export function assertSound(db: Connection): void {
+  const [found] = db.pragma('quick_check(1)') as { quick_check: string }[]
+  if (found?.quick_check !== 'ok')
+    throw new SetupError('JournalCorrupt', `${db.name} is damaged: ${found?.quick_check}`, { file: db.name })
+}

@@ -1,0 +1,100 @@
+/**
+ * Packs and unpacks journal images in a worker thread, so that they block no commit or step. Tasks run concurrently.
+ * The thread stays alive until `rest` is called, because shards tend to be processed one after another.
+ */
+
+import type { Worker } from 'node:worker_threads'
+import type { ImageFacts } from '../../actors/ports/checkpoint.js'
+import { readByThread } from '../threads/reading-threads.js'
+import { type Answer, outcomeOf } from '../threads/result.js'
+import { startThread } from '../threads/start-thread.js'
+import type { MakeTask } from './make-checkpoint.js'
+import type { OpenTask } from './open-checkpoint.js'
+
+export type ImageTask = { readonly number: number } & (MakeTask | OpenTask)
+export type ImageAnswer = Answer<ImageFacts | undefined> & { readonly number: number }
+
+interface Waiting {
+  readonly what: string
+  readonly settle: (answer: Answer<ImageFacts | undefined>) => void
+}
+
+export class ImageFiles {
+  #worker: Worker | undefined
+  #numbers = 0
+  readonly #waiting = new Map<number, Waiting>()
+
+  /**
+   * Packs a shard's state as of its last commit into a file. The journal may be in use meanwhile.
+   * @throws SetupError `JournalCorrupt`, `JournalFull`, `DirectoryUnwritable`; no file is left.
+   * @throws Error if `close` was called meanwhile; a partial file and `<file>.db` may be left.
+   */
+  async pack(directory: string, file: string): Promise<ImageFacts> {
+    return (await readByThread(
+      directory,
+      this.#do({ kind: 'make', from: directory, file }, 'the making of an image'),
+    ))!
+  }
+
+  /**
+   * Creates a journal from an image in an empty directory.
+   * @throws SetupError `JournalCorrupt` if the image does not match `facts`, `JournalTooNew` if a later release made
+   *   it, `JournalFull`.
+   */
+  async unpack(file: string, facts: ImageFacts, directory: string): Promise<void> {
+    await this.#do({ kind: 'open', file, to: directory, facts }, 'the opening of an image')
+  }
+
+  /** Terminates the thread if it is idle. The next task starts a new one. */
+  rest(): void {
+    if (this.#waiting.size > 0) return
+    void this.#worker?.terminate()
+    this.#worker = undefined
+  }
+
+  /** Aborts running tasks. Resolves when all file access has stopped. */
+  async close(): Promise<void> {
+    await this.#worker?.terminate()
+  }
+
+  #do(task: MakeTask | OpenTask, what: string): Promise<ImageFacts | undefined> {
+    this.#worker ??= this.#start()
+    const worker = this.#worker
+    worker.ref()
+    const number = ++this.#numbers
+    return new Promise((resolve, reject) => {
+      this.#waiting.set(number, {
+        what,
+        settle: answer => {
+          const outcome = outcomeOf(answer, what)
+          if ('error' in outcome) reject(outcome.error)
+          else resolve(outcome.done)
+        },
+      })
+      const order: ImageTask = { number, ...task }
+      worker.postMessage(order)
+    })
+  }
+
+  #start(): Worker {
+    const worker = startThread({ job: 'image' })
+    worker.on('message', ({ number, ...answer }: ImageAnswer) => {
+      const waiting = this.#waiting.get(number)
+      this.#waiting.delete(number)
+      // An idle thread must not keep the process alive.
+      if (this.#waiting.size === 0) worker.unref()
+      waiting?.settle(answer)
+    })
+    let failure = 'it was closed'
+    worker.on('error', error => {
+      failure = String(error)
+    })
+    worker.on('exit', () => {
+      if (this.#worker !== worker) return
+      this.#worker = undefined
+      for (const { settle } of this.#waiting.values()) settle({ failed: `its thread ended: ${failure}` })
+      this.#waiting.clear()
+    })
+    return worker
+  }
+}

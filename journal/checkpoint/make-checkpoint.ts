@@ -1,0 +1,165 @@
+/**
+ * Creates an image of a journal that may be in use: the shard's state is copied to a new database within one read
+ * transaction, then compressed.
+ *
+ * Every table must be listed as copied or omitted; an unlisted one is an error, so a schema change cannot silently lose
+ * data. A damaged record is an error too, because an image has no snapshot to fall back on.
+ */
+import { createHash } from 'node:crypto'
+import { createReadStream, createWriteStream, rmSync } from 'node:fs'
+import { PassThrough } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { crc32, createDeflateRaw } from 'node:zlib'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { ImageFacts } from '../../actors/ports/checkpoint.js'
+import { type Connection, connect } from '../files/database.js'
+import { fileBytes, journalFiles } from '../files/directory.js'
+import { endOf, materializedFact } from '../sqlite/memtable/load.js'
+import { MetadataRow, writeImageBase } from '../sqlite/tables/facts.js'
+import { migrate, schemaVersion } from '../sqlite/tables/schema.js'
+import { SegmentTable } from '../sqlite/tables/segment-table.js'
+
+export interface MakeTask {
+  readonly kind: 'make'
+  /** The journal's directory. */
+  readonly from: string
+  /** The image file to write. */
+  readonly file: string
+}
+
+/** Tables that are copied in full. SQLite does that in bulk if there is no filter and no trigger. */
+const COPIED = [
+  'fact',
+  'fingerprint',
+  'actor',
+  'actor_count',
+  'actor_kind',
+  'actor_by_kind',
+  'actor_by_attribute',
+  'dead_letter',
+]
+/** Row filters by table. `@settled` is the number of the last materialized commit. */
+const COPIED_IN_PART: Readonly<Record<string, string>> = {
+  // Includes the last materialized commit, whose hash the next one is chained to.
+  segment: 'number >= @settled',
+  segment_entries: 'number > @settled',
+  segment_records: 'number > @settled',
+}
+/** History, and the snapshots that only serve to replay it. */
+const LEFT = ['page', 'snapshot', 'history_base', 'removed_entry', 'segment_to_check']
+
+/** Higher compression levels cost more than they save: records are short and similar. */
+const LEVEL = 1
+
+export async function makeImage({ from, file }: MakeTask): Promise<ImageFacts> {
+  const copy = unpackedName(file)
+  removeDatabase(copy)
+  try {
+    const db = connect(copy, { readOnly: false, durability: 'normal', bytesMax: undefined })
+    let facts: Omit<ImageFacts, 'bytes' | 'journalBytes' | 'journalSha256'>
+    try {
+      // The file is private until it is complete, so it needs neither rollback nor syncs.
+      db.pragma('journal_mode = OFF')
+      db.pragma('synchronous = OFF')
+      migrate(db, copy, false)
+      db.prepare('ATTACH ? AS live').run(journalFiles(from).journal)
+      facts = db.transaction(() => copyState(db, copy))()
+    } finally {
+      db.close()
+    }
+    const journalSha256 = await pack(copy, file)
+    return { ...facts, bytes: fileBytes(file), journalBytes: fileBytes(copy), journalSha256 }
+  } catch (error) {
+    rmSync(file, { force: true })
+    throw error
+  } finally {
+    removeDatabase(copy)
+  }
+}
+
+/** Path of the temporary uncompressed database. */
+function unpackedName(file: string): string {
+  return `${file}.db`
+}
+
+function removeDatabase(file: string): void {
+  for (const suffix of ['', '-wal', '-shm', '-journal']) rmSync(`${file}${suffix}`, { force: true })
+}
+
+function copyState(
+  db: Connection,
+  file: string,
+): Omit<ImageFacts, 'bytes' | 'journalBytes' | 'journalSha256'> {
+  assertTablesKnown(db)
+  db.function('checksum_of', { deterministic: true }, bytes => crc32(bytes as Buffer))
+  const damaged = db
+    .prepare('SELECT address FROM live.actor WHERE checksum_of(record) <> checksum LIMIT 1')
+    .pluck()
+    .get() as string | undefined
+  if (damaged !== undefined)
+    throw new SetupError(
+      'JournalCorrupt',
+      `no image can be made: the record of ${damaged} is damaged, and an image has no older one`,
+      { file, address: damaged },
+    )
+  const number = db.prepare('SELECT value FROM live.fact WHERE name = ?').pluck().get(materializedFact.number)
+  const settled = (number as number | undefined) ?? 0
+  withoutTriggers(db, () => {
+    for (const table of COPIED) db.exec(`INSERT INTO main.${table} SELECT * FROM live.${table}`)
+  })
+  for (const [table, rows] of Object.entries(COPIED_IN_PART))
+    db.prepare(`INSERT INTO main.${table} SELECT * FROM live.${table} WHERE ${rows}`).run({ settled })
+  writeImageBase(db, settled)
+  const segments = new SegmentTable(db, file)
+  const end = endOf(segments.newest())
+  const { log } = new MetadataRow(db).read()
+  if (log === undefined)
+    throw new SetupError('JournalCorrupt', 'no image can be made: the journal was never in a cluster', {
+      file,
+    })
+  return {
+    position: end.position,
+    commits: end.number,
+    chain: end.hash.toString('hex'),
+    historyFrom: (segments.base()?.last ?? 0) + 1,
+    log,
+    actors: db.prepare('SELECT count(*) FROM main.actor').pluck().get() as number,
+    schema: schemaVersion,
+  }
+}
+
+/** Tables maintained by triggers are copied too, so the triggers must not fire. */
+function withoutTriggers(db: Connection, copy: () => void): void {
+  const triggers = db.prepare("SELECT name, sql FROM main.sqlite_schema WHERE type = 'trigger'").all() as {
+    readonly name: string
+    readonly sql: string
+  }[]
+  for (const { name } of triggers) db.exec(`DROP TRIGGER main.${name}`)
+  copy()
+  for (const { sql } of triggers) db.exec(sql)
+}
+
+function assertTablesKnown(db: Connection): void {
+  const tables = db
+    .prepare("SELECT name FROM live.sqlite_schema WHERE type = 'table'")
+    .pluck()
+    .all() as string[]
+  const known = [...COPIED, ...Object.keys(COPIED_IN_PART), ...LEFT]
+  const unknown = tables.filter(name => !known.includes(name) && !/^sqlite_/.test(name))
+  if (unknown.length > 0)
+    throw new Error(`tables that an image neither copies nor leaves: ${unknown.join(', ')}`)
+}
+
+/** Returns the SHA-256 of the uncompressed file, in hex. */
+async function pack(from: string, to: string): Promise<string> {
+  const hash = createHash('sha256')
+  const hashed = new PassThrough()
+  hashed.on('data', chunk => hash.update(chunk))
+  await pipeline(
+    createReadStream(from, { highWaterMark: 1 << 20 }),
+    hashed,
+    createDeflateRaw({ level: LEVEL }),
+    createWriteStream(to),
+  )
+  return hash.digest('hex')
+}

@@ -1,0 +1,116 @@
+/** Matching and ordering for list queries, shared by all journal implementations. */
+import { encodeToken, parentOf } from '../../actors/model/address.js'
+import { matchesWhere } from '../../actors/model/attributes.js'
+import type { JournalEntry, RecordIndex } from '../../actors/model/commit.js'
+import type { ActorRecord } from '../../actors/model/record.js'
+import type { ActorCount, ListedActor, ListFilter, Shares } from '../../actors/ports/journal.js'
+
+export function matches(query: ListFilter, actor: ListedActor): boolean {
+  if (query.type !== undefined && !actor.address.startsWith(`${encodeToken(query.type)}/`)) return false
+  if (query.roots === true && parentOf(actor.address) !== undefined) return false
+  if (query.status !== undefined && actor.status !== query.status) return false
+  if (query.version !== undefined && actor.version !== query.version) return false
+  if (query.quarantined !== undefined && query.quarantined !== (actor.quarantined === true)) return false
+  if (query.retrying !== undefined && query.retrying !== (actor.retrying === true)) return false
+  if (query.tag !== undefined && !actor.tags.includes(query.tag)) return false
+  if (query.idleSince !== undefined && actor.at > query.idleSince) return false
+  if (query.where !== undefined && !matchesWhere(query.where, actor.attributes)) return false
+  return query.state === undefined || statePaths(actor.value).includes(query.state)
+}
+
+export function listedActor(
+  { address, status, version, seq, at }: Pick<ActorRecord, 'address' | 'status' | 'version' | 'seq' | 'at'>,
+  { value, tags, quarantined, retrying, attributes }: RecordIndex,
+): ListedActor {
+  const actor = { address, value, tags, status, version, seq, at }
+  if (quarantined === undefined && retrying === undefined && attributes === undefined) return actor
+  return {
+    ...actor,
+    ...(quarantined && { quarantined }),
+    ...(retrying && { retrying }),
+    ...(attributes && { attributes }),
+  }
+}
+
+/** Runs an incremental query to completion, synchronously. */
+export function atOnce<Result>(shares: Shares<Result>): Result {
+  for (;;) {
+    const share = shares.next()
+    if (share.done === true) return share.value
+  }
+}
+
+/** Every state a value is in, as paths: `{ a: { b: 'c' } }` is in `a`, `a.b` and `a.b.c`. */
+export function statePaths(value: unknown): string[] {
+  if (typeof value === 'string') return [value]
+  if (typeof value !== 'object' || value === null) return []
+  return Object.entries(value).flatMap(([key, below]) => [
+    key,
+    ...statePaths(below).map(path => `${key}.${path}`),
+  ])
+}
+
+/** Compares UTF-16 units. Addresses are ASCII, so this is also SQLite's byte order. */
+export function byAddress(a: { readonly address: string }, b: { readonly address: string }): number {
+  return compare(a.address, b.address)
+}
+
+type Kind = Pick<ActorCount, 'type' | 'version' | 'status'>
+
+/** Orders by type, version and status, like the SQL index. */
+export function byKind(a: Kind, b: Kind): number {
+  return (
+    compare(encodeToken(a.type), encodeToken(b.type)) ||
+    compare(a.version, b.version) ||
+    compare(a.status, b.status)
+  )
+}
+
+function compare(a: string, b: string): number {
+  return a < b ? -1 : a > b ? 1 : 0
+}
+
+/** Collects one page of history. The entry limit is strict; the byte limit may be exceeded by the last entry. */
+export class EntryPage {
+  readonly entries: JournalEntry[] = []
+  readonly #limit: number
+  #bytesLeft: number
+
+  constructor(limit: number, bytesMax: number) {
+    this.#limit = limit
+    this.#bytesLeft = bytesMax
+  }
+
+  get isFull(): boolean {
+    return this.entries.length >= this.#limit || (this.#bytesLeft <= 0 && this.entries.length > 0)
+  }
+
+  add(entry: JournalEntry, bytes: number): void {
+    this.entries.push(entry)
+    this.#bytesLeft -= bytes
+  }
+}
+
+// A dead letter's id: the number of its commit and its index there. Zero-padded, so ids sort in creation order. Derived
+// only from commits, so all replicas agree on it.
+
+const COMMIT_DIGITS = 12
+const ORDINAL_DIGITS = 4
+
+export interface LetterPlace {
+  /** Commit number, from 1; 0 for letters that were materialized before ids existed. */
+  readonly commit: number
+  readonly ordinal: number
+}
+
+export function letterId({ commit, ordinal }: LetterPlace): string {
+  return `${String(commit).padStart(COMMIT_DIGITS, '0')}-${String(ordinal).padStart(ORDINAL_DIGITS, '0')}`
+}
+
+/** Undefined for a malformed id. */
+export function letterPlace(id: string): LetterPlace | undefined {
+  const [, commit, ordinal] = /^(\d+)-(\d+)$/.exec(id) ?? []
+  if (commit === undefined || ordinal === undefined) return undefined
+  const place = { commit: Number(commit), ordinal: Number(ordinal) }
+  return letterId(place) === id ? place : undefined
+}

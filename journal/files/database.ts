@@ -1,0 +1,245 @@
+/**
+ * Opens and configures SQLite connections, and translates their errors.
+ *
+ * Invariant: a SQLite error that has a `SetupError` equivalent never leaves `journal/` untranslated.
+ */
+import { closeSync, openSync, rmSync, statSync, writeSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { constants } from 'node:os'
+import { dirname } from 'node:path'
+import Database from 'better-sqlite3'
+import { isJournalFull, SetupError } from '../../actors/errors/errors.js'
+import { here } from '../../actors/util/here.js'
+
+export type Connection = Database.Database
+export type Statement = Database.Statement
+
+/** `full`: a commit is on disk when `append` resolves. `normal`: after the next checkpoint. */
+export type Durability = 'full' | 'normal'
+
+/** Older versions can lose commits when a checkpoint races with a write (the WAL-reset bug, fixed in 3.51.3). */
+const SQLITE_VERSION_MIN = [3, 51, 3] as const
+const BUSY_MS_MAX = 5_000
+/** How long a checkpoint under load waits for readers: enough for one share of a search. */
+const SHORT_READ_MS = 3
+const CACHE_KIB = 32 * 1024
+/** Twice SQLite's default: actor rows have a few hundred bytes, segments tens of kilobytes. */
+const PAGE_BYTES = 8192
+
+export interface ConnectionOptions {
+  readonly readOnly: boolean
+  readonly durability: Durability
+  /** Maximum size of the database, excluding the write-ahead log. */
+  readonly bytesMax: number | undefined
+}
+
+/** @throws SetupError if the file cannot be opened or is not a database. */
+export function connect(file: string, options: ConnectionOptions): Connection {
+  return translating(file, () => {
+    const inode = options.readOnly ? inodeOf(file) : undefined
+    const db = openDatabase(file, {
+      readonly: options.readOnly,
+      fileMustExist: options.readOnly,
+      timeout: BUSY_MS_MAX,
+    })
+    try {
+      checkVersion(db)
+      db.pragma(`cache_size = -${CACHE_KIB}`)
+      db.pragma('temp_store = MEMORY')
+      if (!options.readOnly) makeWritable(db, options)
+      if (inode === undefined || inode === inodeOf(file)) return db
+    } catch (error) {
+      db.close()
+      if (inode === undefined || inode === inodeOf(file)) throw error
+    }
+    // A compaction has replaced the file before this reader had its lock.
+    db.close()
+    return connect(file, options)
+  })
+}
+
+function inodeOf(file: string): number | undefined {
+  return statSync(file, { throwIfNoEntry: false })?.ino
+}
+
+function makeWritable(db: Connection, { durability, bytesMax }: ConnectionOptions): void {
+  db.pragma(`page_size = ${PAGE_BYTES}`)
+  const mode = db.pragma('journal_mode = WAL', { simple: true })
+  if (mode !== 'wal') throw new Error(`SQLite's journal mode is '${mode}': expected 'wal'`)
+  db.pragma(`synchronous = ${durability}`)
+  // The writer schedules checkpoints itself: an automatic one would add to a commit's latency.
+  db.pragma('wal_autocheckpoint = 0')
+  if (bytesMax === undefined) return
+  const pageBytes = db.pragma('page_size', { simple: true }) as number
+  db.pragma(`max_page_count = ${Math.max(1, Math.floor(bytesMax / pageBytes))}`)
+}
+
+function checkVersion(db: Connection): void {
+  const version = db.prepare('SELECT sqlite_version()').pluck().get() as string
+  const found = version.split('.').map(Number)
+  for (const [at, least] of SQLITE_VERSION_MIN.entries()) {
+    if ((found[at] ?? 0) > least) return
+    if ((found[at] ?? 0) < least)
+      throw new Error(`SQLite is ${version}: expected ${SQLITE_VERSION_MIN.join('.')} or later`)
+  }
+}
+
+/**
+ * Checkpoints and truncates the WAL. The WAL then never holds pages older than the database, so losing any part of its
+ * tail leaves a consistent journal. Returns false if a reader is active or the disk is full; the commits in the WAL are
+ * unaffected.
+ * @param mode with `RESTART`, the old pages stay valid until the next write.
+ */
+export function checkpoint(db: Connection, mode: 'TRUNCATE' | 'RESTART' = 'TRUNCATE'): boolean {
+  db.pragma(`busy_timeout = ${mode === 'RESTART' ? SHORT_READ_MS : 0}`)
+  try {
+    return db.pragma(`wal_checkpoint(${mode})`, { simple: true }) === 0
+  } catch (error) {
+    if (isJournalFull(translated(error, db.name))) return false
+    throw error
+  } finally {
+    db.pragma(`busy_timeout = ${BUSY_MS_MAX}`)
+  }
+}
+
+/** Prepares each statement when it is first used. */
+export function statementCache(db: Connection): (sql: string) => Statement {
+  const statements = new Map<string, Statement>()
+  return sql => {
+    if (!statements.has(sql)) statements.set(sql, db.prepare(sql))
+    return statements.get(sql)!
+  }
+}
+
+/** Runs `work` and translates its errors, attributing them to `file`. */
+export function translating<T>(file: string, work: () => T): T {
+  try {
+    return work()
+  } catch (error) {
+    throw translated(error, file)
+  }
+}
+
+/** Converts a file system or SQLite error to a `SetupError`. Other errors are returned unchanged. */
+export function translated(error: unknown, file: string): unknown {
+  const code = (error as { code?: unknown } | null)?.code
+  if (error instanceof SetupError || typeof code !== 'string') return error
+  const because = (error as Error).message
+  const details = { file, reason: code }
+  if (/^SQLITE_(CORRUPT|NOTADB|FORMAT)/.test(code))
+    return new SetupError('JournalCorrupt', `${file} is damaged: ${because}`, details, error)
+  const fullCode = diskFullCode(error, file)
+  if (fullCode !== undefined)
+    return new SetupError(
+      'JournalFull',
+      `no room for ${file}: nothing was written, and it may be tried again once there is (${fullCode}: ${because})`,
+      { file, reason: fullCode },
+      error,
+    )
+  if (
+    /^(SQLITE_READONLY|SQLITE_CANTOPEN|SQLITE_PERM|EROFS$|EACCES$|EPERM$|ENOTDIR$|EEXIST$|ENOENT$)/.test(code)
+  )
+    return new SetupError(
+      'DirectoryUnwritable',
+      `${dirname(file)} must be a directory that can be written to: ${because}`,
+      details,
+      error,
+    )
+  return error
+}
+
+// Detects writes that failed for lack of space. SQLite recognizes a full disk, but reports an exhausted quota or a file
+// size limit as a generic write error. A probe write at the same file offset identifies those.
+
+/** Error codes for a full disk, an exhausted quota and a file size limit. */
+const FULL = /^(ENOSPC|EDQUOT|EFBIG|SQLITE_FULL|SQLITE_IOERR_SHMSIZE)$/
+/** Larger than a database page, so that the probe does not fit into the remainder of a quota. */
+const PROBE_BYTES = 64 * 1024
+
+/**
+ * The error code if the cause is lack of space, else undefined.
+ * @param file the database that was written to.
+ */
+function diskFullCode(error: unknown, file: string): string | undefined {
+  const { code = '', errno } = error as NodeJS.ErrnoException
+  if (code === 'SQLITE_IOERR_WRITE') return probeWrite(file)
+  // Node.js has no name for this errno.
+  if (code === 'UNKNOWN' && errno === -constants.errno.EDQUOT) return 'EDQUOT'
+  return FULL.test(code) ? code : undefined
+}
+
+function probeWrite(file: string): string | undefined {
+  const probe = `${file}-probe`
+  let opened: number | undefined
+  try {
+    opened = openSync(probe, 'w', 0o600)
+    const end = Math.max(sizeOf(file), sizeOf(`${file}-wal`))
+    return writeSync(opened, Buffer.alloc(PROBE_BYTES), 0, PROBE_BYTES, end) < PROBE_BYTES
+      ? 'EFBIG'
+      : undefined
+  } catch (error) {
+    return diskFullCode(error, file)
+  } finally {
+    if (opened !== undefined) closeSync(opened)
+    rmSync(probe, { force: true })
+  }
+}
+
+function sizeOf(file: string): number {
+  return statSync(file, { throwIfNoEntry: false })?.size ?? 0
+}
+
+// Opens databases with better-sqlite3, whose native module is loaded on first use. An unusable installation is reported
+// as a `SetupError` before it can crash the process.
+
+/** On older Node versions, better-sqlite3 13 and later crashes the process when a database is opened. */
+const NODE_MIN_OF_13 = 22
+
+/** @throws SetupError `NativeModuleMissing` */
+export function openDatabase(file: string, options: Database.Options): Database.Database {
+  const { node } = process.versions
+  if (majorOf(node) < NODE_MIN_OF_13) assertFits(node, installedVersion())
+  try {
+    const db = new Database(file, options)
+    // On macOS a plain fsync leaves the data in the drive's cache, where a power failure loses it. Other systems ignore these.
+    return db.exec('PRAGMA fullfsync = ON; PRAGMA checkpoint_fullfsync = ON')
+  } catch (error) {
+    if (
+      !/locate the bindings|better_sqlite3\.node|__dirname|ERR_DLOPEN_FAILED|NODE_MODULE_VERSION/.test(
+        String(error),
+      )
+    )
+      throw error
+    throw missing(
+      "better-sqlite3's native module is missing, or of another Node: let its install script run (npm rebuild " +
+        'better-sqlite3; pnpm approve-builds), and start again. A program that is bundled has to leave the package out ' +
+        '(esbuild: --external:better-sqlite3)',
+      error,
+    )
+  }
+}
+
+/** @param installed version of better-sqlite3; undefined if unknown. */
+export function assertFits(node: string, installed: string | undefined): void {
+  if (installed === undefined || majorOf(installed) < 13 || majorOf(node) >= NODE_MIN_OF_13) return
+  throw missing(
+    `better-sqlite3 ${installed} does not run on Node ${node}: use Node ${NODE_MIN_OF_13} or later, or install version 12 ` +
+      "of it (npm install better-sqlite3@12; with pnpm 'overrides: { better-sqlite3: ^12.11.1 }' in pnpm-workspace.yaml)",
+  )
+}
+
+function installedVersion(): string | undefined {
+  try {
+    return createRequire(here)('better-sqlite3/package.json').version
+  } catch {
+    return undefined
+  }
+}
+
+function majorOf(version: string): number {
+  return Number.parseInt(version, 10)
+}
+
+function missing(message: string, cause?: unknown): SetupError {
+  return new SetupError('NativeModuleMissing', message, {}, cause)
+}

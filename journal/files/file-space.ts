@@ -1,0 +1,66 @@
+/** The reasons for a compaction: free pages, and the marks that erasures and other removals leave in the table `fact`. */
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Connection } from './database.js'
+import { fileBytes } from './directory.js'
+
+/** Name of the fact that holds the number of the last materialized commit with an erasure. */
+export const ERASURE_FACT = 'erasure'
+/** Name of the fact that holds the time of the first materialized commit that removed actors after the last erasure. */
+export const REMOVAL_FACT = 'removal'
+
+const SPACE_FACTOR = 1.2
+
+export interface FileSpace {
+  readonly bytes: number
+  readonly freeBytes: number
+}
+
+export function fileSpace(db: Connection): FileSpace {
+  const read = (name: string) => db.pragma(name, { simple: true }) as number
+  const pageBytes = read('page_size')
+  return { bytes: read('page_count') * pageBytes, freeBytes: read('freelist_count') * pageBytes }
+}
+
+/** Free disk space that a compaction requires: more than the live data, since commits need room too. */
+export function compactionBytes({ bytes, freeBytes }: FileSpace): number {
+  return Math.ceil((bytes - freeBytes) * SPACE_FACTOR)
+}
+
+/** Free disk space that suffices. */
+export interface SpaceNeeded {
+  readonly bytesToContinue: number
+  readonly bytesToCompact: number
+}
+
+/** To continue takes room for the checkpoint of the WAL, and for the `added` bytes once in the WAL and once in the database. */
+export function spaceNeeded(
+  db: Connection,
+  file: string,
+  added: number,
+  { walBytesMax }: Pick<Limits, 'walBytesMax'>,
+): SpaceNeeded {
+  const space = fileSpace(db)
+  const bytesToContinue = Math.max(0, space.bytes - fileBytes(file)) + 2 * added + walBytesMax
+  const bytesToCompact = bytesToContinue + compactionBytes({ ...space, bytes: space.bytes + added })
+  return { bytesToContinue, bytesToCompact }
+}
+
+/** For messages: in MB, rounded up. */
+export function megabytes(bytes: number): string {
+  return `${Math.ceil(bytes / 1_000_000)} MB`
+}
+
+export function hasErasureMark(db: Connection): boolean {
+  return db.prepare('SELECT 1 FROM fact WHERE name = ?').get(ERASURE_FACT) !== undefined
+}
+
+/** The time in `REMOVAL_FACT`; Infinity if there is none. */
+export function readRemovalMark(db: Connection): number {
+  const at = db.prepare('SELECT value FROM fact WHERE name = ?').pluck().get(REMOVAL_FACT)
+  return (at as number | null | undefined) ?? Number.POSITIVE_INFINITY
+}
+
+/** Call once the files contain no data that was erased up to commit `upTo`. */
+export function clearErasureMark(db: Connection, upTo: number): void {
+  db.prepare('DELETE FROM fact WHERE name = ? AND value <= ?').run(ERASURE_FACT, upTo)
+}

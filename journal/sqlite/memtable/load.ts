@@ -1,0 +1,100 @@
+/**
+ * Reads and checks done when a journal is opened: the high-water mark, and the segments that are not yet materialized.
+ * There is no work per actor. The rest of the hash chain is verified when it is read.
+ */
+import { crc32 } from 'node:zlib'
+import { SetupError } from '../../../actors/errors/errors.js'
+import type { Connection } from '../../files/database.js'
+import type { JournalFiles } from '../../files/directory.js'
+import { type HighWaterMark, readHighWater } from '../../files/high-water.js'
+import { chainStart, type Segment, type SegmentStub } from '../../segment/segment.js'
+import type { SegmentTable } from '../tables/segment-table.js'
+
+export function endOf(newest: SegmentStub | undefined): HighWaterMark {
+  if (newest === undefined) return { number: 0, position: 0, hash: chainStart }
+  return { number: newest.number, position: newest.last, hash: newest.hash }
+}
+
+/**
+ * Checks that the journal reaches its high-water mark. A journal with commits but no readable mark is refused too: the
+ * mark is created before the first commit, and without it a loss cannot be ruled out. An operator can override this
+ * with `acceptLoss`.
+ * @throws SetupError `JournalTruncated` with the lost positions.
+ */
+export function checkHighWater(
+  files: JournalFiles,
+  mark: ReturnType<typeof readHighWater>,
+  segments: SegmentTable,
+): void {
+  const end = endOf(segments.newest())
+  if (mark === 'missing' || mark === 'damaged') {
+    if (end.number === 0) return
+    // A reader may have looked before a starting writer created or filled the file. The mark may now be ahead of this read.
+    if (typeof readHighWater(files.highWater) === 'object') return
+    throw truncated(files, `its high-water mark is ${mark}`, { mark, position: end.position })
+  }
+  if (mark.number === 0) return
+  if (mark.number > end.number)
+    throw truncated(files, `it ends at position ${end.position}, commits reached ${mark.position}`, {
+      from: end.position + 1,
+      to: mark.position,
+    })
+  const marked = segments.stub(mark.number)
+  if (marked?.hash.equals(mark.hash)) return
+  // The mark may lag so far that its commit was removed since. `next` checks that the gap is covered by a hash.
+  if (marked === undefined && segments.next(mark.number)?.keptHash) return
+  throw truncated(files, `its commit at position ${mark.position} is not the one that was made`, {
+    from: marked?.first ?? end.position + 1,
+    to: mark.position,
+  })
+}
+
+/** Names of the `fact` rows that record the progress of materialization. */
+export const materializedFact = { number: 'settled', pending: 'pending', pendingCrc: 'pending_crc' }
+
+/** The number of the last materialized commit, and its encoded pending commands. */
+export interface Materialized {
+  readonly number: number
+  readonly pending: Buffer | undefined
+}
+
+export function readMaterialized(db: Connection): Materialized {
+  const facts = new Map<string, unknown>()
+  for (const { name, value } of db.prepare('SELECT name, value FROM fact').all() as FactRow[])
+    facts.set(name, value)
+  const pending = facts.get(materializedFact.pending) as Buffer | undefined
+  if (pending !== undefined && crc32(pending) !== facts.get(materializedFact.pendingCrc))
+    throw new SetupError('JournalCorrupt', `${db.name}: the list of pending commands is damaged`, {
+      file: db.name,
+    })
+  return { number: (facts.get(materializedFact.number) as number | undefined) ?? 0, pending }
+}
+
+/**
+ * The segments that are not yet materialized, each verified against the hash chain.
+ * @throws SetupError `JournalCorrupt` if one is damaged.
+ */
+export function* unmaterializedSegments(db: Connection, segments: SegmentTable): IterableIterator<Segment> {
+  yield* wholeSegments(segments, readMaterialized(db).number)
+}
+
+/** The commits after the one of that number, with their records. @throws SetupError `JournalCorrupt` */
+export function* wholeSegments(segments: SegmentTable, after: number): IterableIterator<Segment> {
+  for (const { stub, entries, records } of segments.walkFrom(after + 1)) {
+    if (entries === undefined || records === undefined) throw segments.corrupt(stub, 'part of it is gone')
+    yield { ...stub, entries, records }
+  }
+}
+
+interface FactRow {
+  readonly name: string
+  readonly value: unknown
+}
+
+function truncated(files: JournalFiles, found: string, details: Record<string, unknown>): SetupError {
+  return new SetupError(
+    'JournalTruncated',
+    `${files.journal} does not reach as far as it did: ${found}. Restore it, or open it with acceptLoss to go on without them`,
+    { file: files.journal, ...details },
+  )
+}

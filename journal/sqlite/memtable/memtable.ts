@@ -1,0 +1,321 @@
+/**
+ * A memtable holds segments that are durable but not yet materialized (written into tables), and the newest record of
+ * each actor in them. Only that record is materialized, which is cheaper than a row write per command. The writer and
+ * the reading side build equal memtables from the same segments: one to materialize, the other to shadow outdated rows.
+ *
+ * Invariants: its size is bounded by the `unsettled…Max` limits. An actor in it is no older than its row. Dropping it
+ * loses nothing, since it can be rebuilt from the segments.
+ */
+
+import TinyQueue from 'tinyqueue'
+import { type Address, rootOf } from '../../../actors/model/address.js'
+import type { RecordIndex, Removals, StateAt } from '../../../actors/model/commit.js'
+import type { DueActor, KeptLetter } from '../../../actors/ports/journal.js'
+import { letterId } from '../../common/query.js'
+import { keptSnapshots } from '../../common/snapshots.js'
+import { isPatched, type RecordHead, stateIn, statePatched, wholeRecord } from '../../segment/rows.js'
+import {
+  baseAt,
+  type PackedSegment,
+  type RecordContents,
+  recordAt,
+  type SegmentContents,
+} from '../../segment/segment.js'
+
+export interface EntryPlace {
+  readonly segment: PackedSegment
+  readonly index: number
+  readonly seq: number
+}
+
+/** Finds the base state of a patch when it is not in this memtable. */
+export interface StatesBefore {
+  /** The actor in the newest earlier memtable that has it. */
+  older(address: Address): MemTableActor | undefined
+  materialized(address: Address): StateAt | undefined
+}
+
+export interface KeptRecord {
+  readonly seq: number
+  readonly record: Buffer
+}
+
+export class MemTable {
+  readonly segments: PackedSegment[] = []
+  /** Includes removed actors; `get` leaves those out. */
+  readonly actors = new Map<Address, MemTableActor>()
+  /** By id, in creation order. */
+  readonly deadLetters = new Map<string, KeptLetter>()
+  /** Ids of redriven or dropped letters, from this memtable or earlier. */
+  readonly settledLetters = new Set<string>()
+  /** Roots that were removed with their children, each with the last position at that time. */
+  readonly removed = new Map<Address, number>()
+  /** For each actor with a pruned history, the record after the last pruned entry. */
+  readonly bases = new Map<Address, KeptRecord & { readonly position: number }>()
+  /** Number of the last commit with an erasure; 0: none. */
+  erasure = 0
+  /** Time of the first commit after that one that removed actors. */
+  #removedSince = Number.POSITIVE_INFINITY
+  /** The earliest time at which an actor here has ended. */
+  endedSince = Number.POSITIVE_INFINITY
+  /** Removed actors whose address is in use again. */
+  readonly #replaced: MemTableActor[] = []
+  bytes = 0
+  /** Size of the full states that are kept for patched records, in addition to `bytes`. */
+  statesBytes = 0
+  readonly #before: StatesBefore
+
+  constructor(before: StatesBefore) {
+    this.#before = before
+  }
+
+  add(
+    segment: PackedSegment,
+    { entries, records, deadLetters, settledLetters, removals }: SegmentContents,
+  ): void {
+    const ordinal = this.segments.push(segment) - 1
+    this.bytes += segment.entries.length + segment.records.length
+    deadLetters.forEach((letter, at) => {
+      const id = letterId({ commit: segment.number, ordinal: at })
+      this.deadLetters.set(id, { ...letter, id })
+    })
+    for (const { id } of settledLetters) this.settledLetters.add(id)
+    for (let at = 0; at < records.length; at++) this.#addRecord(records[at]!, segment, at)
+    for (let at = 0; at < entries.length; at++) {
+      const { address, seq } = entries[at]!
+      this.actors.get(address)?.addEntry(seq, ordinal, at)
+    }
+    if (removals !== undefined) this.#remove(removals, segment, records.length)
+  }
+
+  /** `Journal.removedSince` after these commits, given its value before them. */
+  removedSinceAfter(before: number): number {
+    return this.erasure > 0 ? this.#removedSince : Math.min(before, this.#removedSince)
+  }
+
+  get(address: Address): MemTableActor | undefined {
+    const actor = this.actors.get(address)
+    return actor === undefined || this.removes(address, actor.position) ? undefined : actor
+  }
+
+  baseOf(address: Address): KeptRecord | undefined {
+    const base = this.bases.get(address)
+    return base === undefined || this.removes(address, base.position) ? undefined : base
+  }
+
+  /** Whether this memtable removes the actor that had the address at `position`. By default: any earlier actor. */
+  removes(address: Address, position = 0): boolean {
+    return this.removed.size > 0 && position <= (this.removed.get(rootOf(address)) ?? -1)
+  }
+
+  keptActors(): MemTableActor[] {
+    return [...this.actors.values()].filter(actor => !this.removes(actor.address, actor.position))
+  }
+
+  removedActors(): MemTableActor[] {
+    if (this.removed.size === 0) return []
+    return [...this.#replaced, ...this.actors.values()].filter(actor =>
+      this.removes(actor.address, actor.position),
+    )
+  }
+
+  /** Marks the letters for these roots and their children as removed. */
+  settleLettersOf(roots: readonly Address[], letters: Iterable<KeptLetter>): void {
+    const removed = new Set(roots)
+    for (const { id, command } of letters)
+      if (removed.has(rootOf(command.target))) this.settledLetters.add(id)
+  }
+
+  #remove({ roots, bases, isErasure }: Removals, segment: PackedSegment, recordCount: number): void {
+    for (const [index, { address, seq, position }] of bases.entries())
+      this.bases.set(address, { seq, position, record: baseAt(segment.records, recordCount, index) })
+    for (const root of roots) this.removed.set(root, segment.last)
+    this.settleLettersOf(roots, this.deadLetters.values())
+    if (isErasure) {
+      this.erasure = segment.number
+      this.#removedSince = Number.POSITIVE_INFINITY
+    } else if (roots.length > 0) this.#removedSince = Math.min(this.#removedSince, segment.at)
+  }
+
+  #addRecord({ record, index, persistSnapshot }: RecordContents, segment: PackedSegment, at: number): void {
+    let actor = this.actors.get(record.address)
+    if (actor !== undefined && this.removes(actor.address, actor.position)) {
+      this.#replaced.push(actor)
+      actor = undefined
+    }
+    if (record.status !== 'active' && record.at < this.endedSince) this.endedSince = record.at
+    const bytes = recordAt(segment.records, at)
+    const state = isPatched(bytes) ? this.#stateOf(record, bytes, actor) : undefined
+    if (state !== undefined) this.statesBytes += state.length
+    if (actor === undefined) {
+      actor = new MemTableActor(this.segments, record, index, segment, at)
+      this.actors.set(record.address, actor)
+    } else {
+      this.statesBytes -= actor.update(record, index, segment, at)
+    }
+    if (state !== undefined) actor.holdState(state)
+    if (persistSnapshot) actor.keepSnapshot()
+  }
+
+  /** Undefined if the patch's base state is damaged. */
+  #stateOf(
+    record: RecordContents['record'],
+    bytes: Buffer,
+    before: MemTableActor | undefined,
+  ): Uint8Array | undefined {
+    if (record.state !== undefined) return record.state
+    const base = (before ?? this.#before.older(record.address))?.stateAt
+    const made = base && statePatched(bytes, base)
+    if (made !== undefined) return made
+    // The row may be ahead, and already hold this record or a later one.
+    const row = this.#before.materialized(record.address)
+    if (row === undefined) return undefined
+    return row.seq === record.seq ? row.state : statePatched(bytes, row)
+  }
+}
+
+/**
+ * An actor's newest record and the locations of its entries. These objects are numerous and long-lived, so a commit
+ * adds only numbers to them, and data that can be read from the segment is not copied.
+ */
+export class MemTableActor implements RecordHead {
+  readonly address: Address
+  version: string
+  seq: number
+  position: number
+  at: number
+  status: RecordHead['status']
+  index: RecordIndex
+  /** Snapshots to persist, oldest first. */
+  snapshots: readonly KeptRecord[] = []
+  readonly #segments: readonly PackedSegment[]
+  /** Three numbers per entry: its seq, the index of its segment in the memtable, and its index in the segment. */
+  readonly #places: number[] = []
+  #segment: PackedSegment
+  #recordAt: number
+  /** The full state, if the record holds a patch. */
+  #state: Uint8Array | undefined
+
+  constructor(
+    segments: readonly PackedSegment[],
+    record: RecordHead,
+    index: RecordIndex,
+    segment: PackedSegment,
+    at: number,
+  ) {
+    this.address = record.address
+    this.version = record.version
+    this.seq = record.seq
+    this.position = record.position
+    this.at = record.at
+    this.status = record.status
+    this.index = index
+    this.#segments = segments
+    this.#segment = segment
+    this.#recordAt = at
+  }
+
+  /** Replaces the record. Returns the size of the full state that this releases. */
+  update(record: RecordHead, index: RecordIndex, segment: PackedSegment, at: number): number {
+    this.version = record.version
+    this.seq = record.seq
+    this.position = record.position
+    this.at = record.at
+    this.status = record.status
+    this.index = index
+    this.#segment = segment
+    this.#recordAt = at
+    const held = this.#state?.length ?? 0
+    this.#state = undefined
+    return held
+  }
+
+  holdState(state: Uint8Array): void {
+    this.#state = state
+  }
+
+  addEntry(seq: number, segment: number, index: number): void {
+    this.#places.push(seq, segment, index)
+  }
+
+  keepSnapshot(): void {
+    // A snapshot is never a patch.
+    this.snapshots = keptSnapshots([...this.snapshots, { seq: this.seq, record: this.#bytes }])
+  }
+
+  /** The encoded record with its full state; undefined if it is a patch on a damaged base. */
+  get record(): Buffer | undefined {
+    const bytes = this.#bytes
+    if (!isPatched(bytes)) return bytes
+    return this.#state && wholeRecord(bytes, this.#state)
+  }
+
+  /** Undefined if the record is a patch on a damaged base. */
+  get stateAt(): StateAt | undefined {
+    const { seq } = this
+    const bytes = this.#bytes
+    if (!isPatched(bytes)) return { seq, state: stateIn(bytes) }
+    return this.#state && { seq, state: this.#state }
+  }
+
+  get #bytes(): Buffer {
+    return recordAt(this.#segment.records, this.#recordAt)
+  }
+
+  get entryCount(): number {
+    return this.#places.length / NUMBERS_PER_ENTRY
+  }
+
+  /** The entries with indexes in `[from, to)`, oldest first. */
+  entries(from = 0, to = this.entryCount): EntryPlace[] {
+    const places: EntryPlace[] = []
+    const end = Math.min(to, this.entryCount) * NUMBERS_PER_ENTRY
+    for (let at = from * NUMBERS_PER_ENTRY; at < end; at += NUMBERS_PER_ENTRY) {
+      const segment = this.#segments[this.#places[at + 1]!]!
+      places.push({ seq: this.#places[at]!, segment, index: this.#places[at + 2]! })
+    }
+    return places
+  }
+}
+
+const NUMBERS_PER_ENTRY = 3
+
+// Min-heap of due times for the actors in a memtable. Deletion is lazy: an updated actor is pushed again, and outdated
+// items are dropped when they reach the top.
+
+export class DueHeap {
+  readonly #items = new TinyQueue<DueActor>([], (a, b) => (isBefore(a, b) ? -1 : 1))
+  readonly #isCurrent: (item: DueActor) => boolean
+
+  /** @param isCurrent whether the actor is still due at the item's time. */
+  constructor(isCurrent: (item: DueActor) => boolean) {
+    this.#isCurrent = isCurrent
+  }
+
+  push(item: DueActor): void {
+    this.#items.push(item)
+  }
+
+  peek(): DueActor | undefined {
+    while (this.#items.length > 0 && !this.#isCurrent(this.#items.peek()!)) this.#items.pop()
+    return this.#items.peek()
+  }
+
+  /** Up to `limit` actors that are due by `until`, earliest first. Does not remove them. */
+  upTo(until: number, limit: number): DueActor[] {
+    const found = new Map<Address, DueActor>()
+    while (found.size < limit) {
+      const next = this.peek()
+      if (next === undefined || next.dueAt > until) break
+      found.set(next.address, next)
+      this.#items.pop()
+    }
+    for (const item of found.values()) this.push(item)
+    return [...found.values()]
+  }
+}
+
+/** The order used by all journal implementations: earliest first, then by address. */
+export function isBefore(a: DueActor, b: DueActor): boolean {
+  return a.dueAt < b.dueAt || (a.dueAt === b.dueAt && a.address < b.address)
+}

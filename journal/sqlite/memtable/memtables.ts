@@ -1,0 +1,238 @@
+/**
+ * The reading side's memtables: the active one, which receives commits, and older ones that the writer has not yet
+ * reported as materialized.
+ *
+ * Invariant: a memtable is dropped only after it is materialized. Until then each actor in it shadows its row, which is
+ * older or equal.
+ */
+
+import type { Address } from '../../../actors/model/address.js'
+import type { DueActor, JournalBacklog, KeptLetter } from '../../../actors/ports/journal.js'
+import { keptSnapshots } from '../../common/snapshots.js'
+import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
+import type { ActorTable, MaterializedStates } from '../tables/actor-table.js'
+import {
+  DueHeap,
+  type EntryPlace,
+  type KeptRecord,
+  MemTable,
+  type MemTableActor,
+  type StatesBefore,
+} from './memtable.js'
+
+export type DueKind = 'timer' | 'retry'
+
+export class MemTables {
+  /** Oldest first; the last one is active. */
+  #memTables: readonly IndexedMemTable[]
+  readonly #before: StatesBefore
+
+  readonly #rows: Pick<ActorTable, 'lettersOf'>
+
+  constructor(states: MaterializedStates, rows: Pick<ActorTable, 'lettersOf'>) {
+    this.#rows = rows
+    this.#before = { older: address => this.find(address), materialized: address => states.find(address) }
+    this.#memTables = [new IndexedMemTable(this.#before)]
+  }
+
+  add(segment: PackedSegment, contents: SegmentContents): void {
+    const current = this.#current
+    current.add(segment, contents)
+    if (contents.removals === undefined) return
+    const { roots } = contents.removals
+    current.settleLettersOf(roots, this.deadLetters())
+    for (const id of this.#rows.lettersOf(roots)) current.settledLetters.add(id)
+  }
+
+  /** Starts a new active memtable, because the writer has begun to materialize the current one. */
+  close(): void {
+    const next = new IndexedMemTable(this.#before)
+    this.#current.newer = next
+    this.#memTables = [...this.#memTables, next]
+  }
+
+  /** Drops the memtables that are materialized, up to commit number `upTo`. */
+  drop(upTo: number): void {
+    this.#memTables = this.#memTables.filter(
+      (memTable, index) =>
+        index === this.#memTables.length - 1 || (memTable.segments.at(-1)?.number ?? 0) > upTo,
+    )
+  }
+
+  get isEmpty(): boolean {
+    return this.#first === undefined
+  }
+
+  /** Number of the oldest commit here. All earlier commits are materialized. */
+  get firstNumber(): number {
+    return this.#first?.number ?? Number.MAX_SAFE_INTEGER
+  }
+
+  /** Size of the full states that the active memtable keeps for patched records. */
+  get statesBytes(): number {
+    return this.#current.statesBytes
+  }
+
+  /** Size of the memtables, and the time of their oldest commit. */
+  load(): JournalBacklog {
+    return {
+      segments: this.#memTables.reduce((sum, memTable) => sum + memTable.segments.length, 0),
+      bytes: this.#memTables.reduce((sum, memTable) => sum + memTable.bytes, 0),
+      since: this.#first?.at,
+      removed: this.#memTables.reduce((sum, memTable) => sum + memTable.removed.size, 0),
+    }
+  }
+
+  /** The newest version of an actor. */
+  find(address: Address): MemTableActor | undefined {
+    for (let at = this.#memTables.length - 1; at >= 0; at--) {
+      const memTable = this.#memTables[at]!
+      const actor = memTable.get(address)
+      if (actor !== undefined || memTable.removes(address)) return actor
+    }
+    return undefined
+  }
+
+  /** Whether the actor's row is out of date. */
+  has(address: Address): boolean {
+    return this.find(address) !== undefined || this.isRemoved(address)
+  }
+
+  /**
+   * Whether the rows at that address are to be ignored, because their actor was removed. A new actor may have the
+   * address.
+   */
+  isRemoved(address: Address): boolean {
+    for (const memTable of this.#memTables) if (memTable.removes(address)) return true
+    return false
+  }
+
+  removedRoots(): Address[] {
+    return [...new Set(this.#memTables.flatMap(memTable => [...memTable.removed.keys()]))]
+  }
+
+  get hasErasure(): boolean {
+    return this.#memTables.some(memTable => memTable.erasure > 0)
+  }
+
+  /** @param materialized the value in the tables, which may already include some of the memtables. */
+  removedSince(materialized: number): number {
+    return this.#memTables.reduce((since, memTable) => memTable.removedSinceAfter(since), materialized)
+  }
+
+  hasEnded(until: number): boolean {
+    return this.#memTables.some(memTable => memTable.endedSince <= until)
+  }
+
+  /** The record after the last pruned entry, if the actor's history was pruned by a commit here. */
+  baseOf(address: Address): KeptRecord | undefined {
+    return this.#sinceRemoval(address)
+      .flatMap(memTable => memTable.baseOf(address) ?? [])
+      .at(-1)
+  }
+
+  #sinceRemoval(address: Address): readonly MemTable[] {
+    return this.#memTables.slice(
+      Math.max(
+        0,
+        this.#memTables.findLastIndex(one => one.removes(address)),
+      ),
+    )
+  }
+
+  /** The newest version of each actor. */
+  *actors(): IterableIterator<MemTableActor> {
+    for (const memTable of this.#memTables)
+      for (const actor of memTable.actors.values()) if (this.find(actor.address) === actor) yield actor
+  }
+
+  entriesOf(address: Address): readonly EntryPlace[] {
+    return this.#sinceRemoval(address).flatMap(memTable => memTable.get(address)?.entries() ?? [])
+  }
+
+  /** The actor's snapshots in the memtables, oldest first. */
+  snapshotsOf(address: Address): readonly KeptRecord[] {
+    return keptSnapshots(
+      this.#sinceRemoval(address).flatMap(memTable => memTable.get(address)?.snapshots ?? []),
+    )
+  }
+
+  /** Oldest first, including letters that were since redriven or dropped. */
+  deadLetters(): readonly KeptLetter[] {
+    return this.#memTables.flatMap(memTable => [...memTable.deadLetters.values()])
+  }
+
+  /** Also finds a letter that was since redriven or dropped. */
+  deadLetter(id: string): KeptLetter | undefined {
+    for (const { deadLetters } of this.#memTables) {
+      const letter = deadLetters.get(id)
+      if (letter !== undefined) return letter
+    }
+    return undefined
+  }
+
+  /** Whether a commit here has redriven or dropped the letter, which may be in the table. */
+  isLetterRemoved(id: string): boolean {
+    return this.#memTables.some(memTable => memTable.settledLetters.has(id))
+  }
+
+  /** Ids of the letters that commits here have redriven or dropped. */
+  settledLetters(): ReadonlySet<string> {
+    return new Set(this.#memTables.flatMap(memTable => [...memTable.settledLetters]))
+  }
+
+  newestSegment(): PackedSegment | undefined {
+    return this.#memTables.findLast(memTable => memTable.segments.length > 0)?.segments.at(-1)
+  }
+
+  earliestDue(kind: DueKind): DueActor | undefined {
+    return this.#memTables
+      .map(memTable => memTable.due[kind].peek())
+      .reduce((a, b) => (a === undefined || (b !== undefined && b.dueAt < a.dueAt) ? b : a), undefined)
+  }
+
+  due(kind: DueKind, until: number, limit: number): DueActor[] {
+    return this.#memTables.flatMap(memTable => memTable.due[kind].upTo(until, limit))
+  }
+
+  get #current(): IndexedMemTable {
+    return this.#memTables.at(-1)!
+  }
+
+  get #first(): PackedSegment | undefined {
+    return this.#memTables.find(memTable => memTable.segments.length > 0)?.segments[0]
+  }
+}
+
+/** A memtable with indexes of due timers and retries. */
+class IndexedMemTable extends MemTable {
+  readonly due: Record<DueKind, DueHeap>
+  /** The next memtable, whose actors shadow those in this one. */
+  newer: IndexedMemTable | undefined
+
+  constructor(before: StatesBefore) {
+    super(before)
+    this.due = {
+      timer: new DueHeap(({ address, dueAt }) => this.#newest(address)?.index.timerDueAt === dueAt),
+      retry: new DueHeap(({ address, dueAt }) => this.#newest(address)?.index.retryDueAt === dueAt),
+    }
+  }
+
+  override add(segment: PackedSegment, contents: SegmentContents): void {
+    super.add(segment, contents)
+    for (const { record, index } of contents.records) {
+      pushDue(this.due.timer, record.address, index.timerDueAt)
+      pushDue(this.due.retry, record.address, index.retryDueAt)
+    }
+  }
+
+  #newest(address: Address): MemTableActor | undefined {
+    for (let later = this.newer; later !== undefined; later = later.newer)
+      if (later.actors.has(address) || later.removes(address)) return undefined
+    return this.get(address)
+  }
+}
+
+function pushDue(heap: DueHeap, address: Address, dueAt: number | undefined): void {
+  if (dueAt !== undefined && dueAt !== Number.POSITIVE_INFINITY) heap.push({ address, dueAt })
+}

@@ -1,0 +1,215 @@
+/**
+ * Chooses the index for a list: by kind, by attribute or by the minute of the last entry, whichever has the fewest rows
+ * for it. The result may contain actors that do not match, since the caller checks each of them, but never misses one
+ * that does.
+ */
+
+import { type Address, encodeToken } from '../../../actors/model/address.js'
+import {
+  type AttributeValue,
+  type Comparison,
+  comparable,
+  comparisonOf,
+} from '../../../actors/model/attributes.js'
+import type { AttributeOrder, SortKey } from '../../../actors/model/list.js'
+import type { ActorStatus } from '../../../actors/model/logic.js'
+import type { ListFilter } from '../../../actors/ports/journal.js'
+import { matches } from '../../common/query.js'
+import type { Connection, Statement } from '../../files/database.js'
+import { unorderedFrom } from '../tables/attribute-text.js'
+import { type AddressSource, addressesIn, type IndexRange, SecondaryIndex } from './address-source.js'
+
+/**
+ * Cost of reading one actor row, in index entries. An index that is not in address order is read completely for each
+ * page; without one, rows are read in address order until enough of them match.
+ */
+const INDEX_ENTRIES_PER_ROW = 40
+
+/** A row of `actor_kind`. */
+interface KindRow {
+  readonly id: number
+  readonly type: string
+  readonly root: 0 | 1
+  readonly version: string
+  readonly status: ActorStatus
+  readonly quarantined: 0 | 1
+  readonly retrying: 0 | 1
+  readonly value: string | null
+  readonly tags: string | null
+  readonly count: number
+}
+
+/** A way to find candidate rows, and their number; Infinity if there are too many. */
+interface AccessPath {
+  readonly size: number
+  readonly source: AddressSource
+}
+
+export class ActorIndex {
+  readonly #backfillProgress: Statement
+  #isPartial = true
+  readonly #kinds: Statement
+  readonly #kindOf: Statement
+  readonly #addresses: Statement
+  readonly #byKind: SecondaryIndex
+  readonly #byAttribute: SecondaryIndex
+
+  constructor(db: Connection) {
+    this.#backfillProgress = db.prepare("SELECT 1 FROM fact WHERE name = 'kinds'").pluck()
+    this.#kinds = db.prepare('SELECT * FROM actor_kind WHERE count > 0')
+    this.#kindOf = db.prepare('SELECT kind FROM actor WHERE address = ?').pluck()
+    this.#addresses = db
+      .prepare('SELECT address FROM actor WHERE address > max(?, ?) AND address < ? ORDER BY address LIMIT ?')
+      .pluck()
+    this.#byKind = new SecondaryIndex(db, 'actor_by_kind', ['kind', 'minute'])
+    this.#byAttribute = new SecondaryIndex(db, 'actor_by_attribute', ['name', 'value'])
+    this.#hasKinds()
+  }
+
+  /** Whether all rows have a kind. Once they have, new ones do too. */
+  #hasKinds(): boolean {
+    if (this.#isPartial) this.#isPartial = this.#backfillProgress.get() !== undefined
+    return !this.#isPartial
+  }
+
+  /** Number of rows that match, and their kinds; undefined when each row has to be checked. */
+  count(filter: ListFilter): { readonly count: number; readonly kinds: ReadonlySet<number> } | undefined {
+    const { idleSince, where, state, tag } = filter
+    if (idleSince !== undefined || where !== undefined || !this.#hasKinds()) return undefined
+    const kinds = this.#kindsOf(filter)
+    if ((state ?? tag) !== undefined && kinds.some(isOfAnyState)) return undefined
+    return {
+      count: kinds.reduce((sum, { count }) => sum + count, 0),
+      kinds: new Set(kinds.map(({ id }) => id)),
+    }
+  }
+
+  kindOf(address: Address): number | undefined {
+    return (this.#kindOf.get(address) as number | null | undefined) ?? undefined
+  }
+
+  /** @param limit number of actors that the caller wants. */
+  source(filter: ListFilter, limit: number): AddressSource {
+    const { type } = filter
+    const all = sum(this.#kindsOf({ type }).map(({ count }) => count))
+    const sizeMax = Math.sqrt(INDEX_ENTRIES_PER_ROW * Math.min(limit, all) * all)
+    let best: AccessPath = { size: sizeMax, source: this.#all(filter) }
+    for (const path of [...this.#pathsByKind(filter, sizeMax), ...this.#pathsByAttribute(filter, sizeMax)])
+      if (path.size < best.size) best = path
+    return best.source
+  }
+
+  /** Rows of the ordering attribute from the list's position on, within the filter's bounds for it. */
+  inOrder(
+    { type = '', where = {} }: ListFilter,
+    { attribute, isDescending, after }: AttributeOrder,
+  ): Iterable<readonly SortKey[]> {
+    if (!attribute.isWellFormed()) return withoutIndex()
+    const { in: _, ...bounds } = Object.hasOwn(where, attribute) ? comparisonOf(where[attribute]!) : {}
+    const position = after && (isDescending ? { to: highest(after.value) } : { from: lowest(after.value) })
+    const range = { name: `${encodeToken(type)}/${attribute}`, ...rangesOf(bounds)[0]!, ...position }
+    return this.#byAttribute.byValue(range, isDescending)
+  }
+
+  /** All addresses, or those of a type. */
+  #all({ type }: ListFilter): AddressSource {
+    // Addresses are ASCII, where '0' follows '/', so this range contains all addresses of the type.
+    const [from, to] = type === undefined ? ['', '\x7f'] : [`${encodeToken(type)}/`, `${encodeToken(type)}0`]
+    return addressesIn((after, limit) => this.#addresses.all(after, from, to, limit) as Address[])
+  }
+
+  #pathsByKind(filter: ListFilter, sizeMax: number): AccessPath[] {
+    if (!this.#hasKinds()) return []
+    const kinds = this.#kindsOf(filter)
+    const upTo = (minute: number) => kinds.map(({ id }) => ({ name: id, from: 0, to: minute }))
+    const all = upTo(Number.MAX_SAFE_INTEGER)
+    const byKind = { size: sum(kinds.map(({ count }) => count)), source: this.#byKind.source(all) }
+    if (filter.idleSince === undefined) return [byKind]
+    const idle = upTo(Math.floor(filter.idleSince / 60_000))
+    return [byKind, { size: this.#byKind.count(idle, sizeMax), source: this.#byKind.source(idle) }]
+  }
+
+  /** One for each attribute of the filter. Attributes are indexed by type, so there is none without a type. */
+  #pathsByAttribute({ type, where = {} }: ListFilter, sizeMax: number): AccessPath[] {
+    if (type === undefined) return []
+    const indexed = Object.entries(where).filter(([attribute]) => attribute.isWellFormed())
+    return indexed.map(([attribute, condition]) => {
+      const name = `${encodeToken(type)}/${attribute}`
+      const ranges = rangesOf(comparisonOf(condition)).map(range => ({ name, ...range }))
+      return { size: this.#byAttribute.count(ranges, sizeMax), source: this.#byAttribute.source(ranges) }
+    })
+  }
+
+  /** Kinds whose actors can match. */
+  #kindsOf({ idleSince: _, where: __, ...filter }: ListFilter): KindRow[] {
+    const { state: ___, tag: ____, ...ofAnyState } = filter
+    return (this.#kinds.all() as KindRow[]).filter(kind =>
+      matches(isOfAnyState(kind) ? ofAnyState : filter, {
+        address: kind.root === 1 ? `${kind.type}/a` : `${kind.type}/a/b`,
+        value: kind.value === null ? undefined : JSON.parse(kind.value),
+        tags: JSON.parse(kind.tags ?? '[]') as string[],
+        status: kind.status,
+        version: kind.version,
+        seq: 0,
+        at: 0,
+        ...(kind.quarantined === 1 && { quarantined: true }),
+        ...(kind.retrying === 1 && { retrying: true }),
+      }),
+    )
+  }
+}
+
+/** For a name that SQLite cannot be given. It never ends, so the list is made by sorting the actors that match. */
+function* withoutIndex(): Generator<readonly SortKey[]> {
+  for (;;) yield []
+}
+
+function sum(sizes: readonly number[]): number {
+  return sizes.reduce((all, size) => all + size, 0)
+}
+
+function isOfAnyState({ tags }: KindRow): boolean {
+  return tags === null
+}
+
+/** Ranges that contain all values that match, and possibly others. */
+function rangesOf({ in: these, gt, gte, lt, lte }: Comparison): Omit<IndexRange, 'name'>[] {
+  if (these !== undefined)
+    return these.map(one =>
+      typeof one === 'string' && one.isWellFormed()
+        ? { from: one, to: one }
+        : { from: lowest(one), to: highest(one) },
+    )
+  const [low, high] = [gt ?? gte, lt ?? lte]
+  const like = low ?? high
+  if (like === undefined) return [{ from: Number.NEGATIVE_INFINITY, to: AFTER_ALL_TEXT }]
+  const [first, last] =
+    typeof comparable(like) === 'string'
+      ? ['', AFTER_ALL_TEXT]
+      : [Number.NEGATIVE_INFINITY, Number.POSITIVE_INFINITY]
+  return [{ from: low === undefined ? first : lowest(low), to: high === undefined ? last : highest(high) }]
+}
+
+/** SQLite sorts numbers before text, and text before blobs. */
+const AFTER_ALL_TEXT = Buffer.alloc(0)
+
+/** SQLite may read the decimal digits of a fraction as the neighbouring number. */
+const FRACTION_OFF = 2 ** -50
+
+/** A bound whose end, from where the index's order cannot be relied on, is replaced. */
+function widened(bound: string, end: string): string {
+  const at = unorderedFrom(bound)
+  return at === -1 ? bound : bound.slice(0, at) + end
+}
+
+function lowest(value: AttributeValue): number | string {
+  const one = comparable(value)
+  if (typeof one === 'string') return widened(one, '\ud7ff')
+  return Number.isSafeInteger(Number(one)) ? Number(one) : Number(one) - Math.abs(Number(one)) * FRACTION_OFF
+}
+
+function highest(value: AttributeValue): number | string {
+  const one = comparable(value)
+  if (typeof one === 'string') return widened(one, '\u{10ffff}'.repeat(one.length + 1))
+  return Number.isSafeInteger(Number(one)) ? Number(one) : Number(one) + Math.abs(Number(one)) * FRACTION_OFF
+}

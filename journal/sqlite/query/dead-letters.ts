@@ -1,0 +1,110 @@
+/** Dead letters as of the last commit: those in the table, then those in the memtables, without removed ones. */
+
+import { decode } from '../../../actors/codec/codec.js'
+import type { KeptLetter } from '../../../actors/ports/journal.js'
+import { type LetterPlace, letterId, letterPlace } from '../../common/query.js'
+import type { Connection, Statement } from '../../files/database.js'
+import { deadLetterRow } from '../../segment/rows.js'
+import type { MemTables } from '../memtable/memtables.js'
+
+/**
+ * The table may be ahead of the writer's last report. So a row counts only if it predates all memtables, and a removal
+ * in a memtable lowers the count only if the row still exists.
+ */
+export class Letters {
+  readonly #table: LetterTable
+  readonly #memTables: () => MemTables
+
+  constructor(table: LetterTable, memTables: () => MemTables) {
+    this.#table = table
+    this.#memTables = memTables
+  }
+
+  page(after: string | undefined, limit: number): KeptLetter[] {
+    const page: KeptLetter[] = []
+    for (const letter of this.#after(after)) {
+      if (page.length >= limit) break
+      page.push(letter)
+    }
+    return page
+  }
+
+  *#after(after: string | undefined): IterableIterator<KeptLetter> {
+    const memTables = this.#memTables()
+    for (const letter of this.#table.between(after, memTables.firstNumber))
+      if (!memTables.isLetterRemoved(letter.id)) yield letter
+    for (const letter of memTables.deadLetters())
+      if (!memTables.isLetterRemoved(letter.id) && (after === undefined || letter.id > after)) yield letter
+  }
+
+  find(id: string): KeptLetter | undefined {
+    const place = letterPlace(id)
+    const memTables = this.#memTables()
+    if (place === undefined || memTables.isLetterRemoved(id)) return undefined
+    if (place.commit >= memTables.firstNumber) return memTables.deadLetter(id)
+    return this.#table.find(place)
+  }
+
+  /** Runs several queries: call it within a transaction. */
+  count(): number {
+    const memTables = this.#memTables()
+    const before = memTables.firstNumber
+    const gone = [...memTables.settledLetters()].filter(id => {
+      const place = letterPlace(id)
+      return place !== undefined && place.commit < before && this.#table.find(place) !== undefined
+    })
+    const kept = memTables.deadLetters().filter(letter => !memTables.isLetterRemoved(letter.id))
+    return this.#table.count(before) - gone.length + kept.length
+  }
+}
+
+interface LetterRow extends LetterPlace {
+  readonly bytes: Buffer
+}
+
+/** Sorts before every letter. */
+const START: LetterPlace = { commit: -1, ordinal: 0 }
+const COLUMNS = 'segment AS "commit", ordinal, bytes'
+
+/**
+ * Reads materialized dead letters. Each has a row, keyed by commit and ordinal, until it is redriven or dropped.
+ * Letters of the first release had no ids and are assigned to commit 0.
+ */
+export class LetterTable {
+  readonly #page: Statement
+  readonly #find: Statement
+  readonly #count: Statement
+
+  constructor(db: Connection) {
+    this.#page = db.prepare(
+      `SELECT ${COLUMNS} FROM dead_letter WHERE (segment, ordinal) > (@commit, @ordinal) AND segment < @before
+       ORDER BY segment, ordinal`,
+    )
+    this.#find = db.prepare(
+      `SELECT ${COLUMNS} FROM dead_letter WHERE segment = @commit AND ordinal = @ordinal`,
+    )
+    this.#count = db.prepare('SELECT count(*) FROM dead_letter WHERE segment < ?').pluck()
+  }
+
+  /** Iterates over the letters after an id whose commit number is below `before`, oldest first. */
+  *between(after: string | undefined, before: number): IterableIterator<KeptLetter> {
+    const place = after === undefined ? START : letterPlace(after)
+    if (place === undefined) return
+    for (const row of this.#page.iterate({ ...place, before }) as IterableIterator<LetterRow>)
+      yield letterOf(row)
+  }
+
+  find(place: LetterPlace): KeptLetter | undefined {
+    const row = this.#find.get(place) as LetterRow | undefined
+    return row && letterOf(row)
+  }
+
+  /** Counts the letters whose commit number is below `before`. */
+  count(before: number): number {
+    return this.#count.get(before) as number
+  }
+}
+
+function letterOf({ bytes, commit, ordinal }: LetterRow): KeptLetter {
+  return { ...deadLetterRow.unpack(decode(bytes) as unknown[]), id: letterId({ commit, ordinal }) }
+}

@@ -1,0 +1,76 @@
+/**
+ * Reads actor histories. Pages only locate the entries, because their JSON is meant for display; the entries themselves
+ * are decoded from the segments. Entries from the memtables follow.
+ */
+
+import type { Address } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { EntryPage } from '../../common/query.js'
+import type { Connection, Statement } from '../../files/database.js'
+import { entryAt, entryBytes } from '../../segment/segment.js'
+import type { MemTables } from '../memtable/memtables.js'
+import type { SegmentTable } from '../tables/segment-table.js'
+
+/** Consecutive entries of one actor. */
+export interface PageRow {
+  readonly seq: number
+  readonly last: number
+  readonly entries: string
+}
+
+/** Written by history-json.ts. Only the first two items are read. */
+export type PageEntry = readonly [seq: number, position: number, ...rest: unknown[]]
+
+export class HistoryTable {
+  readonly #segments: SegmentTable
+  readonly #number: Statement
+  readonly #pages: Statement
+  readonly #memTables: () => MemTables
+
+  constructor(db: Connection, segments: SegmentTable, memTables: () => MemTables) {
+    this.#segments = segments
+    this.#memTables = memTables
+    this.#number = db.prepare('SELECT no FROM actor WHERE address = ?').pluck()
+    this.#pages = db.prepare(
+      `SELECT seq, last, entries FROM page WHERE actor = @no AND seq >=
+         coalesce((SELECT max(seq) FROM page WHERE actor = @no AND seq <= @after + 1), 0)
+       ORDER BY seq`,
+    )
+  }
+
+  /** Entries after a seq: at most `limit`, and none after the one that reaches `bytesMax`. */
+  entries(address: Address, afterSeq: number, limit: number, bytesMax: number): readonly JournalEntry[] {
+    const page = new EntryPage(limit, bytesMax)
+    const inMemory = this.#memTables().entriesOf(address)
+    const after = Math.max(afterSeq, this.#memTables().baseOf(address)?.seq ?? 0)
+    if (!this.#memTables().isRemoved(address))
+      this.#fill(page, address, after, inMemory[0]?.seq ?? Number.POSITIVE_INFINITY)
+    for (const { seq, segment, index } of inMemory) {
+      if (page.isFull) break
+      if (seq > after) page.add(entryAt(segment.entries, index), entryBytes(segment.entries, index))
+    }
+    return page.entries
+  }
+
+  /** Adds entries with `after < seq < before` until the page is full. */
+  #fill(into: EntryPage, address: Address, after: number, before: number): void {
+    const no = this.#number.get(address) as number | undefined
+    if (no === undefined) return
+    for (const page of this.#pages.iterate({ no, after }) as IterableIterator<PageRow>) {
+      if (page.last <= after) continue
+      for (const [seq, position] of JSON.parse(page.entries) as PageEntry[]) {
+        if (into.isFull || seq >= before) return
+        if (seq > after) this.#add(into, position)
+      }
+    }
+  }
+
+  #add(into: EntryPage, position: number): void {
+    const stub = this.#segments.at(position)
+    const bytes = stub && this.#segments.entries(stub)
+    if (stub === undefined || bytes === undefined)
+      throw new Error(`the entry at position ${position} is in a page of history, but in no segment`)
+    const index = position - stub.first
+    into.add(entryAt(bytes, index), entryBytes(bytes, index))
+  }
+}

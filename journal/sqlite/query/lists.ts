@@ -1,0 +1,281 @@
+/**
+ * Lists and counts actors as of the last commit: those in tables, and those whose commits are not in tables yet. A list
+ * made in shares contains each matching actor once. An actor that changes meanwhile is judged by its state when it is
+ * read.
+ */
+
+import { type Address, idOf, parentOf, rootOf } from '../../../actors/model/address.js'
+import { AttributeOrder, type SortKey } from '../../../actors/model/list.js'
+import type {
+  ActorCount,
+  EndedActor,
+  ListedActor,
+  ListFilter,
+  ListQuery,
+  Shares,
+} from '../../../actors/ports/journal.js'
+import { byAddress, byKind, listedActor, matches } from '../../common/query.js'
+import type { MemTableActor } from '../memtable/memtable.js'
+import type { MemTables } from '../memtable/memtables.js'
+import type { ActorKind, ActorTable } from '../tables/actor-table.js'
+import { unorderedFrom } from '../tables/attribute-text.js'
+import type { ActorIndex } from './actor-index.js'
+import { merged } from './address-source.js'
+
+/** Number of rows, and of actors that are not in tables yet, that one share reads. */
+const SHARE_ROWS = 48
+const SHARE_MEM_TABLE_ACTORS = 1_024
+/** Number of addresses read at a time; some of them may not match. */
+const STRETCH_MIN = 256
+const STRETCH_MAX = 16_384
+
+export class Lists {
+  readonly #table: ActorTable
+  readonly #index: ActorIndex
+  readonly #memTables: () => MemTables
+
+  constructor(table: ActorTable, index: ActorIndex, memTables: () => MemTables) {
+    this.#table = table
+    this.#index = index
+    this.#memTables = memTables
+  }
+
+  *listing({ after = '', limit, orderBy, ...filter }: ListQuery): Shares<ListedActor[]> {
+    if (orderBy !== undefined && limit > 0)
+      return yield* this.#ordered(filter, new AttributeOrder(orderBy, after || undefined), limit)
+    const page: ListedActor[] = []
+    if (limit > 0) yield* this.#walk(filter, { after, limit }, actor => page.push(actor) < limit)
+    return page
+  }
+
+  *#ordered(filter: ListFilter, order: AttributeOrder, limit: number): Shares<ListedActor[]> {
+    return yield* orderedPage(order, limit, {
+      inMemory: yield* this.#matchesInMemTables(filter, ''),
+      indexed: this.#index.inOrder(filter, order),
+      matching: address => {
+        const actor = this.#now(address)
+        return actor !== undefined && matches(filter, actor) ? actor : undefined
+      },
+      eachMatching: take =>
+        this.#walk(filter, { after: '', limit }, actor => {
+          take(actor)
+          return true
+        }),
+    })
+  }
+
+  *counting(filter: ListFilter): Shares<number> {
+    const counted = this.#index.count(filter)
+    if (counted !== undefined) return this.#corrected(counted, filter)
+    let count = 0
+    yield* this.#walk(filter, { after: '', limit: Number.POSITIVE_INFINITY }, () => {
+      count++
+      return true
+    })
+    return count
+  }
+
+  /** Runs several queries: call it within a transaction. */
+  counts(): ActorCount[] {
+    return actorCounts(this.#table, this.#memTables())
+  }
+
+  /** Root actors of a type that ended at or before `until`, oldest first. */
+  ended(type: string, until: number, limit: number, from: number): EndedActor[] {
+    const recent = this.#memTables().hasEnded(until) ? [...this.#memTables().actors()] : []
+    const inMemory = recent.filter(actor => actor.at >= from && hasEnded(actor, type, until))
+    // A child that is not in the tables yet was started by an actor that is active there, or whose end is not there either.
+    const busy = new Set(
+      inMemory.length === 0 ? [] : recent.filter(isActiveChild).map(one => rootOf(one.address)),
+    )
+    const hasActiveChild = (root: Address): boolean =>
+      busy.has(root) || this.#table.activeBelow(root).some(child => this.#now(child)?.status === 'active')
+    return [...inMemory, ...this.#table.ended(type, until, limit, from)]
+      .sort((a, b) => a.at - b.at || byAddress(a, b))
+      .slice(0, limit)
+      .map(({ address, at, position }) => ({
+        address,
+        at,
+        position,
+        hasActiveChild: hasActiveChild(address),
+      }))
+  }
+
+  /** Calls `take` with each matching actor, in address order, until it returns false. */
+  *#walk(
+    filter: ListFilter,
+    { after, limit }: { readonly after: Address; readonly limit: number },
+    take: (actor: ListedActor) => boolean,
+  ): Shares<void> {
+    const inMemory = yield* this.#matchesInMemTables(filter, after)
+    const rows = this.#index.source(filter, limit)
+    const length = Math.min(STRETCH_MAX, Math.max(STRETCH_MIN, 2 * limit))
+    let [next, looked] = [0, 0]
+    for (let from = after; ; ) {
+      const { addresses, end } = yield* rows(from, length)
+      const begin = next
+      while (next < inMemory.length && (end === undefined || inMemory[next]! <= end)) next++
+      for (const address of merged(addresses, inMemory.slice(begin, next))) {
+        const actor = this.#now(address)
+        if (actor !== undefined && matches(filter, actor) && !take(actor)) return
+        if (++looked % SHARE_ROWS === 0) yield
+      }
+      if (end === undefined) return
+      from = end
+    }
+  }
+
+  *#matchesInMemTables(filter: ListFilter, after: Address): Shares<Address[]> {
+    const found: Address[] = []
+    let looked = 0
+    for (const actor of this.#memTables().actors()) {
+      if (actor.address > after && matches(filter, listedActor(actor, actor.index))) found.push(actor.address)
+      if (++looked % SHARE_MEM_TABLE_ACTORS === 0) yield
+    }
+    return found.sort()
+  }
+
+  #now(address: Address): ListedActor | undefined {
+    const inMemory = this.#memTables().find(address)
+    if (inMemory !== undefined) return listedActor(inMemory, inMemory.index)
+    return this.#memTables().isRemoved(address) ? undefined : this.#table.listed(address)
+  }
+
+  /** Corrects the count for actors whose rows are out of date. */
+  #corrected(rows: NonNullable<ReturnType<ActorIndex['count']>>, filter: ListFilter): number {
+    const inMemory = this.#memTables()
+    let { count } = rows
+    for (const kind of this.#table.kindsOf(inMemory.removedRoots())) if (rows.kinds.has(kind)) count--
+    for (const actor of inMemory.actors()) {
+      if (!inMemory.isRemoved(actor.address) && rows.kinds.has(this.#index.kindOf(actor.address) ?? 0))
+        count--
+      if (matches(filter, listedActor(actor, actor.index))) count++
+    }
+    return count
+  }
+}
+
+function isActiveChild({ address, status }: MemTableActor): boolean {
+  return status === 'active' && parentOf(address) !== undefined
+}
+
+function hasEnded({ address, status, at }: MemTableActor, type: string, until: number): boolean {
+  return status !== 'active' && at <= until && parentOf(address) === undefined && idOf(address).type === type
+}
+
+/** Counts root actors by kind as of the last commit. The cost grows with the memtables, not with the table. */
+function actorCounts(table: ActorTable, memTables: MemTables): ActorCount[] {
+  const counts = new Map<string, ActorCount>()
+  const add = ({ type, version, status }: ActorKind, by: number) => {
+    const key = JSON.stringify([type, version, status])
+    counts.set(key, { type, version, status, count: (counts.get(key)?.count ?? 0) + by })
+  }
+  for (const { count, ...kind } of table.counts()) add(kind, count)
+  for (const root of memTables.removedRoots()) {
+    const row = table.kind(root)
+    if (row !== undefined) add(row, -1)
+  }
+  for (const { address, version, status } of memTables.actors()) {
+    if (parentOf(address) !== undefined) continue
+    const row = memTables.isRemoved(address) ? undefined : table.kind(address)
+    if (row !== undefined) add(row, -1)
+    add({ type: idOf(address).type, version, status }, 1)
+  }
+  return [...counts.values()].filter(({ count }) => count > 0).sort(byKind)
+}
+
+// Makes a page of a list that is ordered by an attribute. There are two ways: read the attribute's index in order until the page is full,
+// which is fast when many actors match; or sort all that match, which is fast when few do. Both run in turns, and the first to end decides.
+
+export interface OrderedSources {
+  /** Rows of the attribute's index in the order of their values; those with equal values in any order. */
+  readonly indexed: Iterable<readonly SortKey[]>
+  /** Actors that may match and are not in the index yet. */
+  readonly inMemory: readonly Address[]
+  /** The actor as it is now, if it matches. */
+  matching(address: Address): ListedActor | undefined
+  eachMatching(take: (actor: ListedActor) => void): Shares<void>
+}
+
+/** Actors that one share reads. */
+const SHARE_ACTORS = 48
+
+function* orderedPage(order: AttributeOrder, limit: number, sources: OrderedSources): Shares<ListedActor[]> {
+  const page = new Page(order, limit)
+  const byIndex = readIndex(order, page, sources)
+  const byFilter = sources.eachMatching(actor => page.add(actor))
+  // Enough for the index alone if a third of the actors match.
+  const headStart = (3 * limit) / SHARE_ACTORS + 2
+  for (let shares = 0; byIndex.next().done !== true; shares++) {
+    yield
+    if (shares > headStart && byFilter.next().done === true) break
+  }
+  return page.actors()
+}
+
+function* readIndex(
+  order: AttributeOrder,
+  page: Page,
+  { indexed, inMemory, matching }: OrderedSources,
+): Shares<void> {
+  let read = 0
+  for (const address of inMemory) {
+    page.add(matching(address))
+    if (++read % SHARE_ACTORS === 0) yield
+  }
+  for (const rows of indexed) {
+    for (const row of rows) {
+      const { last } = page
+      if (last !== undefined && order.compareValues(row.value, last.value) > 0 && !isNear(row, last)) return
+      const isOutside = !order.isAfterPosition(row) || (last !== undefined && order.compare(row, last) > 0)
+      if (isOutside && isExact(row)) continue
+      page.add(matching(row.address))
+      if (++read % SHARE_ACTORS === 0) yield
+    }
+    yield
+  }
+}
+
+/** The index returns half a surrogate pair as U+FFFD, or joined with the character after it. */
+function isExact({ value }: SortKey): boolean {
+  return typeof value === 'string' ? unorderedFrom(value) === -1 : Number.isSafeInteger(value)
+}
+
+/** Whether the index may have the two in another order. It may have a fraction as its neighbouring number. */
+function isNear({ value: one }: SortKey, { value: other }: SortKey): boolean {
+  if (typeof one === 'string' && typeof other === 'string') {
+    const at = unorderedFrom(one)
+    return at !== -1 && at === unorderedFrom(other) && other.startsWith(one.slice(0, at))
+  }
+  return (
+    typeof one === 'number' && typeof other === 'number' && Math.abs(one - other) <= Math.abs(one) * 2 ** -50
+  )
+}
+
+/** The first actors among those added; holds at most twice the limit. */
+class Page {
+  /** Once the page is full: no actor after this one is on it. */
+  last: SortKey | undefined
+  #actors = new Map<Address, ListedActor>()
+  readonly #order: AttributeOrder
+  readonly #limit: number
+
+  constructor(order: AttributeOrder, limit: number) {
+    this.#order = order
+    this.#limit = limit
+  }
+
+  add(actor: ListedActor | undefined): void {
+    const key = actor && this.#order.keyOf(actor)
+    if (key === undefined || !this.#order.isAfterPosition(key) || this.#actors.has(key.address)) return
+    this.#actors.set(key.address, actor!)
+    if (this.#actors.size % this.#limit !== 0) return
+    const first = this.actors()
+    this.#actors = new Map(first.map(one => [one.address, one]))
+    this.last = this.#order.keyOf(first.at(-1)!)
+  }
+
+  actors(): ListedActor[] {
+    return this.#order.page(this.#actors.values(), this.#limit)
+  }
+}

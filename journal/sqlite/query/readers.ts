@@ -1,0 +1,105 @@
+/** The readers of one connection to a journal. They are made again when a compaction has replaced the file. */
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { StateAt } from '../../../actors/model/commit.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
+import type { StoredCommit } from '../../../actors/ports/journal.js'
+import type { Connection } from '../../files/database.js'
+import {
+  isPatched,
+  recordHead,
+  stateIn,
+  statePatched,
+  unpackRecord,
+  wholeRecord,
+} from '../../segment/rows.js'
+import { contentsOf, entryAt, keptIndexes, recordsIn, tailOf } from '../../segment/segment.js'
+import { unmaterializedSegments } from '../memtable/load.js'
+import { MemTables } from '../memtable/memtables.js'
+import { ActorTable, type Damage, MaterializedStates } from '../tables/actor-table.js'
+import { AttributeProgress, FingerprintTable, MetadataRow } from '../tables/facts.js'
+import { type KeptSegment, SegmentTable } from '../tables/segment-table.js'
+import { ActorIndex } from './actor-index.js'
+import { Letters, LetterTable } from './dead-letters.js'
+import { Due } from './due.js'
+import { HistoryTable } from './history.js'
+import { Lists } from './lists.js'
+import { Records } from './records.js'
+
+export class Tables {
+  readonly db: Connection
+  readonly segments: SegmentTable
+  readonly actors: ActorTable
+  readonly records: Records
+  readonly history: HistoryTable
+  readonly due: Due
+  readonly lists: Lists
+  readonly letters: Letters
+  readonly fingerprints: FingerprintTable
+  readonly metadataRow: MetadataRow
+  readonly attributePlace: AttributeProgress
+  readonly #states: MaterializedStates
+  memTables: MemTables
+
+  constructor(
+    db: Connection,
+    onDamage: (damage: Damage) => void,
+    limits: Pick<Limits, 'addressFilterBytesMax'>,
+  ) {
+    const memTables = () => this.memTables
+    db.function('hidden', { directOnly: true }, address => (this.memTables.has(address as string) ? 1 : 0))
+    this.db = db
+    this.segments = new SegmentTable(db, db.name)
+    this.actors = new ActorTable(db, db.name, onDamage)
+    this.#states = new MaterializedStates(db)
+    this.memTables = new MemTables(this.#states, this.actors)
+    this.records = new Records(this.actors, this.#states, memTables, db.readonly ? undefined : limits)
+    this.history = new HistoryTable(db, this.segments, memTables)
+    this.due = new Due(db, memTables)
+    this.lists = new Lists(this.actors, new ActorIndex(db), memTables)
+    this.letters = new Letters(new LetterTable(db), memTables)
+    this.fingerprints = new FingerprintTable(db)
+    this.metadataRow = new MetadataRow(db)
+    this.attributePlace = new AttributeProgress(db)
+  }
+
+  /** Loads the commits that are not yet materialized. Call it within a transaction. */
+  load(): void {
+    this.memTables = new MemTables(this.#states, this.actors)
+    for (const segment of unmaterializedSegments(this.db, this.segments))
+      this.memTables.add(segment, contentsOf(segment))
+    this.due.reset()
+  }
+}
+
+/** Decodes the retained commits of a journal, in order. */
+export function* keptCommits(segments: Iterable<KeptSegment>): IterableIterator<StoredCommit> {
+  const walked = new WalkedRecords()
+  for (const { stub, entries, records } of segments) {
+    if (entries === undefined) continue
+    yield {
+      first: stub.first,
+      at: stub.at,
+      entries: keptIndexes(entries).map(index => entryAt(entries, index)),
+      ...tailOf(entries),
+      records: records === undefined ? [] : walked.next(records),
+    }
+  }
+}
+
+/** Decodes the records of consecutive commits, applying each patch to the state from an earlier commit. */
+class WalkedRecords {
+  readonly #states = new Map<Address, StateAt>()
+
+  /** Decodes the next commit's records. Omits patches whose base precedes the first commit seen. */
+  next(records: Buffer): ActorRecord[] {
+    return recordsIn(records).flatMap(({ bytes }) => {
+      const { address, seq } = recordHead(bytes)
+      const before = this.#states.get(address)
+      const state = isPatched(bytes) ? before && statePatched(bytes, before) : stateIn(bytes)
+      if (state === undefined) return []
+      this.#states.set(address, { seq, state })
+      return unpackRecord(isPatched(bytes) ? wholeRecord(bytes, state) : bytes)
+    })
+  }
+}

@@ -1,0 +1,31 @@
+/** Encoding of the `attributes` column: a JSON object, with dates as `{"$date":"2026-01-01T00:00:00.000Z"}`. */
+import type { Attributes } from '../../../actors/model/attributes.js'
+
+export function writeAttributes(attributes: Attributes): string {
+  return JSON.stringify(
+    Object.fromEntries(
+      Object.entries(attributes).map(([name, value]) => [
+        name,
+        value instanceof Date ? { $date: value.toISOString() } : value,
+      ]),
+    ),
+  )
+}
+
+export function readAttributes(text: string): Attributes {
+  const attributes = JSON.parse(text) as Record<string, string | number | boolean | { $date: string }>
+  return Object.fromEntries(
+    Object.entries(attributes).map(([name, value]) => [
+      name,
+      typeof value === 'object' ? new Date(value.$date) : value,
+    ]),
+  )
+}
+
+/**
+ * Where the index's order of strings may differ from that of `compareTexts`: at the first code unit from U+D800 on; -1
+ * if there is none. SQLite sorts half a surrogate pair before U+E000, and cannot be given one or return one.
+ */
+export function unorderedFrom(text: string): number {
+  return text.search(/[\ud800-\uffff]/)
+}

@@ -1,0 +1,91 @@
+/** Stores the journal's metadata in a `fact` row, written with each commit that changes it. */
+
+import type { AttributesEntered } from '../../../actors/ports/journal.js'
+import { emptyMetadata, type JournalMetadata } from '../../common/journal-metadata.js'
+import type { Connection, Statement } from '../../files/database.js'
+
+const METADATA_FACT = 'place'
+
+export class MetadataRow {
+  readonly #read: Statement
+  readonly #write: Statement
+
+  constructor(db: Connection) {
+    this.#read = db.prepare('SELECT value FROM fact WHERE name = ?').pluck()
+    this.#write = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
+  }
+
+  read(): JournalMetadata {
+    const written = this.#read.get(METADATA_FACT) as string | undefined
+    if (written === undefined) return emptyMetadata
+    // Earlier releases did not store `losses`.
+    return { ...emptyMetadata, ...(JSON.parse(written) as Partial<JournalMetadata>) }
+  }
+
+  write(metadata: JournalMetadata): void {
+    this.#write.run(METADATA_FACT, JSON.stringify(metadata))
+  }
+}
+
+// In a journal created from an image, the hash chain starts after the image's last materialized commit.
+
+const CHECKPOINT_FACT = 'image'
+
+/** The number of that commit; 0 if the chain is complete. */
+export function readImageBase(db: Connection): number {
+  return (
+    (db.prepare('SELECT value FROM fact WHERE name = ?').pluck().get(CHECKPOINT_FACT) as
+      | number
+      | undefined) ?? 0
+  )
+}
+
+export function writeImageBase(db: Connection, number: number): void {
+  db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)').run(CHECKPOINT_FACT, number)
+}
+
+/** Progress of the attribute backfill, stored as one `fact` row per type and version. */
+export class AttributeProgress {
+  readonly #read: Statement
+  readonly #write: Statement
+
+  constructor(db: Connection) {
+    this.#read = db.prepare('SELECT value FROM fact WHERE name = ?').pluck()
+    this.#write = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
+  }
+
+  read(type: string, version: string): AttributesEntered | undefined {
+    const written = this.#read.get(nameOf(type, version)) as string | undefined
+    if (written === undefined) return undefined
+    const { by, to } = JSON.parse(written) as AttributesEntered
+    return { by, to }
+  }
+
+  write(type: string, version: string, entered: AttributesEntered): void {
+    this.#write.run(nameOf(type, version), JSON.stringify(entered))
+  }
+}
+
+function nameOf(type: string, version: string): string {
+  return `attributes ${type}@${version}`
+}
+
+/** Stores the fingerprint with which each version of a type was first run. */
+export class FingerprintTable {
+  readonly #find: Statement
+  readonly #insert: Statement
+
+  constructor(db: Connection) {
+    this.#find = db.prepare('SELECT fingerprint FROM fingerprint WHERE type = ? AND version = ?').pluck()
+    this.#insert = db.prepare('INSERT INTO fingerprint VALUES (?, ?, ?)')
+  }
+
+  find(type: string, version: string): string | undefined {
+    return this.#find.get(type, version) as string | undefined
+  }
+
+  /** Returns the number of rows written. */
+  record(type: string, version: string, fingerprint: string): number {
+    return this.#insert.run(type, version, fingerprint).changes
+  }
+}

@@ -1,0 +1,326 @@
+/**
+ * Agents that were started before format 4 are workflows with this body. They finish on it, and their histories are replayed
+ * by it, so its steps must not change.
+ */
+import {
+  type FinishReason,
+  isStepCount,
+  type JSONValue,
+  type LanguageModelUsage,
+  type ModelMessage,
+  NoObjectGeneratedError,
+  type StopCondition,
+  type ToolResultPart,
+  type ToolSet,
+} from 'ai'
+import type { PromiseActorLogic } from 'xstate'
+import type { ActivityCall } from '../../actors/model/logic.js'
+import type { NoEvent, Step, WorkflowSteps } from '../workflow/types.js'
+import { generateStep, misfitOf } from './generate-step.js'
+import { modelMessages } from './history.js'
+import { asJson, toolPart } from './messages.js'
+import { ModelCallError } from './model-error.js'
+import type { Settings } from './settings.js'
+import { addUsage, noUsage } from './state.js'
+import { recordStep } from './step-parts.js'
+import { executeTool } from './tool-call.js'
+import type { AgentContext, AgentEvent, AgentInput, AgentOutput, WaitingCall } from './types.js'
+
+export interface LoopRules extends ToolRules {
+  readonly stopWhen?: StopCondition<ToolSet> | StopCondition<ToolSet>[]
+  readonly tokenBudget?: number
+  readonly historyTokens?: number
+}
+
+/** With it the messages fit into an activity's input (`limits.payloadBytesMax`). */
+const HISTORY_TOKENS = 100_000
+const STEPS_MAX = 20
+/** Answers in a row that do not fit the setting `output`. */
+const MISFITS_MAX = 3
+/** After others the SDK runs no tools: the answer was cut off. */
+const WHOLE: readonly string[] = ['stop', 'tool-calls']
+
+class AgentError extends Error {
+  override readonly name: string
+  readonly code: string
+
+  constructor(code: string, message: string) {
+    super(message)
+    this.name = code
+    this.code = code
+  }
+}
+
+export function* runLoop(
+  rules: LoopRules,
+  steps: AgentSteps,
+  { prompt }: AgentInput,
+): Step<AgentOutput<unknown>> {
+  const { context } = steps
+  const history = new History(prompt, rules.historyTokens ?? HISTORY_TOKENS)
+  const taken: object[] = []
+  for (;;) {
+    const answer = yield* askModel(rules, steps, history)
+    const { text, finishReason, usage, calls, refused, messages } = answer
+    const isOver = (calls.length === 0 && refused.length === 0) || !WHOLE.includes(finishReason)
+    if (isOver) return ended(answer, context.usage)
+    const content = yield* answerTools(steps, answer, rules)
+    history.add([...messages, { role: 'tool', content }])
+    taken.push({ stepNumber: taken.length, text, finishReason, usage, toolCalls: calls })
+    if (isStopped(rules.stopWhen, taken)) return ended(answer, context.usage)
+  }
+}
+
+function* askModel(
+  { tokenBudget }: LoopRules,
+  { model, context }: AgentSteps,
+  history: History,
+): Step<ModelAnswer> {
+  for (let misfits = 1; ; misfits++) {
+    const used = context.usage.totalTokens ?? 0
+    if (tokenBudget !== undefined && used >= tokenBudget)
+      throw new AgentError('BudgetSpent', `${used} tokens are used, of ${tokenBudget}`)
+    const answer = yield* model({ messages: history.messages })
+    context.usage = addUsage(context.usage, answer.usage)
+    if (answer.misfit === undefined) return answer
+    if (misfits === MISFITS_MAX) throw new AgentError('NoOutput', answer.misfit)
+  }
+}
+
+function ended({ text, output, finishReason }: ModelAnswer, usage: LanguageModelUsage): AgentOutput<unknown> {
+  if (output !== undefined) return { text, output, usage }
+  throw new AgentError(
+    'NoOutput',
+    `the model gave no final answer: its last one ended with '${finishReason}'`,
+  )
+}
+
+function isStopped(
+  stopWhen: LoopRules['stopWhen'] = isStepCount(STEPS_MAX),
+  taken: readonly object[],
+): boolean {
+  return [stopWhen].flat().some(condition => {
+    const isMet = condition({ steps: taken as never })
+    if (typeof isMet !== 'boolean')
+      throw new AgentError('InvalidSetting', 'stopWhen must answer at once, with true or false')
+    return isMet
+  })
+}
+
+/** Roughly, in English and in JSON. */
+const BYTES_PER_TOKEN = 4
+
+/**
+ * The messages that the model is sent: the prompt, then the newest steps that there is room for. A step is the assistant's
+ * message with the results of its tool calls; providers refuse one without the other, so they stay together.
+ */
+export class History {
+  readonly #prompt: readonly ModelMessage[]
+  readonly #steps: { readonly messages: readonly ModelMessage[]; readonly tokens: number }[] = []
+  /** For steps. */
+  readonly #tokensMax: number
+  #tokens = 0
+
+  constructor(prompt: string | readonly ModelMessage[], tokensMax: number) {
+    this.#prompt = typeof prompt === 'string' ? [{ role: 'user', content: prompt }] : prompt
+    this.#tokensMax = tokensMax - tokensOf(this.#prompt)
+  }
+
+  /** The newest step is always kept. */
+  add(messages: readonly ModelMessage[]): void {
+    const tokens = tokensOf(messages)
+    this.#steps.push({ messages, tokens })
+    this.#tokens += tokens
+    while (this.#steps.length > 1 && this.#tokens > this.#tokensMax)
+      this.#tokens -= this.#steps.shift()!.tokens
+  }
+
+  get messages(): ModelMessage[] {
+    return [...this.#prompt, ...this.#steps.flatMap(one => one.messages)]
+  }
+}
+
+function tokensOf(messages: readonly ModelMessage[]): number {
+  return Math.ceil(Buffer.byteLength(JSON.stringify(messages)) / BYTES_PER_TOKEN)
+}
+
+// The results of one step's tool calls: of those that run at once, and of those that wait for somebody.
+
+export type AgentSteps = WorkflowSteps<
+  { model: PromiseActorLogic<ModelAnswer, object>; tool: PromiseActorLogic<ToolOutput, ToolCall> },
+  AgentInput,
+  AgentEvent,
+  Pick<AgentContext, 'waiting' | 'usage'>,
+  NoEvent
+>
+
+export interface ToolRules {
+  readonly toolCallConcurrency?: number
+  readonly approvalMs?: number
+}
+
+const ANSWERS = ['TOOL_APPROVAL', 'TOOL_OUTPUT'] as const
+
+/** In the order of the calls. */
+export function* answerTools(
+  steps: AgentSteps,
+  { calls, refused }: ModelAnswer,
+  { toolCallConcurrency: concurrency = Number.POSITIVE_INFINITY, approvalMs }: ToolRules,
+): Step<ToolResultPart[]> {
+  const waits = calls.filter(isWaiting)
+  const runs = calls.filter(one => !isWaiting(one))
+  const deadline = approvalMs === undefined ? undefined : Date.now() + approvalMs
+  const [ran, answered] = yield* steps.all([
+    steps.all(
+      runs.map(one => execute(steps, one)),
+      { concurrency },
+    ),
+    answerWaiting(steps, waits, deadline),
+  ])
+  const results = new Map([...refused, ...ran, ...answered].map(one => [one.toolCallId, one]))
+  return [...refused, ...calls.flatMap(({ toolCallId }) => results.get(toolCallId) ?? [])]
+}
+
+function isWaiting({ needsApproval, isAnsweredOutside }: ToolCall): boolean {
+  return needsApproval || isAnsweredOutside
+}
+
+function* execute({ tool }: AgentSteps, call: ToolCall): Step<ToolResultPart> {
+  try {
+    return resultOf(call, yield* tool(call))
+  } catch (error) {
+    return resultOf(call, failed(error))
+  }
+}
+
+/** Takes events until none of the calls waits. An approved tool runs while others still wait. */
+function* answerWaiting(
+  steps: AgentSteps,
+  calls: readonly ToolCall[],
+  deadline: number | undefined,
+): Step<ToolResultPart[]> {
+  const waiting = new Map(calls.map(one => [one.toolCallId, one]))
+  const results: ToolResultPart[] = []
+  while (waiting.size > 0) {
+    steps.context.waiting = [...waiting.values()].map(shown)
+    const event = yield* nextAnswer(steps, [...waiting.values()], deadline)
+    if (event === undefined) {
+      for (const call of [...waiting.values()].filter(one => one.needsApproval)) {
+        waiting.delete(call.toolCallId)
+        results.push(resultOf(call, denied('nobody approved it in time')))
+      }
+      continue
+    }
+    const call = waiting.get(event.toolCallId)
+    // Of a call that is answered already, or of none.
+    if (call === undefined || call.needsApproval !== (event.type === 'TOOL_APPROVAL')) continue
+    waiting.delete(call.toolCallId)
+    if (event.type === 'TOOL_OUTPUT') results.push(resultOf(call, modelOutput(event.output)))
+    else if (!event.approved) results.push(resultOf(call, denied(event.reason)))
+    else if (call.isAnsweredOutside) waiting.set(call.toolCallId, { ...call, needsApproval: false })
+    else {
+      const others = [...waiting.values()]
+      steps.context.waiting = others.map(shown)
+      const [ran, answered] = yield* steps.all([execute(steps, call), answerWaiting(steps, others, deadline)])
+      return [...results, ran, ...answered]
+    }
+  }
+  steps.context.waiting = []
+  return results
+}
+
+function* nextAnswer(
+  { receive }: AgentSteps,
+  calls: readonly ToolCall[],
+  deadline: number | undefined,
+): Step<Extract<AgentEvent, { toolCallId: string }> | undefined> {
+  if (deadline === undefined || !calls.some(one => one.needsApproval)) return yield* receive(ANSWERS)
+  return yield* receive(ANSWERS, { timeoutMs: Math.max(0, deadline - Date.now()) })
+}
+
+function shown({ toolCallId, toolName, input, needsApproval, reason }: ToolCall): WaitingCall {
+  const why = reason === undefined || !needsApproval ? {} : { reason }
+  return { toolCallId, toolName, input, for: needsApproval ? 'approval' : 'output', ...why }
+}
+
+function denied(reason: string | undefined): ToolOutput {
+  return reason === undefined ? { type: 'execution-denied' } : { type: 'execution-denied', reason }
+}
+
+function resultOf({ toolCallId, toolName }: ToolCall, output: ToolOutput): ToolResultPart {
+  return { type: 'tool-result', toolCallId, toolName, output }
+}
+
+// Model and tool calls with the inputs and results that agents recorded before format 4.
+
+export type ToolOutput = ToolResultPart['output']
+
+export interface ToolCall extends Omit<WaitingCall, 'for'> {
+  readonly needsApproval: boolean
+  /** Whether its result comes as an event. */
+  readonly isAnsweredOutside: boolean
+}
+
+export interface ModelAnswer {
+  readonly usage: LanguageModelUsage
+  readonly finishReason: FinishReason
+  readonly text: string
+  readonly messages: readonly ModelMessage[]
+  readonly calls: readonly ToolCall[]
+  /** Results of calls that were denied or have an invalid input. */
+  readonly refused: readonly ToolResultPart[]
+  readonly output?: unknown
+  /** Why the answer does not fit the setting `output`. */
+  readonly misfit?: string
+}
+
+export async function callModel(settings: Settings, call: ActivityCall): Promise<ModelAnswer> {
+  try {
+    const { messages } = call.input as { messages: ModelMessage[] }
+    const { step, output = step.text } = await generateStep(settings, messages, call)
+    const { parts, calls } = recordStep(step, settings)
+    const said = await modelMessages([{ id: '', role: 'assistant', parts: [...parts] }], settings.tools)
+    const results = said.flatMap(one => (one.role === 'tool' ? one.content : []))
+    return {
+      usage: step.usage,
+      finishReason: step.finishReason,
+      text: step.text,
+      messages: said.filter(one => one.role === 'assistant'),
+      refused: results.filter(one => one.type === 'tool-result'),
+      calls: calls.map(({ toolCallId, toolName, state, runner }) => ({
+        toolCallId,
+        toolName,
+        input: toolPart(parts, toolCallId)?.input,
+        needsApproval: state === 'approval',
+        isAnsweredOutside: runner !== 'execute',
+      })),
+      ...(calls.length + results.length === 0 && { output }),
+    }
+  } catch (error) {
+    if (!NoObjectGeneratedError.isInstance(error)) throw new ModelCallError(error)
+    const empty = { text: '', messages: [], calls: [], refused: [] }
+    return { ...empty, usage: error.usage ?? noUsage(), finishReason: 'stop', misfit: misfitOf(error) }
+  }
+}
+
+export async function callTool(settings: Settings, attempt: ActivityCall): Promise<ToolOutput> {
+  const call = attempt.input as ToolCall
+  try {
+    const output = await executeTool(settings, attempt, [])
+    return (
+      (await settings.tools?.[call.toolName]?.toModelOutput?.({ ...call, output })) ?? modelOutput(output)
+    )
+  } catch (error) {
+    if (attempt.signal.aborted) throw error
+    return failed(error)
+  }
+}
+
+export function failed(error: unknown): ToolOutput {
+  return { type: 'error-text', value: error instanceof Error ? error.message : String(error) }
+}
+
+export function modelOutput(output: unknown): ToolOutput {
+  if (typeof output === 'string') return { type: 'text', value: output }
+  return { type: 'json', value: asJson(output) as JSONValue }
+}

@@ -1,0 +1,34 @@
+/**
+ * Types of what `defineActor` returns. Clients infer the types of an actor from the logic in them.
+ */
+import type { AnyActorLogic, SnapshotFrom } from 'xstate'
+import type { Definition } from '../../actors/model/definition.js'
+
+/** Named functions of a state. `nowMs` is the current time; a selector must not read a clock. */
+export type Selectors<Logic extends AnyActorLogic> = Record<
+  string,
+  (snapshot: SnapshotFrom<Logic>, nowMs: number) => unknown
+>
+
+/** A definition that may declare search attributes. */
+export interface Searchable<Found> {
+  readonly attributes?: (snapshot: never) => Found
+}
+
+/** A definition, to be passed to a runtime or a client. */
+export interface ActorDefinition<
+  Logic extends AnyActorLogic,
+  Named = Record<never, never>,
+  Found = Record<never, never>,
+> extends Definition,
+    Searchable<Found> {
+  /** The machine as given; for a store, equivalent XState logic that runs under `createActor`. */
+  readonly machine: Logic
+  readonly selectors: Named
+}
+
+/** A definition of any type. */
+export interface AnyDefinition extends Definition, Searchable<object> {
+  readonly machine: AnyActorLogic
+  readonly selectors: Readonly<Record<string, (snapshot: never, nowMs: number) => unknown>>
+}

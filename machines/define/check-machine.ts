@@ -1,0 +1,329 @@
+/**
+ * Checks a machine when it is defined, for everything that would fail later: missing implementations, parts that cannot be
+ * restored after a restart, and endless loops. Child machines are checked too.
+ */
+import type { AnyActorLogic } from 'xstate'
+import * as codec from '../../actors/codec/codec.js'
+import { childAddress } from '../../actors/model/address.js'
+import { mayListenFor } from '../common/reserved-events.js'
+import { isMachine, kindOf } from '../invoke/logic-kind.js'
+import { sourceTag } from '../invoke/source-tag.js'
+import { inertMachine } from '../statechart/interpreter/inert-machine.js'
+import { sourceOf } from '../statechart/interpreter/sources.js'
+import type { AnyStateMachine, AnyStateNode } from '../statechart/interpreter/types.js'
+import { machineLogic } from '../statechart/machine-logic.js'
+import {
+  actionsOf,
+  guardsOf,
+  isBuiltin,
+  nameOf,
+  placeOf,
+  statesOf,
+  type TransitionPart,
+} from './machine-parts.js'
+import { Problems } from './problems.js'
+
+/** @throws SetupError `InvalidDefinition` with all problems, each with its machine and state. */
+export function checkMachine(machine: AnyStateMachine): void {
+  checkOnce(machine, new Set())
+}
+
+function checkOnce(machine: AnyStateMachine, seen: Set<AnyStateMachine>): void {
+  if (seen.has(machine)) return
+  seen.add(machine)
+  const problems = new Problems(`machine '${machine.id}'`)
+  const { logics } = inertMachine(machine)
+  checkSources(machine, logics, problems)
+  checkNames(machine, problems)
+  checkChildren(machine, logics, problems)
+  checkEvents(machine, problems)
+  checkAlways(machine, problems)
+  checkContext(machine, problems)
+  problems.assertNone()
+  for (const logic of logics.values()) if (isMachine(logic)) checkOnce(logic, seen)
+}
+
+function checkSources(
+  machine: AnyStateMachine,
+  logics: ReadonlyMap<string, AnyActorLogic>,
+  problems: Problems,
+): void {
+  for (const [src, logic] of logics) {
+    // A child machine is checked separately, under its own name.
+    if (isMachine(logic)) continue
+    try {
+      sourceOf(machine.id, src, logic, machineLogic)
+    } catch (error) {
+      problems.add('', (error as Error).message.replace(`machine '${machine.id}': `, ''))
+    }
+  }
+}
+
+function checkContext(machine: AnyStateMachine, problems: Problems): void {
+  const { context } = machine.config
+  if (context === undefined || typeof context === 'function') return
+  try {
+    codec.encode(context)
+  } catch (error) {
+    problems.add('context', (error as Error).message)
+  }
+}
+
+/**
+ * Finds event types that a machine handles but can never receive: types that only the engine may send, and wildcards that
+ * XState reads as part of a name.
+ */
+function checkEvents(machine: AnyStateMachine, problems: Problems): void {
+  for (const node of statesOf(machine)) {
+    for (const type of Object.keys(node.config.on ?? {})) {
+      if (!mayListenFor(type))
+        problems.add(
+          placeOf(node),
+          `listens for '${type}', which is reserved: use onDone, onError, onSnapshot, after, or an event name of your own`,
+        )
+      if (hasMisplacedWildcard(type))
+        problems.add(
+          placeOf(node),
+          `listens for '${type}', which matches no event: '*' stands alone or after the last dot, as in 'order.*'`,
+        )
+    }
+    if ((node.config as { route?: unknown }).route !== undefined)
+      problems.add(
+        placeOf(node),
+        "has a route, whose event 'xstate.route' is reserved: use an event name of your own",
+      )
+  }
+}
+
+function hasMisplacedWildcard(type: string): boolean {
+  const name = type === '*' ? '' : type.replace(/\.\*$/, '')
+  return name.includes('*')
+}
+
+/**
+ * Finds cycles of eventless transitions without guards, which would never end. Only certain cycles are refused; others are
+ * stopped by `microstepsMax` at run time.
+ */
+function checkAlways(machine: AnyStateMachine, problems: Problems): void {
+  const settled = new Set<AnyStateNode>()
+  for (const leaf of statesOf(machine).filter(isLeaf)) {
+    const path: AnyStateNode[] = []
+    let at: AnyStateNode | undefined = leaf
+    while (at !== undefined && !settled.has(at)) {
+      if (path.includes(at)) {
+        report(path.slice(path.indexOf(at)), problems)
+        break
+      }
+      path.push(at)
+      at = next(at)
+    }
+    for (const each of path) settled.add(each)
+  }
+}
+
+/** The state that certainly follows this one without an event. */
+function next(leaf: AnyStateNode): AnyStateNode | undefined {
+  // A final state at the top level ends the machine.
+  if (leaf.type === 'final' && leaf.parent === leaf.machine.root) return undefined
+  for (let node: AnyStateNode | undefined = leaf; node !== undefined; node = node.parent) {
+    const [first] = (node.always ?? []) as unknown as readonly TransitionPart[]
+    if (first === undefined) continue
+    if (first.guard !== undefined) return undefined
+    if (first.target === undefined) return first.actions.some(changesState) ? leaf : undefined
+    const [target] = first.target
+    return first.target.length === 1 && target !== undefined ? entered(target) : undefined
+  }
+  return undefined
+}
+
+/** The single innermost state that is entered with a state; undefined when there are several or it depends on history. */
+function entered(node: AnyStateNode): AnyStateNode | undefined {
+  if (isLeaf(node)) return node
+  const [initial] = node.type === 'compound' ? (node.initial.target as readonly AnyStateNode[]) : []
+  return initial === undefined ? undefined : entered(initial)
+}
+
+function isLeaf(node: AnyStateNode): boolean {
+  return node.type === 'atomic' || node.type === 'final'
+}
+
+function changesState(action: unknown): boolean {
+  return isBuiltin(action) && action.type === 'xstate.assign'
+}
+
+function report(cycle: readonly AnyStateNode[], problems: Problems): void {
+  const [first] = cycle
+  const way = [...cycle, first].map(node => `'${node?.id}'`).join(' → ')
+  problems.add(placeOf(first as AnyStateNode), `has an always without a guard that never settles: ${way}`)
+}
+
+/** An invocation as XState has resolved it, with `id` and the name of its source. */
+interface Invocation {
+  readonly id: string
+  readonly src: string
+  readonly systemId?: unknown
+  readonly onSnapshot?: unknown
+}
+
+const shared =
+  'there is no actor system shared in memory. Send to a child by its id, to another actor by ref(type, key), or pass a reference in its input'
+
+/**
+ * Finds children that could not be addressed, restored or distinguished.
+ */
+function checkChildren(
+  machine: AnyStateMachine,
+  logics: ReadonlyMap<string, AnyActorLogic>,
+  problems: Problems,
+): void {
+  const invoking: { node: AnyStateNode; id: string }[] = []
+  for (const node of statesOf(machine))
+    for (const invocation of node.invoke as unknown as readonly Invocation[]) {
+      checkInvocation(node, invocation, logics, problems)
+      const same = invoking.find(other => other.id === invocation.id && mayCoexist(other.node, node))
+      if (same !== undefined)
+        problems.add(
+          placeOf(node),
+          `invokes under the id '${invocation.id}', as state '${same.node.id}' does, and both can be active at once`,
+        )
+      invoking.push({ node, id: invocation.id })
+    }
+  checkSpawns(machine, problems)
+}
+
+function checkInvocation(
+  node: AnyStateNode,
+  { id, src, systemId, onSnapshot }: Invocation,
+  logics: ReadonlyMap<string, AnyActorLogic>,
+  problems: Problems,
+): void {
+  try {
+    childAddress('type/key', id)
+  } catch (error) {
+    problems.add(placeOf(node), `invokes under the id '${id}': ${(error as Error).message}`)
+  }
+  if (systemId !== undefined)
+    problems.add(placeOf(node), `invokes with systemId '${String(systemId)}': ${shared}`)
+  const logic = logics.get(src)
+  if (onSnapshot !== undefined && logic !== undefined && isTask(logic))
+    problems.add(
+      placeOf(node),
+      `listens by onSnapshot to '${src}', which has no snapshots: only a child machine, reducer or store has`,
+    )
+}
+
+function checkSpawns(machine: AnyStateMachine, problems: Problems): void {
+  for (const { place, part } of actionsOf(machine)) {
+    if (!isBuiltin(part) || part.type !== 'xstate.spawnChild') continue
+    const inline = typeof part.src !== 'string'
+    const what = inline ? 'logic given inline' : `'${part.src}'`
+    if (inline)
+      problems.add(
+        place,
+        'spawns logic given inline: name it in setup({ actors }) and spawn it by that name, so that it can be found again after a restart',
+      )
+    if (part.id === undefined)
+      problems.add(
+        place,
+        `spawns ${what} by spawnChild without an id: give it one, so that it can be addressed and stopped`,
+      )
+    if (part.systemId !== undefined)
+      problems.add(place, `spawns ${what} with systemId '${String(part.systemId)}': ${shared}`)
+  }
+}
+
+function isTask(logic: AnyActorLogic): boolean {
+  if (isMachine(logic)) return false
+  const source = sourceTag(logic)
+  return source === undefined ? kindOf(logic) === 'promise' : source.kind !== 'child'
+}
+
+/** Whether both states can be active at the same time. */
+function mayCoexist(one: AnyStateNode, other: AnyStateNode): boolean {
+  const above = new Set(lineOf(one))
+  const meeting = lineOf(other).find(node => above.has(node))
+  return meeting === one || meeting === other || meeting?.type === 'parallel'
+}
+
+/** The state and its ancestors, innermost first. */
+function lineOf(node: AnyStateNode): AnyStateNode[] {
+  return node.parent === undefined ? [node] : [node, ...lineOf(node.parent)]
+}
+
+/**
+ * Finds names without an implementation. XState ignores a missing action, fires a missing delay at once, and detects the
+ * others only when they are used.
+ */
+function checkNames(machine: AnyStateMachine, problems: Problems): void {
+  checkActors(machine, problems)
+  checkActions(machine, problems)
+  for (const { place, part } of guardsOf(machine)) checkGuard(machine, place, part, problems, new Set())
+  checkDelays(machine, problems)
+}
+
+function checkActors(machine: AnyStateMachine, problems: Problems): void {
+  const missing = (place: string, src: unknown) => {
+    if (typeof src === 'string' && !Object.hasOwn(machine.implementations.actors, src))
+      problems.add(place, `invokes the actor '${src}', which setup({ actors }) does not have`)
+  }
+  for (const node of statesOf(machine)) {
+    const { invoke } = node.config
+    for (const each of invoke === undefined ? [] : [invoke].flat()) missing(placeOf(node), each.src)
+  }
+  for (const { place, part } of actionsOf(machine))
+    if (isBuiltin(part) && part.type === 'xstate.spawnChild') missing(place, part.src)
+}
+
+function checkActions(machine: AnyStateMachine, problems: Problems): void {
+  for (const { place, part } of actionsOf(machine)) {
+    const name = nameOf(part)
+    if (name !== undefined)
+      problems.add(place, `runs the action '${name}', which setup({ actions }) does not have`)
+  }
+}
+
+function checkGuard(
+  machine: AnyStateMachine,
+  place: string,
+  guard: unknown,
+  problems: Problems,
+  seen: ReadonlySet<string>,
+): void {
+  const name = nameOf(guard)
+  if (name === undefined) {
+    const inner = (guard as { guards?: readonly unknown[] } | undefined)?.guards ?? []
+    for (const each of inner) checkGuard(machine, place, each, problems, seen)
+    return
+  }
+  if (seen.has(name)) return
+  const found = (machine.implementations.guards as Record<string, unknown>)[name]
+  if (found === undefined)
+    problems.add(place, `asks the guard '${name}', which setup({ guards }) does not have`)
+  else checkGuard(machine, place, found, problems, new Set(seen).add(name))
+}
+
+function checkDelays(machine: AnyStateMachine, problems: Problems): void {
+  const delays = machine.implementations.delays as Record<string, unknown>
+  const check = (place: string, name: string) => {
+    if (!Object.hasOwn(delays, name))
+      problems.add(
+        place,
+        `waits for the delay '${name}', which setup({ delays }) does not have: XState would fire at once`,
+      )
+    else if (typeof delays[name] !== 'number' && typeof delays[name] !== 'function')
+      problems.add(
+        place,
+        `waits for the delay '${name}', which is ${typeof delays[name]}: expected milliseconds or a function`,
+      )
+  }
+  for (const node of statesOf(machine))
+    for (const key of Object.keys(node.config.after ?? {}))
+      if (Number.isNaN(Number(key))) check(`${placeOf(node)} after`, key)
+  // The actions that `after` is converted to are reported above.
+  for (const { place, part } of actionsOf(machine))
+    if (isBuiltin(part) && typeof part.delay === 'string' && !isAfter(part.id)) check(place, part.delay)
+}
+
+function isAfter(id: unknown): boolean {
+  return typeof id === 'string' && id.startsWith('xstate.after.')
+}

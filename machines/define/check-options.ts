@@ -1,0 +1,185 @@
+/**
+ * Checks the general options of a definition: name, version, older versions, policies.
+ */
+
+import { createRequire } from 'node:module'
+import { addressOf } from '../../actors/model/address.js'
+import { behaviour, type Definition } from '../../actors/model/definition.js'
+import { suggestion } from '../../actors/options/option-names.js'
+import { here } from '../../actors/util/here.js'
+import { isMachine } from '../invoke/logic-kind.js'
+import { Problems } from './problems.js'
+
+interface Options {
+  readonly machine?: unknown
+  readonly store?: unknown
+  readonly version?: unknown
+  readonly previous?: unknown
+  readonly migrate?: unknown
+  readonly reopen?: unknown
+  readonly create?: unknown
+  readonly selectors?: unknown
+  readonly attributes?: unknown
+  readonly schemas?: unknown
+  readonly unhandled?: unknown
+  readonly cancelEvent?: unknown
+  readonly snapshotEvery?: unknown
+  readonly retainMs?: unknown
+  readonly keep?: unknown
+  readonly executor?: unknown
+}
+
+const VERSION = /^[\x21-\x7e]{1,64}$/
+
+/** @throws SetupError `InvalidDefinition` for invalid options. */
+export function checkOptions(type: string, options: Options, kind?: 'workflow'): void {
+  const problems = new Problems(`definition '${type}'`)
+  checkType(type, problems)
+  if (kind === undefined && (options.machine === undefined) === (options.store === undefined))
+    problems.add('', 'expected either a machine or a store')
+  else if (options.machine !== undefined && !isMachine(options.machine))
+    problems.add(
+      'machine',
+      otherXstate(options.machine) ?? `expected what createMachine gives, found ${shown(options.machine)}`,
+    )
+  if (options.version !== undefined && !isVersion(options.version))
+    problems.add('version', `expected 1 to 64 visible ASCII characters, found ${shown(options.version)}`)
+  checkPrevious(type, options, problems)
+  if (options.migrate !== undefined && typeof options.migrate !== 'function')
+    problems.add('migrate', `expected a function of the old state, found ${shown(options.migrate)}`)
+  checkChoice('reopen', options.reopen, ['ended', 'failed'], problems)
+  if (options.create !== undefined && typeof options.create !== 'function')
+    problems.add('create', `expected a function of the key, found ${shown(options.create)}`)
+  checkFunctions('selectors', options.selectors, problems)
+  if (options.attributes !== undefined && typeof options.attributes !== 'function')
+    problems.add('attributes', `expected a function of the state, found ${shown(options.attributes)}`)
+  checkSchemas(options.schemas, problems)
+  const { cancelEvent } = options
+  if (cancelEvent !== undefined && typeof (cancelEvent as { type?: unknown } | null)?.type !== 'string')
+    problems.add('cancelEvent', `expected an event with a type, found ${shown(cancelEvent)}`)
+  checkChoice('unhandled', options.unhandled, ['ignore', 'refuse'], problems)
+  checkChoice('executor', options.executor, ['compiled', 'reference'], problems)
+  checkNumber('snapshotEvery', options.snapshotEvery, 1, problems)
+  checkNumber('retainMs', options.retainMs, 0, problems)
+  checkKeep(options.keep, problems)
+  problems.assertNone()
+}
+
+function checkChoice(
+  name: string,
+  found: unknown,
+  [one, other]: readonly [string, string],
+  problems: Problems,
+): void {
+  if (found !== undefined && found !== one && found !== other)
+    problems.add(name, `expected '${one}' or '${other}', found ${shown(found)}`)
+}
+
+function checkKeep(keep: unknown, problems: Problems): void {
+  if (keep === undefined) return
+  const { entries, ms, ...others } = (keep ?? {}) as Record<string, unknown>
+  for (const name of typeof keep === 'object' ? Object.keys(others) : [])
+    return problems.add(
+      'keep',
+      `expected { entries }, { ms } or both, found '${name}'${suggestion(name, ['entries', 'ms'])}`,
+    )
+  if (entries === undefined && ms === undefined)
+    return problems.add('keep', `expected { entries }, { ms } or both, found ${shown(keep)}`)
+  checkNumber('keep.entries', entries, 1, problems)
+  checkNumber('keep.ms', ms, 0, problems)
+}
+
+function checkType(type: string, problems: Problems): void {
+  if (type === '' || type === '(machine)')
+    return problems.add('type', 'expected a name: give the machine an id, or the definition a type')
+  try {
+    addressOf(type, 'key')
+  } catch (error) {
+    problems.add('type', (error as Error).message)
+  }
+}
+
+function checkPrevious(type: string, { previous, version }: Options, problems: Problems): void {
+  if (previous === undefined) return
+  if (!Array.isArray(previous))
+    return problems.add('previous', `expected an array of definitions, found ${shown(previous)}`)
+  if (version === undefined)
+    problems.add('previous', 'expected a version beside it, to tell this one from older ones')
+  const versions = new Set([version])
+  for (const older of previous as readonly (Definition | undefined)[]) {
+    const found = older?.[behaviour]
+    if (found === undefined)
+      problems.add('previous', `expected what defineActor returns, found ${shown(older)}`)
+    else if (found.type !== type)
+      problems.add('previous', `expected versions of '${type}', found '${found.type}'`)
+    else if (versions.has(found.version))
+      problems.add('previous', `version '${found.version}' is there twice`)
+    versions.add(found?.version)
+  }
+}
+
+function checkFunctions(name: string, found: unknown, problems: Problems): void {
+  if (found === undefined) return
+  for (const [key, value] of Object.entries(found ?? {}))
+    if (typeof value !== 'function')
+      problems.add(`${name}.${key}`, `expected a function, found ${shown(value)}`)
+}
+
+function checkSchemas(schemas: unknown, problems: Problems): void {
+  if (schemas === undefined) return
+  const { input, events } = schemas as { input?: unknown; events?: object }
+  const all = [['input', input] as const, ...Object.entries(events ?? {})]
+  for (const [name, schema] of all)
+    if (schema !== undefined && typeof (schema as { '~standard'?: unknown })['~standard'] !== 'object')
+      problems.add(`schemas '${name}'`, `expected a Standard Schema, found ${shown(schema)}`)
+}
+
+function checkNumber(name: string, found: unknown, min: number, problems: Problems): void {
+  if (found !== undefined && (!Number.isSafeInteger(found) || (found as number) < min))
+    problems.add(name, `expected an integer of at least ${min}, found ${shown(found)}`)
+}
+
+function isVersion(version: unknown): boolean {
+  return typeof version === 'string' && VERSION.test(version)
+}
+
+function shown(value: unknown): string {
+  return typeof value === 'string' ? `'${value}'` : String(value)
+}
+
+// Detects two copies of xstate in one program, for example from a linked folder with its own packages. One copy does not
+// recognise the machines of the other.
+
+/**
+ * The file that made a machine with another copy of xstate, and the folder of that copy; undefined if the value is no such
+ * machine.
+ */
+function otherXstate(value: unknown): string | undefined {
+  if (typeof value !== 'object' || value === null || !('root' in value && 'getInitialSnapshot' in value))
+    return undefined
+  const ours = xstateFrom(here)
+  const theirs = callers().map(xstateFrom)
+  const other = theirs.find(found => found !== undefined && found !== ours)
+  return (
+    `expected a machine of the xstate that perdure uses, ${ours ?? 'in this bundle'}, found one of another copy` +
+    `${other === undefined ? '' : `, ${other}`}: a program can have one. A folder is installed without a copy of its own by ` +
+    "'npm install --install-links <folder>'"
+  )
+}
+
+/** The calling files, nearest first. */
+function callers(): readonly string[] {
+  const places = new Error().stack?.matchAll(/(file:\/\/[^\s()]+|(?:\/|[A-Z]:\\)[^()]+?):\d+:\d+/g) ?? []
+  return [...places].map(([, file = '']) => file)
+}
+
+/** The folder of the xstate package that a file imports. */
+function xstateFrom(file: string): string | undefined {
+  try {
+    return createRequire(file)
+      .resolve('xstate')
+      .replace(/[\\/]dist[\\/].*/, '')
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,465 @@
+/**
+ * Defines an actor type: a machine or a store with a name, a version and policies. Rejects everything that would fail
+ * later.
+ */
+
+import { types } from 'node:util'
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type {
+  AnyStore,
+  EventPayloadMap,
+  ExtractEvents,
+  StandardSchemaMap,
+  Store,
+  StoreContext,
+} from '@xstate/store'
+import type {
+  AnyStateMachine,
+  ContextFrom,
+  EventFromLogic,
+  EventObject,
+  InputFrom,
+  SnapshotFrom,
+} from 'xstate'
+import * as codec from '../../actors/codec/codec.js'
+import { normalise, toErrorValue } from '../../actors/codec/codec.js'
+import { digest } from '../../actors/codec/digest.js'
+import { limits } from '../../actors/limits/limits.js'
+import type { AttributesSaid } from '../../actors/model/attributes.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import { type Behaviour, behaviour, type SearchedBy } from '../../actors/model/definition.js'
+import type { ActorLogic } from '../../actors/model/logic.js'
+import { type Names, OptionNames } from '../../actors/options/option-names.js'
+import type { ActorDefinition, AnyDefinition, Selectors } from '../common/definition-types.js'
+import { isReservedType } from '../common/reserved-events.js'
+import { isMachine } from '../invoke/logic-kind.js'
+import { sourceStructure } from '../invoke/source-tag.js'
+import { chosenLogic, referenceLogic } from '../statechart/machine-logic.js'
+import {
+  type EmittedBy,
+  type StoreActorLogic,
+  type StoreConfig,
+  storeActorLogic,
+} from '../store/store-actor.js'
+import { type StoreShape, storeLogic } from '../store/store-logic.js'
+import { checkMachine } from './check-machine.js'
+import { checkOptions } from './check-options.js'
+import { migrationOf, type OldSnapshot } from './migration.js'
+import { Problems } from './problems.js'
+
+/** Options that every definition has. */
+export interface DefinitionOptions<Input, Event extends EventObject, Previous extends Versions = Versions> {
+  /** The actor type, the first half of every id. Default: the machine's id. */
+  readonly type?: string
+  /** Required in production. Default: the fingerprint of the structure. */
+  readonly version?: string
+  /** Older versions that still have actors. */
+  readonly previous?: Previous
+  /**
+   * Lets a start under the key of an ended actor begin a new one: after any end, or only after an error or a
+   * termination. Default: a key is used once.
+   */
+  readonly reopen?: 'ended' | 'failed'
+  /** Makes the input for an actor that gets an event before it is started. Without it, such an event is refused. */
+  readonly create?: (key: string) => Input
+  /** Schemas that an input or event must match before it is stored. */
+  readonly schemas?: {
+    readonly input?: StandardSchemaV1<Input>
+    readonly events?: { readonly [Type in Event['type']]?: StandardSchemaV1 }
+  }
+  /** What happens to an event for which the state has no transition: it is applied without effect, or refused. */
+  readonly unhandled?: 'ignore' | 'refuse'
+  /**
+   * The event that cancels the actor, when the actor that started it no longer waits. Without it, a workflow runs its
+   * `finally` blocks and any other actor is stopped.
+   */
+  readonly cancelEvent?: Event
+  /** Number of entries between two persisted snapshots. */
+  readonly snapshotEvery?: number
+  /** How long an actor is kept after it has ended, in milliseconds. Default: forever. */
+  readonly retainMs?: number
+  /**
+   * The part of an actor's history that is kept: the newest `entries`, and all entries younger than `ms` milliseconds.
+   * Its state is not affected. Default: all of it.
+   */
+  readonly keep?: Behaviour['keep']
+}
+
+export const DEFINITION_NAMES: Names<DefinitionOptions<never, EventObject>> = {
+  type: true,
+  version: true,
+  previous: true,
+  reopen: true,
+  create: true,
+  schemas: new OptionNames<DefinitionOptions<never, EventObject>['schemas']>('schemas', {
+    input: true,
+    events: true,
+  }),
+  unhandled: true,
+  cancelEvent: true,
+  snapshotEvery: true,
+  retainMs: true,
+  keep: true,
+}
+
+type None = Record<never, never>
+type Versions = readonly AnyDefinition[]
+
+export interface MachineDefinition<
+  Machine extends AnyStateMachine,
+  Named,
+  Found = None,
+  Previous extends Versions = Versions,
+  Value = string,
+> extends DefinitionOptions<InputFrom<Machine>, EventFromLogic<Machine>, Previous> {
+  readonly machine: Machine
+  /** The state in which `upgrade` lets an actor of an older version continue. Without `value` it keeps its own. */
+  readonly migrate?: (old: OldSnapshot<Previous>) => {
+    readonly value?: Value & SnapshotFrom<Machine>['value']
+    readonly context: ContextFrom<Machine>
+  }
+  /** The attributes that `list` and `count` can search: texts, numbers, booleans, dates. */
+  readonly attributes?: (snapshot: SnapshotFrom<Machine>) => Found
+  /** Named functions of a state, for `select` and `asks`. */
+  readonly selectors?: Named & Selectors<Machine>
+  /** `reference` lets XState itself compute the steps: slower, with the same results. Default: `compiled`. */
+  readonly executor?: 'compiled' | 'reference'
+}
+
+export interface StoreDefinition<
+  Context extends StoreContext,
+  Events extends EventPayloadMap,
+  Emitted extends EventObject,
+  Input,
+  Named,
+  Found = None,
+  Previous extends Versions = Versions,
+> extends DefinitionOptions<Input, ExtractEvents<Events>, Previous> {
+  readonly type: string
+  /** The context with which `upgrade` lets an actor of an older version continue. */
+  readonly migrate?: (old: OldSnapshot<Previous>) => { readonly context: NoInfer<Context> }
+  /** The attributes that `list` and `count` can search: texts, numbers, booleans, dates. */
+  readonly attributes?: (snapshot: SnapshotFrom<StoreActorLogic<Context, Events, Emitted, Input>>) => Found
+  /** Named functions of a state, for `select` and `asks`. */
+  readonly selectors?: Named & Selectors<StoreActorLogic<Context, Events, Emitted, Input>>
+}
+
+type AnyStoreConfig = StoreConfig<StoreContext, EventPayloadMap, undefined, never>
+
+const ACTOR_OPTIONS = new OptionNames<
+  | MachineDefinition<AnyStateMachine, None>
+  | StoreDefinition<StoreContext, EventPayloadMap, EventObject, never, None>
+  | { store: unknown }
+>(
+  'defineActor',
+  {
+    machine: true,
+    store: true,
+    ...DEFINITION_NAMES,
+    migrate: true,
+    attributes: true,
+    selectors: true,
+    executor: true,
+  },
+  {
+    ignored: { actors: "give them to the machine's setup()" },
+  },
+)
+
+const STORE_OPTIONS = new OptionNames<AnyStoreConfig>(
+  'store',
+  {
+    context: true,
+    on: true,
+    schemas: new OptionNames<AnyStoreConfig['schemas']>('store.schemas', {
+      context: true,
+      events: true,
+      emitted: true,
+    }),
+  },
+  { ignored: { selectors: "give them to defineActor, beside 'store'" } },
+)
+
+/**
+ * A definition of an actor type.
+ * @throws SetupError `InvalidDefinition`, naming machine and state, for what could not run or be restored.
+ */
+export function defineActor<
+  Machine extends AnyStateMachine,
+  const Named extends Selectors<Machine> = None,
+  Found extends AttributesSaid = None,
+  const Previous extends Versions = Versions,
+  const Value extends string | object = string,
+>(
+  definition: MachineDefinition<Machine, Named, Found, Previous, Value>,
+): ActorDefinition<Machine, Named, Found>
+export function defineActor<
+  Context extends StoreContext,
+  const Events extends EventPayloadMap,
+  EmittedSchemas extends StandardSchemaMap | undefined = undefined,
+  Input = undefined,
+  const Named extends Selectors<StoreActorLogic<Context, Events, EmittedBy<EmittedSchemas>, Input>> = None,
+  Found extends AttributesSaid = None,
+  const Previous extends Versions = Versions,
+>(
+  definition: StoreDefinition<Context, Events, EmittedBy<EmittedSchemas>, Input, Named, Found, Previous> & {
+    readonly store: StoreConfig<Context, Events, EmittedSchemas, Input>
+  },
+): ActorDefinition<StoreActorLogic<Context, Events, EmittedBy<EmittedSchemas>, Input>, Named, Found>
+export function defineActor<
+  Context extends StoreContext,
+  Events extends EventPayloadMap,
+  Emitted extends EventObject,
+  const Named extends Selectors<StoreActorLogic<Context, Events, Emitted, undefined>> = None,
+  Found extends AttributesSaid = None,
+  const Previous extends Versions = Versions,
+>(
+  definition: StoreDefinition<Context, Events, Emitted, undefined, Named, Found, Previous> & {
+    readonly store: Store<Context, Events, Emitted>
+  },
+): ActorDefinition<StoreActorLogic<Context, Events, Emitted, undefined>, Named, Found>
+export function defineActor(given: object): unknown {
+  ACTOR_OPTIONS.assertForSetup(given)
+  const definition = given as Loose
+  const { machine, store } = definition
+  const type = definition.type ?? machine?.config?.id ?? ''
+  checkOptions(type, definition)
+  if (machine !== undefined) {
+    checkMachine(machine)
+    return assembled(
+      'machine',
+      type,
+      definition,
+      machine,
+      { ...executed(machine, definition.executor), readsInput: takesArgument(machine.config.context) },
+      machine,
+    )
+  }
+  if (isStoreConfig(store)) STORE_OPTIONS.assertForSetup(store)
+  checkStore(type, store)
+  const logic = storeLogic(store as AnyStore | StoreShape) as ActorLogic
+  const structure = storeStructure(store)
+  const storeEvents = Array.isArray(structure.on) ? structure.on : Object.keys(structure.on)
+  return assembled(
+    'store',
+    type,
+    definition,
+    storeActorLogic(logic),
+    { logic, storeEvents, readsInput: takesArgument(structure.context) },
+    structure,
+  )
+}
+
+/** The logic of a machine and its executor, or the logic of a store and its event types. */
+type Executed = Pick<Behaviour, 'logic' | 'executor' | 'storeEvents' | 'readsInput'> &
+  Partial<Pick<Behaviour, 'migration'>>
+
+function takesArgument(context: unknown): boolean {
+  return typeof context === 'function' && context.length > 0
+}
+
+function executed(machine: AnyStateMachine, executor: Loose['executor']): Executed {
+  if (executor !== 'reference') return chosenLogic(machine)
+  const reason = 'the definition asks for it'
+  return { logic: referenceLogic(machine), executor: { kind: 'reference', reason } }
+}
+
+/** A definition before it is checked. */
+interface Loose extends DefinitionOptions<never, EventObject> {
+  readonly machine?: AnyStateMachine
+  readonly migrate?: (old: never) => unknown
+  readonly store?: object
+  readonly selectors?: AnyDefinition['selectors']
+  readonly attributes?: AnyDefinition['attributes']
+  readonly executor?: 'compiled' | 'reference'
+}
+
+/** A definition whose parts are already checked. @param structure the value that is hashed into its fingerprint */
+export function assembled(
+  kind: Behaviour['kind'],
+  type: string,
+  definition: DefinitionOptions<never, EventObject> & Pick<Loose, 'selectors' | 'attributes' | 'migrate'>,
+  machine: AnyDefinition['machine'],
+  executed: Executed,
+  structure: unknown,
+): AnyDefinition {
+  const { previous = [], create, schemas, unhandled = 'ignore', retainMs, attributes } = definition
+  const selectors = definition.selectors ?? {}
+  const hash = fingerprint(structure)
+  const version = definition.version ?? hash
+  const carried: Behaviour = {
+    type,
+    kind,
+    version,
+    versioned: definition.version !== undefined,
+    fingerprint: hash,
+    sources: sourcesFingerprint(structure),
+    ...executed,
+    ...(schemas?.input !== undefined && { readsInput: true }),
+    ...(create !== undefined && { create }),
+    selectors: selectors as Behaviour['selectors'],
+    ...(attributes !== undefined && {
+      attributes: { of: attributes as SearchedBy['of'], fingerprint: sourcesFingerprint(attributes) },
+    }),
+    previous: previous.map(older => older[behaviour]),
+    migration: executed.migration ?? migrationOf(kind, executed.logic, definition.migrate),
+    ...(definition.reopen !== undefined && { reopen: definition.reopen }),
+    unhandled,
+    ...(definition.cancelEvent !== undefined && {
+      cancelEvent: normalise(definition.cancelEvent as ActorEvent),
+    }),
+    snapshotEvery: definition.snapshotEvery ?? limits.snapshotEvery,
+    ...(retainMs !== undefined && { retainMs }),
+    ...(definition.keep !== undefined && { keep: { ...definition.keep } }),
+    checkInput: input => checkAgainst(schemas?.input, input),
+    checkEvent: event => {
+      const events: Readonly<Record<string, StandardSchemaV1 | undefined>> = schemas?.events ?? {}
+      return Object.hasOwn(events, event.type) ? checkAgainst(events[event.type], event) : undefined
+    },
+  }
+  return { type, version, machine, selectors, ...(attributes && { attributes }), [behaviour]: carried }
+}
+
+/** Not what `createStore` or `createStoreLogic` returns. */
+function isStoreConfig(store: unknown): boolean {
+  return typeof store === 'object' && store !== null && !('transition' in store || 'createStore' in store)
+}
+
+/** The structure of a store: its event types and initial context, but not the live store object. */
+function storeStructure(store: unknown) {
+  const { context, on, trigger, getInitialSnapshot } = store as StoreShape & Partial<AnyStore>
+  if (getInitialSnapshot === undefined) return { context, on }
+  return { context: getInitialSnapshot().context, on: Object.keys(trigger ?? {}).sort() }
+}
+
+/** A description of what is wrong; undefined when the value is valid. */
+type Verdict = Promise<string | undefined> | string | undefined
+
+/**
+ * Validates inputs and events with Standard Schemas. They only check: a value that a schema would transform is used
+ * unchanged.
+ */
+function checkAgainst(schema: StandardSchemaV1 | undefined, value: unknown): Verdict {
+  if (schema === undefined) return undefined
+  try {
+    const result = schema['~standard'].validate(value)
+    return types.isPromise(result)
+      ? Promise.resolve(result).then(verdictOf).catch(thrownVerdict)
+      : verdictOf(result)
+  } catch (error) {
+    return thrownVerdict(error)
+  }
+}
+
+/** A refinement such as `url => new URL(url)` throws on a bad value, so what a schema throws is a refusal. */
+function thrownVerdict(error: unknown): string {
+  const { name, message } = toErrorValue(error)
+  return `a value on which the schema threw ${name}: ${message}`
+}
+
+function verdictOf({ issues }: StandardSchemaV1.Result<unknown>): string | undefined {
+  if (issues === undefined) return undefined
+  return issues.map(issue => `${pathOf(issue.path)}${issue.message}`).join('; ')
+}
+
+function pathOf(path: StandardSchemaV1.Issue['path']): string {
+  if (path === undefined || path.length === 0) return ''
+  const keys = path.map(part => String(typeof part === 'object' ? part.key : part))
+  return `${keys.join('.')}: `
+}
+
+// Hashes the structure of a definition. A function counts by its presence and the data it carries (an `assign` has its
+// fields, a `sendTo` its delay), not by its source, which may change without a change in structure. Descriptions are
+// ignored. A second hash includes the sources.
+
+/** 32 hex digits, the same in every process. */
+export function fingerprint(definition: unknown): string {
+  return digest(structure(definition, new Set(), () => FUNCTION))
+}
+
+/** Includes the source of functions. Another build of the same code may give another hash. */
+function sourcesFingerprint(definition: unknown): string {
+  return digest(structure(definition, new Set(), code => Function.prototype.toString.call(code)))
+}
+
+const FUNCTION = 'ƒ'
+
+type ShowFunction = (code: (...args: never[]) => unknown) => string
+
+function structure(value: unknown, within: ReadonlySet<unknown>, show: ShowFunction): unknown {
+  if (typeof value === 'symbol') return String(value)
+  if ((typeof value !== 'object' && typeof value !== 'function') || value === null) return value
+  if (within.has(value)) return '↺'
+  const inside = new Set(within).add(value)
+  const source = sourceStructure(value)
+  if (source !== undefined) return structure(source, inside, show)
+  if (isMachine(value))
+    return structure({ config: value.config, implementations: value.implementations }, inside, show)
+  if (Array.isArray(value)) return value.map(item => structure(item, inside, show))
+  if (value instanceof Date || value instanceof RegExp) return value
+  if (value instanceof Map || value instanceof Set)
+    return [value.constructor.name, structure([...value], inside, show)]
+  const fields = Object.entries(value)
+    .filter(([name]) => name !== 'description')
+    .map(([name, item]) => [name, structure(item, inside, show)])
+  if (typeof value !== 'function') return Object.fromEntries(fields)
+  const shown = show(value as Parameters<ShowFunction>[0])
+  return fields.length === 0 ? shown : [shown, Object.fromEntries(fields)]
+}
+
+// Checks that a store's actors can be restored: its initial context must be serialisable, and its event types must not be
+// reserved.
+
+interface Parts {
+  readonly context?: unknown
+  readonly on?: unknown
+  readonly transition?: unknown
+  readonly createStore?: unknown
+  readonly trigger?: object
+  getInitialSnapshot?(): { readonly context: unknown }
+}
+
+/** @throws SetupError `InvalidDefinition` for a value that is not a store, or a store that cannot be restored. */
+function checkStore(type: string, store: unknown): void {
+  const problems = new Problems(`store '${type}'`)
+  const parts: Parts = typeof store === 'object' && store !== null ? store : {}
+  if (parts.createStore !== undefined)
+    problems.add('', 'createStoreLogic hides its config: give defineActor the config itself, { context, on }')
+  else if (typeof parts.transition === 'function') checkOpened(parts, problems)
+  else if (typeof parts.on !== 'object' || parts.on === null)
+    problems.add('', 'expected createStore(…), or a config { context, on }')
+  else {
+    checkTransitions(parts.on as Record<string, unknown>, problems)
+    if (typeof parts.context !== 'function') checkContext(parts.context, problems)
+  }
+  problems.assertNone()
+}
+
+function checkOpened(store: Parts, problems: Problems): void {
+  const types = Object.keys(store.trigger ?? {})
+  if (types.length === 0) problems.add('', 'declares no event types, so unknown events could not be detected')
+  for (const each of types) checkType(each, problems)
+  checkContext(store.getInitialSnapshot?.().context, problems)
+}
+
+function checkTransitions(on: Record<string, unknown>, problems: Problems): void {
+  for (const [type, transition] of Object.entries(on)) {
+    checkType(type, problems)
+    if (typeof transition !== 'function')
+      problems.add(`on '${type}'`, `expected a function, found ${typeof transition}`)
+  }
+}
+
+function checkType(type: string, problems: Problems): void {
+  if (isReservedType(type)) problems.add(`on '${type}'`, 'the type is reserved: it cannot be sent')
+  if (type.split('.').includes('*'))
+    problems.add(`on '${type}'`, 'matches no event: a store has no wildcards, so name each event type')
+}
+
+function checkContext(context: unknown, problems: Problems): void {
+  try {
+    codec.encode(context)
+  } catch (error) {
+    problems.add('context', (error as Error).message)
+  }
+}

@@ -1,0 +1,268 @@
+/**
+ * Runs a task for each item of an array and collects all results, including failures. The output has one settled result for
+ * each item, in the order of the input.
+ */
+
+import {
+  type AnyActorLogic,
+  type AnyStateMachine,
+  assign,
+  type EventObject,
+  enqueueActions,
+  fromPromise,
+  type InputFrom,
+  type OutputFrom,
+  type PromiseActorLogic,
+  setup,
+  stopChild,
+} from 'xstate'
+import { toErrorValue } from '../../actors/codec/codec.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import { limits } from '../../actors/limits/limits.js'
+import { behaviour } from '../../actors/model/definition.js'
+import {
+  type ActorLogic,
+  type Effect,
+  isCancellable,
+  type Source,
+  type TaskSource,
+} from '../../actors/model/logic.js'
+import { OptionNames } from '../../actors/options/option-names.js'
+import type { AnyDefinition } from '../common/definition-types.js'
+import { never, promiseSource } from '../invoke/activity.js'
+import { integer } from '../invoke/activity-policy.js'
+import { isMachine } from '../invoke/logic-kind.js'
+import { eachChildStructure, eachStructure } from '../invoke/source-structure.js'
+import { sourceStructure, sourceTag, tagged, withStructure } from '../invoke/source-tag.js'
+import { rememberMachine } from '../statechart/machine-of.js'
+
+export interface EachOptions {
+  /** How many items are processed at once. */
+  readonly concurrency?: number
+}
+
+const EACH_OPTIONS = new OptionNames<EachOptions>('each', { concurrency: true })
+
+type ChildOf<Given> = Given extends AnyDefinition ? Given['machine'] : Given
+
+/**
+ * Logic that runs an activity, an ask, plain promise logic, a machine or a workflow for every item of its input.
+ * @throws SetupError `InvalidDefinition` for other logic or a bad concurrency.
+ */
+export function each<Output, Input, Live extends EventObject>(
+  logic: PromiseActorLogic<Output, Input, Live>,
+  options?: EachOptions,
+): PromiseActorLogic<PromiseSettledResult<Output>[], readonly Input[]>
+export function each<const Child extends AnyStateMachine | AnyDefinition>(
+  child: Child,
+  options?: EachOptions,
+): PromiseActorLogic<PromiseSettledResult<OutputFrom<ChildOf<Child>>>[], readonly InputFrom<ChildOf<Child>>[]>
+export function each(given: AnyActorLogic | AnyDefinition, options: EachOptions = {}): AnyActorLogic {
+  EACH_OPTIONS.assertForSetup(options)
+  const concurrency = integer('concurrency', options.concurrency, limits.eachConcurrency, 1)
+  const child = childIn(given)
+  if (child !== undefined)
+    return eachChild(child, concurrency, eachChildStructure(child, options.concurrency))
+  const logic = given as AnyActorLogic
+  const of = taskOf(logic)
+  const whole = fromPromise<PromiseSettledResult<unknown>[], readonly unknown[]>(({ input, signal, self }) =>
+    settleAll(input, concurrency, runnerOf(of, signal, `${self.sessionId}/${self.id}`)),
+  )
+  return tagged(whole, { kind: 'each', of, concurrency }, eachStructure(logic, of, options.concurrency))
+}
+
+/** The machine or workflow to run as a child; undefined for other logic. */
+function childIn(given: AnyActorLogic | AnyDefinition): AnyActorLogic | undefined {
+  if (isMachine(given)) return given
+  const defined = (given as Partial<AnyDefinition> | undefined)?.[behaviour]
+  if (defined === undefined) return undefined
+  if (defined.kind !== 'store') return (given as AnyDefinition).machine
+  throw new SetupError(
+    'InvalidDefinition',
+    `each: the store '${defined.type}' never ends, so it has no result`,
+  )
+}
+
+function taskOf(logic: object): TaskSource {
+  const source = sourceTag(logic) ?? promiseSource(logic)
+  if (source?.kind === 'activity' || source?.kind === 'ask' || source?.kind === 'start') return source
+  throw new SetupError(
+    'InvalidDefinition',
+    `each expects an activity, an ask, a start, promise logic, a machine or a workflow, found ${source?.kind ?? 'other logic'}`,
+  )
+}
+
+/** Runs one item under plain `createActor`: once, without retries. */
+function runnerOf(task: TaskSource, signal: AbortSignal, key: string) {
+  return async (input: unknown, index: number): Promise<unknown> => {
+    if (task.kind === 'ask')
+      throw new Error(`asks('${task.actorType}', '${task.selector}') needs a Perdure runtime`)
+    if (task.kind === 'start') throw new Error(`starts('${task.actorType}') needs a Perdure runtime`)
+    const idempotencyKey = `${key}/${index}`
+    const nothing = () => {}
+    const token = idempotencyKey
+    const rest = { attempt: 1, heartbeat: nothing, emit: nothing, token, elsewhere: never }
+    return task.run({ input, signal, idempotencyKey, ...rest })
+  }
+}
+
+async function settleAll(
+  items: readonly unknown[],
+  concurrency: number,
+  run: (input: unknown, index: number) => Promise<unknown>,
+): Promise<PromiseSettledResult<unknown>[]> {
+  const results: PromiseSettledResult<unknown>[] = []
+  let next = 0
+  const worker = async () => {
+    for (let index = next++; index < items.length; index = next++) {
+      const [result] = await Promise.allSettled([run(items[index], index)])
+      results[index] = result
+    }
+  }
+  await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, worker))
+  return results
+}
+
+// `each` for machines and workflows: a machine that starts a child for each item, a limited number at once, and ends when
+// all have ended. So each child has its own record, history and address: `order/o-1/<id of the invocation>/<index>`.
+
+interface Context {
+  readonly concurrency: number
+  /** Inputs of the children that are not started yet, in reverse order. */
+  readonly waiting: readonly unknown[]
+  readonly started: number
+  readonly ended: number
+  /** By index; null until the child has ended. */
+  readonly results: readonly (PromiseSettledResult<unknown> | null)[]
+  readonly isCancelled?: true
+}
+
+const CANCEL = 'each.cancel'
+const NO_RESULT = { status: 'fulfilled', value: undefined } as const
+
+interface Ended {
+  readonly type: string
+  readonly actorId: string
+  readonly output?: unknown
+  readonly error?: unknown
+}
+
+/** @param structure the value that is hashed into the fingerprint of a machine that invokes it */
+function eachChild(child: AnyActorLogic, concurrency: number, structure: object): AnyStateMachine {
+  const machine = setup({
+    types: { context: {} as Context, input: {} as readonly unknown[], events: {} as Ended },
+    actors: { item: child },
+    actions: {
+      /** Starts further children, up to the limit. */
+      start: enqueueActions(({ context, enqueue }) => {
+        const { started, ended, waiting } = context
+        const count = Math.min(context.concurrency - (started - ended), waiting.length)
+        if (count <= 0) return
+        for (let index = 0; index < count; index++) {
+          const input = waiting[waiting.length - 1 - index]
+          enqueue.spawnChild('item', { id: String(started + index), input } as never)
+        }
+        enqueue.assign({ started: started + count, waiting: waiting.slice(0, waiting.length - count) })
+      }),
+      /** Leaves only the running children to wait for. */
+      cancel: assign(({ context: { results, started } }) => ({
+        isCancelled: true as const,
+        waiting: [],
+        results: results.slice(0, started).map(result => result && NO_RESULT),
+      })),
+      /** XState keeps a child that has ended until it is stopped. */
+      forget: stopChild(({ event }) => event.actorId),
+      succeed: assign(({ context, event }) =>
+        ended(context, event, { status: 'fulfilled', value: event.output }),
+      ),
+      fail: assign(({ context, event }) =>
+        ended(context, event, { status: 'rejected', reason: event.error }),
+      ),
+    },
+  }).createMachine({
+    id: 'each',
+    context: ({ input }) => {
+      if (!Array.isArray(input)) throw new Error(`each expects an array as its input, found ${typeof input}`)
+      return {
+        concurrency,
+        waiting: input.toReversed(),
+        started: 0,
+        ended: 0,
+        results: input.map(() => null),
+      }
+    },
+    initial: 'working',
+    states: {
+      working: {
+        entry: 'start',
+        always: { guard: ({ context }) => context.ended === context.results.length, target: 'done' },
+        on: {
+          [CANCEL]: { actions: 'cancel' },
+          'xstate.done.actor.*': { actions: ['succeed', 'forget', 'start'] },
+          'xstate.error.actor.*': {
+            // The error of a clean-up comes without an id, and ends the machine.
+            guard: ({ context, event }) => context.isCancelled !== true || event.actorId !== '',
+            actions: ['fail', 'forget', 'start'],
+          },
+        },
+      },
+      done: { type: 'final' },
+    },
+    output: ({ context }) => context.results,
+  })
+  return withStructure(machine, structure)
+}
+
+/**
+ * Lets a workflow wait for the clean-up of the items of an `each` that it stops: the machine asks its children to end, and
+ * ends after them, with the error of a clean-up if one failed. Returns other sources as they are.
+ */
+export function withCleanUp(actor: AnyActorLogic, source: Source): Source {
+  const structure: { kind?: unknown } | undefined = sourceStructure(actor)
+  if (source.kind !== 'child' || structure?.kind !== 'each') return source
+  const { logic } = source
+  const item = logic.source('item')
+  if (item?.kind !== 'child' || !isCancellable(item)) return source
+  const contextOf = (state: unknown) => logic.snapshot(state).context as Context | undefined
+  const isCancelled = (state: unknown) => contextOf(state)?.isCancelled === true
+  const cancellable: ActorLogic = {
+    initial: (input, context) => logic.initial(input, context),
+    status: state => logic.status(state),
+    encode: state => logic.encode(state),
+    decode: bytes => logic.decode(bytes),
+    snapshot: state => logic.snapshot(state),
+    canonical: state => logic.canonical(state),
+    source: src => logic.source(src),
+    sourceNames: logic.sourceNames,
+    isCancelled,
+    cancel(state, context) {
+      if (isCancelled(state)) return { state, effects: [], handled: false }
+      const step = logic.step(state, { type: 'event', event: { type: CANCEL } }, context)
+      const stops = contextOf(step.state)!.results.flatMap((result, index): Effect[] =>
+        result === null ? [{ type: 'stop', id: String(index), isAwaited: true }] : [],
+      )
+      return { ...step, effects: [...step.effects, ...stops] }
+    },
+    step(state, stimulus, context) {
+      if (!isCancelled(state)) return logic.step(state, stimulus, context)
+      const isDropped = stimulus.type === 'error' && stimulus.isOfCleanUp !== true
+      const step = logic.step(
+        state,
+        isDropped ? { type: 'done', id: stimulus.id, output: undefined } : stimulus,
+        context,
+      )
+      const failure =
+        logic.status(step.state) === 'done' &&
+        contextOf(step.state)!.results.findLast(result => result?.status === 'rejected')
+      return failure
+        ? logic.step(state, { type: 'fatal', error: toErrorValue(failure.reason) }, context)
+        : step
+    },
+  }
+  rememberMachine(cancellable, actor as AnyStateMachine)
+  return { ...source, logic: cancellable }
+}
+
+function ended({ results, ended }: Context, { actorId }: Ended, result: PromiseSettledResult<unknown>) {
+  return { ended: ended + 1, results: results.with(Number(actorId), result) }
+}

@@ -1,0 +1,121 @@
+/** The `migrate` option of a definition: what the function is given, and how each kind of actor continues with its result. */
+import type { InputFrom, SnapshotFrom } from 'xstate'
+import { decode, encode } from '../../actors/codec/codec.js'
+import { InvalidEventError } from '../../actors/errors/errors.js'
+import type { Behaviour, Migration, OldActor, Resumed } from '../../actors/model/definition.js'
+import type { ActorLogic, StepContext } from '../../actors/model/logic.js'
+import type { Timer } from '../../actors/model/record.js'
+import { type StartInput, WorkInProgressError } from '../../actors/model/revision.js'
+import type { AnyDefinition } from '../common/definition-types.js'
+import {
+  assertNotRunning,
+  isAfterTimer,
+  type MigratedState,
+  resumeMachine,
+} from '../statechart/migration/resume-machine.js'
+import { RecordedSteps } from '../workflow/recorded-steps.js'
+import { readWorkflowState } from '../workflow/stored-workflow.js'
+import type { WorkflowActorLogic } from '../workflow/workflow-logic.js'
+
+/** The argument of `migrate`: the snapshot of an actor of an older version, that version, and the input it was started with. */
+export type OldSnapshot<Previous extends readonly AnyDefinition[]> = {
+  [Index in keyof Previous]: SnapshotFrom<Previous[Index]['machine']> & {
+    readonly version: string
+    readonly input: InputFrom<Previous[Index]['machine']>
+  }
+}[number]
+
+export function migrationOf(
+  kind: Behaviour['kind'],
+  logic: ActorLogic,
+  migrate: ((old: never) => unknown) | undefined,
+): Migration {
+  return {
+    isDefined: migrate !== undefined,
+    run(old, start) {
+      const { address, invocations, children } = old.record
+      if (migrate === undefined)
+        throw new InvalidEventError(address, "a 'migrate' in the definition of the new version", 'none')
+      if (kind !== 'machine' || old.behaviour.kind !== 'machine')
+        assertNotRunning(address, [...invocations, ...children])
+      assertNoCleanUp(old)
+      const migrated = migrate(oldSnapshot(old, start) as never)
+      if (migrated instanceof Promise) {
+        migrated.catch(() => {})
+        throw new TypeError('migrate returned a promise: expected a synchronous function')
+      }
+      return kind === 'workflow' ? migrated : stateIn(migrated)
+    },
+    resume(migrated, old, context) {
+      if (kind === 'workflow') return resumeWorkflow(logic as WorkflowActorLogic, migrated, old, context)
+      if ((workflowIn(old)?.seen.events.length ?? 0) > 0)
+        throw new Error(`it has events that it has not received yet, which a ${kind} cannot keep`)
+      const state = migrated as MigratedState
+      if (kind === 'machine')
+        return resumeMachine(logic, state, { ...old, timers: delayedEvents(old) }, context)
+      const snapshot =
+        old.behaviour.kind === 'store' ? (decode(old.record.state) as object) : { status: 'active' }
+      const bytes = encode({ ...snapshot, context: state.context })
+      return { state: bytes, invocations: [], timers: delayedEvents(old), effects: [] }
+    },
+  }
+}
+
+/** A workflow that began again would skip the rest of its `finally` blocks, and forget that it was cancelled. */
+function assertNoCleanUp(old: OldActor): void {
+  const { logic } = old.behaviour
+  const { address, state } = old.record
+  if (logic.isCleaningUp?.(logic.decode(state), address) !== true) return
+  throw new WorkInProgressError(
+    address,
+    workflowIn(old)?.seen.waits ?? [],
+    names => `it runs the finally blocks of a cancellation or a stopped branch, and waits for ${names}`,
+  )
+}
+
+function workflowIn({ behaviour, record }: OldActor): ReturnType<typeof readWorkflowState> | undefined {
+  return behaviour.kind === 'workflow' ? readWorkflowState(record.state) : undefined
+}
+
+/** Decoded for this call, so `migrate` may change it. */
+function oldSnapshot(old: OldActor, start: StartInput | undefined): object {
+  const { logic, version } = old.behaviour
+  const input = (): unknown => {
+    const recorded = workflowIn(old)?.recorded
+    // The first outcome of a workflow is its input, also after `continueAsNew`.
+    if (recorded !== undefined)
+      return (RecordedSteps.of(recorded).read()[0]!.outcomes[0] as { readonly output: unknown }).output
+    if (start === undefined)
+      throw new Error("its 'input' is not known, since its first entry is no longer kept")
+    return start.input
+  }
+  return Object.defineProperties(logic.snapshot(logic.decode(old.record.state)), {
+    version: { value: version, enumerable: true },
+    input: { get: input },
+  })
+}
+
+function stateIn(migrated: unknown): MigratedState {
+  const { value, context } = (migrated ?? {}) as Partial<MigratedState>
+  if (typeof context !== 'object' || context === null)
+    throw new TypeError(`expected migrate to return { context }, found a context that is ${String(context)}`)
+  return value === undefined ? { context } : { value, context }
+}
+
+/** The timers that belong to no state and no step of the old version. They are always kept. */
+function delayedEvents(old: OldActor): readonly Timer[] {
+  const waits = new Set(workflowIn(old)?.seen.waits)
+  return old.record.timers.filter(timer => !waits.has(timer.id) && !isAfterTimer(timer))
+}
+
+function resumeWorkflow(
+  logic: WorkflowActorLogic,
+  input: unknown,
+  old: OldActor,
+  context: StepContext,
+): Resumed {
+  const { state, effects } = logic.restart(input, workflowIn(old)?.seen.events ?? [], context)
+  const { error } = state.seen
+  if (error !== undefined) throw new Error(`the new version fails at once: ${error.message}`)
+  return { state: logic.encode(state), invocations: [], timers: delayedEvents(old), effects }
+}

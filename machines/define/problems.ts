@@ -1,0 +1,31 @@
+/**
+ * Collects the problems of a definition, so that all are reported at once.
+ */
+import { SetupError } from '../../actors/errors/errors.js'
+
+export class Problems {
+  readonly #subject: string
+  readonly #found: string[] = []
+
+  /** @param subject the checked object, as messages name it: `machine 'order'`. */
+  constructor(subject: string) {
+    this.#subject = subject
+  }
+
+  /** @param place the place in it, such as `state 'order.charging'`; may be empty. */
+  add(place: string, problem: string): void {
+    const text = place === '' ? problem : `${place}: ${problem}`
+    if (!this.#found.includes(text)) this.#found.push(text)
+  }
+
+  /** @throws SetupError `InvalidDefinition` listing all problems. */
+  assertNone(): void {
+    if (this.#found.length === 0) return
+    const [first] = this.#found
+    const message =
+      this.#found.length === 1
+        ? `${this.#subject}: ${first}`
+        : `${this.#subject} has ${this.#found.length} problems:\n${this.#found.map(text => `- ${text}`).join('\n')}`
+    throw new SetupError('InvalidDefinition', message, { subject: this.#subject, problems: this.#found })
+  }
+}

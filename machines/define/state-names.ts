@@ -1,0 +1,59 @@
+/**
+ * The names of the states of a machine, as clients use them to wait for a state.
+ */
+import type { ActorLogic } from '../../actors/model/logic.js'
+import { regionsOf } from '../statechart/compiled/state-tree.js'
+import type { AnyStateMachine, AnyStateNode } from '../statechart/interpreter/types.js'
+import { machineOf } from '../statechart/machine-of.js'
+
+export interface StateNames {
+  /** Paths such as `a` and `a.b`, as in a state's value, in the order of the machine. */
+  readonly paths: ReadonlySet<string>
+  readonly tags: ReadonlySet<string>
+  /** Event types, as in `on`, with the paths of the states that handle each. No paths when every state does. */
+  readonly events: ReadonlyMap<string, readonly string[]>
+}
+
+const known = new WeakMap<AnyStateMachine, StateNames>()
+
+/** Undefined for logic other than machines. */
+export function stateNames(logic: ActorLogic): StateNames | undefined {
+  const machine = machineOf(logic)
+  if (machine === undefined) return undefined
+  let names = known.get(machine)
+  if (names === undefined) {
+    names = {
+      paths: new Set(pathsBelow(machine.root)),
+      tags: new Set(tagsIn(machine.root)),
+      events: eventsIn(machine.root),
+    }
+    known.set(machine, names)
+  }
+  return names
+}
+
+function pathsBelow(node: AnyStateNode): string[] {
+  return regionsOf(node).flatMap(child => [
+    child.key,
+    ...pathsBelow(child).map(path => `${child.key}.${path}`),
+  ])
+}
+
+function tagsIn(node: AnyStateNode): string[] {
+  return [...node.tags, ...regionsOf(node).flatMap(tagsIn)]
+}
+
+function eventsIn(root: AnyStateNode): ReadonlyMap<string, readonly string[]> {
+  const takers = new Map<string, string[]>()
+  const visit = (node: AnyStateNode) => {
+    for (const type of Object.keys(node.config.on ?? {})) {
+      const paths = takers.get(type)
+      if (paths === undefined) takers.set(type, [node.path.join('.')])
+      else paths.push(node.path.join('.'))
+    }
+    for (const child of regionsOf(node)) visit(child)
+  }
+  visit(root)
+  // The root has an empty path: its events are handled in every state.
+  return new Map([...takers].map(([type, paths]) => [type, paths.includes('') ? [] : paths]))
+}

@@ -1,0 +1,229 @@
+/** Sequential code as an actor: `workflow({ type, actors, *run(steps, input) { … } })`. */
+
+import { types } from 'node:util'
+import { type AnyActorLogic, createMachine, type EventObject, type MachineContext } from 'xstate'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { AttributesSaid } from '../../actors/model/attributes.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import { behaviour } from '../../actors/model/definition.js'
+import type { ActorLogic, ChildSource, Source } from '../../actors/model/logic.js'
+import { OptionNames } from '../../actors/options/option-names.js'
+import type { ActorDefinition, AnyDefinition } from '../common/definition-types.js'
+import { tagged } from '../invoke/source-tag.js'
+import { sourceOf } from '../statechart/interpreter/sources.js'
+import { machineLogic } from '../statechart/machine-logic.js'
+import { rememberMachine } from '../statechart/machine-of.js'
+import type {
+  NoEvent,
+  StepRequest,
+  WorkflowActors,
+  WorkflowLogic,
+  WorkflowSteps,
+  WorkflowTools,
+} from '../workflow/types.js'
+import { WorkflowActorLogic } from '../workflow/workflow-logic.js'
+import { checkOptions } from './check-options.js'
+import { assembled, DEFINITION_NAMES, type DefinitionOptions } from './define-actor.js'
+import { withCleanUp } from './each.js'
+import type { OldSnapshot } from './migration.js'
+import { Problems } from './problems.js'
+
+type None = Record<never, never>
+type ToolName = keyof WorkflowTools<unknown, EventObject, unknown, EventObject>
+
+const TOOLS: Readonly<Record<ToolName, true>> = {
+  all: true,
+  allSettled: true,
+  race: true,
+  sleep: true,
+  receive: true,
+  continueAsNew: true,
+  context: true,
+  key: true,
+  sendTo: true,
+  emit: true,
+  patched: true,
+}
+
+export type WorkflowOptions<
+  Actors extends WorkflowActors,
+  Input,
+  Output,
+  Event extends EventObject,
+  Context,
+  Emitted extends EventObject,
+  Named,
+  Found = None,
+  Previous extends readonly AnyDefinition[] = readonly AnyDefinition[],
+> = Omit<DefinitionOptions<NoInfer<Input>, Event, Previous>, 'schemas'> & {
+  /** Schemas that an input or event must match before it is stored. The type of the input is that of `run`'s parameter. */
+  readonly schemas?: DefinitionOptions<unknown, Event>['schemas']
+  readonly type: string
+  /** The input with which `upgrade` begins an actor of an older version again, once it only waits for events and timers. */
+  readonly migrate?: (old: OldSnapshot<Previous>) => NoInfer<Input>
+  /** Only types, as in XState's `setup`. */
+  readonly types?: { readonly events?: Event; readonly context?: Context; readonly emitted?: Emitted }
+  /** Activities, `asks`, `each`, machines and other workflows. For each, `run` gets a function that makes a step. */
+  readonly actors?: Actors & { readonly [Name in keyof Actors & ToolName]: 'the name of a tool of run' }
+  /** Names under `actors` that were added while workflows of this version ran. They do not count as a change of structure. */
+  readonly addedActors?: readonly (keyof NoInfer<Actors> & string)[]
+  /** Named functions of its state, for `select` and `asks`. */
+  readonly selectors?: Named &
+    Record<string, (snapshot: { readonly context: Context }, nowMs: number) => unknown>
+  /** The attributes that `list` and `count` can search: texts, numbers, booleans, dates. */
+  readonly attributes?: (snapshot: { readonly context: Context }) => Found
+  run(
+    steps: WorkflowSteps<Actors, Input, Event, Context, Emitted>,
+    input: Input,
+  ): Generator<StepRequest, Output, unknown>
+} & (None extends Context ? { readonly context?: Context & {} } : { readonly context: Context & {} })
+
+type AnyOptions = WorkflowOptions<WorkflowActors, never, unknown, EventObject, None, EventObject, None>
+
+const ON_ACTIVITIES = "a workflow is not retried; set 'retry' in the options of its activities"
+
+export const WORKFLOW_OPTIONS = new OptionNames<AnyOptions>(
+  'workflow',
+  {
+    run: true,
+    actors: true,
+    context: true,
+    types: new OptionNames<AnyOptions['types']>(
+      'types',
+      { events: true, context: true, emitted: true },
+      {
+        ignored: {
+          input: "the input has the type of run's second parameter",
+          output: 'the output has the type that run returns',
+        },
+      },
+    ),
+    ...DEFINITION_NAMES,
+    migrate: true,
+    addedActors: true,
+    selectors: true,
+    attributes: true,
+  },
+  { ignored: { retry: ON_ACTIVITIES, retries: ON_ACTIVITIES } },
+)
+
+/**
+ * Sequential code as an actor. When the body is not in memory, it is replayed over its recorded steps, so it must be
+ * deterministic: side effects and external data belong in activities; the clock and `Math.random` are recorded. Each wait
+ * needs `yield*`.
+ * @throws SetupError `InvalidDefinition`
+ */
+export function workflow<
+  const Actors extends WorkflowActors = None,
+  Input = void,
+  Output = void,
+  Event extends EventObject = NoEvent,
+  Context extends MachineContext = None,
+  Emitted extends EventObject = NoEvent,
+  const Named = None,
+  Found extends AttributesSaid = None,
+  const Previous extends readonly AnyDefinition[] = readonly AnyDefinition[],
+>(
+  options: WorkflowOptions<Actors, Input, Output, Event, Context, Emitted, Named, Found, Previous>,
+): ActorDefinition<WorkflowLogic<Input, Output, Event, Context, Emitted>, Named, Found> {
+  WORKFLOW_OPTIONS.assertForSetup(options)
+  const { type, actors = {}, addedActors = [], context = {}, run } = options as Loose
+  checkOptions(type, options, 'workflow')
+  const problems = new Problems(`workflow '${type}'`)
+  if (typeof run !== 'function') problems.add('run', `expected a generator function, found ${typeof run}`)
+  if (types.isAsyncFunction(run))
+    problems.add(
+      'run',
+      'expected a generator function, found an async one: write *run, and yield* in place of await',
+    )
+  for (const name of addedActors)
+    if (!Object.hasOwn(actors, name))
+      problems.add('addedActors', `expected names under actors, found '${name}'`)
+  for (const name of Object.keys(actors))
+    if (Object.hasOwn(TOOLS, name))
+      problems.add(`actors.${name}`, 'this is the name of a tool of run: take another')
+  problems.assertNone()
+  const sources = new Map(Object.entries(actors).map(([name, actor]) => [name, sourceIn(type, name, actor)]))
+  const sourceNames = [...sources.keys()]
+  const logic = Object.assign(new WorkflowActorLogic({ run, sources, context }), {
+    sourceNames,
+  }) as ActorLogic
+  rememberMachine(logic, pictureOf(type, sourceNames))
+  const structure = {
+    workflow: type,
+    actors: Object.fromEntries(
+      Object.entries(actors)
+        .filter(([name]) => !addedActors.includes(name))
+        .map(logicOf),
+    ),
+    context,
+    run,
+  }
+  return assembled(
+    'workflow',
+    type,
+    options as Loose,
+    machineOf(
+      type,
+      { kind: 'child', logic, cancelEvent: (options as Loose).cancelEvent as ActorEvent },
+      structure,
+    ),
+    { logic, readsInput: run.length > 1 },
+    structure,
+  ) as never
+}
+
+type Loose = DefinitionOptions<never, EventObject> & {
+  readonly type: string
+  readonly actors?: WorkflowActors
+  readonly addedActors?: readonly string[]
+  readonly context?: object
+  readonly selectors?: AnyDefinition['selectors']
+  readonly attributes?: AnyDefinition['attributes']
+  readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>
+}
+
+function sourceIn(type: string, name: string, actor: AnyActorLogic | AnyDefinition): Source {
+  const defined = (actor as Partial<AnyDefinition> | undefined)?.[behaviour]
+  if (defined !== undefined) return { kind: 'child', logic: defined.logic, cancelEvent: defined.cancelEvent }
+  if (typeof actor !== 'object' || actor === null)
+    throw new SetupError(
+      'InvalidDefinition',
+      `workflow '${type}': actors.${name}: expected an actor, found ${typeof actor}`,
+    )
+  return withCleanUp(actor as AnyActorLogic, sourceOf(type, name, actor as AnyActorLogic, machineLogic))
+}
+
+function logicOf([name, actor]: [string, AnyActorLogic | AnyDefinition]): [string, unknown] {
+  return [name, 'machine' in actor ? actor.machine : actor]
+}
+
+/**
+ * The machine that inspectors draw: one state for each step it can wait for, without their order, which only the code
+ * determines.
+ */
+function pictureOf(id: string, names: readonly string[]) {
+  const waiting = [...names, 'receive', 'sleep'].map(name => [name, {}])
+  const ends = { done: { type: 'final' as const }, error: { type: 'final' as const } }
+  return createMachine({
+    id,
+    initial: names[0] ?? 'receive',
+    states: { ...Object.fromEntries(waiting), ...ends },
+  })
+}
+
+/** The logic by which other machines and workflows invoke it. It does not run under plain `createActor`. */
+function machineOf(type: string, source: ChildSource, structure: object): AnyActorLogic {
+  const refuse = () => {
+    throw new Error(
+      `workflow '${type}' needs a Perdure runtime: createRuntime, or createTestRuntime in a test`,
+    )
+  }
+  const whole = {
+    getInitialSnapshot: refuse,
+    transition: refuse,
+    getPersistedSnapshot: refuse,
+    restoreSnapshot: refuse,
+  }
+  return tagged(whole as unknown as AnyActorLogic, source, structure)
+}

@@ -1,0 +1,149 @@
+/**
+ * The options of an activity, checked and completed with the defaults in `limits`.
+ */
+
+import { assertThrottle, refuseOption } from '../../actors/contract/queues.js'
+import { type Limits, limits } from '../../actors/limits/limits.js'
+import type { ActivityPolicy, ErrorClass } from '../../actors/model/logic.js'
+import { OptionNames } from '../../actors/options/option-names.js'
+
+export interface RetryOptions {
+  /** Maximum number of attempts, including the first. */
+  readonly attempts?: number
+  /** The wait before the second attempt, in milliseconds; each further one is `factor` times longer, up to `maxMs`. */
+  readonly initialMs?: number
+  readonly factor?: number
+  readonly maxMs?: number
+  /** Classes, names or codes of errors that are not retried. They match the thrown error or any of its causes. */
+  readonly nonRetryable?: readonly (string | ErrorClass)[]
+}
+
+export interface ActivityOptions {
+  readonly retry?: RetryOptions
+  /** How long one attempt may run, in milliseconds. */
+  readonly attemptMs?: number
+  /** Limit for all attempts and the waits between them together, in milliseconds. */
+  readonly overallMs?: number
+  /** An attempt fails when it has not called `heartbeat` for this many milliseconds. Without it, no heartbeat is expected. */
+  readonly heartbeatMs?: number
+  /** Run at most once. If the process ends during the attempt, the outcome is the error `OutcomeUnknown`. */
+  readonly once?: boolean
+  /** The queue from which workers take it. The runtime runs it itself while there is no worker, unless its option `queues` forbids that. */
+  readonly queue?: string
+  /** Attempts that run at a time, over all processes. */
+  readonly concurrency?: number
+  /** Attempts that begin in a second, over all processes. */
+  readonly perSecond?: number
+  /** Activities with the same key are counted together for `concurrency` and `perSecond`. Default: the name that the actor knows it by. */
+  readonly limitKey?: string
+}
+
+/** Defaults for options that are left out. */
+export type PolicyDefaults = Pick<
+  Limits,
+  'retryAttempts' | 'retryInitialMs' | 'retryFactor' | 'retryMaxMs' | 'attemptMs' | 'overallMs'
+>
+
+export const RETRY_OPTIONS = new OptionNames<RetryOptions>(
+  'activity retry',
+  { attempts: true, initialMs: true, factor: true, maxMs: true, nonRetryable: true },
+  { others: 'refuse' },
+)
+
+const ACTIVITY_OPTIONS = new OptionNames<ActivityOptions>(
+  'activity',
+  {
+    retry: RETRY_OPTIONS,
+    attemptMs: true,
+    overallMs: true,
+    heartbeatMs: true,
+    once: true,
+    queue: true,
+    concurrency: true,
+    perSecond: true,
+    limitKey: true,
+  },
+  { others: 'refuse' },
+)
+
+/**
+ * The complete policy.
+ * @throws SetupError `InvalidDefinition` naming the first invalid option.
+ */
+export function activityPolicy(
+  options: ActivityOptions = {},
+  defaults: PolicyDefaults = limits,
+): ActivityPolicy {
+  ACTIVITY_OPTIONS.assertForSetup(options)
+  const retry = options.retry ?? {}
+  if (typeof retry !== 'object') refuseOption('retry', 'an object such as { attempts: 3 }', retry)
+  const once = options.once ?? false
+  if (typeof once !== 'boolean') refuseOption('once', 'true or false', once)
+  const attempts = integer('retry.attempts', retry.attempts, once ? 1 : defaults.retryAttempts, 1)
+  if (once && attempts !== 1)
+    refuseOption('retry.attempts', '1 or nothing, since `once` never tries again', attempts)
+  const initialMs = number('retry.initialMs', retry.initialMs, defaults.retryInitialMs, 0)
+  const maxMs = number('retry.maxMs', retry.maxMs, Math.max(defaults.retryMaxMs, initialMs), 0)
+  if (maxMs < initialMs) refuseOption('retry.maxMs', `at least retry.initialMs (${initialMs})`, maxMs)
+  return {
+    attempts,
+    initialMs,
+    factor: number('retry.factor', retry.factor, defaults.retryFactor, 1),
+    maxMs,
+    ...nonRetryableOf(retry.nonRetryable ?? []),
+    attemptMs: number('attemptMs', options.attemptMs, defaults.attemptMs, 1),
+    overallMs: number('overallMs', options.overallMs, defaults.overallMs, 1),
+    heartbeatMs: number('heartbeatMs', options.heartbeatMs, 0, 0),
+    once,
+    queue: optionalName('queue', options.queue),
+    ...throttleOf(options),
+  }
+}
+
+function throttleOf({ concurrency, perSecond, limitKey }: ActivityOptions): Pick<ActivityPolicy, 'throttle'> {
+  assertThrottle({ concurrency, perSecond })
+  const key = optionalName('limitKey', limitKey)
+  if (concurrency !== undefined || perSecond !== undefined)
+    return { throttle: { concurrency, perSecond, key } }
+  if (key !== undefined) refuseOption('limitKey', 'concurrency or perSecond with it', 'neither')
+  return {}
+}
+
+/** @throws SetupError unless `found` is an integer of at least `min`; undefined stands for `fallback`. */
+export function integer(name: string, found: number | undefined, fallback: number, min: number): number {
+  if (found === undefined) return fallback
+  if (!Number.isSafeInteger(found) || found < min) refuseOption(name, `an integer of at least ${min}`, found)
+  return found
+}
+
+/** @throws SetupError unless `found` is a finite number of at least `min`; undefined stands for `fallback`. */
+export function number(name: string, found: number | undefined, fallback: number, min: number): number {
+  if (found === undefined) return fallback
+  if (!Number.isFinite(found) || found < min) refuseOption(name, `a number of at least ${min}`, found)
+  return found
+}
+
+/** A class counts by its name too: that is all that a fingerprint, a worker or a reported error knows of it. */
+function nonRetryableOf(
+  found: readonly (string | ErrorClass)[],
+): Pick<ActivityPolicy, 'nonRetryable' | 'nonRetryableClasses'> {
+  const expected = 'an array of error names or codes, or of error classes'
+  if (!Array.isArray(found))
+    refuseOption('retry.nonRetryable', expected, typeof found === 'function' ? 'a class alone' : found)
+  for (const item of found)
+    if (typeof item === 'function' ? item.prototype === undefined : typeof item !== 'string' || item === '')
+      refuseOption(
+        'retry.nonRetryable',
+        expected,
+        typeof item === 'function' ? 'a function that is no class' : found,
+      )
+  const classes = found.filter(item => typeof item !== 'string')
+  const names = found.map(item => (typeof item === 'string' ? item : item.name)).filter(name => name !== '')
+  return { nonRetryable: names, ...(classes.length > 0 && { nonRetryableClasses: classes }) }
+}
+
+function optionalName(option: string, found: string | undefined): string | undefined {
+  if (found !== undefined && (typeof found !== 'string' || found === ''))
+    refuseOption(option, 'a name', found)
+  return found
+}

@@ -1,0 +1,103 @@
+/**
+ * Activities: work with side effects, as XState promise logic. An activity goes into `setup({ actors })` and is invoked
+ * like any promise. A runtime retries, times and records it by its policy; plain `createActor` runs it once.
+ */
+import { type EventObject, fromPromise, type NonReducibleUnknown, type PromiseActorLogic } from 'xstate'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { ActivityCall, ActivitySource } from '../../actors/model/logic.js'
+import { type ActivityOptions, activityPolicy } from './activity-policy.js'
+import { kindOf } from './logic-kind.js'
+import { activityStructure } from './source-structure.js'
+import { tagged } from './source-tag.js'
+
+/** The arguments of an activity's function. */
+export interface ActivityArguments<Input, Live extends EventObject = EventObject> {
+  input: Input
+  /** Aborted when the invocation is stopped, its deadline passes, or the runtime stops. */
+  signal: AbortSignal
+  /** Starts at 1. An attempt that is repeated after a crash has the next number. */
+  attempt: number
+  /** Unique to the invocation, and stable across its attempts. */
+  idempotencyKey: string
+  /** Reports that the attempt is still running. The details are passed to the next attempt. */
+  heartbeat(details?: unknown): void
+  /** The details that were stored last, by an earlier attempt or by this one before its process stopped. */
+  lastHeartbeat?: unknown
+  /** Sends an event to current subscribers only, such as tokens for a screen; it is not stored. */
+  emit(live: Live): void
+  /**
+   * Identifies the attempt, so that an external worker can complete it: `perdure.done.<token>`, `POST
+   * /activities/<token>/done`.
+   */
+  token: string
+  /**
+   * Hands the attempt off to an external worker that has its token: `return elsewhere()`. It then takes no place in this
+   * process, continues after the process ends, and ends with its result or at its deadlines (`attemptMs`, and `heartbeatMs`
+   * between two heartbeats).
+   */
+  elsewhere(): Promise<never>
+}
+
+/** Never resolves: without a runtime, no external worker can complete the attempt. */
+export function never(): Promise<never> {
+  return new Promise(() => {})
+}
+
+/**
+ * Promise logic for work that may fail, hang or be interrupted by a crash.
+ * @throws SetupError `InvalidDefinition` for invalid options.
+ */
+export function activity<Output, Input = NonReducibleUnknown, Live extends EventObject = EventObject>(
+  run: (call: ActivityArguments<Input, Live>) => Promise<Output>,
+  options?: ActivityOptions,
+): PromiseActorLogic<Output, Input, Live> {
+  if (typeof run !== 'function')
+    throw new SetupError('InvalidDefinition', `activity expects a function, found ${typeof run}`)
+  const logic = fromPromise<Output, Input, Live>(({ input, signal, emit, self }) =>
+    run({
+      input,
+      signal,
+      attempt: 1,
+      idempotencyKey: `${self.sessionId}/${self.id}`,
+      heartbeat: () => {},
+      emit,
+      token: `${self.sessionId}/${self.id}`,
+      elsewhere: never,
+    }),
+  )
+  const source: ActivitySource = {
+    kind: 'activity',
+    run: call => run(call as ActivityCall & ActivityArguments<Input, Live>),
+    policy: activityPolicy(options),
+  }
+  return tagged(logic, source, activityStructure(options))
+}
+
+// Runs plain `fromPromise` logic as an activity with the default policy. The runtime calls its function outside XState,
+// with the arguments that XState would pass.
+
+/** The function of XState's promise logic, with the arguments that are available here. */
+type Creator = (call: Record<string, unknown>) => PromiseLike<unknown> | unknown
+
+/** The activity for promise logic; undefined for logic of another kind. */
+export function promiseSource(logic: object): ActivitySource | undefined {
+  if (kindOf(logic) !== 'promise') return undefined
+  const creator = (logic as { config: Creator }).config
+  return {
+    kind: 'activity',
+    policy: activityPolicy(),
+    run: async ({ input, signal, emit }) => creator({ input, signal, emit, self: absent, system: absent }),
+  }
+}
+
+/** Stands for `self` and `system`, which do not exist in an activity: any use throws an error that says so. */
+const absent = new Proxy(
+  {},
+  {
+    get(_, property) {
+      throw new Error(
+        `an activity has no 'self' or 'system' ('${String(property)}' was read): return a result, or emit`,
+      )
+    },
+  },
+)

@@ -1,0 +1,137 @@
+/**
+ * Asks another actor, as promise logic: invoked with `{ key, event }`, it sends the event and returns what the named
+ * selector computes from the state after it.
+ */
+
+import {
+  type ActorRef,
+  type AnyEventObject,
+  type EventFromLogic,
+  type EventObject,
+  fromPromise,
+  type InputFrom,
+  type OutputFrom,
+  type PromiseActorLogic,
+  type Snapshot,
+} from 'xstate'
+import { SetupError } from '../../actors/errors/errors.js'
+import { limits } from '../../actors/limits/limits.js'
+import { addressOf } from '../../actors/model/address.js'
+import { Reference } from '../../actors/model/reference.js'
+import { OptionNames } from '../../actors/options/option-names.js'
+import type { AnyDefinition } from '../common/definition-types.js'
+import { number } from './activity-policy.js'
+import { askStructure } from './source-structure.js'
+import { tagged } from './source-tag.js'
+
+/** The input of an ask. */
+export interface Question<Event> {
+  key: string
+  event: Event
+}
+
+export interface AskOptions {
+  /** Milliseconds to wait for the answer, before it fails with `Timeout`. */
+  readonly timeoutMs?: number
+}
+
+const ASK_OPTIONS = new OptionNames<AskOptions>('asks', { timeoutMs: true })
+
+/**
+ * @throws SetupError `InvalidDefinition` when the definition has no such selector.
+ */
+export function asks<Asked extends AnyDefinition, Selector extends keyof Asked['selectors'] & string>(
+  definition: Asked,
+  selector: Selector,
+  options?: AskOptions,
+): PromiseActorLogic<ReturnType<Asked['selectors'][Selector]>, Question<EventFromLogic<Asked['machine']>>>
+export function asks<Event extends EventObject, Answer>(
+  type: string,
+  selector: string,
+  options?: AskOptions,
+): PromiseActorLogic<Answer, Question<Event>>
+export function asks(
+  asked: AnyDefinition | string,
+  selector: string,
+  options: AskOptions = {},
+): PromiseActorLogic<unknown, Question<EventObject>> {
+  ASK_OPTIONS.assertForSetup(options)
+  const actorType = typeof asked === 'string' ? asked : asked.type
+  if (typeof asked !== 'string' && !Object.hasOwn(asked.selectors, selector))
+    throw new SetupError('InvalidDefinition', `asks: '${actorType}' has no selector '${selector}'`, {
+      type: actorType,
+      selector,
+    })
+  const logic = fromPromise<unknown, Question<EventObject>>(() => {
+    const unreachable = `asks('${actorType}', '${selector}') needs a Perdure runtime: under plain createActor, provide() another logic in its place`
+    return Promise.reject(new Error(unreachable))
+  })
+  const timeoutMs = number('timeoutMs', options.timeoutMs, limits.askTimeoutMs, 1)
+  const source = { kind: 'ask', actorType, selector, timeoutMs } as const
+  return tagged(logic, source, askStructure(source, options.timeoutMs))
+}
+
+// Starts another root actor, as promise logic: invoked with `{ key, input }`, it starts the actor and returns its output.
+// The actor has its own key, version and history, in the shard of its key.
+
+/** The input for starting an actor. */
+export type Start<Input> = {
+  key: string
+  /**
+   * What happens to the actor when its result is no longer needed. `wait`, the default, cancels it, and a workflow
+   * continues only when it has ended. `request` cancels it without waiting. `abandon` lets it run.
+   */
+  cancel?: 'wait' | 'request' | 'abandon'
+} & (undefined extends Input ? { input?: Input } : { input: Input })
+
+const WITH_THE_KEY = 'give it with each start: { key, input, cancel }'
+
+/** It has none, but `asks`, `each` and `activity` take theirs in that place. */
+const START_OPTIONS = new OptionNames<object>(
+  'starts',
+  {},
+  {
+    refused: {
+      key: WITH_THE_KEY,
+      input: WITH_THE_KEY,
+      cancel: WITH_THE_KEY,
+      parentClosePolicy: WITH_THE_KEY,
+      cancellationType: WITH_THE_KEY,
+    },
+  },
+)
+
+/** Promise logic that starts an actor and waits for its end. If the actor already exists, it fails with `AlreadyExists`. */
+export function starts<Started extends AnyDefinition>(
+  definition: Started,
+): PromiseActorLogic<OutputFrom<Started['machine']>, Start<InputFrom<Started['machine']>>>
+export function starts<Output, Input>(type: string): PromiseActorLogic<Output, Start<Input>>
+export function starts(
+  started: AnyDefinition | string,
+  options?: unknown,
+): PromiseActorLogic<unknown, Start<unknown>> {
+  // `map(starts)` passes an index.
+  if (typeof options === 'object') START_OPTIONS.assertForSetup(options)
+  const actorType = typeof started === 'string' ? started : started.type
+  const logic = fromPromise<unknown, Start<unknown>>(() => {
+    const unreachable = `starts('${actorType}') needs a Perdure runtime: under plain createActor, provide() another logic in its place`
+    return Promise.reject(new Error(unreachable))
+  })
+  const source = { kind: 'start', actorType } as const
+  return tagged(logic, source, source)
+}
+
+// Another root actor, addressed from within a machine: `sendTo(ref('profile', key), event)`.
+
+/**
+ * A reference to the actor `type/key`, which need not exist yet. It may be stored in events and contexts.
+ * @throws InvalidKeyError when type or key is invalid.
+ */
+export function ref<Event extends EventObject = AnyEventObject>(
+  type: string,
+  key: string,
+): ActorRef<Snapshot<unknown>, Event> {
+  // For XState's types a reference is a live actor. A machine may only use it with `sendTo`, which needs no more than its
+  // data.
+  return new Reference(addressOf(type, key)) as unknown as ActorRef<Snapshot<unknown>, Event>
+}

@@ -1,0 +1,80 @@
+/**
+ * What activities, asks, `each` and stores add to the fingerprint of a machine that invokes them.
+ *
+ * Journals contain fingerprints, and a start refuses a machine whose fingerprint has changed. So this must never change for
+ * existing definitions: an omitted option is hashed as its default in the first release, and an option added later is
+ * hashed only where it is set.
+ */
+
+import type { ActorLogic, AskSource, TaskSource } from '../../actors/model/logic.js'
+import { defined } from '../../actors/util/defined.js'
+import { type ActivityOptions, activityPolicy } from './activity-policy.js'
+import { sourceStructure } from './source-tag.js'
+
+const ASK_TIMEOUT_MS = 30_000
+const EACH_CONCURRENCY = 16
+const POLICY = {
+  retryAttempts: 10,
+  retryInitialMs: 100,
+  retryFactor: 2,
+  retryMaxMs: 60_000,
+  attemptMs: 60_000,
+  overallMs: 604_800_000,
+}
+
+/** @param options already checked */
+export function activityStructure(options: ActivityOptions = {}): object {
+  return { kind: 'activity', run: callOf(Object), policy: policyStructure(options) }
+}
+
+/** Replaces an activity's function, whose code and arguments may change. Its source is part of the second hash only. */
+function callOf(run: (call: unknown) => unknown): (call: unknown) => unknown {
+  return call => run(call)
+}
+
+function policyStructure(options: ActivityOptions): object {
+  const { retry = {}, attemptMs, overallMs, heartbeatMs, once, queue, ...later } = options
+  const { concurrency, perSecond, limitKey: _, ...newer } = later
+  const { attempts, initialMs, factor, maxMs, nonRetryable, ...newerOfRetry } = retry
+  const known = { attemptMs, overallMs, heartbeatMs, once, queue }
+  const policy = activityPolicy(
+    { ...known, retry: { attempts, initialMs, factor, maxMs, nonRetryable } },
+    POLICY,
+  )
+  return {
+    attempts: policy.attempts,
+    initialMs: policy.initialMs,
+    factor: policy.factor,
+    maxMs: policy.maxMs,
+    nonRetryable: policy.nonRetryable,
+    attemptMs: policy.attemptMs,
+    overallMs: policy.overallMs,
+    heartbeatMs: policy.heartbeatMs,
+    once: policy.once,
+    queue: policy.queue,
+    // Steps depend on whether there is a limit, but not on its value, which may change without a new version.
+    ...((concurrency ?? perSecond) !== undefined && { isLimited: true }),
+    ...defined(newer),
+    ...defined(newerOfRetry),
+  }
+}
+
+export function askStructure({ kind, actorType, selector }: AskSource, timeoutMs = ASK_TIMEOUT_MS): object {
+  return { kind, actorType, selector, timeoutMs }
+}
+
+/** @param logic an activity, an ask or plain promise logic */
+export function eachStructure(logic: object, of: TaskSource, concurrency = EACH_CONCURRENCY): object {
+  const plain = { ...of, policy: policyStructure({}) }
+  return { kind: 'each', of: sourceStructure(logic) ?? plain, concurrency }
+}
+
+/** @param child a machine, or the logic of a workflow */
+export function eachChildStructure(child: object, concurrency: number | undefined): object {
+  return { kind: 'each', child, concurrency: concurrency ?? EACH_CONCURRENCY }
+}
+
+export function storeChildStructure(logic: ActorLogic): object {
+  const { initial, step, status, encode, decode, snapshot, source, canonical } = logic
+  return { kind: 'child', logic: { initial, step, status, encode, decode, snapshot, source, canonical } }
+}

@@ -1,0 +1,32 @@
+/**
+ * Marks logic made by `activity`, `asks`, `each` and `defineActor` with its source: a property on the XState logic, which
+ * `provide`, `setup` and plain `createActor` keep and ignore.
+ */
+import type { AnyActorLogic } from 'xstate'
+import type { Source } from '../../actors/model/logic.js'
+
+const tag: unique symbol = Symbol.for('perdure.source')
+const structureTag: unique symbol = Symbol.for('perdure.structure')
+
+/**
+ * Marks the logic with its source and returns it.
+ * @param structure the value that is hashed into the fingerprint of a machine that invokes it
+ */
+export function tagged<Logic extends AnyActorLogic>(logic: Logic, source: Source, structure: object): Logic {
+  return Object.defineProperties(logic, { [tag]: { value: source }, [structureTag]: { value: structure } })
+}
+
+/** Gives a machine of Perdure's own a fixed structure for fingerprints, so that its implementation may change. */
+export function withStructure<Logic extends AnyActorLogic>(logic: Logic, structure: object): Logic {
+  return Object.defineProperty(logic, structureTag, { value: structure })
+}
+
+/** The source of the logic; undefined for logic that was not made here. */
+export function sourceTag(logic: object): Source | undefined {
+  return (logic as { [tag]?: Source })[tag]
+}
+
+/** What the logic adds to a fingerprint; undefined for logic that was not made here. */
+export function sourceStructure(logic: object): object | undefined {
+  return (logic as { [structureTag]?: object })[structureTag] ?? sourceTag(logic)
+}

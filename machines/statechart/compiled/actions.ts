@@ -1,0 +1,221 @@
+/**
+ * Compiles an action to an op. XState's own actions are compiled from their configuration; all others are collected and run
+ * after the commit.
+ */
+import { assign, cancel, emit, enqueueActions, log, raise, sendTo, spawnChild, stopChild } from 'xstate'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import type { AnyStateMachine, ListedAction } from '../interpreter/types.js'
+import { assignOp, type SpawnChild, spawnChildOp, stopChildOp } from './child-actions.js'
+import { compileGuard } from './guards.js'
+import type { ActionArgs, DeferredSend, Op, RunningStep } from './running-step.js'
+
+/** An action made by XState: a function with its configuration as properties. */
+type BuiltinAction = Readonly<Record<string, never>> & { readonly resolve: unknown }
+
+type Compiler = (machine: AnyStateMachine, action: BuiltinAction) => Op
+
+const event = { type: '' }
+const known = new Map<unknown, Compiler>([
+  [resolveOf(assign({})), (machine, { assignment }) => assignOp(machine, assignment!)],
+  [resolveOf(raise(event)), (machine, action) => raiseOp(machine, action as never)],
+  [resolveOf(sendTo('', event)), (machine, action) => sendToOp(machine, action as never)],
+  [resolveOf(cancel('')), (_, { sendId }) => cancelOp(sendId)],
+  [resolveOf(emit(event)), (_, action) => emitOp(action.event)],
+  [resolveOf(log()), (_, { value, label }) => logOp(value, label)],
+  [resolveOf(spawnChild('')), (machine, action) => spawnChildOp(machine, action as never)],
+  [resolveOf(stopChild('')), (_, { actorRef }) => stopChildOp(actorRef!)],
+  [
+    resolveOf(enqueueActions(() => {})),
+    (machine, { collect }) => enqueueActionsOp(machine, collect!, action => compileAction(machine, action)),
+  ],
+])
+
+function resolveOf(action: unknown): unknown {
+  return (action as BuiltinAction).resolve
+}
+
+/** Whether an action is one of XState's own, but of an unsupported kind. */
+export function isStrangeAction(action: unknown): boolean {
+  return typeof action === 'function' && 'resolve' in action && !known.has(action.resolve)
+}
+
+export function compileAction(machine: AnyStateMachine, action: unknown): Op {
+  const name = nameOf(action)
+  const implementation =
+    name === undefined ? action : (machine.implementations.actions as Record<string, unknown>)[name]
+  const op = implemented(machine, action, implementation)
+  const params = paramsOf(action)
+  return params === undefined ? op : step => op(step, params(step))
+}
+
+function nameOf(action: unknown): string | undefined {
+  if (typeof action === 'function') return undefined
+  return typeof action === 'string' ? action : (action as { type: string }).type
+}
+
+function paramsOf(action: unknown): ((step: RunningStep) => unknown) | undefined {
+  if (typeof action !== 'object' || action === null || !('params' in action)) return undefined
+  const { params } = action
+  if (typeof params !== 'function') return () => params
+  return ({ context, event }) => params({ context, event })
+}
+
+function implemented(machine: AnyStateMachine, action: unknown, implementation: unknown): Op {
+  if (implementation && 'resolve' in (implementation as object)) {
+    const builtin = implementation as BuiltinAction
+    const compiler = known.get(builtin.resolve)
+    if (compiler === undefined)
+      throw new Error(
+        `machine '${machine.id}' enqueues an action of an unknown kind: ${String(builtin.type)}`,
+      )
+    return compiler(machine, builtin)
+  }
+  const type = nameOf(action) ?? ((action as { name: string }).name || '(anonymous)')
+  const exec = implementation as ListedAction['exec']
+  return (step, params) => {
+    step.system.noted.push({ kind: 'action', action: { type, info: step.args(), params, exec } })
+  }
+}
+
+type Collect = (given: object, params: unknown) => void
+type Delayed = Pick<Raise, 'id' | 'delay'>
+
+/**
+ * `enqueueActions`: the enqueued actions run in its place.
+ */
+function enqueueActionsOp(machine: AnyStateMachine, collect: Collect, compile: (action: unknown) => Op): Op {
+  return (step, params) => {
+    const { context, event, self, system, configuration } = step
+    const ops: Op[] = []
+    collect(
+      {
+        context,
+        event,
+        enqueue: enqueuer(machine, ops, compile),
+        check: (guard: unknown) => compileGuard(machine, guard)({ context, event, configuration }),
+        self,
+        system,
+      },
+      params,
+    )
+    for (const op of [...ops]) op(step)
+  }
+}
+
+function enqueuer(machine: AnyStateMachine, ops: Op[], compile: (action: unknown) => Op) {
+  const add = (op: Op) => void ops.push(op)
+  const enqueue = (action: unknown) => add(step => compile(action)(step))
+  return Object.assign(enqueue, {
+    assign: (assignment: never) => add(assignOp(machine, assignment)),
+    cancel: (sendId: unknown) => add(cancelOp(sendId)),
+    raise: (event: unknown, options?: Delayed) => add(raiseOp(machine, { event, ...delayed(options) })),
+    sendTo: (to: unknown, event: unknown, options?: Delayed) =>
+      add(sendToOp(machine, { to, event, ...delayed(options) })),
+    sendParent: (event: unknown, options?: Delayed) =>
+      add(sendToOp(machine, { to: '#_parent', event, ...delayed(options) })),
+    spawnChild: (src: unknown, { id, systemId, input, syncSnapshot }: Omit<SpawnChild, 'src'> = {}) =>
+      add(spawnChildOp(machine, { src, id, systemId, input, syncSnapshot })),
+    stopChild: (child: never) => add(stopChildOp(child)),
+    emit: (event: unknown) => add(emitOp(event)),
+  })
+}
+
+function delayed(options: Delayed | undefined): Delayed {
+  return { id: options?.id, delay: options?.delay }
+}
+
+// Actions that send events or messages: `raise`, `sendTo`, `cancel`, `emit`, `log`.
+
+type Expression = (args: ActionArgs, params: unknown) => unknown
+
+export interface Raise {
+  readonly event: unknown
+  readonly id?: unknown
+  readonly delay?: unknown
+}
+
+export interface SendTo extends Raise {
+  readonly to: unknown
+}
+
+function raiseOp(machine: AnyStateMachine, { event, id, delay }: Raise): Op {
+  if (isPlain(event) && typeof delay === 'number')
+    return step => step.note('xstate.raise', { event, id, delay })
+  return (step, params) => {
+    assertEvent('raise', event)
+    const args = step.args()
+    const raised = resolve(event, args, params)
+    const after = delayOf(machine, delay, args, params)
+    if (typeof after !== 'number') step.internalQueue.push(raised as ActorEvent)
+    step.note('xstate.raise', { event: raised, id, delay: after })
+  }
+}
+
+function sendToOp(machine: AnyStateMachine, { to, event, id, delay }: SendTo): Op {
+  return (step, params) => {
+    assertEvent('sendTo', event)
+    const args = step.args()
+    const sent = resolve(event, args, params)
+    const after = delayOf(machine, delay, args, params)
+    const target = resolve(to, args, params)
+    const send = { to: targetOf(machine, step, target), event: sent, id, delay: after }
+    if (typeof send.to === 'string') step.deferredSends.push(send as DeferredSend)
+    step.note('xstate.sendTo', send)
+  }
+}
+
+function cancelOp(sendId: unknown): Op {
+  if (typeof sendId === 'string') return step => step.note('xstate.cancel', { sendId })
+  return (step, params) => {
+    step.note('xstate.cancel', { sendId: resolve(sendId, step.args(), params) })
+  }
+}
+
+function emitOp(event: unknown): Op {
+  return (step, params) => {
+    step.note('xstate.emit', { event: resolve(event, step.args(), params) })
+  }
+}
+
+function logOp(value: unknown, label: unknown): Op {
+  return (step, params) => {
+    step.note('xstate.log', { value: resolve(value, step.args(), params), label })
+  }
+}
+
+/** Whether the event is a constant, so that nothing has to be computed. */
+function isPlain(event: unknown): boolean {
+  return typeof event === 'object' && event !== null
+}
+
+function resolve(value: unknown, args: ActionArgs, params: unknown): unknown {
+  return typeof value === 'function' ? (value as Expression)(args, params) : value
+}
+
+function delayOf(machine: AnyStateMachine, delay: unknown, args: ActionArgs, params: unknown): unknown {
+  if (typeof delay !== 'string') return resolve(delay, args, params)
+  return resolve((machine.implementations.delays as Record<string, unknown>)[delay], args, params)
+}
+
+/** The target of a send: another actor, or the id of a child that the state being entered is about to invoke. */
+function targetOf(machine: AnyStateMachine, step: RunningStep, target: unknown): unknown {
+  if (typeof target !== 'string') return target || step.self
+  const found = named(step, target)
+  if (!found) throw new Error(`Unable to send event to actor '${target}' from machine '${machine.id}'.`)
+  return found
+}
+
+function named(step: RunningStep, target: string): unknown {
+  if (target === '#_parent') return step.self._parent
+  if (target === '#_internal') return step.self
+  if (target.startsWith('#_')) return step.children[target.slice(2)]
+  return step.invoked?.includes(target) ? target : step.children[target]
+}
+
+/** XState's message. */
+function assertEvent(action: string, event: unknown): void {
+  if (typeof event === 'string')
+    throw new Error(
+      `Only event objects may be used with ${action}; use ${action}({ type: "${event}" }) instead`,
+    )
+}

@@ -1,0 +1,128 @@
+/**
+ * `spawnChild`, which also starts a state's invocations, and `stopChild`.
+ */
+
+import type { AnyStateMachine } from '../interpreter/types.js'
+import type { ActionArgs, Newborn, NewbornOptions, Op, RunningStep } from './running-step.js'
+
+export interface SpawnChild {
+  readonly id?: string | ((args: ActionArgs) => string) | undefined
+  readonly systemId?: string | undefined
+  readonly src: unknown
+  readonly input?: unknown
+  readonly syncSnapshot?: boolean | undefined
+}
+
+export function spawnChildOp(machine: AnyStateMachine, action: SpawnChild): Op {
+  const { id, systemId, src, input, syncSnapshot } = action
+  let logic = typeof src === 'string' ? undefined : (src as object)
+  return step => {
+    if (typeof src === 'string') logic ??= namedLogic(machine, src)
+    const resolvedId = typeof id === 'function' ? id(step.args()) : id
+    let actorRef: Newborn | undefined
+    let given: unknown
+    if (logic) {
+      given = typeof input === 'function' ? input(step.data()) : input
+      actorRef = step.bear(logic, src, { id: resolvedId, input: given, syncSnapshot, systemId })
+    }
+    step.addChild(String(resolvedId), actorRef)
+    step.note('xstate.spawnChild', { id, systemId, actorRef, src, input: given })
+  }
+}
+
+type StoppedChild = string | { readonly id: string } | ((args: ActionArgs, params: unknown) => unknown)
+
+export function stopChildOp(child: StoppedChild): Op {
+  return (step, params) => {
+    const named = typeof child === 'function' ? child(step.args(), params) : child
+    const found = (typeof named === 'string' ? step.children[named] : named) as { id: string } | undefined
+    if (found) step.removeChild(found.id)
+    else step.changed = true
+    step.note('xstate.stopChild', found)
+  }
+}
+
+type Assigner = (given: AssignArgs, params: unknown) => unknown
+type Assignment = Assigner | Readonly<Record<string, unknown>>
+
+interface AssignArgs {
+  readonly context: unknown
+  readonly event: unknown
+  readonly spawn: Spawn
+  readonly self: unknown
+  readonly system: unknown
+}
+
+type Spawn = (src: unknown, options?: SpawnOptions) => Newborn
+type SpawnOptions = NewbornOptions & { readonly input?: unknown }
+
+/**
+ * `assign`, including the `spawn` function that it passes to user code.
+ */
+export function assignOp(machine: AnyStateMachine, assignment: Assignment): Op {
+  return (step, params) => {
+    // XState's message.
+    if (!step.context)
+      throw new Error(
+        'Cannot assign to undefined `context`. Ensure that `context` is defined in the machine config.',
+      )
+    const { context, event, self, system } = step
+    let spawned: Record<string, Newborn> | undefined
+    const spawn: Spawn = (src, options) => {
+      const child = bear(machine, step, context, src, options)
+      spawned ??= {}
+      spawned[child.id] = child
+      return child
+    }
+    const args: AssignArgs = { context, event, spawn, self, system }
+    const update =
+      typeof assignment === 'function' ? assignment(args, params) : byField(assignment, args, params)
+    step.context = Object.assign({}, context, update)
+    step.changed = true
+    for (const id in spawned) step.addChild(id, spawned[id])
+  }
+}
+
+function byField(
+  assignment: Readonly<Record<string, unknown>>,
+  args: AssignArgs,
+  params: unknown,
+): Record<string, unknown> {
+  const update: Record<string, unknown> = {}
+  for (const key in assignment) {
+    const value = assignment[key]
+    update[key] = typeof value === 'function' ? (value as Assigner)(args, params) : value
+  }
+  return update
+}
+
+function bear(
+  machine: AnyStateMachine,
+  step: RunningStep,
+  context: unknown,
+  src: unknown,
+  options: SpawnOptions = {},
+): Newborn {
+  const { id, systemId, syncSnapshot } = options
+  if (typeof src !== 'string')
+    return step.bear(src as object, src, { id, systemId, syncSnapshot, input: options.input })
+  const logic = namedLogic(machine, src)
+  if (!logic) throw new Error(`Actor logic '${src}' not implemented in machine '${machine.id}'`)
+  const { event, self } = step
+  const input = typeof options.input === 'function' ? options.input({ context, event, self }) : options.input
+  return step.bear(logic, src, { id, systemId, syncSnapshot, input })
+}
+
+const inline = /^xstate\.invoke\.(\d+)\.(.*)/s
+
+/**
+ * The logic for the name of an actor, or for an inline invocation.
+ */
+function namedLogic(machine: AnyStateMachine, src: string): object | undefined {
+  const [, index, id] = inline.exec(src) ?? []
+  if (index === undefined || id === undefined)
+    return (machine.implementations.actors as Record<string, object>)[src]
+  const { invoke } = machine.getStateNodeById(id).config as { invoke?: unknown }
+  const invocation = Array.isArray(invoke) ? invoke[Number(index)] : invoke
+  return (invocation as { src: object }).src
+}

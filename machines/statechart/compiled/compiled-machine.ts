@@ -1,0 +1,108 @@
+/**
+ * A compiled machine: its states, its configurations, and the programs and plans computed so far for each configuration.
+ */
+import { limits } from '../../../actors/limits/limits.js'
+import { BoundedMap } from '../../../actors/util/bounded-map.js'
+import type { AnyStateMachine, AnyStateNode } from '../interpreter/types.js'
+import { type CompiledStates, compileStates } from './compiled-states.js'
+import { type Configuration, Configurations, type MicrostepPlan } from './configuration.js'
+import type { GuardScope } from './guards.js'
+import { initialMicrostep, microstep, type Planner } from './microstep-plan.js'
+import {
+  candidates,
+  eventlessOf,
+  matchesWildcard,
+  selectorFor,
+  selectTransitions,
+  unhandled,
+} from './select-transitions.js'
+import { childrenOf, type HistoryValue, initialStates } from './state-tree.js'
+import type { Transition } from './transition.js'
+
+export class CompiledMachine implements Planner {
+  readonly machine: AnyStateMachine
+  readonly root: AnyStateNode
+  readonly states: CompiledStates
+  readonly configurations: Configurations
+  /** The configuration before an actor has entered any state. */
+  readonly before: Configuration
+  readonly iterationsMax: number
+  /** Event types that some state handles by name. */
+  readonly #named: ReadonlySet<string>
+  readonly #wildcards: readonly string[]
+  readonly #byValue = new BoundedMap<string, Configuration>(limits.configurationsMax)
+  #initialPlan: MicrostepPlan | undefined
+
+  constructor(machine: AnyStateMachine) {
+    this.machine = machine
+    this.root = machine.root
+    const nodes = withBelow(machine.root)
+    this.states = compileStates(machine, nodes)
+    this.configurations = new Configurations(this.root, active => eventlessOf(this.states, active))
+    this.before = this.configurations.of([this.root])
+    this.iterationsMax = machine.options.maxIterations ?? Number.POSITIVE_INFINITY
+    this.#named = new Set([...this.states.values()].flatMap(({ on }) => [...on.keys()]))
+    this.#wildcards = [...this.#named].filter(descriptor => descriptor.endsWith('*'))
+  }
+
+  initialPlan(): MicrostepPlan {
+    this.#initialPlan ??= initialMicrostep(this, this.before, initialStates(this.root))
+    return this.#initialPlan
+  }
+
+  configurationOf = (nodes: readonly AnyStateNode[]): Configuration => this.configurations.of(nodes)
+
+  selectTransitions(configuration: Configuration, scope: GuardScope): readonly Transition[] {
+    const { selectors } = configuration
+    const type = this.#typeFor(scope.event.type)
+    let selector = selectors.get(type)
+    if (selector === undefined && !selectors.has(type)) {
+      const of = (node: AnyStateNode) => candidates(this.states.get(node)!.on, scope.event.type)
+      selector = selectorFor(this.root, configuration.value, of)
+      selectors.set(type, selector)
+    }
+    return selector === undefined ? unhandled : selectTransitions(selector, scope)
+  }
+
+  /**
+   * The key for an event type: the type itself if a state names it, else the wildcards that match it. So an unlimited
+   * number of types needs limited memory.
+   */
+  #typeFor(type: string): string {
+    if (this.#named.has(type)) return type
+    const matching = this.#wildcards.filter(descriptor => matchesWildcard(type, descriptor))
+    return `\0${matching.join('\0')}`
+  }
+
+  planFor(
+    configuration: Configuration,
+    enabled: readonly Transition[],
+    history: HistoryValue,
+  ): MicrostepPlan {
+    const { plans } = configuration
+    const [first] = enabled as readonly [Transition]
+    const key = enabled.length === 1 && !first.recalls ? first : planKey(enabled, history)
+    return plans.get(key) ?? plans.keep(key, microstep(this, configuration, enabled, history))
+  }
+
+  /** The settled configuration for a stored value. `nodesOf` computes its states on first use. */
+  configurationAt(value: unknown, nodesOf: () => readonly AnyStateNode[]): Configuration {
+    const key = JSON.stringify(value)
+    const known = this.#byValue.get(key)
+    if (known !== undefined) return known
+    return this.#byValue.keep(key, this.configurations.settled(this.configurations.of(nodesOf())))
+  }
+}
+
+function planKey(enabled: readonly Transition[], history: HistoryValue): string {
+  const numbers = enabled.map(({ number }) => number).join()
+  if (!enabled.some(({ recalls }) => recalls)) return numbers
+  const recalled = Object.entries(history).map(
+    ([id, nodes]) => `${id}=${nodes.map(node => node.order).join()}`,
+  )
+  return `${numbers} ${recalled.join()}`
+}
+
+function withBelow(node: AnyStateNode): AnyStateNode[] {
+  return [node, ...childrenOf(node).flatMap(withBelow)]
+}

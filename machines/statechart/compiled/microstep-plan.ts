@@ -1,0 +1,354 @@
+/**
+ * Plans a microstep: the actions and the next configuration for a set of transitions. A plan depends on an actor only by
+ * the values of its history states.
+ */
+import type { AnyStateNode } from '../interpreter/types.js'
+import type { CompiledStates } from './compiled-states.js'
+import type { Configuration, MicrostepPlan } from './configuration.js'
+import type { Op, RunningStep } from './running-step.js'
+import {
+  childrenOf,
+  findLeastCommonAncestor,
+  getProperAncestors,
+  type HistoryValue,
+  historyDefault,
+  initialTarget,
+  isAtomic,
+  isDescendant,
+  isHistory,
+  isInFinalState,
+  recallsByInitial,
+  regionsOf,
+} from './state-tree.js'
+import { type Arc, getEffectiveTargetStates, type Transition } from './transition.js'
+
+/** The input for planning: the states of a machine, and its configurations. */
+export interface Planner {
+  readonly root: AnyStateNode
+  readonly states: CompiledStates
+  configurationOf(nodes: readonly AnyStateNode[]): Configuration
+}
+
+export function microstep(
+  planner: Planner,
+  from: Configuration,
+  selected: readonly Transition[],
+  history: HistoryValue,
+): MicrostepPlan {
+  const transitions = removeConflictingTransitions(selected, from.nodes, history)
+  const active = new Set(from.nodes)
+  const ops: Op[] = []
+  const recorded = exitStates(planner, transitions, active, history, ops)
+  for (const transition of transitions) ops.push(...transition.ops)
+  const done = enterStates(planner, transitions, active, { ...history, ...recorded }, ops)
+  const does = selected.some(each => each.does)
+  return { ops, recorded, next: nextOf(planner, from, active, done, recorded, ops), does }
+}
+
+/** The first microstep of an actor: it enters the root. */
+export function initialMicrostep(
+  planner: Planner,
+  from: Configuration,
+  initial: ReadonlySet<AnyStateNode>,
+): MicrostepPlan {
+  const { root } = planner
+  const active = new Set(from.nodes)
+  const ops: Op[] = []
+  const arc: Arc = { source: root, target: [...initial], reenter: true }
+  const done = enterStates(planner, [arc], active, {}, ops, root)
+  return { ops, recorded: undefined, next: nextOf(planner, from, active, done, undefined, ops), does: false }
+}
+
+/** Completes a plan. A machine that is done exits all its states. */
+function nextOf(
+  { states, configurationOf }: Planner,
+  from: Configuration,
+  active: ReadonlySet<AnyStateNode>,
+  done: boolean,
+  recorded: HistoryValue | undefined,
+  ops: Op[],
+): Configuration | undefined {
+  const nodes = [...active]
+  if (done) {
+    nodes.sort(innermostFirst)
+    for (const node of nodes) ops.push(...states.get(node)!.exit)
+  }
+  // XState keeps the previous order when the states are the same.
+  const same = from.nodes.length === active.size && from.nodes.every(node => active.has(node))
+  return same && recorded === undefined ? undefined : configurationOf(nodes)
+}
+
+/** Returns the new values of the history states. */
+function exitStates(
+  { states }: Planner,
+  arcs: readonly Arc[],
+  active: Set<AnyStateNode>,
+  history: HistoryValue,
+  ops: Op[],
+): HistoryValue | undefined {
+  const exiting = [...computeExitSet(arcs, active, history)].sort(innermostFirst)
+  let recorded: Record<string, readonly AnyStateNode[]> | undefined
+  for (const node of exiting)
+    for (const child of childrenOf(node).filter(isHistory)) {
+      recorded ??= {}
+      recorded[child.id] = [...active].filter(recordedBy(child, node))
+    }
+  for (const node of exiting) {
+    const { exit, stops } = states.get(node)!
+    ops.push(...exit, ...stops)
+    active.delete(node)
+  }
+  return recorded
+}
+
+function recordedBy(history: AnyStateNode, parent: AnyStateNode): (node: AnyStateNode) => boolean {
+  if (history.history === 'deep') return node => isAtomic(node) && isDescendant(node, parent)
+  return node => node.parent === parent
+}
+
+/** Returns whether this completes the machine. `root`: entered by default although it is active already. */
+function enterStates(
+  { states, root: top }: Planner,
+  arcs: readonly Arc[],
+  active: Set<AnyStateNode>,
+  history: HistoryValue,
+  ops: Op[],
+  root?: AnyStateNode,
+): boolean {
+  const entry = computeEntrySet(arcs, history)
+  const finished = new Set<AnyStateNode>()
+  let done = false
+  for (const node of entry.states) {
+    active.add(node)
+    const { entry: entering, initial, invoked } = states.get(node)!
+    const inside = entry.byDefault.has(node) || node === root ? [...entering, ...initial] : entering
+    if (invoked.length > 0) ops.push(beginInvoking(invoked), ...inside, endInvoking)
+    else ops.push(...inside)
+    if (node.type !== 'final') continue
+    const completed = completeFinal(node, active, finished, ops)
+    if (completed === undefined) continue
+    ops.push(finishMachine(top, completed))
+    done = true
+  }
+  return done
+}
+
+/**
+ * Raises the done events of the ancestors of a final state. Returns the state that completes the machine; undefined when an
+ * ancestor is not done.
+ */
+function completeFinal(
+  node: AnyStateNode,
+  active: ReadonlySet<AnyStateNode>,
+  finished: Set<AnyStateNode>,
+  ops: Op[],
+): AnyStateNode | undefined {
+  const { parent } = node
+  if (parent?.type === 'compound') ops.push(raiseDoneState(parent.id, node.output))
+  let above = parent?.type === 'parallel' ? parent : parent?.parent
+  let completed = above ?? node
+  while (above?.type === 'parallel' && !finished.has(above) && isInFinalState(above, active)) {
+    finished.add(above)
+    ops.push(raiseDoneState(above.id, undefined))
+    completed = above
+    above = above.parent
+  }
+  return above === undefined ? completed : undefined
+}
+
+function innermostFirst(one: AnyStateNode, other: AnyStateNode): number {
+  return other.order - one.order
+}
+
+// Which states a set of transitions enters: `computeEntrySet` of SCXML's algorithm and the procedures it calls, under their
+// original names, but with XState's meaning of `reenter`.
+
+export interface EntrySet {
+  /** In document order. */
+  readonly states: readonly AnyStateNode[]
+  /** States entered by default: the actions of their initial transitions run too. */
+  readonly byDefault: ReadonlySet<AnyStateNode>
+}
+
+function computeEntrySet(arcs: readonly Arc[], history: HistoryValue): EntrySet {
+  const entry = new Entry(history)
+  for (const arc of arcs) entry.add(arc)
+  return {
+    states: [...entry.states].sort((one, other) => one.order - other.order),
+    byDefault: entry.byDefault,
+  }
+}
+
+class Entry {
+  readonly states = new Set<AnyStateNode>()
+  readonly byDefault = new Set<AnyStateNode>()
+  readonly #history: HistoryValue
+
+  constructor(history: HistoryValue) {
+    this.#history = history
+  }
+
+  add(arc: Arc): void {
+    const domain = getTransitionDomain(arc, this.#history)
+    for (const target of arc.target ?? []) {
+      const stays = arc.source === target && arc.source === domain && !arc.reenter
+      if (!isHistory(target) && !stays) this.#enterByDefault(target)
+      this.#addDescendantStatesToEnter(target)
+    }
+    // The root has no ancestor, so when it is re-entered it is itself part of the entry set.
+    const within = arc.source.parent === undefined && arc.reenter ? undefined : domain
+    for (const target of getEffectiveTargetStates(arc.target, this.#history)) {
+      const ancestors = getProperAncestors(target, domain)
+      if (domain?.type === 'parallel') ancestors.push(domain)
+      this.#addAncestorStatesToEnter(ancestors, within)
+    }
+  }
+
+  #enterByDefault(state: AnyStateNode): void {
+    this.states.add(state)
+    this.byDefault.add(state)
+  }
+
+  #addDescendantStatesToEnter(state: AnyStateNode): void {
+    if (isHistory(state)) this.#addRecalledStatesToEnter(state)
+    else if (state.type === 'compound') {
+      const initial = initialTarget(state)
+      if (!isHistory(initial)) this.#enterByDefault(initial)
+      this.#addDescendantStatesToEnter(initial)
+      this.#addAncestorStatesToEnter(getProperAncestors(initial, state))
+    } else if (state.type === 'parallel')
+      for (const region of regionsOf(state))
+        if (!this.#entersWithin(region)) {
+          this.#enterByDefault(region)
+          this.#addDescendantStatesToEnter(region)
+        }
+  }
+
+  #addRecalledStatesToEnter(state: AnyStateNode): void {
+    const parent = state.parent as AnyStateNode
+    const recalled = this.#history[state.id]
+    const states = recalled ?? historyDefault(state)
+    for (const each of states) {
+      this.states.add(each)
+      if (recalled === undefined && recallsByInitial(state)) this.byDefault.add(parent)
+      this.#addDescendantStatesToEnter(each)
+    }
+    for (const each of states) this.#addAncestorStatesToEnter(getProperAncestors(each, parent))
+  }
+
+  /** @param within ancestors outside of it are already active; undefined: all ancestors are entered. */
+  #addAncestorStatesToEnter(ancestors: readonly AnyStateNode[], within?: AnyStateNode): void {
+    for (const ancestor of ancestors) {
+      if (isDescendant(ancestor, within)) this.states.add(ancestor)
+      if (ancestor.type !== 'parallel') continue
+      for (const region of regionsOf(ancestor))
+        if (!this.#entersWithin(region)) {
+          this.states.add(region)
+          this.#addDescendantStatesToEnter(region)
+        }
+    }
+  }
+
+  #entersWithin(region: AnyStateNode): boolean {
+    for (const state of this.states) if (isDescendant(state, region)) return true
+    return false
+  }
+}
+
+// Which states a set of transitions leaves, and which transitions conflict: the procedures of SCXML's algorithm under their
+// original names, but with XState's meaning of `reenter`.
+
+/**
+ * The state that contains all changes of a transition: no state outside it is left or entered. Undefined for the whole
+ * machine, including the root.
+ */
+function getTransitionDomain(arc: Arc, history: HistoryValue): AnyStateNode | undefined {
+  const { source, target, reenter } = arc
+  const states = [...getEffectiveTargetStates(target, history)]
+  const stays = states.every(state => state === source || isDescendant(state, source))
+  if (stays && !reenter) return source
+  const ancestor = findLeastCommonAncestor([...states, source])
+  if (ancestor !== undefined) return ancestor
+  return reenter ? undefined : source.machine.root
+}
+
+function computeExitSet(
+  arcs: readonly Arc[],
+  active: Iterable<AnyStateNode>,
+  history: HistoryValue,
+): Set<AnyStateNode> {
+  const left = new Set<AnyStateNode>()
+  for (const arc of arcs) {
+    if (arc.target === undefined || arc.target.length === 0) continue
+    const domain = getTransitionDomain(arc, history)
+    if (arc.reenter && domain !== undefined && arc.source === domain) left.add(domain)
+    for (const state of active) if (isDescendant(state, domain)) left.add(state)
+  }
+  return left
+}
+
+/** When several transitions would leave the same state, the innermost one is taken, else the first. */
+function removeConflictingTransitions<Some extends Arc>(
+  enabled: readonly Some[],
+  active: readonly AnyStateNode[],
+  history: HistoryValue,
+): Some[] {
+  if (enabled.length < 2) return [...enabled]
+  const exits = new Map(enabled.map(one => [one, computeExitSet([one], active, history)]))
+  const filtered = new Set<Some>()
+  for (const one of enabled) {
+    const rivals = [...filtered].filter(other => meet(exits.get(one)!, exits.get(other)!))
+    if (rivals.some(rival => !isDescendant(one.source, rival.source))) continue
+    for (const rival of rivals) filtered.delete(rival)
+    filtered.add(one)
+  }
+  return [...filtered]
+}
+
+function meet(one: ReadonlySet<AnyStateNode>, other: ReadonlySet<AnyStateNode>): boolean {
+  for (const state of one) if (other.has(state)) return true
+  return false
+}
+
+// Internal ops that run when final states are entered and when states start their invocations.
+
+/** Raises SCXML's `done.state.id` event for the state `id`, with the output of its final child. */
+function raiseDoneState(id: string, output: unknown): Op {
+  return step => {
+    step.internalQueue.push(doneState(id, resolve(output, step, step.event)))
+  }
+}
+
+/** Ends the machine. `completed` is the state that completed it; the machine's output may use that state's output. */
+function finishMachine(root: AnyStateNode, completed: AnyStateNode): Op {
+  const below = completed.parent === undefined ? undefined : completed.output
+  return step => {
+    step.status = 'done'
+    step.changed = true
+    step.output =
+      root.output === undefined
+        ? undefined
+        : resolve(root.output, step, doneState(completed.id, resolve(below, step, step.event)))
+  }
+}
+
+/** Until `endInvoking`, events may be sent to the ids of children that are about to be invoked. */
+function beginInvoking(ids: readonly string[]): Op {
+  return step => {
+    step.invoked = ids
+  }
+}
+
+/** The children exist now: deferred sends get their references. */
+function endInvoking(step: RunningStep): void {
+  step.invoked = undefined
+  for (const send of step.deferredSends.splice(0)) send.to = step.children[send.to as string]
+}
+
+function doneState(id: string, output: unknown): RunningStep['event'] {
+  return { type: `xstate.done.state.${id}`, output }
+}
+
+function resolve(output: unknown, step: RunningStep, event: unknown): unknown {
+  return typeof output === 'function' ? output({ ...step.data(), event }) : output
+}

@@ -1,0 +1,175 @@
+/**
+ * The mutable data of one macrostep: what it has changed so far, and the arguments for user code.
+ *
+ * Records effects in the same order as XState. Used for one step only.
+ */
+
+import { setOwn } from '../../../actors/codec/special.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import type { SelfReference } from '../interpreter/references.js'
+import type { StepSystem } from '../interpreter/system.js'
+import type { BornActor, OpenSnapshot } from '../interpreter/types.js'
+import type { ActiveStates, HistoryValue } from './state-tree.js'
+
+/** One operation of a plan. `params` are those that the machine gives to an action at this place. */
+export type Op = (step: RunningStep, params?: unknown) => void
+
+/** The arguments that XState passes to actions. */
+export interface ActionArgs {
+  readonly context: unknown
+  readonly event: ActorEvent
+  readonly self: SelfReference
+  readonly system: StepSystem
+}
+
+/** A send to a child that the state being entered invokes; addressed by id until the child exists. */
+export interface DeferredSend {
+  to: unknown
+}
+
+const COPIED_REMOVALS_MAX = 8
+
+const nothing = { context: undefined, event: { type: '' } }
+
+export class RunningStep {
+  event: ActorEvent
+  context: unknown
+  children: Record<string, unknown>
+  configuration: ActiveStates
+  historyValue: HistoryValue
+  status: OpenSnapshot['status'] = 'active'
+  output: unknown = undefined
+  error: unknown = undefined
+  /** Whether the microstep made a new snapshot, even if it is equal: XState then checks eventless transitions again. */
+  changed = false
+  /** Raised events that are not processed yet. */
+  readonly internalQueue: ActorEvent[] = []
+  /** Ids of the invocations of the state being entered. */
+  invoked: readonly string[] | undefined
+  readonly deferredSends: DeferredSend[] = []
+  #childChanges = 0
+  /** Ids of the children that the step has started; undefined when it has changed other children too. */
+  added: string[] | undefined = []
+  readonly self: SelfReference
+  readonly system: StepSystem
+
+  constructor(
+    event: ActorEvent,
+    self: SelfReference,
+    system: StepSystem,
+    from: Pick<OpenSnapshot, 'context' | 'children'> & { readonly historyValue: HistoryValue },
+    configuration: ActiveStates,
+  ) {
+    this.event = event
+    this.context = from.context
+    this.children = from.children
+    this.historyValue = from.historyValue
+    this.configuration = configuration
+    this.self = self
+    this.system = system
+  }
+
+  args(): ActionArgs {
+    return { context: this.context, event: this.event, self: this.self, system: this.system }
+  }
+
+  /** The arguments for functions that compute inputs and outputs. */
+  data(): { context: unknown; event: ActorEvent; self: SelfReference } {
+    return { context: this.context, event: this.event, self: this.self }
+  }
+
+  /** Records an action of XState's own. */
+  note(type: string, params: unknown): void {
+    this.system.noted.push({ kind: 'action', action: { type, info: nothing, params, exec: undefined } })
+  }
+
+  /** Creates a child without running any of its logic. */
+  bear(logic: object, src: unknown, options: NewbornOptions): Newborn {
+    const minted = this.system.mint()
+    const child = new Newborn(options.id ?? minted, src, logic, options)
+    this.system.noteBirth(child)
+    return child
+  }
+
+  /** The first change of a step copies the children and later ones change that copy, so that the time grows linearly. */
+  addChild(id: string, child: unknown): void {
+    if (Object.hasOwn(this.children, id)) this.added = undefined
+    else this.added?.push(id)
+    if (this.#childChanges++ === 0) this.children = withEntry(this.children, id, child)
+    else setOwn(this.children, id, child)
+    this.changed = true
+  }
+
+  removeChild(id: string): void {
+    this.added = undefined
+    // `delete` slows down later accesses to the object, so it is used only for many removals.
+    if (this.#childChanges++ < COPIED_REMOVALS_MAX) this.children = withoutEntry(this.children, id)
+    else delete this.children[id]
+    this.changed = true
+  }
+}
+
+// Copies small records with a change. They are built key by key: in V8 that is ten times as fast as a spread with a
+// computed key, or a `delete`.
+
+type Entries<Value> = Readonly<Record<string, Value>>
+
+function withEntry<Value>(record: Entries<Value>, key: string, value: Value): Record<string, Value> {
+  const next = copied(record)
+  setOwn(next, key, value)
+  return next
+}
+
+function withoutEntry<Value>(record: Entries<Value>, key: string): Record<string, Value> {
+  const next: Record<string, Value> = {}
+  for (const each in record) if (each !== key) setOwn(next, each, record[each])
+  return next
+}
+
+/** Entries of `changes` replace those of `record` or follow them. */
+export function merged<Value>(record: Entries<Value>, changes: Entries<Value>): Record<string, Value> {
+  const next = copied(record)
+  for (const each in changes) setOwn(next, each, changes[each])
+  return next
+}
+
+function copied<Value>(record: Entries<Value>): Record<string, Value> {
+  const next: Record<string, Value> = {}
+  for (const each in record) setOwn(next, each, record[each])
+  return next
+}
+
+// A child that was created in the current step. User code may store it or send it; after the step it is replaced by a
+// reference.
+
+export interface NewbornOptions {
+  readonly id?: string | undefined
+  readonly input?: unknown
+  readonly systemId?: string | undefined
+  readonly syncSnapshot?: boolean | undefined
+}
+
+const asBorn = Object.freeze({ status: 'active', output: undefined, error: undefined })
+
+export class Newborn implements BornActor {
+  readonly id: string
+  readonly src: unknown
+  readonly logic: object
+  readonly options: NewbornOptions
+  readonly _syncSnapshot: boolean
+
+  constructor(id: string, src: unknown, logic: object, options: NewbornOptions) {
+    this.id = id
+    this.src = src
+    this.logic = logic
+    this.options = options
+    this._syncSnapshot = options.syncSnapshot ?? false
+  }
+
+  /** Does nothing: within a step, only `sendTo` sends events. */
+  send(): void {}
+
+  getSnapshot(): unknown {
+    return asBorn
+  }
+}

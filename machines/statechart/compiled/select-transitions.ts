@@ -1,0 +1,163 @@
+/**
+ * `selectTransitions` and `selectEventlessTransitions`: the transitions that an event enables in a configuration.
+ *
+ * For each configuration and event type, a program is computed once: the states with candidate transitions, and these in
+ * order. Running it only evaluates guards.
+ */
+import type { AnyStateNode } from '../interpreter/types.js'
+import type { CompiledStates } from './compiled-states.js'
+import type { GuardScope } from './guards.js'
+import { getProperAncestors, initialStates, isAtomic, regionsOf } from './state-tree.js'
+import type { Transition } from './transition.js'
+
+/** A state that has candidates, or a descendant with candidates. Transitions of descendants take precedence. */
+export interface Selector {
+  readonly below: readonly Selector[]
+  readonly own: readonly Transition[]
+}
+
+export const none: readonly Transition[] = []
+/** The result for an event that no state handles. No guard was evaluated. */
+export const unhandled: readonly Transition[] = []
+
+/** The program for events of a type in the states `value`; undefined when no state handles them. */
+export function selectorFor(
+  node: AnyStateNode,
+  value: StateValue,
+  candidatesOf: (node: AnyStateNode) => readonly Transition[],
+): Selector | undefined {
+  const active = typeof value === 'string' ? [[value, {}] as const] : Object.entries(value)
+  const below = active
+    .map(([key, inner]) =>
+      selectorFor((node.states as Record<string, AnyStateNode>)[key]!, inner, candidatesOf),
+    )
+    .filter(selector => selector !== undefined)
+  const own = candidatesOf(node)
+  const [only] = below
+  if (own.length === 0 && below.length < 2) return only
+  return { below, own }
+}
+
+/** A state's transitions for events of `type`: first those that name it, then wildcards, the longest first. */
+export function candidates(
+  on: ReadonlyMap<string, readonly Transition[]>,
+  type: string,
+): readonly Transition[] {
+  const wildcards = [...on.keys()]
+    .filter(descriptor => descriptor !== type && matchesWildcard(type, descriptor))
+    .sort((one, other) => other.length - one.length)
+  return [...(on.get(type) ?? none), ...wildcards.flatMap(descriptor => on.get(descriptor) ?? none)]
+}
+
+/** Whether a descriptor is a wildcard that matches the type: `*`, or `a.b.*` for `a.b` and all types below it. */
+export function matchesWildcard(type: string, descriptor: string): boolean {
+  if (descriptor === '*') return true
+  if (!descriptor.endsWith('.*')) return false
+  const prefix = descriptor.slice(0, -2)
+  // XState matches nothing with a `*` in the middle.
+  if (prefix.split('.').includes('*')) return false
+  return type === prefix || type.startsWith(`${prefix}.`)
+}
+
+export function selectTransitions(selector: Selector, scope: GuardScope): readonly Transition[] {
+  let selected = none
+  for (const below of selector.below) {
+    const enabled = selectTransitions(below, scope)
+    if (enabled.length > 0) selected = selected.length === 0 ? enabled : [...selected, ...enabled]
+  }
+  if (selected.length > 0) return selected
+  for (const candidate of selector.own)
+    if (candidate.guard === undefined || passes(candidate, scope)) return candidate.alone
+  return none
+}
+
+function passes({ guard, guardName, source }: Transition, scope: GuardScope): boolean {
+  try {
+    return Boolean(guard?.(scope))
+  } catch (error) {
+    const name = guardName ? `'${guardName}' ` : ''
+    // XState's message, so that a failed step has the same error with both executors.
+    throw new Error(
+      `Unable to evaluate guard ${name}in transition for event '${scope.event.type}' in state node '${source.id}':\n${(error as Error).message}`,
+    )
+  }
+}
+
+/** For each atomic state, the eventless transitions of it and its ancestors; atomic states without any are left out. */
+export function eventlessOf(
+  states: CompiledStates,
+  nodes: readonly AnyStateNode[],
+): readonly (readonly Transition[])[] {
+  return nodes
+    .filter(isAtomic)
+    .map(node => [node, ...getProperAncestors(node)].flatMap(each => states.get(each)!.always))
+    .filter(chain => chain.length > 0)
+}
+
+export function selectEventlessTransitions(
+  chains: readonly (readonly Transition[])[],
+  scope: GuardScope,
+): readonly Transition[] {
+  let selected = none
+  for (const chain of chains) {
+    const enabled = chain.find(each => each.guard === undefined || each.guard(scope))
+    if (enabled === undefined || selected.includes(enabled)) continue
+    selected = selected.length === 0 ? enabled.alone : [...selected, enabled]
+  }
+  return selected
+}
+
+// The state value of a set of active states, computed as XState does.
+//
+// Between the microsteps of one macrostep the set may be temporarily illegal. XState then computes a value as if the
+// missing states had been entered by default, and uses it to select transitions, so this does the same.
+
+export type StateValue = string | { readonly [key: string]: StateValue }
+
+/** Frozen, since all actors in these states share it. */
+export function stateValueOf(root: AnyStateNode, nodes: readonly AnyStateNode[]): StateValue {
+  return valueBelow(root, childrenWithin(completed(nodes)))
+}
+
+function valueBelow(node: AnyStateNode, within: ReadonlyMap<AnyStateNode, AnyStateNode[]>): StateValue {
+  const children = within.get(node) ?? []
+  const [first] = children
+  if (node.type === 'compound' && first !== undefined && isAtomic(first)) return first.key
+  const value: Record<string, StateValue> = {}
+  for (const child of children) value[child.key] = valueBelow(child, within)
+  return Object.freeze(value)
+}
+
+/** The active children of each active state, in the order they became active. */
+function childrenWithin(nodes: Iterable<AnyStateNode>): Map<AnyStateNode, AnyStateNode[]> {
+  const within = new Map<AnyStateNode, AnyStateNode[]>()
+  const of = (node: AnyStateNode) => {
+    const known = within.get(node) ?? []
+    within.set(node, known)
+    return known
+  }
+  for (const node of nodes) {
+    of(node)
+    if (node.parent !== undefined) of(node.parent).push(node)
+  }
+  return within
+}
+
+function completed(nodes: readonly AnyStateNode[]): Set<AnyStateNode> {
+  const whole = new Set(nodes)
+  const within = childrenWithin(nodes)
+  // The loop also visits the states that it adds.
+  for (const node of whole) {
+    if (node.type === 'compound' && (within.get(node) ?? []).length === 0) addInitial(node, whole)
+    if (node.type === 'parallel')
+      for (const region of regionsOf(node)) if (!whole.has(region)) addInitial(region, whole)
+  }
+  for (const node of whole) for (const above of getProperAncestors(node)) whole.add(above)
+  return whole
+}
+
+function addInitial(node: AnyStateNode, whole: Set<AnyStateNode>): void {
+  const initial = initialStates(node)
+  for (const state of initial) for (const above of getProperAncestors(state, node)) initial.add(above)
+  for (const state of initial) whole.add(state)
+}

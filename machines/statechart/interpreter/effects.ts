@@ -1,0 +1,402 @@
+/**
+ * Converts XState's list of actions to effects, in XState's order with two exceptions. A child is started before events are
+ * sent to it, although XState lists entry actions before invocations. A child that is started and stopped within one
+ * macrostep is left out, since XState would not have started it either.
+ *
+ * Runs no user code; custom actions are wrapped and run after the commit.
+ */
+
+import { ownCopy } from '../../../actors/codec/own-copy.js'
+import type { Address, InstanceId } from '../../../actors/model/address.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import type { Effect } from '../../../actors/model/logic.js'
+import { Reference } from '../../../actors/model/reference.js'
+import { isReservedType } from '../../common/reserved-events.js'
+import {
+  ChildReference,
+  childAddressOf,
+  childIdUnder,
+  replaceReferences,
+  SelfReference,
+} from './references.js'
+import type { NewbornEpochs, Release } from './spawned-children.js'
+import type { StepSystem } from './system.js'
+import type { BornActor, ListedAction } from './types.js'
+
+/** The data of the machine and the step that is needed to convert actions. */
+export interface Workshop {
+  readonly machineId: string
+  readonly self: Address
+  readonly system: StepSystem
+  /** The children before the step, by id. */
+  readonly children: Readonly<Record<string, unknown>>
+  /** Epochs of the children that the step starts, when references name a specific instance. */
+  readonly epochs: NewbornEpochs | undefined
+  /** Whether `src` is an activity, ask or `each` rather than a child. */
+  isTask(src: string): boolean
+  /** Replaces new children, which user code may hold, by references. */
+  release<Value>(value: Value): Value
+}
+
+interface Draft {
+  readonly effect: Effect
+  /** The new child that the effect starts. */
+  readonly birth?: BornActor
+  /** The new child that the effect sends to. */
+  readonly towards?: BornActor
+}
+
+/** The effects of the step, from the actions that `workshop.system` recorded. */
+export function effectsOf(workshop: Workshop): Effect[] {
+  const { noted } = workshop.system
+  const stoppedBeforeStart: BornActor[] = []
+  const drafts: Draft[] = []
+  let births = 0
+  for (const each of noted) {
+    const draft =
+      each.kind === 'birth' ? birth(workshop, each.actor) : drafted(workshop, each.action, stoppedBeforeStart)
+    if (draft === undefined) continue
+    if (draft.birth !== undefined) births++
+    drafts.push(draft)
+  }
+  if (births > 0 && !isArranged(drafts, stoppedBeforeStart, workshop.children))
+    return arranged(drafts, stoppedBeforeStart, workshop.children, workshop.epochs)
+  return drafts.map(draft => draft.effect)
+}
+
+/**
+ * Whether `arranged` would change nothing. This is so in nearly every step that starts a child, and the check saves 270
+ * bytes a step (measured).
+ */
+function isArranged(
+  drafts: readonly Draft[],
+  stoppedBeforeStart: readonly BornActor[],
+  children: Children,
+): boolean {
+  if (stoppedBeforeStart.length > 0 || drafts.length > SEARCHED_MAX) return false
+  for (let at = 0; at < drafts.length; at++) {
+    const { effect, birth, towards } = drafts[at]!
+    if (towards !== undefined) return false
+    const isStop = effect.type === 'stop'
+    if (birth === undefined && !isStop) continue
+    const id = birth === undefined ? (effect as { id: string }).id : birth.id
+    // A stopped child must have existed before the step and a started one must not, and each id may occur only once.
+    if (Object.hasOwn(children, id) !== isStop || speaksOf(id, drafts, at)) return false
+  }
+  return true
+}
+
+type Children = Workshop['children']
+
+/** Above this number of effects, they are always arranged, which takes linear time. */
+const SEARCHED_MAX = 32
+
+/** Whether one of the first `end` effects starts or stops a child with that id. */
+function speaksOf(id: string, drafts: readonly Draft[], end: number): boolean {
+  for (let at = 0; at < end; at++) {
+    const { effect, birth } = drafts[at]!
+    if ((birth !== undefined || effect.type === 'stop') && (effect as { id: string }).id === id) return true
+  }
+  return false
+}
+
+/**
+ * Removes effects on children that were started and stopped in the same step, moves starts before the first send to the
+ * child, and frees the children's ids.
+ */
+function arranged(
+  drafts: readonly Draft[],
+  stoppedBeforeStart: readonly BornActor[],
+  children: Children,
+  epochs: NewbornEpochs | undefined,
+): Effect[] {
+  const areNumbered = epochs !== undefined
+  const areSorted = epochs?.areSentAfterBirths() === true
+  const dead = new Set(stoppedBeforeStart)
+  const unborn = new Map<BornActor, Draft>()
+  for (const draft of drafts) if (draft.birth !== undefined) unborn.set(draft.birth, draft)
+  const living = new LivingIds(children)
+  /** Ids taken over by a new child in this step. An existing reference still means the previous child. */
+  const heirs = new Set<string>()
+  const effects: Effect[] = []
+  for (const { effect, birth, towards } of areSorted ? sentAfterBirths(drafts) : drafts) {
+    const child = birth ?? towards
+    // A delayed event does not need the child yet, so it stays in the order of the timers.
+    const isLater = areSorted && birth === undefined && effect.type === 'timer'
+    const due = child === undefined || isLater ? undefined : unborn.get(child)
+    if (child !== undefined && due !== undefined) {
+      unborn.delete(child)
+      // XState would leave the previous child running without an id. Here the new child replaces it.
+      if (living.remove(child.id)) {
+        effects.push({ type: 'stop', id: child.id })
+        if (areNumbered) heirs.add(child.id)
+      }
+      if (!dead.has(child)) {
+        effects.push(due.effect)
+        living.add(child.id)
+      }
+    }
+    if (effect.type === 'stop') {
+      if (!heirs.has(effect.id) && living.remove(effect.id)) effects.push(effect)
+    } else if (birth === undefined && (child === undefined || !dead.has(child))) effects.push(effect)
+  }
+  return effects
+}
+
+/** The ids in use while effects are arranged. Stores only the changes, since there may be thousands of children. */
+class LivingIds {
+  readonly #before: Children
+  readonly #changed = new Map<string, boolean>()
+
+  constructor(before: Children) {
+    this.#before = before
+  }
+
+  add(id: string): void {
+    this.#changed.set(id, true)
+  }
+
+  /** Returns whether the id was in use. */
+  remove(id: string): boolean {
+    const wasUsed = this.#changed.get(id) ?? Object.hasOwn(this.#before, id)
+    this.#changed.set(id, false)
+    return wasUsed
+  }
+}
+
+/** Moves sends to a new child after its start, as XState does, instead of moving the start forwards. */
+function sentAfterBirths(drafts: readonly Draft[]): readonly Draft[] {
+  const waiting = new Map<BornActor, Draft[]>()
+  for (const { birth } of drafts) if (birth !== undefined) waiting.set(birth, [])
+  const ordered: Draft[] = []
+  for (const draft of drafts) {
+    const { effect, birth, towards } = draft
+    const queue = towards === undefined || effect.type === 'timer' ? undefined : waiting.get(towards)
+    if (queue === undefined) ordered.push(draft)
+    else queue.push(draft)
+    if (birth === undefined) continue
+    for (const sent of waiting.get(birth)!) ordered.push(sent)
+    waiting.delete(birth)
+  }
+  return ordered
+}
+
+function birth(workshop: Workshop, actor: BornActor): Draft {
+  const { id } = actor
+  const src = actor.src as string
+  const input = workshop.release(actor.options.input)
+  const { epochs } = workshop
+  const numbered = epochs === undefined ? undefined : { epoch: epochs.of(actor) }
+  if (workshop.isTask(src)) return { birth: actor, effect: { type: 'invoke', id, src, input, ...numbered } }
+  const syncSnapshot = actor._syncSnapshot ?? false
+  return { birth: actor, effect: { type: 'spawn', id, src, input, syncSnapshot, ...numbered } }
+}
+
+function drafted(
+  workshop: Workshop,
+  action: ListedAction,
+  stoppedBeforeStart: BornActor[],
+): Draft | undefined {
+  switch (action.type) {
+    case 'xstate.spawnChild':
+      return checkSpawn(workshop, action.params as SpawnParams)
+    case 'xstate.stopChild':
+      return stop(workshop, action.params as BornActor | Reference | undefined, stoppedBeforeStart)
+    case 'xstate.raise':
+      return raised(workshop, action.params as RaiseParams)
+    case 'xstate.sendTo':
+      return sent(workshop, action.params as SendParams)
+    case 'xstate.cancel':
+      return { effect: { type: 'cancel', id: (action.params as { sendId: string }).sendId } }
+    case 'xstate.emit':
+      return {
+        effect: { type: 'publish', event: checkEvent(workshop, 'emit', (action.params as SendParams).event) },
+      }
+    case 'xstate.log':
+      return {
+        effect: { type: 'log', ...workshop.release(action.params as { value: unknown; label?: string }) },
+      }
+    default:
+      return custom(workshop, action)
+  }
+}
+
+interface SpawnParams {
+  readonly id: unknown
+  readonly src: unknown
+  readonly actorRef: BornActor | undefined
+}
+
+/** The start was recorded when XState created the child; this action only shows its source. */
+function checkSpawn({ machineId }: Workshop, { id, src, actorRef }: SpawnParams): undefined {
+  if (actorRef === undefined)
+    throw new Error(
+      `machine '${machineId}' spawns '${String(src)}', which is not among its actors: add it to setup({ actors })`,
+    )
+  if (id === undefined)
+    throw new Error(
+      `machine '${machineId}' spawns '${String(src)}' by spawnChild without an id: give it one, so that it can be addressed and stopped`,
+    )
+}
+
+function stop(
+  workshop: Workshop,
+  child: BornActor | Reference | undefined,
+  stoppedBeforeStart: BornActor[],
+): Draft | undefined {
+  if (child === undefined) return undefined
+  if (!(child instanceof Reference)) {
+    stoppedBeforeStart.push(child)
+    return undefined
+  }
+  const id = child instanceof ChildReference ? child.id : childIdUnder(workshop.self, child)
+  if (id === undefined)
+    throw new Error(
+      `${workshop.self} cannot stop ${child.address}: stopChild works on the machine's own children`,
+    )
+  if (isGone(workshop, id, child)) return undefined
+  return { effect: { type: 'stop', id } }
+}
+
+/** Whether the reference names a child whose id now belongs to another one. */
+function isGone({ children }: Workshop, id: string, { instance }: Reference): boolean {
+  const current = Object.hasOwn(children, id) ? (children[id] as ChildReference) : undefined
+  return instance !== undefined && current !== undefined && current.instance !== instance
+}
+
+interface RaiseParams {
+  readonly event: ActorEvent
+  readonly id: string | undefined
+  readonly delay: number | undefined
+}
+
+function raised(workshop: Workshop, { event, id, delay }: RaiseParams): Draft | undefined {
+  if (typeof delay !== 'number') {
+    // XState has already processed an event without a delay. For `after`, this means that the delay was invalid.
+    if (event.type.startsWith('xstate.after.'))
+      throw new Error(
+        `machine '${workshop.machineId}': the delay of '${event.type}' is ${String(delay)}, expected milliseconds`,
+      )
+    return undefined
+  }
+  return { effect: timer(workshop, id, delay, checkEvent(workshop, 'raise', event)) }
+}
+
+interface SendParams extends RaiseParams {
+  readonly to: unknown
+}
+
+function sent(workshop: Workshop, { to, event: sentEvent, id, delay }: SendParams): Draft | undefined {
+  const target = targetOf(workshop, to)
+  if (target === undefined) return undefined
+  const { address, instance, towards } = target
+  const event = checkEvent(workshop, 'sendTo', sentEvent)
+  if (isReservedType(event.type) && address !== workshop.self)
+    throw new Error(
+      `machine '${workshop.machineId}' sends '${event.type}' to ${address}: that type is reserved`,
+    )
+  const born = towards === undefined ? {} : { towards }
+  if (delay === undefined)
+    return { ...born, effect: addressed({ type: 'send', to: address, event }, instance) }
+  const set = timer(workshop, id, delay, event)
+  if (address === workshop.self && (instance === undefined || to instanceof SelfReference))
+    return { ...born, effect: set }
+  return { ...born, effect: addressed({ ...set, to: address }, instance) }
+}
+
+type Addressed = Extract<Effect, { type: 'send' | 'timer' }>
+
+function addressed(effect: Addressed, instance: InstanceId | undefined): Effect {
+  return instance === undefined ? effect : { ...effect, instance }
+}
+
+interface Target {
+  readonly address: Address
+  readonly instance: InstanceId | undefined
+  readonly towards?: BornActor
+}
+
+/** The target of a send; undefined for a running activity, which receives no events. */
+function targetOf(workshop: Workshop, to: unknown): Target | undefined {
+  if (to instanceof Reference) {
+    const isActivity = to instanceof ChildReference && to.src !== undefined && workshop.isTask(to.src)
+    return isActivity ? undefined : { address: to.address, instance: to.instance }
+  }
+  if (workshop.system.isBorn(to)) {
+    if (workshop.isTask(to.src as string)) return undefined
+    const instance = workshop.epochs?.instanceOf(to)
+    return { address: childAddressOf(workshop.self, to.id), instance, towards: to }
+  }
+  throw new Error(
+    `machine '${workshop.machineId}' sends to ${typeof to === 'object' ? 'a live actor' : String(to)}: expected self, a child, or ref(type, key)`,
+  )
+}
+
+function timer(
+  workshop: Workshop,
+  id: string | undefined,
+  delay: number,
+  event: ActorEvent,
+): Extract<Effect, { type: 'timer' }> {
+  if (!Number.isFinite(delay))
+    throw new Error(
+      `machine '${workshop.machineId}': the delay of '${event.type}' is ${delay}, expected milliseconds`,
+    )
+  if (id !== undefined && typeof id !== 'string')
+    throw new Error(
+      `machine '${workshop.machineId}': the id of the delayed '${event.type}' is a ${typeof id}, expected a string`,
+    )
+  return { type: 'timer', id: id ?? workshop.system.mint(), delayMs: Math.max(0, delay), event }
+}
+
+function custom(workshop: Workshop, { type, info, params, exec }: ListedAction): Draft {
+  if (exec === undefined)
+    throw new Error(`machine '${workshop.machineId}' runs the action '${type}', which has no implementation`)
+  const { release } = workshop
+  const run = () => exec(ownInfo(info, release), ownParts(release(params), [info.context, info.event]))
+  return { effect: { type: 'act', name: type, run } }
+}
+
+/** Checks an event and replaces new children in it by references. */
+function checkEvent({ machineId, release }: Workshop, action: string, event: unknown): ActorEvent {
+  const type = (event as ActorEvent | undefined)?.type
+  if (typeof event !== 'object' || typeof type !== 'string')
+    throw new Error(
+      `machine '${machineId}': ${action} expects an event object with a type, found ${typeof event}`,
+    )
+  return release(event as ActorEvent)
+}
+
+// Copies the arguments of a custom action, which runs after the commit and must not change the actor's state.
+
+/** Context and event are copied on first access, since most actions use little of them. */
+function ownInfo(info: ListedAction['info'], release: Release): ListedAction['info'] {
+  let context: { readonly own: unknown } | undefined
+  let event: { readonly own: ListedAction['info']['event'] } | undefined
+  return {
+    ...info,
+    get context() {
+      context ??= { own: ownCopy(release(info.context)) }
+      return context.own
+    },
+    get event() {
+      event ??= { own: ownCopy(info.event) }
+      return event.own
+    },
+  }
+}
+
+/**
+ * Copies the parts of `params` that belong to the actor's state. Other values are passed on unchanged, since the action may
+ * be meant to change them.
+ */
+function ownParts(params: unknown, actors: readonly unknown[]): unknown {
+  if (typeof params !== 'object' || params === null) return params
+  const known = new Set<object>()
+  for (const value of actors)
+    replaceReferences(value, part => {
+      known.add(part)
+      return undefined
+    })
+  return replaceReferences(params, part => (known.has(part) ? ownCopy(part) : undefined))
+}

@@ -1,0 +1,110 @@
+/**
+ * A copy of a machine that only computes transitions: its children are stand-ins, its microsteps are bounded, each actor
+ * gets its own copy of a static context, and unknown event types use no memory. The rest of the user's config and
+ * implementations is unchanged.
+ */
+import { type AnyActorLogic, StateMachine } from 'xstate'
+import { normalise } from '../../../actors/codec/codec.js'
+import { limits } from '../../../actors/limits/limits.js'
+import { type AnyStateMachine, type AnyStateNode, type SelectingNode, statesById } from './types.js'
+
+/** An invocation in a config. */
+interface InvokeConfig {
+  readonly src: unknown
+}
+
+export interface InertMachine {
+  readonly machine: AnyStateMachine
+  /** The user's logic for each `src` in the machine's effects. */
+  readonly logics: ReadonlyMap<string, AnyActorLogic>
+}
+
+export function inertMachine(original: AnyStateMachine): InertMachine {
+  const logics = new Map<string, AnyActorLogic>(
+    Object.entries(original.implementations.actors as Record<string, AnyActorLogic>),
+  )
+  const actors = Object.fromEntries([...logics.keys()].map(src => [src, standIn()]))
+  const config = {
+    ...rewritten(original.root, logics),
+    ...ownContext(original.config.context),
+    options: { ...original.config.options, maxIterations: microstepsMax(original) },
+  }
+  const machine: AnyStateMachine = new StateMachine(config as never, {
+    ...original.implementations,
+    actors: actors as never,
+  })
+  for (const node of statesById(machine).values()) forgetStrangers(node)
+  return { machine, logics }
+}
+
+/** A copy of a state's config in which stand-ins replace inline invoked logic, for all descendants. */
+function rewritten(node: AnyStateNode, logics: Map<string, AnyActorLogic>): Record<string, unknown> {
+  const config: Record<string, unknown> = { ...node.config }
+  if (node.config.invoke !== undefined)
+    config.invoke = invokesOf(node).map((invoke, index) => {
+      if (typeof invoke.src === 'string') return invoke
+      // The name that XState gives to an inline source.
+      logics.set((node.invoke[index] as { src: string }).src, invoke.src as AnyActorLogic)
+      return { ...invoke, src: standIn() }
+    })
+  if (node.config.states !== undefined)
+    config.states = Object.fromEntries(
+      Object.entries(node.states as Record<string, AnyStateNode>).map(([key, child]) => [
+        key,
+        rewritten(child, logics),
+      ]),
+    )
+  return config
+}
+
+/** The invocations in a state's config, as an array. */
+function invokesOf(node: AnyStateNode): readonly InvokeConfig[] {
+  const { invoke } = node.config
+  if (invoke === undefined) return []
+  return (Array.isArray(invoke) ? invoke : [invoke]) as readonly InvokeConfig[]
+}
+
+/** A static context would be shared by all actors of the machine. */
+function ownContext(context: unknown): object {
+  if (context === undefined || typeof context === 'function') return {}
+  return { context: () => normalise(context) }
+}
+
+function microstepsMax(machine: AnyStateMachine): number {
+  return Math.min(machine.options.maxIterations ?? limits.microstepsMax, limits.microstepsMax)
+}
+
+/**
+ * A state node caches its candidate transitions for every event type it ever gets. Event types that no transition names are
+ * looked up through a temporary object that inherits from the node, so that the cache does not grow.
+ */
+function forgetStrangers(state: AnyStateNode): void {
+  const node = state as AnyStateNode & SelectingNode
+  const select = node.next
+  const { transitions } = node
+  node.next = (snapshot, event) =>
+    select.call(transitions.has(event.type) ? node : Object.create(node), snapshot, event)
+}
+
+// Replaces the logic that a machine invokes or spawns. It has no initial state to compute and nothing to run, so XState
+// creates a child without running its code.
+
+const standIns = new WeakSet<object>()
+const nothing = Object.freeze({ status: 'active', output: undefined, error: undefined })
+
+/** A new stand-in with the interface of XState logic. */
+export function standIn(): object {
+  const keep = (snapshot: unknown): unknown => snapshot
+  const logic = {
+    transition: keep,
+    getInitialSnapshot: () => nothing,
+    getPersistedSnapshot: keep,
+    restoreSnapshot: keep,
+  }
+  standIns.add(logic)
+  return logic
+}
+
+export function isStandIn(logic: object): boolean {
+  return standIns.has(logic)
+}

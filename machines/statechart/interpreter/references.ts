@@ -1,0 +1,161 @@
+/**
+ * References to the machine itself and to its children while XState computes a step. They are data with an address, without
+ * a running actor, and are stored as plain references.
+ */
+
+import { limits } from '../../../actors/limits/limits.js'
+import {
+  type Address,
+  childAddress,
+  childIdOf,
+  type InstanceId,
+  parentOf,
+} from '../../../actors/model/address.js'
+import { mayUse } from '../../../actors/model/formats.js'
+import type { StepContext } from '../../../actors/model/logic.js'
+import { ownInstance } from '../../../actors/model/record.js'
+import { Reference } from '../../../actors/model/reference.js'
+import { BoundedMap } from '../../../actors/util/bounded-map.js'
+import { prototypeHere } from '../../../actors/util/realm.js'
+import type { StepSystem } from './system.js'
+
+/** `self` in a step. If the machine stores it, only the address remains. */
+export class SelfReference extends Reference {
+  /** XState passes these to the children that it creates. */
+  readonly system: StepSystem
+  readonly sessionId: string
+  /** The context of the step, until the instance id is known. */
+  #context: StepContext | undefined
+  #own: InstanceId | undefined
+
+  constructor(context: StepContext, system: StepSystem) {
+    super(context.self)
+    this.system = system
+    this.sessionId = context.self
+    this.#context = context
+  }
+
+  /** Computed when the reference is encoded. */
+  override get instance(): InstanceId | undefined {
+    const context = this.#context
+    if (context !== undefined) {
+      this.#context = undefined
+      const { parent, incarnation } = context
+      if (parent !== undefined) this.#own = instanceOf(context, incarnation)
+    }
+    return this.#own
+  }
+
+  /** Used by XState's `sendParent`. */
+  get _parent(): Reference {
+    const context = this.#context
+    const parent = context?.parent
+    if (context === undefined || parent === undefined)
+      throw new Error(`${this.address} has no parent: sendParent works in an invoked or spawned machine only`)
+    const isRoot = parentOf(parent) === undefined
+    return new Reference(parent, isRoot ? undefined : instanceOf(context, context.parentIncarnation))
+  }
+
+  /** The state before the step, as in XState during a transition. */
+  getSnapshot(): unknown {
+    return this.system.before(this)
+  }
+}
+
+function instanceOf(context: StepContext, incarnation: number | undefined): InstanceId | undefined {
+  return incarnation !== undefined && mayUse(context, 2) ? ownInstance(incarnation) : undefined
+}
+
+/** A child of the machine, with the id that the machine uses. */
+export class ChildReference extends Reference {
+  readonly #id: string
+  /** The name of its logic among the machine's sources; undefined when the child has ended. */
+  readonly src: string | undefined
+
+  constructor(parent: Address, id: string, src: string | undefined, instance?: InstanceId) {
+    super(childAddressOf(parent, id), instance)
+    this.#id = id
+    this.src = src
+  }
+
+  override get id(): string {
+    return this.#id
+  }
+
+  /** @throws Error always: an actor cannot read the state of another one. */
+  getSnapshot(): never {
+    throw new Error(
+      `${this.address} keeps its own state: use onSnapshot, or let it send what others need to know`,
+    )
+  }
+}
+
+/** Cached address suffixes of child ids, since the same ids are used again and again. */
+const suffixes = new BoundedMap<string, string>(limits.childIdsMax)
+
+/**
+ * As `childAddress`, but checks each id only once.
+ * @throws InvalidKeyError for an invalid id.
+ */
+export function childAddressOf(parent: Address, id: string): Address {
+  return parent + (suffixes.get(id) ?? suffixes.keep(id, childAddress('', id)))
+}
+
+/** The id of a child of `parent`; undefined when the reference names another actor. */
+export function childIdUnder(parent: Address, reference: Reference): string | undefined {
+  if (parentOf(reference.address) !== parent) return undefined
+  return childIdOf(reference.address)
+}
+
+// Replaces live actors from `spawn()` by references, wherever user code stored them: in the context, an event or an input.
+// Copies only the objects that it changes.
+
+/** Returns the replacement for a value; undefined to keep it. */
+export type Replacement = (value: object) => object | undefined
+
+export function replaceReferences<Value>(value: Value, replacement: Replacement): Value {
+  return replaced(value, replacement, 0) as Value
+}
+
+function replaced(value: unknown, by: Replacement, depth: number): unknown {
+  // Deeper values cannot be stored and are refused later. The limit also ends cycles.
+  if (typeof value !== 'object' || value === null || depth > limits.payloadDepthMax) return value
+  const found = by(value)
+  if (found !== undefined) return found
+  if (Array.isArray(value)) return replacedArray(value, by, depth)
+  if (value instanceof Map) {
+    const entries = [...value]
+    const next = replacedArray(entries, by, depth)
+    return next === entries ? value : new Map(next as [unknown, unknown][])
+  }
+  if (value instanceof Set) {
+    const items = [...value]
+    const next = replacedArray(items, by, depth)
+    return next === items ? value : new Set(next)
+  }
+  const prototype = prototypeHere(value)
+  if (prototype !== Object.prototype && prototype !== null) return value
+  return replacedFields(value as Record<string, unknown>, by, depth)
+}
+
+function replacedArray(items: unknown[], by: Replacement, depth: number): unknown[] {
+  let copied: unknown[] | undefined
+  for (let index = 0; index < items.length; index++) {
+    const next = replaced(items[index], by, depth + 1)
+    if (next === items[index]) continue
+    copied ??= [...items]
+    copied[index] = next
+  }
+  return copied ?? items
+}
+
+function replacedFields(fields: Record<string, unknown>, by: Replacement, depth: number): unknown {
+  let copied: Record<string, unknown> | undefined
+  for (const key of Object.keys(fields)) {
+    const next = replaced(fields[key], by, depth + 1)
+    if (next === fields[key]) continue
+    copied ??= { ...fields }
+    copied[key] = next
+  }
+  return copied ?? fields
+}

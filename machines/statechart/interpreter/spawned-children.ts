@@ -1,0 +1,147 @@
+/**
+ * Assigns the epochs of the children and invocations that a step starts, so that references can name a specific child
+ * before the engine has applied the effects.
+ */
+
+import { setOwn } from '../../../actors/codec/special.js'
+import type { Address, InstanceId } from '../../../actors/model/address.js'
+import { mayUse } from '../../../actors/model/formats.js'
+import type { StepContext } from '../../../actors/model/logic.js'
+import { childInstance } from '../../../actors/model/record.js'
+import { ChildReference, replaceReferences } from './references.js'
+import { Births, type Noted } from './system.js'
+import { type BornActor, home, type OpenSnapshot } from './types.js'
+
+/** The instance id of a child started in this step; undefined where references contain only an address. */
+export type InstanceOf = (actor: BornActor) => InstanceId | undefined
+
+export class NewbornEpochs {
+  readonly #births: Births
+  readonly #incarnation: number
+  /** The last epoch assigned before the step. */
+  readonly #before: number
+
+  /** Whether sends to a new child come after its start, as in XState. Before format 3, the start was moved forwards. */
+  readonly areSentAfterBirths: () => boolean
+
+  constructor(births: Births, incarnation: number, before: number, areSentAfterBirths: () => boolean) {
+    this.areSentAfterBirths = areSentAfterBirths
+    this.#births = births
+    this.#incarnation = incarnation
+    this.#before = before
+  }
+
+  of(actor: BornActor): number {
+    return this.#before + this.#births.indexOf(actor) + 1
+  }
+
+  instanceOf: InstanceOf = actor => childInstance(this.#incarnation, this.of(actor))
+}
+
+/**
+ * Undefined when the engine assigns the epochs. That is enough as long as user code got no reference to the new children,
+ * and activities receive no events.
+ */
+export function newbornEpochs(
+  noted: readonly Noted[],
+  context: StepContext,
+  isTask: (src: string) => boolean,
+): NewbornEpochs | undefined {
+  const { incarnation, epoch } = context
+  if (incarnation === undefined || epoch === undefined) return undefined
+  if (!noted.some(each => each.kind === 'birth')) return undefined
+  if (!hasChild(noted, isTask) && isKnownByName(noted)) return undefined
+  if (!mayUse(context, 2)) return undefined
+  const actors = noted.flatMap(each => (each.kind === 'birth' ? [each.actor] : []))
+  return new NewbornEpochs(new Births(actors), incarnation, epoch, () => mayUse(context, 3))
+}
+
+const unnumbered: InstanceOf = () => undefined
+
+function hasChild(noted: readonly Noted[], isTask: (src: string) => boolean): boolean {
+  return noted.some(each => each.kind === 'birth' && !isTask(each.actor.src as string))
+}
+
+/**
+ * Whether all new children were invoked, or spawned by an action that names them, so that user code has no reference to
+ * them.
+ */
+function isKnownByName(noted: readonly Noted[]): boolean {
+  let unnamed = 0
+  for (const each of noted)
+    if (each.kind === 'birth') unnamed++
+    else if (each.action.type === 'xstate.spawnChild')
+      if ((each.action.params as { actorRef: unknown }).actorRef !== undefined) unnamed--
+  return unnamed === 0
+}
+
+// Replaces the temporary objects for new children by references at the end of a step.
+
+/** Replaces new children, which user code may hold, by references. */
+export type Release = <Value>(value: Value) => Value
+
+export const unchanged: Release = value => value
+
+/**
+ * Replaces the new children in a fresh snapshot, which is not shared yet. Returns a function that does the same for the
+ * values in effects.
+ */
+export function releaseNewborns(
+  noted: readonly Noted[],
+  before: OpenSnapshot | undefined,
+  next: OpenSnapshot,
+  self: Address,
+  instanceOf: InstanceOf = unnumbered,
+): Release {
+  const newborns = newbornsOf(noted, self, instanceOf)
+  if (newborns !== undefined || before?.[home] !== undefined) next[home] = self
+  if (newborns !== undefined) nameChildren(next.children, newborns)
+  if (next.status !== 'active') next.children = {}
+  if (newborns === undefined || isKnownByName(noted)) return unchanged
+  const release: Release = value => replaceReferences(value, found => referenceTo(newborns, found))
+  next.context = release(next.context)
+  next.output = release(next.output)
+  return release
+}
+
+/** The children started by the step, each with its reference. */
+interface Newborns {
+  readonly births: Births
+  readonly references: readonly ChildReference[]
+}
+
+/** Undefined when there are none. */
+function newbornsOf(noted: readonly Noted[], self: Address, instanceOf: InstanceOf): Newborns | undefined {
+  let actors: BornActor[] | undefined
+  for (const each of noted) {
+    if (each.kind !== 'birth') continue
+    if (actors === undefined) actors = [each.actor]
+    else actors.push(each.actor)
+  }
+  if (actors === undefined) return undefined
+  const references = actors.map(
+    actor => new ChildReference(self, actor.id, String(actor.src), instanceOf(actor)),
+  )
+  return { births: new Births(actors), references }
+}
+
+function referenceTo({ births, references }: Newborns, found: unknown): ChildReference | undefined {
+  const at = births.indexOf(found)
+  return at === -1 ? undefined : references[at]
+}
+
+/** Changes the object in place: it was made in this step and is not shared yet. */
+function nameChildren(children: Record<string, unknown>, newborns: Newborns): void {
+  const { births, references } = newborns
+  let isComplete = true
+  for (const [index, actor] of births.actors.entries())
+    if (Object.hasOwn(children, actor.id) && children[actor.id] === actor)
+      setOwn(children, actor.id, references[index])
+    else isComplete = false
+  if (isComplete) return
+  // Removes children that were stopped in the same step. A child spawned without an id has another key than its own id.
+  for (const id in children) {
+    const reference = referenceTo(newborns, children[id])
+    if (reference !== undefined) setOwn(children, id, reference)
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Replaces XState's actor system while it computes a step. It starts and delivers nothing: it records created children and
+ * taken transitions, derives ids from the step's number, and refuses operations that need a live system.
+ */
+import type { StepContext } from '../../../actors/model/logic.js'
+import { isStandIn } from './inert-machine.js'
+import type { BornActor, InspectionEvent, ListedAction } from './types.js'
+
+/** The children and actions of a step, in XState's order. */
+export type Noted =
+  | { readonly kind: 'birth'; readonly actor: BornActor }
+  | { readonly kind: 'action'; readonly action: ListedAction }
+
+export class StepSystem {
+  noted: Noted[] = []
+  /** Whether a transition with a target or actions was taken. */
+  handled = false
+  #births: Births | undefined
+  #seq = 0
+  #minted = 0
+  #self: unknown
+  #before: unknown
+  readonly #machineId: string
+  readonly _clock = { setTimeout: () => 0, clearTimeout: () => {} }
+
+  constructor(machineId: string) {
+    this.#machineId = machineId
+  }
+
+  begin(context: StepContext, self: unknown, before: unknown): void {
+    this.noted = []
+    this.#births = undefined
+    this.handled = false
+    this.#seq = context.seq
+    this.#minted = 0
+    this.#self = self
+    this.#before = before
+  }
+
+  end(): void {
+    this.#self = undefined
+    this.#before = undefined
+  }
+
+  /** Whether the step started that child. Valid after all its actions have run. */
+  isBorn(actor: unknown): actor is BornActor {
+    this.#births ??= new Births(this.noted.flatMap(each => (each.kind === 'birth' ? [each.actor] : [])))
+    return this.#births.indexOf(actor) !== -1
+  }
+
+  /** The state before the current step. */
+  before(self: unknown): unknown {
+    if (self !== this.#self) throw new Error(`self.getSnapshot() has no answer once the step is over`)
+    return this.#before
+  }
+
+  /** An id that is unique among the actor's entries, for spawned children and timers without one. */
+  mint(): string {
+    return `x:${this.#seq}-${this.#minted++}`
+  }
+
+  _bookId = (): string => this.mint()
+
+  _sendInspectionEvent = (event: InspectionEvent): void => {
+    if (event.type === '@xstate.microstep')
+      this.handled ||= event._transitions.some(
+        taken => taken.target !== undefined || taken.actions.length > 0,
+      )
+    else if (event.type === '@xstate.actor') this.noteBirth(event.actorRef)
+  }
+
+  /**
+   * Called before XState asks the child's logic for its initial state, so that no code of the child runs in its parent's
+   * step.
+   */
+  noteBirth(actor: BornActor): void {
+    if (!isStandIn(actor.logic))
+      throw new Error(
+        `machine '${this.#machineId}' spawned logic given inline (child '${actor.id}'): name it in setup({ actors }) and spawn it by that name, so that it can be found again after a restart`,
+      )
+    if (actor.options.systemId !== undefined) this._set(actor.options.systemId)
+    this.noted.push({ kind: 'birth', actor })
+  }
+
+  _set = (systemId: string): never => {
+    throw new Error(
+      `machine '${this.#machineId}' uses systemId '${systemId}': there is no actor system shared in memory. Send to a child by its id, to another actor by ref(type, key), or pass a reference in its input`,
+    )
+  }
+
+  get = (systemId: string): never => this._set(systemId)
+
+  getAll = (): never => this._set('*')
+
+  _logger = (): void => {}
+  _register = (): void => {}
+  _unregister = (): void => {}
+  _relay = (): void => {}
+}
+
+const SEARCHED_MAX = 16
+
+/**
+ * The children that one step starts, in order. There is nearly always only one, so a list is faster than a Map.
+ */
+export class Births {
+  readonly actors: readonly BornActor[]
+  #indexes: ReadonlyMap<unknown, number> | undefined
+
+  constructor(actors: readonly BornActor[]) {
+    this.actors = actors
+  }
+
+  /** -1 when the value is not such a child. */
+  indexOf(actor: unknown): number {
+    if (this.actors.length <= SEARCHED_MAX) return this.actors.indexOf(actor as BornActor)
+    this.#indexes ??= new Map(this.actors.map((one, index) => [one, index]))
+    return this.#indexes.get(actor) ?? -1
+  }
+}

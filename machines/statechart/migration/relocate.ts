@@ -1,0 +1,43 @@
+/** Rewrites the references in a machine's stored state, for a copy at another address or with restarted children. */
+
+import { encode } from '../../../actors/codec/codec.js'
+import { type Address, childAddress, type InstanceId } from '../../../actors/model/address.js'
+import { Reference } from '../../../actors/model/reference.js'
+import { replaceReferences } from '../interpreter/references.js'
+import { readStored } from '../interpreter/stored-state.js'
+
+export interface Relocation {
+  readonly from: Address
+  readonly to: Address
+  /** The new instance of each restarted child, by its id. */
+  readonly instances: ReadonlyMap<string, InstanceId>
+}
+
+export interface Relocated {
+  readonly state: Uint8Array
+  /** Rewrites the references in another value of the same actor. */
+  relocate<Value>(value: Value): Value
+}
+
+export function relocateMachine(state: Uint8Array, { from, to, instances }: Relocation): Relocated {
+  const { value, context, rest } = readStored(state)
+  const restarted = new Map(
+    rest.children?.map(([id, , before]) => [childAddress(from, id), { before, after: instances.get(id) }]),
+  )
+  const moved = (found: object): Reference | undefined => {
+    if (!(found instanceof Reference)) return undefined
+    const { address, instance } = found
+    if (address === from) return new Reference(to)
+    if (!address.startsWith(`${from}/`)) return undefined
+    const child = restarted.get(address)
+    const renewed = instance !== undefined && child?.before === instance ? child.after : undefined
+    return new Reference(to + address.slice(from.length), renewed ?? instance)
+  }
+  const relocate = <Value>(given: Value): Value => replaceReferences(given, moved)
+  const children = rest.children?.map(([id, src, instance]) =>
+    instance === undefined ? [id, src] : [id, src, instances.get(id) ?? instance],
+  )
+  const others = { ...rest, ...(children && { children }), ...(rest.home !== undefined && { home: to }) }
+  const parts = Object.keys(others).length === 0 ? [value, context] : [value, context, others]
+  return { state: encode(relocate(parts)), relocate }
+}

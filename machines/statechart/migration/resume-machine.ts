@@ -1,0 +1,231 @@
+/**
+ * Puts a machine into the state that `migrate` returned. No entry or exit action runs. The invocations and `after` timers of the new
+ * states are paired with those of the old states: paired ones continue, the other new ones start, the other old ones stop.
+ *
+ * Invariant: a running activity is never stopped or started again; if the new states have no place for it, the upgrade is refused.
+ */
+
+import { copyKnown, encode } from '../../../actors/codec/codec.js'
+import { isQueued } from '../../../actors/contract/queues.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { OldActor, Resumed } from '../../../actors/model/definition.js'
+import type { ActorLogic, Effect, Source, StepContext } from '../../../actors/model/logic.js'
+import { type Child, childInstance, type Invocation, type Timer } from '../../../actors/model/record.js'
+import { Reference } from '../../../actors/model/reference.js'
+import { WorkInProgressError } from '../../../actors/model/revision.js'
+import { runDeterministically } from '../../common/deterministic-window.js'
+import type { StoredChild } from '../interpreter/stored-children.js'
+import { type Rest, readStored, storedNodes } from '../interpreter/stored-state.js'
+import { type AnyStateMachine, type AnyStateNode, statesById } from '../interpreter/types.js'
+import { machineOf } from '../machine-of.js'
+
+export interface MigratedState {
+  /** Absent: the value that the actor has. */
+  readonly value?: unknown
+  readonly context: object
+}
+
+/** The event that `input` functions, delays and eventless transitions see. */
+const UPGRADE = { type: 'xstate.upgrade' }
+
+/** The active states of one version. */
+interface Side {
+  readonly logic: ActorLogic
+  readonly nodes: readonly AnyStateNode[]
+}
+
+interface Change {
+  readonly from: Side
+  readonly to: Side
+  readonly record: OldActor['record']
+  readonly step: StepContext
+  /** The value of an `input` or a delay, which may be a function. */
+  resolve(given: unknown): unknown
+}
+
+export function isAfterTimer({ id }: Timer): boolean {
+  return id.startsWith('xstate.after.')
+}
+
+/** @throws WorkInProgressError */
+export function assertNotRunning(address: Address, work: readonly { readonly id: string }[]): void {
+  if (work.length === 0) return
+  throw new WorkInProgressError(
+    address,
+    work.map(({ id }) => id),
+    names => `the new version cannot take over ${names}, still in progress: upgrade it when that has ended`,
+  )
+}
+
+/** @param old with the timers that are kept whatever the states are */
+export function resumeMachine(
+  logic: ActorLogic,
+  { value: given, context }: MigratedState,
+  old: OldActor & { readonly timers: readonly Timer[] },
+  step: StepContext,
+): Resumed {
+  const { behaviour, record } = old
+  const machine = machineOf(logic)!
+  const stored = behaviour.kind === 'machine' ? readStored(record.state) : undefined
+  const value = given ?? stored?.value ?? {}
+  const args = () => ({ context: copyKnown(context), event: UPGRADE, self: new Reference(step.self) })
+  const change: Change = {
+    from: {
+      logic: behaviour.logic,
+      nodes: stored ? storedNodes(machineOf(behaviour.logic)!, stored.value) : [],
+    },
+    to: { logic, nodes: storedNodes(machine, value) },
+    record,
+    step,
+    resolve: one => (typeof one === 'function' ? one(args()) : one),
+  }
+  assertNotFinal(change)
+  const [work, delays] = runDeterministically(
+    step,
+    () => [pairWork(change, stored?.rest.children ?? []), pairDelays(change, machine)] as const,
+  )
+  const hasHome = work.children.length > 0 || stored?.rest.home !== undefined
+  const rest: Rest = {
+    history: knownHistory(machine, stored?.rest.history),
+    ...(hasHome && { children: work.children, home: step.self }),
+  }
+  const state = logic.decode(encode([value, context, rest]))
+  const settled = change.to.nodes.some(node => node.always !== undefined)
+    ? logic.step(state, { type: 'timer', id: UPGRADE.type, event: UPGRADE }, { ...step, epoch: work.epoch })
+    : { state, effects: [] }
+  const stopped = new Set(settled.effects.map(effect => effect.type === 'stop' && effect.id))
+  assertNotRunning(
+    step.self,
+    work.invocations.filter(({ id }) => stopped.has(id)),
+  )
+  return {
+    state: logic.encode(settled.state),
+    invocations: work.invocations,
+    timers: [...old.timers, ...delays.timers].sort((one, other) => one.number - other.number),
+    effects: [...work.effects, ...delays.effects, ...settled.effects],
+  }
+}
+
+/** Only a transition into a final state raises the done event: without it the machine would wait there for ever. */
+function assertNotFinal({ to: { nodes } }: Change): void {
+  const isDone = (node: AnyStateNode): boolean => {
+    const inside = nodes.filter(one => one.parent === node)
+    if (node.type === 'parallel') return inside.every(one => one.type === 'final' || isDone(one))
+    return inside.some(one => one.type === 'final')
+  }
+  const isAwaited = ({ parent, transitions, id }: AnyStateNode): boolean =>
+    parent === undefined ||
+    transitions.get(`xstate.done.state.${id}`)?.some(one => one.target !== undefined && !one.guard) === true
+  const done = nodes.find(node => isAwaited(node) && isDone(node))
+  if (done !== undefined)
+    throw new Error(`migrate returned a final state of '${done.id}', which only a transition can enter`)
+}
+
+/** Pairs old items with new ones, by the first of the keys on which they agree. */
+function pair<Item>(
+  olds: readonly Item[],
+  news: readonly Item[],
+  keys: readonly ((item: Item) => unknown)[],
+): { readonly successors: ReadonlyMap<Item, Item>; readonly added: readonly Item[] } {
+  const successors = new Map<Item, Item>()
+  const added = [...news]
+  for (const key of keys)
+    for (const old of olds) {
+      const index = successors.has(old) ? -1 : added.findIndex(one => key(one) === key(old))
+      if (index !== -1) successors.set(old, added.splice(index, 1)[0]!)
+    }
+  return { successors, added }
+}
+
+interface Work {
+  readonly invocations: Invocation[]
+  readonly children: StoredChild[]
+  readonly effects: Effect[]
+  /** The last epoch in use. */
+  epoch: number
+}
+
+function pairWork({ from, to, record, step, resolve }: Change, stored: readonly StoredChild[]): Work {
+  const declared = ({ nodes }: Side) =>
+    nodes.flatMap(node => node.invoke.map(one => ({ ...one, src: one.src as string })))
+  const olds = declared(from)
+  const { successors, added } = pair(olds, declared(to), [
+    ({ id, src }) => JSON.stringify([id, src]),
+    ({ src }) => src,
+    ({ id }) => id,
+  ])
+  /** Undefined when the new version has no place for it. What was spawned belongs to no state. */
+  const successorOf = ({ id, src }: { id: string; src: string }) => {
+    const invoked = olds.find(one => one.id === id)
+    const next = invoked === undefined ? { id, src } : successors.get(invoked)
+    return next && { ...next, fits: kindOf(to.logic.source(next.src)) === kindOf(from.logic.source(src)) }
+  }
+  const instances = new Map(stored.map(([id, , instance]) => [id, instance]))
+  const work: Work = { invocations: [], children: [], effects: [], epoch: record.epoch }
+  const blocking: { readonly id: string }[] = []
+  const inProgress: readonly (Invocation | Child)[] = [...record.invocations, ...record.children]
+  for (const running of inProgress) {
+    const next = successorOf(running)
+    const isChild = !('tasks' in running)
+    // The id of a child is part of its address, so it cannot change.
+    if (next?.fits === true && (!isChild || next.id === running.id)) {
+      const instance = instances.get(running.id)
+      work.children.push(instance === undefined ? [next.id, next.src] : [next.id, next.src, instance])
+      if (!isChild) work.invocations.push({ ...running, id: next.id, src: next.src })
+    } else if (isChild && (next === undefined || to.logic.source(next.src) === undefined))
+      work.effects.push({ type: 'stop', id: running.id })
+    else blocking.push(running)
+  }
+  const taken = new Set(work.children.map(([id]) => id))
+  assertNotRunning(step.self, [...blocking, ...added.filter(({ id }) => taken.has(id))])
+  for (const { id, src, input, onSnapshot } of added) {
+    const start = { id, src, input: resolve(input), epoch: ++work.epoch }
+    work.children.push([id, src, childInstance(record.incarnation, start.epoch)])
+    work.effects.push(
+      to.logic.source(src)?.kind === 'child'
+        ? { type: 'spawn', ...start, syncSnapshot: onSnapshot !== undefined }
+        : { type: 'invoke', ...start },
+    )
+  }
+  return work
+}
+
+/** Equal for sources whose tasks go through the same states. */
+function kindOf(source: Source | undefined): string | undefined {
+  if (source?.kind === 'each') return `each ${kindOf(source.of)}`
+  if (source?.kind !== 'activity') return source?.kind
+  return `activity ${source.policy.once} ${source.policy.queue} ${isQueued(source.policy)}`
+}
+
+function pairDelays(
+  { from, to, record, resolve }: Change,
+  machine: AnyStateMachine,
+): Pick<Resumed, 'timers' | 'effects'> {
+  // A delay with several guarded transitions is one timer.
+  const declared = ({ nodes }: Side) => [
+    ...new Map(nodes.flatMap(node => node.after.map(({ eventType, delay }) => [eventType, delay] as const))),
+  ]
+  const { successors, added } = pair(declared(from), declared(to), [([id]) => id, ([, delay]) => delay])
+  const renamed = new Map([...successors].map(([[before], [after]]) => [before, after]))
+  const timers = record.timers.flatMap(timer => {
+    const id = renamed.get(timer.id)
+    return id === undefined ? [] : { ...timer, id, event: { type: id } }
+  })
+  const effects = added.map(([id, delay]): Effect => {
+    const delayMs = resolve(
+      typeof delay === 'string' ? machine.implementations.delays[delay] : delay,
+    ) as number
+    return { type: 'timer', id, delayMs, event: { type: id } }
+  })
+  return { timers, effects }
+}
+
+/** What history states remember, as far as the new machine has those states. */
+function knownHistory(machine: AnyStateMachine, history: Rest['history'] = {}): NonNullable<Rest['history']> {
+  const states = statesById(machine)
+  return Object.fromEntries(
+    Object.entries(history).filter(
+      ([id, ids]) => states.get(id)?.type === 'history' && ids.every(one => states.has(one)),
+    ),
+  )
+}

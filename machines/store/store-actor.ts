@@ -1,0 +1,91 @@
+/**
+ * A store in XState's form: the `machine` of a store's definition. Types inferred from logic (input, events, snapshot,
+ * emitted) work for stores, `createActor` runs it, and another machine can invoke or spawn it by name.
+ */
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import type {
+  EnqueueObject,
+  EventPayloadMap,
+  ExtractEvents,
+  ResolveStoreEmittedPayloadMap,
+  StandardSchemaMap,
+  StoreContext,
+} from '@xstate/store'
+import type { AnyActorLogic, AnyActorScope, EventObject, Snapshot, ActorLogic as XStateLogic } from 'xstate'
+import type { ActorLogic, StepContext } from '../../actors/model/logic.js'
+import { storeChildStructure } from '../invoke/source-structure.js'
+import { tagged } from '../invoke/source-tag.js'
+
+/** A store's state as users see it: its context, and the fields that every snapshot has. */
+export type StoreActorSnapshot<Context> = Snapshot<undefined> & {
+  readonly context: Context
+  /** Always `{}`: a store has no states. */
+  readonly value: Record<never, never>
+  readonly tags: ReadonlySet<never>
+}
+
+/** The type of a store's logic. */
+export type StoreActorLogic<
+  Context extends StoreContext,
+  Events extends EventPayloadMap,
+  Emitted extends EventObject,
+  Input,
+> = XStateLogic<
+  StoreActorSnapshot<Context>,
+  ExtractEvents<Events>,
+  Input,
+  AnyActorScope['system'],
+  // Without schemas for emitted events, their types are unknown.
+  [Emitted] extends [never] ? EventObject : Emitted
+>
+
+/** The event types for a set of payload schemas. */
+export type EmittedBy<Schemas extends StandardSchemaMap | undefined> = ExtractEvents<
+  ResolveStoreEmittedPayloadMap<Record<never, never>, Schemas>
+>
+
+/** The argument of `createStoreLogic`; its context may be a function of the input. */
+export interface StoreConfig<
+  Context extends StoreContext,
+  Events extends EventPayloadMap,
+  EmittedSchemas extends StandardSchemaMap | undefined,
+  Input,
+> {
+  readonly context: Context | ((input: Input) => Context)
+  /** As in `createStore`: the schemas of emitted events give the types of `enqueue.emit`. Events are checked by the `schemas` of the definition. */
+  readonly schemas?: {
+    readonly context?: StandardSchemaV1
+    readonly events?: StandardSchemaMap
+    readonly emitted?: EmittedSchemas
+  }
+  readonly on: {
+    readonly [Type in keyof Events & string]: (
+      context: Context,
+      event: { type: Type } & Events[Type],
+      enqueue: EnqueueObject<Context, EmittedBy<EmittedSchemas>, Events>,
+      // biome-ignore lint/suspicious/noConfusingVoidType: as in @xstate/store, a transition may return nothing
+    ) => Context | void
+  }
+}
+
+/** For plain `createActor`: the number of the first entry, and a time and seed that no real step has. */
+const alone: StepContext = { self: 'store/alone', parent: undefined, seq: 1, at: 0, seed: 0 }
+
+/** The XState form of a store's logic. */
+export function storeActorLogic(logic: ActorLogic): AnyActorLogic {
+  const whole = {
+    getInitialSnapshot: (_scope: unknown, input: unknown) =>
+      logic.snapshot(logic.initial(input, alone).state),
+    transition: (snapshot: unknown, event: EventObject, scope: { emit(event: EventObject): void }) => {
+      const { state, effects } = logic.step(snapshot, { type: 'event', event }, alone)
+      for (const effect of effects) {
+        if (effect.type === 'publish') scope.emit(effect.event)
+        if (effect.type === 'act') effect.run()
+      }
+      return logic.snapshot(state)
+    },
+    getPersistedSnapshot: (snapshot: unknown) => snapshot,
+    restoreSnapshot: (snapshot: unknown) => snapshot,
+  }
+  return tagged(whole as unknown as AnyActorLogic, { kind: 'child', logic }, storeChildStructure(logic))
+}

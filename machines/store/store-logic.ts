@@ -1,0 +1,107 @@
+/**
+ * An `@xstate/store` as ActorLogic: a context, and a transition for each event type. It never ends and has no timers or
+ * children. Emitted events are published. `enqueue.effect` functions run after the commit and cannot send to the store.
+ *
+ * Invariant: only event types that the store has a schema or a handler for are applied; so `constructor` is not one.
+ */
+
+import { type AnyStore, createStore } from '@xstate/store'
+import * as codec from '../../actors/codec/codec.js'
+import { ownCopy } from '../../actors/codec/own-copy.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import { mayUse } from '../../actors/model/formats.js'
+import type { ActorLogic, Effect, StepContext } from '../../actors/model/logic.js'
+import { runDeterministically } from '../common/deterministic-window.js'
+import { isReservedType } from '../common/reserved-events.js'
+import { statelessSnapshot } from '../statechart/interpreter/transition-logic.js'
+
+/** A store's snapshot; extensions may add fields to it. */
+export interface StoreState {
+  readonly context: unknown
+}
+
+/** A store's config: the context or a function that makes it from the input, and the transitions. */
+export interface StoreShape {
+  readonly context: unknown
+  readonly on: Readonly<Record<string, unknown>>
+}
+
+type StoreEffect = ActorEvent | ((enqueue: object) => unknown)
+
+/**
+ * @throws SetupError `InvalidDefinition` when it is neither a store nor a store's config.
+ */
+export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState> {
+  const { instance, contextOf } = opened(store)
+  // With schemas for events, `trigger` has only the types that have a schema.
+  const listed = new Set(Object.keys(instance.trigger))
+  const hasSchemas = (instance.schemas as { events?: object } | undefined)?.events !== undefined
+  // A store that was created does not show its handlers, only what they did.
+  const mayHandle = (type: string) =>
+    isStore(store) ? !(type in Object.prototype) : Object.hasOwn(store.on, type)
+  const types = { has: (type: string) => listed.has(type) || (hasSchemas && mayHandle(type)) }
+
+  function apply(state: StoreState, event: ActorEvent, context: StepContext) {
+    const isListed = listed.has(event.type)
+    // Before format 5 an event without a schema was not applied.
+    if (!isListed && !mayUse(context, 5)) return { state, effects: [], handled: false }
+    const [next, effects] = runDeterministically(
+      context,
+      () => instance.transition(state as never, event as never),
+      context.self,
+    ) as unknown as [StoreState, StoreEffect[]]
+    const handled = isListed || !isStore(store) || next !== state || effects.length > 0
+    return { state: next, effects: effects.map(effect => effectOf(effect, next)), handled }
+  }
+
+  return {
+    initial: (input, context) => {
+      const made = runDeterministically(context, () => contextOf(input), context.self)
+      return { state: { ...instance.getInitialSnapshot(), context: made }, effects: [], handled: true }
+    },
+    step: (state, stimulus, context) => {
+      const own = stimulus.type === 'event' && types.has(stimulus.event.type)
+      if (!own || isReservedType(stimulus.event.type)) return { state, effects: [], handled: false }
+      return apply(state, stimulus.event, context)
+    },
+    status: () => 'active',
+    encode: state => codec.encode(state),
+    decode: bytes => codec.decode(bytes) as StoreState,
+    snapshot: statelessSnapshot,
+    source: () => undefined,
+    canonical: state => state,
+  }
+}
+
+function opened(store: AnyStore | StoreShape): { instance: AnyStore; contextOf(input: unknown): unknown } {
+  if (isStore(store))
+    return { instance: store, contextOf: () => codec.normalise(store.getInitialSnapshot().context) }
+  if (typeof store !== 'object' || store === null || typeof store.on !== 'object')
+    throw new SetupError(
+      'InvalidDefinition',
+      'store: expected createStore(…), or a config { context, on } (for createStoreLogic, its config)',
+    )
+  const { context } = store
+  // Only the store's transitions are used: each actor computes its own initial context.
+  const instance = createStore({ ...store, context: {} } as never) as AnyStore
+  if (typeof context === 'function') return { instance, contextOf: input => context(input) }
+  return { instance, contextOf: () => codec.normalise(context) }
+}
+
+function isStore(store: AnyStore | StoreShape): store is AnyStore {
+  return typeof (store as AnyStore | undefined)?.transition === 'function'
+}
+
+function effectOf(effect: StoreEffect, after: StoreState): Effect {
+  if (typeof effect !== 'function') return { type: 'publish', event: effect }
+  const cannotSend = () => {
+    throw new Error('enqueue.effect runs after the commit and cannot send back: send a command to the actor')
+  }
+  const trigger = new Proxy({}, { get: () => cannotSend })
+  return {
+    type: 'act',
+    name: 'effect',
+    run: () => effect({ send: cannotSend, trigger, getSnapshot: () => ownCopy(after) }),
+  }
+}

@@ -1,0 +1,191 @@
+/** Turns actors, dead letters and definitions into the answers of `Api`. */
+
+import { shownEvent } from '../../../actors/contract/shown-event.js'
+import type {
+  ActorView,
+  DeadLetterView,
+  HeartbeatView,
+  ListedView,
+  PendingView,
+  QuarantineView,
+  TimerView,
+  TypeView,
+} from '../../../actors/contract/views.js'
+import { HistoryElsewhereError, HistoryPrunedError } from '../../../actors/errors/errors.js'
+import { type Address, childAddress, idOf } from '../../../actors/model/address.js'
+import type { Behaviour } from '../../../actors/model/definition.js'
+import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
+import type { ActorRecord, Invocation, Task, TaskState } from '../../../actors/model/record.js'
+import type { Journal, KeptLetter, ListedActor } from '../../../actors/ports/journal.js'
+import { stateNames } from '../../../machines/index.js'
+import type { SeenActor } from '../../client/handle/service.js'
+import { queuesOf } from '../../engine/step/activity-names.js'
+import { taskSource } from '../../engine/step/apply-effects.js'
+
+/** Copies nothing, since callers encode the view at once. */
+export function actorView(id: string, seen: SeenActor): ActorView {
+  const { snapshot, seq, version, at, state, failure, quarantine, heartbeats, waiting } = seen
+  const view = { id, ...shownState(snapshot), seq, version, at, state, ...(failure && { failure }) }
+  if (quarantine === undefined && waiting === undefined) return view
+  return { ...view, ...(quarantine && { quarantine }), ...(heartbeats && { heartbeats }), ...waiting?.() }
+}
+
+/** The quarantine of a record, for a view; an empty object without one. */
+export function quarantineIn({ quarantine }: ActorRecord): { readonly quarantine?: QuarantineView } {
+  if (quarantine === undefined) return {}
+  const { reason, since, held } = quarantine
+  return { quarantine: { reason, since, held: held.length } }
+}
+
+/** The latest heartbeats of a record's activities, for a view; an empty object without any. */
+export function heartbeatsIn({ invocations }: ActorRecord): { readonly heartbeats?: HeartbeatView[] } {
+  const heartbeats = invocations.flatMap(({ id, tasks }) =>
+    tasks.flatMap(({ heartbeat: details, attempt }, task) => {
+      if (details === undefined) return []
+      return tasks.length === 1 ? { id, attempt, details } : { id, attempt, details, task }
+    }),
+  )
+  return heartbeats.length === 0 ? {} : { heartbeats }
+}
+
+function shownState({ value, context, status, output, error, tags }: ActorSnapshot) {
+  return {
+    value,
+    context,
+    status,
+    ...(output === undefined ? {} : { output }),
+    ...(error === undefined ? {} : { error }),
+    tags: [...tags],
+  }
+}
+
+export function listedView({ address, ...rest }: ListedActor): ListedView {
+  return { id: address, key: idOf(address).key, ...rest }
+}
+
+export function letterView({ id, command, at, position, error }: KeptLetter): DeadLetterView {
+  const { target, kind } = command
+  return { id, address: target, at, position, kind, event: shownEvent(command).type, command, error }
+}
+
+export function typeView(current: Behaviour): TypeView {
+  const { type, version, previous, selectors, kind } = current
+  const queues = queuesOf(current)
+  return {
+    type,
+    version,
+    previous: previous.map(one => one.version),
+    fingerprints: Object.fromEntries([current, ...previous].map(one => [one.version, one.fingerprint])),
+    selectors: Object.keys(selectors),
+    kind,
+    ...namesIn([current, ...previous]),
+    ...(Object.keys(queues).length > 0 && { queues }),
+  }
+}
+
+/** States and events of a machine or a store, to suggest when an unknown one is requested. */
+function namesIn(versions: readonly Behaviour[]): Pick<TypeView, 'states' | 'events'> {
+  if (versions.some(({ kind }) => kind === 'workflow')) return {}
+  const states = new Set<string>()
+  const events = new Map<string, Set<string>>()
+  for (const { logic, storeEvents = [] } of versions) {
+    const names = stateNames(logic)
+    for (const path of names?.paths ?? []) states.add(path)
+    for (const tag of names?.tags ?? []) states.add(`#${tag}`)
+    for (const [type, takers] of names?.events ?? storeEvents.map(type => [type, []] as const))
+      events.set(type, new Set([...(events.get(type) ?? []), ...takers]))
+  }
+  return {
+    states: [...states],
+    events: Object.fromEntries([...events].map(([type, takers]) => [type, [...takers]])),
+  }
+}
+
+// What an actor waits for, as its record has it: activities, timers, children.
+
+/** A field is absent where there is nothing of it. */
+export type WaitingView = Pick<ActorView, 'pending' | 'timers' | 'children'>
+
+const shownStates: Readonly<Record<TaskState, PendingView['state'] | undefined>> = {
+  offered: 'queued',
+  ready: 'running',
+  started: 'running',
+  asked: 'running',
+  linked: 'running',
+  waiting: 'waiting',
+  elsewhere: 'elsewhere',
+  queued: 'queued',
+  parked: 'parked',
+  done: undefined,
+  failed: undefined,
+}
+
+/** @param logic the actor's, where its definition is at hand: it knows how often an activity is tried. */
+export function waitingView(record: ActorRecord, logic?: ActorLogic): WaitingView {
+  const pending = record.invocations.flatMap(one => pendingIn(one, logic))
+  const timers = record.timers.map(timerView)
+  const children = record.children.map(({ id }) => childAddress(record.address, id))
+  return {
+    ...(pending.length > 0 && { pending }),
+    ...(timers.length > 0 && { timers }),
+    ...(children.length > 0 && { children }),
+  }
+}
+
+function pendingIn({ id, src, startedAt, tasks }: Invocation, logic: ActorLogic | undefined): PendingView[] {
+  const source = taskSource(logic?.source(src))
+  const attempts = source?.kind === 'activity' ? source.policy.attempts : undefined
+  return tasks.flatMap((task, index) => {
+    const state = shownStates[task.state]
+    if (state === undefined) return []
+    return {
+      id,
+      src,
+      state,
+      since: startedAt,
+      ...(tasks.length > 1 && { task: index }),
+      ...(attempts !== undefined && { attempts }),
+      ...attemptOf(task),
+    }
+  })
+}
+
+function attemptOf({ attempt, state, dueAt, error }: Task): Pick<PendingView, 'attempt' | 'dueAt' | 'error'> {
+  return {
+    attempt,
+    ...(dueAt !== undefined && state !== 'offered' && { dueAt }),
+    ...(error !== undefined && { error }),
+  }
+}
+
+function timerView({ id, event, dueAt, to }: ActorRecord['timers'][number]): TimerView {
+  return {
+    id,
+    event: event.type,
+    ...(Number.isFinite(dueAt) && { dueAt }),
+    ...(to !== undefined && { to }),
+  }
+}
+
+// Distinguishes an actor without a history from one whose history is on another member, or was pruned.
+
+/**
+ * To be called when the journal has no entries of an actor after `after`.
+ * @throws HistoryElsewhereError when there were some, which the journal lacks because it began with an image.
+ */
+export function assertNoneElsewhere(
+  address: Address,
+  after: number,
+  journal: Pick<Journal, 'historyFrom' | 'read'>,
+): void {
+  if (journal.historyFrom === 1) return
+  const stored = journal.read(address)
+  const seq = stored?.stale?.seq ?? stored?.record.seq ?? 0
+  if (seq > after) throw new HistoryElsewhereError(address, after, seq, journal.historyFrom)
+}
+
+/** To be called when the state after an entry could not be folded. @throws HistoryPrunedError when the history begins later. */
+export function assertNotPruned(address: Address, seq: number, journal: Pick<Journal, 'entries'>): void {
+  const firstSeq = journal.entries(address, 0, 1)[0]?.seq ?? 0
+  if (seq > 0 && firstSeq > seq) throw new HistoryPrunedError(address, seq, firstSeq)
+}

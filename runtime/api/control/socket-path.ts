@@ -1,0 +1,102 @@
+/**
+ * Where the control socket of a data directory is. Normally it is `control.sock` in the directory. If that is impossible (the path is too
+ * long for a socket, or the file system has none), it is in a private directory below the system's temporary one, and the file `control`
+ * names it. On Windows it is a named pipe whose name derives from the directory.
+ *
+ * Invariant: a runtime that has started leaves only one of `control.sock` and `control`, so readers need not choose.
+ */
+import { createHash } from 'node:crypto'
+import { existsSync, lstatSync, mkdirSync, readFileSync } from 'node:fs'
+import { hostname, platform, tmpdir, userInfo } from 'node:os'
+import { join, resolve } from 'node:path'
+import type { Holder } from '../../../journal/index.js'
+
+/** Longest path of a socket in bytes on all systems: macOS allows 104 with the final zero, Linux 108. */
+const SOCKET_PATH_BYTES_MAX = 103
+
+export interface ControlFiles {
+  /** The socket, if it can be in the data directory. */
+  readonly socket: string
+  /** A private directory in which the socket is created before it is moved in place. */
+  readonly nest: string
+  /** The file that names the socket if it is elsewhere. */
+  readonly pointer: string
+}
+
+export function controlFiles(directory: string): ControlFiles {
+  const at = resolve(directory)
+  return {
+    socket: join(at, 'control.sock'),
+    nest: join(at, '.control'),
+    pointer: join(at, 'control'),
+  }
+}
+
+/** Whether a path is short enough for a socket. The system would cut a longer one without an error. */
+export function fitsSocket(path: string): boolean {
+  return Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX
+}
+
+/** The named pipe of a directory on Windows; undefined on other systems. */
+export function pipeOf(directory: string): string | undefined {
+  return platform() === 'win32' ? `\\\\.\\pipe\\perdure-${nameOf(directory)}` : undefined
+}
+
+/**
+ * A private directory for the socket outside the data directory; created if missing.
+ * @throws Error when another user owns it or may write to it.
+ */
+export function makeOutpost(directory: string): string {
+  const outpost = join(tmpdir(), `perdure-${nameOf(directory)}`)
+  try {
+    mkdirSync(outpost, { mode: 0o700 })
+  } catch (error) {
+    if ((error as { code?: unknown }).code !== 'EEXIST') throw error
+    const { uid, mode } = lstatSync(outpost)
+    const isOurs = lstatSync(outpost).isDirectory() && uid === userInfo().uid && (mode & 0o077) === 0
+    if (!isOurs)
+      throw new Error(
+        `${outpost}: expected a directory of this user's alone, found another's or one open to others`,
+      )
+  }
+  return outpost
+}
+
+/** Where to connect; undefined when no runtime has left a socket. The runtime may have been killed since. */
+export function findControl(directory: string): string | undefined {
+  const pipe = pipeOf(directory)
+  if (pipe !== undefined) return pipe
+  const { socket, pointer } = controlFiles(directory)
+  if (fitsSocket(socket) && existsSync(socket)) return socket
+  try {
+    return readFileSync(pointer, 'utf8').trim() || undefined
+  } catch {
+    return undefined
+  }
+}
+
+function nameOf(directory: string): string {
+  return createHash('sha256').update(resolve(directory)).digest('hex').slice(0, 16)
+}
+
+// Which process holds a data directory, for a runtime that has no control socket.
+
+/** Undefined when no process on this machine holds it. */
+export function livingHolder(path: string): Holder | undefined {
+  try {
+    const holder = JSON.parse(readFileSync(join(path, 'holder.json'), 'utf8')) as Holder
+    if (holder.host === hostname() && isAlive(holder.pid)) return holder
+  } catch {
+    // There is no such file, or it is being written.
+  }
+  return undefined
+}
+
+function isAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch (error) {
+    // The process exists and belongs to another user.
+    return (error as NodeJS.ErrnoException).code === 'EPERM'
+  }
+}

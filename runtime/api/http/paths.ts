@@ -1,0 +1,34 @@
+/** Paths of the handler besides the verbs of the contract, and the media type of MessagePack. */
+
+import { InvalidKeyError } from '../../../actors/errors/errors.js'
+import { type Address, addressOf, childAddress } from '../../../actors/model/address.js'
+/** The OpenAPI document. */
+export const OPENAPI_PATH = '/openapi.json'
+/** Prometheus metrics. */
+export const METRICS_PATH = '/metrics'
+/** Whether the process must be restarted, and whether it should get requests. */
+export const HEALTH_PATH = '/healthz'
+export const READY_PATH = '/readyz'
+
+export const MSGPACK = 'application/msgpack'
+
+// Addresses in URLs: the root is in the path behind `/actors/`, a child in the parameter `child`.
+
+/**
+ * The address for a path and its `child`. `type` and `key` are decoded already.
+ * @throws InvalidKeyError
+ */
+export function addressIn(type: string, key: string, child: string | undefined): Address {
+  const root = addressOf(type, key)
+  if (child === undefined) return root
+  return child.split('/').reduce((parent, token) => childAddress(parent, decoded('child id', token)), root)
+}
+
+/** One percent-encoded segment. @throws InvalidKeyError when it is not well-formed. */
+export function decoded(what: string, segment: string): string {
+  try {
+    return decodeURIComponent(segment)
+  } catch {
+    throw new InvalidKeyError(what, 'well-formed percent-encoding', `'${segment}'`)
+  }
+}

@@ -1,0 +1,320 @@
+/**
+ * The checks of `perdure doctor`. Each finding has the expected and the actual state, and advice. Nothing is changed.
+ */
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { limits } from '../../../actors/limits/limits.js'
+import {
+  type AccountUse,
+  accountUse,
+  type ClusterTables,
+  connectCluster,
+  readServer,
+  readStreams,
+  readTail,
+  type ServerRow,
+  type StreamRow,
+} from '../../../cluster/index.js'
+import type { ClusterFlags } from '../input/cluster-flags.js'
+import { clusterOf, type ReachedCluster } from '../sources/cluster.js'
+import { copiesOf, type MemberCopies } from '../sources/member-replies.js'
+import type { Finding } from '../sources/shard-reports.js'
+import { copyFindings, imageFindings } from './copy-findings.js'
+
+/** Above this share of its limit, a bounded stream is reported. */
+const FILL_POOR = 0.8
+const FILL_BAD = 0.98
+
+export interface CheckUpFlags extends ClusterFlags {
+  /** URLs of the servers' monitoring ports. */
+  readonly monitor?: readonly string[]
+}
+
+export async function checkUp(cluster: ReachedCluster, flags: CheckUpFlags): Promise<readonly Finding[]> {
+  const { connection, layout } = cluster
+  const [tables, streams, server, account] = await Promise.all([
+    cluster.tables(),
+    readStreams(connection, layout.names),
+    readServer(connection),
+    accountUse(connection, layout.durability.replicas),
+  ])
+  const memberCopies = await copiesOf(
+    cluster,
+    tables.members.map(one => one.id),
+  )
+  return [
+    ...(await serverFindings(server, flags)),
+    ...(await durabilityFindings(cluster, streams, flags.monitor ?? [])),
+    ...accountFindings(account),
+    ...streams.map(streamFinding),
+    ...clockFindings(tables),
+    ...memberFindings(tables, memberCopies),
+    ...(await journalFindings(cluster, tables, memberCopies)),
+    ...(await imageFindings(cluster, memberCopies)),
+    ...(await copyFindings(cluster, memberCopies)),
+  ]
+}
+
+async function serverFindings(first: ServerRow, flags: ClusterFlags): Promise<Finding[]> {
+  const others = await Promise.all(first.others.map(url => otherServer(url, flags)))
+  const known = [first, ...others.filter(one => 'version' in one)]
+  const named = new Map(known.map(one => [one.name, one]))
+  const findings: Finding[] = [...named.values()].map(({ name, server, version, roundTripMs }) => ({
+    about: `server ${name}`,
+    verdict: 'good',
+    found: `${version} at ${server}, answers in ${roundTripMs} ms`,
+  }))
+  for (const one of others)
+    if ('error' in one)
+      findings.push({
+        about: `server at ${one.url}`,
+        verdict: 'poor',
+        found: one.error,
+        advice: 'it is one of the cluster that cannot be reached from here: a member may need it',
+      })
+  const versions = new Set(known.map(one => one.version))
+  if (versions.size > 1)
+    findings.push({
+      about: 'server versions',
+      verdict: 'poor',
+      found: [...versions].join(', '),
+      advice: 'run one version on all',
+    })
+  return findings
+}
+
+async function otherServer(
+  url: string,
+  flags: ClusterFlags,
+): Promise<ServerRow | { readonly url: string; readonly error: string }> {
+  try {
+    const connection = await connectCluster({ ...clusterOf(flags), servers: url }, 'perdure-doctor', limits)
+    try {
+      return await readServer(connection)
+    } finally {
+      await connection.close()
+    }
+  } catch (error) {
+    return { url, error: toErrorValue(error).message }
+  }
+}
+
+async function durabilityFindings(
+  { layout }: ReachedCluster,
+  streams: readonly StreamRow[],
+  monitors: readonly string[],
+): Promise<Finding[]> {
+  const { replicas } = layout.durability
+  const asynchronous = streams.filter(one => one.isAsynchronous).map(one => one.stream)
+  return [
+    replicas >= 3
+      ? { about: 'copies of the log', verdict: 'good', found: String(replicas) }
+      : {
+          about: 'copies of the log',
+          verdict: 'poor',
+          found: String(replicas),
+          advice: 'three servers and three replicas survive the loss of one (--replicas 3 when it is made)',
+        },
+    ...(asynchronous.length === 0
+      ? await syncFindings(monitors)
+      : [
+          {
+            about: 'writes to the disk',
+            verdict: 'bad',
+            found: `acknowledged before they are made: ${asynchronous.join(', ')}`,
+            advice: "set the stream's persist_mode to its default",
+          } as const,
+        ]),
+  ]
+}
+
+/** An account without a limit has no findings. */
+function accountFindings({ bytes, bytesMax, isFull }: AccountUse): Finding[] {
+  if (bytesMax === undefined) return []
+  const about = 'account'
+  const found = `its streams hold ${bytes.toLocaleString('en')} of ${bytesMax.toLocaleString('en')} bytes`
+  const advice =
+    'raise its max_file (max_storage), or delete unused streams; when it is full, commands are refused ' +
+    'until there is room again'
+  if (isFull) return [{ about, verdict: 'bad', found, advice }]
+  return [
+    bytes / bytesMax >= FILL_POOR
+      ? { about, verdict: 'poor', found, advice }
+      : { about, verdict: 'good', found },
+  ]
+}
+
+function streamFinding(row: StreamRow): Finding {
+  const { stream, replicas, replicasCurrent, messages, bytes, bytesMax } = row
+  const fill = bytesMax === undefined ? undefined : bytes / bytesMax
+  const size = `${bytes.toLocaleString('en')} bytes${bytesMax === undefined ? '' : ` of ${bytesMax.toLocaleString('en')}`}`
+  const found = `${messages.toLocaleString('en')} messages, ${size}, ${replicasCurrent} of ${replicas} replicas current`
+  const about = `stream ${stream}`
+  if (replicasCurrent < replicas)
+    return { about, verdict: 'poor', found, advice: 'a server is down or catching up' }
+  // A full stream of published events drops the oldest ones; a full stream of commands refuses new ones.
+  if (fill !== undefined && fill >= FILL_POOR && !stream.endsWith('_EVENTS')) {
+    const advice = 'when it is full, commands are refused: raise its max_bytes'
+    return { about, verdict: fill >= FILL_BAD ? 'bad' : 'poor', found, advice }
+  }
+  return { about, verdict: 'good', found }
+}
+
+function clockFindings({ members, aheadMs }: ClusterTables): Finding[] {
+  const clocks = [
+    { about: 'clock of this machine', ms: aheadMs },
+    ...members.map(one => ({ about: `clock of member ${one.id}`, ms: one.aheadMs })),
+  ]
+  return clocks.map(({ about, ms }) => {
+    const found = `${Math.abs(Math.round(ms))} ms ${ms < 0 ? 'behind' : 'ahead of'} the servers'`
+    if (Math.abs(ms) <= limits.clockSkewMsMax / 2) return { about, verdict: 'good', found }
+    const advice = `further off than ${limits.clockSkewMsMax} ms a member may own no shards: mind its NTP`
+    return { about, verdict: Math.abs(ms) > limits.clockSkewMsMax ? 'bad' : 'poor', found, advice }
+  })
+}
+
+function memberFindings(
+  { members, shards }: ClusterTables,
+  memberCopies: readonly MemberCopies[],
+): Finding[] {
+  const unowned = shards.filter(one => one.owner === undefined).map(one => one.shard)
+  const alone = shards.filter(one => one.standby === undefined).length
+  const silent = memberCopies.filter(one => one.silence !== undefined)
+  const outdated = members.filter(one => one.isOutdated)
+  return [
+    members.length === 0
+      ? {
+          about: 'members',
+          verdict: 'bad',
+          found: 'none',
+          advice: "start one: 'perdure run <module> --nats …'",
+        }
+      : { about: 'members', verdict: 'good', found: members.map(one => one.id).join(', ') },
+    ...silent.map(
+      ({ member, silence }): Finding => ({
+        about: `member ${member}`,
+        verdict: 'poor',
+        found: silence ?? '',
+        advice: 'it was just killed, or hangs: others take its shards when its lease is over',
+      }),
+    ),
+    ...outdated.map(
+      ({ id }): Finding => ({
+        about: `member ${id}`,
+        verdict: 'poor',
+        found: 'does not read what newer members write, and is given no shards',
+        advice: 'start it with the version of Perdure that the others have',
+      }),
+    ),
+    ...memberCopies.flatMap(({ member, trouble }): Finding[] =>
+      trouble === undefined
+        ? []
+        : [
+            {
+              about: `commits of member ${member}`,
+              verdict: 'bad',
+              found: trouble,
+              advice: 'free disk space there: commits then continue',
+            },
+          ],
+    ),
+    unowned.length === 0
+      ? { about: 'shards', verdict: 'good', found: `all ${shards.length} have an owner` }
+      : {
+          about: 'shards',
+          verdict: 'bad',
+          found: `no member owns ${unowned.join(', ')}`,
+          advice: `they are taken within ${limits.leaseMs + 500} ms where a member can; if not, its log says why`,
+        },
+    ...(alone === 0 || members.length === 0
+      ? []
+      : [
+          {
+            about: 'standbys',
+            verdict: 'note',
+            found: `${alone} shards have none`,
+            advice: 'a second member takes over at once',
+          } as const,
+        ]),
+  ]
+}
+
+/** Compares the journals of the members with the log. */
+async function journalFindings(
+  { connection, layout }: ReachedCluster,
+  { shards }: ClusterTables,
+  memberCopies: readonly MemberCopies[],
+): Promise<Finding[]> {
+  const tails = await Promise.all(shards.map(({ shard }) => readTail({ connection, layout }, shard)))
+  const findings = memberCopies.flatMap(({ member, copies }) =>
+    copies.flatMap((copy): Finding[] => {
+      const about = `shard ${copy.shard} on ${member}`
+      if (copy.error !== undefined) return [{ about, verdict: 'bad', found: copy.error }]
+      const end = tails[copy.shard]?.sequence ?? 0
+      if ((copy.incarnation ?? 0) > layout.incarnation || (copy.sequence ?? 0) > end)
+        return [
+          {
+            about,
+            verdict: 'bad',
+            found: `its journal reaches log ${copy.incarnation}, message ${copy.sequence}; the log ends at ${end} of log ${layout.incarnation}`,
+            advice:
+              'the stream lost its end, or an older store was restored: the journal is the furthest there is',
+          },
+        ]
+      return []
+    }),
+  )
+  if (findings.length > 0) return findings
+  const copies = memberCopies.reduce((sum, one) => sum + one.copies.length, 0)
+  return [{ about: 'journals', verdict: 'good', found: `${copies} copies, none beyond the log` }]
+}
+
+// Checks whether the servers write to disk before they acknowledge. Only their monitoring ports show this, if they are
+// reachable.
+
+/** Milliseconds to wait for a page of a monitoring port. */
+const monitorMsMax = 3_000
+const ADVICE = "set 'sync_interval: always' in jetstream { } of every server"
+
+interface Varz {
+  readonly server_name?: string
+  readonly jetstream?: {
+    readonly config?: { readonly sync_interval?: number; readonly sync_always?: boolean }
+  }
+}
+
+/** @param urls known monitoring ports of the servers. */
+export async function syncFindings(urls: readonly string[]): Promise<readonly Finding[]> {
+  if (urls.length > 0) return Promise.all(urls.map(syncFinding))
+  return [
+    {
+      about: 'writes to the disk',
+      verdict: 'note',
+      found:
+        'servers tell clients nothing of their sync_interval (see --monitor); unless set, they acknowledge before the disk has it',
+      advice: ADVICE,
+    },
+  ]
+}
+
+async function syncFinding(url: string): Promise<Finding> {
+  try {
+    const signal = AbortSignal.timeout(monitorMsMax)
+    const varz = (await (await fetch(new URL('/varz', url), { signal })).json()) as Varz
+    const about = `writes to the disk of ${varz.server_name ?? url}`
+    const { sync_always: always, sync_interval: intervalNs } = varz.jetstream?.config ?? {}
+    if (always === true) return { about, verdict: 'good', found: 'before it acknowledges' }
+    if (intervalNs === undefined) return { about, verdict: 'note', found: 'its monitoring port does not say' }
+    return {
+      about,
+      verdict: 'poor',
+      found: `every ${intervalNs / 1e9} s: acknowledged before`,
+      advice: ADVICE,
+    }
+  } catch (error) {
+    return {
+      about: `writes to the disk of ${url}`,
+      verdict: 'note',
+      found: `its monitoring port cannot be read: ${toErrorValue(error).message}`,
+    }
+  }
+}

@@ -1,0 +1,202 @@
+/**
+ * Checks that the copies of a shard are equal, by a digest of the last entries that all of them have.
+ */
+import { encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { limits } from '../../../actors/limits/limits.js'
+import { type ImageRow, readImages } from '../../../cluster/index.js'
+import type { CopyDigest, DigestRequest } from '../../member/shards/copy-digest.js'
+import type { ReachedCluster } from '../sources/cluster.js'
+import { askedMember, type MemberCopies } from '../sources/member-replies.js'
+import type { Finding } from '../sources/shard-reports.js'
+
+/** Number of entries in each shard that are compared. */
+const COMPARED_MAX = 256
+
+interface Copy {
+  readonly member: string
+  readonly position: number
+}
+
+export async function copyFindings(
+  cluster: ReachedCluster,
+  memberCopies: readonly MemberCopies[],
+): Promise<readonly Finding[]> {
+  const findings: Finding[] = []
+  let compared = 0
+  for (let shard = 0; shard < cluster.layout.shards; shard++) {
+    const copies = memberCopies.flatMap(({ member, copies }) =>
+      copies
+        .filter(copy => copy.shard === shard && copy.role !== 'broken' && copy.position > 0)
+        .map(({ position }): Copy => ({ member, position })),
+    )
+    if (copies.length < 2) continue
+    compared++
+    findings.push(...(await ofShard(cluster, shard, copies)))
+  }
+  if (compared === 0)
+    return [{ about: 'digests', verdict: 'note', found: 'no shard has two copies to be compared' }]
+  if (findings.length > 0) return findings
+  const found = `${compared} shards: the copies say the same of the last ${COMPARED_MAX} entries they share`
+  return [{ about: 'digests', verdict: 'good', found }]
+}
+
+async function ofShard(cluster: ReachedCluster, shard: number, copies: readonly Copy[]): Promise<Finding[]> {
+  const to = Math.min(...copies.map(copy => copy.position))
+  const about = `digests of shard ${shard}`
+  let request = { shard, after: Math.max(0, to - COMPARED_MAX), to }
+  let answers = await digestsOf(cluster, copies, request)
+  // A copy that was restored from an image has no earlier entries.
+  if (typeof answers !== 'string' && new Set(answers.map(one => one.first)).size > 1) {
+    request = { ...request, after: Math.max(...answers.map(one => one.first)) - 1 }
+    answers = await digestsOf(cluster, copies, request)
+  }
+  if (typeof answers === 'string') return [{ about, verdict: 'note', found: answers }]
+  const [first, ...others] = answers
+  const different = others.filter(other => differs(first!, other))
+  if (different.length === 0) return []
+  const members = [first!, ...different].map(one => one.member).join(' and ')
+  return [
+    {
+      about,
+      verdict: 'bad',
+      found: `${members} differ in entries ${request.after + 1} to ${to}, or in the records of their actors`,
+      advice:
+        "'perdure verify' on each one's directory of the shard tells which is wrong; moved away while its member is stopped, it is read again from the log",
+    },
+  ]
+}
+
+type SaidDigest = CopyDigest & { readonly member: string }
+
+/** A digest of each copy, or the reason why one is missing. */
+async function digestsOf(
+  cluster: ReachedCluster,
+  copies: readonly Copy[],
+  request: DigestRequest,
+): Promise<readonly SaidDigest[] | string> {
+  const answers: SaidDigest[] = []
+  for (const { member } of copies) {
+    const answer = await digestOf(cluster, member, request)
+    if (typeof answer === 'string') return `${member}: ${answer}`
+    answers.push({ ...answer, member })
+  }
+  return answers
+}
+
+/** Only records that both copies have are compared: another one has changed since. */
+function differs(one: CopyDigest, other: CopyDigest): boolean {
+  // Copies take removed entries out of their commits at different times.
+  if (one.entries === other.entries && one.digest !== other.digest) return true
+  return Object.entries(one.records).some(
+    ([address, digest]) => other.records[address] !== undefined && other.records[address] !== digest,
+  )
+}
+
+async function digestOf(
+  cluster: ReachedCluster,
+  member: string,
+  request: DigestRequest,
+): Promise<CopyDigest | string> {
+  try {
+    const answer = await askedMember(cluster, member, 'digest', { body: encode(request) })
+    if (answer.ok && 'digest' in answer) return answer.digest
+    return answer.ok ? 'its answer has an unexpected form' : answer.message
+  } catch (error) {
+    return toErrorValue(error).message
+  }
+}
+
+/** An image is reported as late when this many times its interval has passed. */
+const OVERDUE = 2 * limits.imagePatience
+
+/**
+ * Checks the images of shards, and how much of the log is kept because of them.
+ */
+export async function imageFindings(
+  cluster: ReachedCluster,
+  memberCopies: readonly MemberCopies[],
+): Promise<Finding[]> {
+  const rows = await readImages({ ...cluster, limits })
+  const now = cluster.clock.now()
+  return [imagesFinding(rows, memberCopies, now), floorFinding(rows, now), ...historyFindings(memberCopies)]
+}
+
+function imagesFinding(
+  rows: readonly ImageRow[],
+  memberCopies: readonly MemberCopies[],
+  now: number,
+): Finding {
+  const about = 'images'
+  const torn = rows.filter(one => !one.areWhole).map(one => one.shard)
+  if (torn.length > 0)
+    return {
+      about,
+      verdict: 'bad',
+      found: `part of an image is gone from its stream: shards ${torn.join(', ')}`,
+      advice: 'the log of those is kept meanwhile; members make new ones as commits come',
+    }
+  const overdue = rows
+    .filter(row => isOverdue(row, positionOf(row.shard, memberCopies)))
+    .map(one => one.shard)
+  if (overdue.length > 0)
+    return {
+      about,
+      verdict: 'poor',
+      found: `shards ${overdue.join(', ')} should have newer ones`,
+      advice: "a member's log says why they are not made; until then the log grows",
+    }
+  const newest = rows.flatMap(({ images }) => images[0] ?? [])
+  if (newest.length === 0) return { about, verdict: 'good', found: 'none is due yet' }
+  const oldest = Math.min(...newest.map(one => one.at))
+  const bytes = rows.reduce((sum, { images }) => sum + images.reduce((all, one) => all + one.bytes, 0), 0)
+  const found = `${newest.length} of ${rows.length} shards have one, ${bytes.toLocaleString('en')} bytes in all; the oldest of the newest was made ${ago(now - oldest)}`
+  return { about, verdict: 'good', found }
+}
+
+function isOverdue({ images }: ImageRow, position: number): boolean {
+  const [newest] = images
+  const due = Math.max(limits.imageEntriesMin, limits.imageEntriesPerActor * (newest?.actors ?? 0))
+  return position - (newest?.position ?? 0) > OVERDUE * due
+}
+
+function positionOf(shard: number, memberCopies: readonly MemberCopies[]): number {
+  const copies = memberCopies.flatMap(one => one.copies).filter(one => one.shard === shard)
+  return Math.max(0, ...copies.map(one => one.position))
+}
+
+function floorFinding(rows: readonly ImageRow[], now: number): Finding {
+  const about = 'floor of the log'
+  const floors = rows.flatMap(({ floor }) => floor ?? [])
+  if (floors.length === 0) return { about, verdict: 'good', found: 'none: the log has every commit' }
+  const oldest = Math.min(...floors.map(one => one.at))
+  const found = `${floors.length} of ${rows.length} logs begin with an image; the oldest of these floors was raised ${ago(now - oldest)}`
+  return { about, verdict: 'good', found }
+}
+
+/** An incomplete history in one copy is normal. It is a problem when no copy is complete. */
+function historyFindings(memberCopies: readonly MemberCopies[]): Finding[] {
+  const copies = memberCopies.flatMap(one => one.copies)
+  const late = [...new Set(copies.filter(one => one.historyFrom !== undefined).map(one => one.shard))]
+  const lost = late.filter(shard => copies.every(one => one.shard !== shard || one.historyFrom !== undefined))
+  if (lost.length === 0) return []
+  return [
+    {
+      about: 'history',
+      verdict: 'note',
+      found: `begins with an image on every member: shards ${lost.join(', ')}`,
+      advice:
+        'what came before is in the journals of members that are gone, set aside, or in backups: read it there',
+    },
+  ]
+}
+
+const UNITS = [
+  ['days', 24 * 3600_000],
+  ['hours', 3600_000],
+  ['minutes', 60_000],
+] as const
+
+function ago(ms: number): string {
+  const [name, length] = UNITS.find(([, length]) => ms >= 2 * length) ?? ['seconds', 1000]
+  return `${Math.max(0, Math.round(ms / length))} ${name} ago`
+}

@@ -1,0 +1,291 @@
+/**
+ * The checks of `perdure doctor` for a data directory, with a runtime running or at rest. Files are read directly, so damage is found
+ * that a running runtime has not come across yet. Nothing is changed.
+ */
+import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
+import { join } from 'node:path'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Description, TypeView } from '../../../actors/contract/views.js'
+import { PerdureError, SetupError, type SetupErrorCode } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import type { ActorCount, Journal, ListFilter } from '../../../actors/ports/journal.js'
+import { checkIntegrity, type JournalIntegrity } from '../../../journal/index.js'
+import { typeView } from '../../api/common/views.js'
+import { ControlConnection } from '../../api/control/connection.js'
+import { livingHolder } from '../../api/control/socket-path.js'
+import { Bindings } from '../../engine/step/bindings.js'
+import { editedVersions } from '../../engine/verify/versions.js'
+import { builtInDefinitions } from '../../features/built-in.js'
+import { shardDirectory, shardsSetAside } from '../../member/shards/shard-directory.js'
+import { MEMBER_FILE, readMemberFile, shardsIn } from '../../shard/directory-mode.js'
+import { SystemClock } from '../../util/system-clock.js'
+import { definitionsOf } from '../input/definitions.js'
+import { shownTime } from '../output/text.js'
+import { openAtRest } from '../sources/offline.js'
+import type { Finding } from '../sources/shard-reports.js'
+import { findRuntime } from '../sources/source.js'
+
+/** How many actors a finding names. */
+const NAMED_MAX = 3
+const BUILT_IN = 'perdure:'
+
+const RESTORE = "restore a backup into a new directory ('perdure restore')"
+const JOURNAL_ADVICE: Partial<Record<SetupErrorCode, string>> = {
+  JournalTruncated: `${RESTORE}, or start with acceptLoss to continue without the lost commits`,
+  JournalCorrupt: RESTORE,
+  JournalTooNew: 'use the version of Perdure that wrote it',
+}
+
+/**
+ * @param actors a module with definitions, to compare instead of those of the running runtime.
+ * @throws SetupError `JournalMissing` when it is no data directory; as `definitionsOf`.
+ */
+export async function directoryFindings(path: string, actors: string | undefined): Promise<Finding[]> {
+  const isOfMember = shardsIn(path).length > 0 || existsSync(join(path, MEMBER_FILE))
+  const isEmbedded = existsSync(join(path, 'journal.db')) || !isOfMember
+  const bindings =
+    actors === undefined
+      ? undefined
+      : new Bindings(await definitionsOf(actors), { builtIn: builtInDefinitions() })
+  const { finding, running } = await runtimeFinding(path)
+  const types = bindings?.types.map(type => typeView(bindings.current(type))) ?? running?.types
+  const ofActors = (journal: Journal) => [
+    ...actorFindings(journal),
+    ...versionFindings(journal.counts(), types),
+    ...(bindings === undefined ? [] : definitionFindings(bindings, journal)),
+  ]
+  const checks = [
+    ...(isEmbedded ? [checkJournal('journal', path, ofActors)] : []),
+    ...shardsIn(path).map(shard => checkShard(shard, path)),
+  ]
+  return [
+    finding,
+    ...(isOfMember ? memberFindings(path) : []),
+    diskFinding(path, checks),
+    ...checks.flatMap(({ findings }) => findings),
+  ]
+}
+
+async function runtimeFinding(path: string): Promise<{ finding: Finding; running?: Description }> {
+  const about = 'runtime'
+  const clock = new SystemClock()
+  const connection = new ControlConnection(path, clock, limits)
+  try {
+    const live = await findRuntime(path, clock)
+    if (live === undefined) return { finding: { about, verdict: 'note', found: withoutSocket(path) } }
+    const running = await live.describe().finally(() => live.close())
+    const found = `running, pid ${running.pid}, perdure ${running.perdure}`
+    const { status, body } = await connection.request({ method: 'GET', path: '/readyz', headers: {} })
+    if (status === 200) return { finding: { about, verdict: 'good', found }, running }
+    const { error } = JSON.parse(Buffer.from(body).toString()) as { error: { message: string } }
+    const advice = 'it takes no commands at present: see its log'
+    return {
+      finding: { about, verdict: 'bad', found: `${found}, not ready: ${error.message}`, advice },
+      running,
+    }
+  } catch (error) {
+    if (!(error instanceof PerdureError)) throw error
+    const advice = 'it may be blocked or stopping: see its log, and restart it if that lasts'
+    return { finding: { about, verdict: 'bad', found: error.message, advice } }
+  } finally {
+    connection.close()
+  }
+}
+
+function withoutSocket(path: string): string {
+  const pid = livingHolder(path)?.pid
+  if (pid !== undefined) return `running, pid ${pid}, without a control socket`
+  return existsSync(join(path, 'holder.json'))
+    ? 'none runs on this machine; the last one was killed, or runs on another'
+    : 'none runs'
+}
+
+interface JournalCheck {
+  readonly findings: readonly Finding[]
+  /** Absent when the journal cannot be read. */
+  readonly integrity?: JournalIntegrity
+}
+
+function checkJournal(about: string, path: string, more: (journal: Journal) => Finding[]): JournalCheck {
+  try {
+    const journal = openAtRest(path)
+    try {
+      const integrity = checkIntegrity(path)
+      const found = `intact up to position ${integrity.position}, ${shownBytes(journal.bytes())}`
+      const findings: Finding[] = [{ about, verdict: 'good', found }, ...recordFindings(about, integrity)]
+      return { findings: [...findings, ...more(journal)], integrity }
+    } finally {
+      journal.close()
+    }
+  } catch (error) {
+    if (!(error instanceof SetupError) || error.code === 'JournalMissing') throw error
+    const verdict = error.code === 'JournalTooOld' ? 'poor' : 'bad'
+    return { findings: [{ about, verdict, found: error.message, advice: JOURNAL_ADVICE[error.code] }] }
+  }
+}
+
+function checkShard(shard: number, path: string): JournalCheck {
+  const check = checkJournal(`journal of shard ${shard}`, shardDirectory(shard, { path }), () => [])
+  const advice = `stop the member and move shard-${shard} away: the shard is then read again from the cluster's log`
+  return { ...check, findings: check.findings.map(one => (one.verdict === 'bad' ? { ...one, advice } : one)) }
+}
+
+function recordFindings(journal: string, { damagedRecords }: JournalIntegrity): Finding[] {
+  if (damagedRecords.length === 0) return []
+  return [
+    {
+      about: `records in the ${journal}`,
+      verdict: 'poor',
+      found: `damaged: ${named(damagedRecords.length, damagedRecords)}`,
+      advice: 'a damaged record is rebuilt from the history when its actor is next used. Check the disk',
+    },
+  ]
+}
+
+function memberFindings(path: string): Finding[] {
+  const aside = [...new Set(shardsSetAside(path))]
+  const advice = 'the log has replaced them: delete shard-N.set-aside-… when nobody needs their histories'
+  return [
+    clusterFinding(path),
+    ...(aside.length === 0
+      ? []
+      : [
+          {
+            about: 'journals set aside',
+            verdict: 'note',
+            found: `of shards ${aside.join(', ')}`,
+            advice,
+          } as const,
+        ]),
+  ]
+}
+
+function clusterFinding(path: string): Finding {
+  const about = 'cluster'
+  try {
+    const file = readMemberFile(path)
+    const cluster = file?.cluster === undefined ? 'a cluster' : `'${file.name}' with id ${file.cluster}`
+    const advice = "these are one member's copies: check the cluster with 'perdure doctor --nats …'"
+    return { about, verdict: 'note', found: `a member of ${cluster}`, advice }
+  } catch (error) {
+    return { about, verdict: 'bad', found: toErrorValue(error).message }
+  }
+}
+
+function diskFinding(path: string, checks: readonly JournalCheck[]): Finding {
+  const about = 'disk'
+  try {
+    accessSync(path, constants.W_OK)
+  } catch (error) {
+    const advice = 'a runtime of this user cannot use it: check its owner, its mode and how it is mounted'
+    return { about, verdict: 'poor', found: `not writable: ${toErrorValue(error).message}`, advice }
+  }
+  const needs = checks.flatMap(({ integrity }) => integrity ?? [])
+  const toCommit = needs.reduce((sum, one) => sum + one.bytesToContinue, 0)
+  const toCompact = needs.reduce((sum, one) => sum + one.bytesToCompact, 0)
+  const { bavail, bsize } = statfsSync(path)
+  return spaceFinding(bavail * bsize, { toCommit, toCompact })
+}
+
+/** All in bytes. */
+export function spaceFinding(
+  free: number,
+  { toCommit, toCompact }: { readonly toCommit: number; readonly toCompact: number },
+): Finding {
+  const about = 'disk'
+  const found = `${shownBytes(free)} free; commits need ${shownBytes(toCommit)}, compact and erase ${shownBytes(toCompact)}`
+  if (free >= toCompact) return { about, verdict: 'good', found }
+  const advice = `free at least ${shownBytes(toCompact - free)}, or move the directory to a larger disk`
+  return { about, verdict: free < toCommit ? 'bad' : 'poor', found, advice }
+}
+
+function actorFindings(journal: Journal): Finding[] {
+  const actors = (
+    about: string,
+    filter: ListFilter,
+    verdict: Finding['verdict'],
+    advice: string,
+  ): Finding => {
+    const count = journal.count(filter)
+    if (count === 0) return { about, verdict: 'good', found: 'none' }
+    const first = journal.list({ ...filter, limit: NAMED_MAX }).map(({ address }) => address)
+    return { about, verdict, found: named(count, first), advice }
+  }
+  return [
+    deadLetterFinding(journal),
+    actors(
+      'quarantined actors',
+      { roots: true, quarantined: true },
+      'poor',
+      "'perdure list --quarantined' lists them; each waits for 'perdure release'",
+    ),
+    actors(
+      'retrying activities',
+      { retrying: true },
+      'poor',
+      "'perdure list --retrying' lists their actors; 'perdure get' shows the last error",
+    ),
+    actors(
+      'failed actors',
+      { roots: true, status: 'error' },
+      'note',
+      "'perdure list --status error' lists them; 'perdure history' shows the error",
+    ),
+  ]
+}
+
+function deadLetterFinding(journal: Journal): Finding {
+  const about = 'dead letters'
+  const [oldest] = journal.deadLetters(undefined, 1)
+  if (oldest === undefined) return { about, verdict: 'good', found: 'none' }
+  return {
+    about,
+    verdict: 'poor',
+    found: `${journal.countDeadLetters()}, the oldest from ${shownTime(oldest.at)}`,
+    advice: "'perdure dead count' groups them by error; then 'perdure dead retry' or 'perdure dead drop'",
+  }
+}
+
+/** @param types undefined when no definitions are at hand. */
+function versionFindings(counts: readonly ActorCount[], types: readonly TypeView[] | undefined): Finding[] {
+  const about = 'versions'
+  const active = counts.filter(
+    one => one.status === 'active' && one.count > 0 && !one.type.startsWith(BUILT_IN),
+  )
+  const shown = (some: readonly ActorCount[]) =>
+    some.map(({ type, version, count }) => `${type}@${version} (${count} active)`).join(', ')
+  if (active.length === 0) return [{ about, verdict: 'good', found: 'no active actors' }]
+  if (types === undefined) {
+    const advice = 'name the definitions with --actors, or ask while a runtime runs'
+    return [{ about, verdict: 'note', found: `not compared with definitions: ${shown(active)}`, advice }]
+  }
+  const missing = active.filter(
+    ({ type, version }) =>
+      !types.some(one => one.type === type && [one.version, ...one.previous].includes(version)),
+  )
+  if (missing.length === 0)
+    return [{ about, verdict: 'good', found: 'all active actors have their definition' }]
+  const advice = "these actors wait until their definition is back: list an older version under 'previous'"
+  return [{ about, verdict: 'bad', found: `no definition of ${shown(missing)}`, advice }]
+}
+
+/** What a start with these definitions would refuse. */
+function definitionFindings(bindings: Bindings, journal: Journal): Finding[] {
+  try {
+    editedVersions(bindings, journal)
+    return []
+  } catch (error) {
+    if (!(error instanceof SetupError) || error.code !== 'InvalidDefinition') throw error
+    return [
+      { about: 'definitions', verdict: 'bad', found: 'a start with them is refused', advice: error.message },
+    ]
+  }
+}
+
+function named(count: number, addresses: readonly string[]): string {
+  return `${count} (${addresses.slice(0, NAMED_MAX).join(', ')}${count > NAMED_MAX ? ', …' : ''})`
+}
+
+function shownBytes(bytes: number): string {
+  return `${bytes.toLocaleString('en')} bytes`
+}

@@ -1,0 +1,81 @@
+/** Flags that say which actors are meant: of `perdure list` and `perdure batch`. */
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import type { Input } from '../../../actors/contract/contract.js'
+import type { AttributeValue, Comparison, Where } from '../../../actors/model/attributes.js'
+import type { ActorStatus } from '../../../actors/model/logic.js'
+import { duration } from './arguments.js'
+
+export interface FilterFlags {
+  readonly in?: string
+  readonly state?: string
+  readonly tag?: string
+  readonly status?: ActorStatus
+  readonly version?: string
+  readonly quarantined?: boolean
+  readonly retrying?: boolean
+  readonly where?: Where
+  readonly idle?: number
+}
+
+export function filtering(command: Command): Command {
+  return (
+    command
+      .option('--in <state>', "in that state or below it: 'a.b'")
+      // The name of this filter in code and over HTTP.
+      .addOption(new Option('--state <state>').hideHelp().conflicts('in'))
+      .option('--tag <tag>', 'whose state has that tag')
+      .addOption(
+        new Option('--status <status>', 'of that status').choices(['active', 'done', 'error', 'stopped']),
+      )
+      .option('--version <version>', 'pinned to that version of their definition')
+      .option('--quarantined', 'that are quarantined')
+      .option(
+        '--where <condition>',
+        "whose attribute fits: 'customer=ann', 'total>100'; also >=, <, <=",
+        condition,
+      )
+      .option('--retrying', 'whose activities have failed and are to be tried again')
+      .option('--idle <time>', 'without an entry for at least that long: 10s, 5m, 1h, 2d', duration)
+  )
+}
+
+export function filterOf(flags: FilterFlags): Omit<Input<'list'>, 'type' | 'after' | 'limit'> {
+  const { tag, status, version, quarantined, retrying, where, idle } = flags
+  return {
+    state: flags.in ?? flags.state,
+    tag,
+    status,
+    version,
+    quarantined,
+    retrying,
+    where,
+    idleMs: idle,
+  }
+}
+
+// Parses search conditions: `customer=ann`, `total>100`.
+
+const COMPARISONS = { '>': 'gt', '>=': 'gte', '<': 'lt', '<=': 'lte' } as const
+
+/** Adds a condition. Several conditions for one attribute must all be met. */
+export function condition(text: string, before: Where = {}): Where {
+  const [, name, sign, value] = /^([^<>=]+)(>=|<=|=|<|>)(.*)$/s.exec(text) ?? []
+  if (name === undefined || sign === undefined || value === undefined)
+    throw new InvalidArgumentError('expected an attribute and what it must be: customer=ann, total>100.')
+  const attribute = name.trim()
+  const one: Comparison =
+    sign === '=' ? { in: valuesOf(value.trim()) } : { [COMPARISONS[sign as '>']]: valuesOf(value.trim())[0]! }
+  const found = before[attribute] as Comparison | undefined
+  const twice = Object.keys(one).find(part => found !== undefined && part in found)
+  if (twice !== undefined) throw new InvalidArgumentError(`'${attribute}' is compared by '${sign}' twice.`)
+  return { ...before, [attribute]: { ...found, ...one } }
+}
+
+/** Possible values of a text, the most likely first: `100` is a number or a text. In double quotes it is a text. */
+function valuesOf(text: string): [AttributeValue, ...AttributeValue[]] {
+  const quoted = /^"(.*)"$/s.exec(text)
+  if (quoted !== null) return [quoted[1]!]
+  if (text === 'true' || text === 'false') return [text === 'true', text]
+  const number = Number(text)
+  return text !== '' && Number.isFinite(number) ? [number, text] : [text]
+}

@@ -1,0 +1,10 @@
+/**
+ * Adds the common parts of every command's --help: examples and exit codes.
+ */
+import type { Command } from 'commander'
+import { exitCodesHelp } from '../output/exit-codes.js'
+
+export function withHelp(command: Command, examples: readonly string[]): Command {
+  const shown = examples.map(example => `  $ perdure ${example}`).join('\n')
+  return command.addHelpText('after', `\nExamples:\n${shown}\n\n${exitCodesHelp}`)
+}

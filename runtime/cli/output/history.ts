@@ -1,0 +1,128 @@
+/**
+ * Formats an entry of an actor's history for people.
+ */
+
+import { shownEvent } from '../../../actors/contract/shown-event.js'
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import { explained } from '../../../actors/errors/wire-error.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { cut } from './output.js'
+import { shownState, shownTime, shownValue } from './text.js'
+
+/** Minimum width for an event's fields next to a long error. */
+const DETAIL_COLUMNS_MIN = 16
+/** In a terminal with fewer columns, states are shortened. */
+const ROOMY = 120
+
+export function entryLineHead(columns: number): string {
+  return line(['entry', 'time', 'state', 'event'], columns)
+}
+
+/** @param columns available width: the event's fields are shortened first, then the end of the line. */
+export function entryLine(entry: JournalEntry, columns: number): string {
+  const { seq, at, command, value } = entry
+  const { type } = shownEvent(command)
+  const ending = outcome(entry)
+  const state = value === undefined ? '' : shownState(value)
+  const start = line([String(seq), shownTime(at), state, type], columns)
+  const room = Math.max(DETAIL_COLUMNS_MIN, columns - start.length - ending.length)
+  return cut(`${start}${cut(detail(command), room)}${ending}`, columns)
+}
+
+/** The event is last, since it may be long. */
+function line([seq = '', time = '', state = '', event = '']: readonly string[], columns: number): string {
+  const room = columns < ROOMY ? 14 : 24
+  const shown = columns < ROOMY ? cut(state, room) : state
+  return `${seq.padStart(5)}  ${time.padEnd(20)}  ${shown.padEnd(room)}  ${event}`.trimEnd()
+}
+
+function outcome({ outcome, error }: JournalEntry): string {
+  if (outcome === 'failed')
+    return `  FAILED: ${error === undefined ? 'no reason is known' : explained(error)}`
+  if (error !== undefined) return `  ENDED WITH ${error.name}: ${explained(error)}`
+  if (outcome === 'held') return '  (held)'
+  return outcome === 'unhandled' ? '  (not handled)' : ''
+}
+
+function detail(command: Command): string {
+  switch (command.kind) {
+    case 'start':
+      return command.input === undefined ? '' : ` ${shownValue(command.input)}`
+    case 'message': {
+      const { type: _, ...fields } = command.event
+      return Object.keys(fields).length === 0 ? '' : ` ${shownValue(fields)}`
+    }
+    case 'result': {
+      const { token, outcome } = command
+      const attempt = token.attempt > 1 ? ` attempt ${token.attempt}` : ''
+      return ` ${token.id}${attempt} ${outcome.status} ${shownOutcome(outcome)}`.trimEnd()
+    }
+    case 'timer':
+      return ` ${command.timer}`
+    case 'operator': {
+      const { type: _, ...rest } = shownEvent(command)
+      return Object.keys(rest).length === 0 ? '' : ` ${shownValue(rest)}`
+    }
+  }
+}
+
+function shownOutcome(outcome: (Command & { kind: 'result' })['outcome']): string {
+  if (outcome.status === 'done') return shownValue(outcome.output)
+  return outcome.status === 'error' ? `${outcome.error.name}: ${explained(outcome.error)}` : ''
+}
+
+// Formats an entry as JSON for programs: who did what to which actor, when, and with which result. Field names are stable;
+// times are ISO 8601 in UTC.
+
+export interface HistoryLine {
+  readonly id: Address
+  readonly seq: number
+  /** The event's type. Commands that are not events of the actor have a type that begins with `$`. */
+  readonly type: string
+  /** `client`, `timer`, `operator`, `actor <id>`, or `invocation <id>` for the result of an activity or child. */
+  readonly agent: string
+  readonly payload: unknown
+  readonly timestamp: string
+  readonly outcome: JournalEntry['outcome']
+  /** The state value after the entry, if it changed. */
+  readonly state: unknown
+  readonly error: ErrorValue | undefined
+  readonly commandId: string
+  readonly position: number
+}
+
+export function historyLine({
+  address,
+  seq,
+  position,
+  at,
+  command,
+  outcome,
+  value,
+  error,
+}: JournalEntry): HistoryLine {
+  const { type, ...payload } = shownEvent(command)
+  return {
+    id: address,
+    seq,
+    type,
+    agent: agentOf(command),
+    payload,
+    timestamp: new Date(at).toISOString(),
+    outcome,
+    state: value,
+    error,
+    commandId: command.commandId,
+    position,
+  }
+}
+
+function agentOf(command: Command): string {
+  const { sender, target } = command
+  // An actor sends itself the results of its activities.
+  if (sender !== undefined && sender !== target) return `actor ${sender}`
+  if (command.kind === 'result') return `invocation ${command.token.id}`
+  return command.kind === 'timer' || command.kind === 'operator' ? command.kind : 'client'
+}

@@ -1,0 +1,139 @@
+/**
+ * Formats an actor's state for people.
+ */
+import { toJson, toReplyJson } from '../../../actors/codec/codec.js'
+import type {
+  ActorView,
+  HeartbeatView,
+  PendingView,
+  QuarantineView,
+  ReceiptReply,
+  TimerView,
+} from '../../../actors/contract/views.js'
+import { explained } from '../../../actors/errors/wire-error.js'
+import { factsOf } from './output.js'
+
+/** Maximum number of lines for each kind of pending work. */
+const SHOWN_MAX = 10
+
+const stateTexts: Readonly<Record<PendingView['state'], string>> = {
+  running: 'is under way',
+  waiting: 'begins',
+  elsewhere: 'is worked on elsewhere,',
+  queued: 'waits for its turn',
+  parked: 'has a result that could not be applied yet',
+}
+
+export function viewText({
+  id,
+  value,
+  context,
+  status,
+  output,
+  error,
+  tags,
+  seq,
+  version,
+  at,
+  quarantine,
+  heartbeats = [],
+  pending = [],
+  timers = [],
+  children = [],
+}: ActorView): string {
+  return factsOf([
+    ['actor', id],
+    ['state', shownState(value)],
+    ['status', status],
+    ['quarantine', quarantine && quarantineText(quarantine)],
+    ...heartbeats.map((one): [string, string] => ['heartbeat', heartbeatText(one)]),
+    ...shownFew('activity', pending, pendingText),
+    ...shownFew('timer', timers, timerText),
+    ...shownFew('child', children, String),
+    ['tags', tags.length === 0 ? undefined : tags.join(' ')],
+    ['version', version],
+    ['entry', `${seq}, at ${shownTime(at)}`],
+    ['context', pretty(context)],
+    ['output', pretty(output)],
+    ['error', pretty(error)],
+  ])
+}
+
+function quarantineText({ reason, since, held }: QuarantineView): string {
+  return `${reason}, since ${shownTime(since)}; ${held} commands are kept for its release`
+}
+
+/** Prints one line for each item, and the number of those left out. */
+function shownFew<Item>(
+  name: string,
+  items: readonly Item[],
+  text: (item: Item) => string,
+): [string, string][] {
+  const more = items.length - SHOWN_MAX
+  const lines = items.slice(0, SHOWN_MAX).map((one): [string, string] => [name, text(one)])
+  return more > 0 ? [...lines, ['', `and ${more.toLocaleString('en')} more: --json shows all`]] : lines
+}
+
+function pendingText({ id, src, task, state, attempt, attempts, dueAt, error }: PendingView): string {
+  const name = src === id ? src : `${src} (${id})`
+  const which = task === undefined ? name : `${name}[${task}]`
+  const of = attempts === undefined ? '' : ` of ${attempts}`
+  const due = dueAt === undefined ? '' : ` ${state === 'elsewhere' ? 'until' : 'at'} ${shownTime(dueAt)}`
+  const after = error === undefined ? '' : `, after ${error.name}: ${explained(error)}`
+  return `${which}, attempt ${attempt}${of} ${stateTexts[state]}${due}${after}`
+}
+
+function timerText({ id, event, dueAt, to }: TimerView): string {
+  const what = event === id ? event : `${event} (${id})`
+  const whom = to === undefined ? '' : ` for ${to}`
+  return `${what}${whom} ${dueAt === undefined ? 'failed: see its dead letter' : `at ${shownTime(dueAt)}`}`
+}
+
+function heartbeatText({ id, task, attempt, details }: HeartbeatView): string {
+  return `${task === undefined ? id : `${id}[${task}]`}, attempt ${attempt}: ${shownValue(details)}`
+}
+
+function pretty(value: unknown): readonly string[] | undefined {
+  return value === undefined ? undefined : JSON.stringify(JSON.parse(toReplyJson(value)), null, 2).split('\n')
+}
+
+// Formats states, times and values for table cells.
+
+/** A state value as the paths of its leaves: `charging`, `approval.waiting`, `payment.done shipping.open`. */
+export function shownState(value: unknown): string {
+  return leaves(value).join(' ') || '-'
+}
+
+/** `2026-11-21 11:29:04Z`, or `-` without a time. */
+export function shownTime(at: number | undefined): string {
+  if (at === undefined || !Number.isFinite(at)) return '-'
+  return `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')}Z`
+}
+
+/** A value as JSON in one line. */
+export function shownValue(value: unknown): string {
+  return value === undefined ? '' : toJson(value)
+}
+
+function leaves(value: unknown): string[] {
+  if (typeof value === 'string') return [value]
+  if (typeof value !== 'object' || value === null) return []
+  return Object.entries(value).flatMap(([key, below]) => {
+    const deeper = leaves(below)
+    return deeper.length === 0 ? [key] : deeper.map(path => `${key}.${path}`)
+  })
+}
+
+// Formats a receipt for people.
+
+/** @param unhandled the reason why the event changed nothing, if so. */
+export function receiptText(
+  { id, position, durability, duplicate }: ReceiptReply,
+  unhandled?: string,
+): string {
+  const where = durability === 'disk' ? 'on the disk' : 'replicated'
+  if (unhandled !== undefined)
+    return `${id} ${duplicate ? 'came before' : `is ${where}`}, at position ${position}, and changed nothing: ${unhandled}`
+  if (duplicate) return `${id} came before, at position ${position}: nothing was applied again`
+  return `${id} is applied and ${where}, at position ${position}`
+}

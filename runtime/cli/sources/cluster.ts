@@ -1,0 +1,50 @@
+/**
+ * Connects a command to a cluster as a client. Loaded only when needed: a command that reads a directory does not load the
+ * NATS client.
+ */
+
+import type { Api } from '../../../actors/contract/contract.js'
+import { limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { type ClusterTables, clusterOptionsOf, readTables } from '../../../cluster/index.js'
+import { apiOf } from '../../client/cluster/cluster-api.js'
+import { type ClusterReach, reachCluster } from '../../client/cluster/connect-cluster.js'
+import { mintCommandId } from '../../util/command-id.js'
+import { SystemClock } from '../../util/system-clock.js'
+import { type ClusterFlags, serversOf } from '../input/cluster-flags.js'
+
+export interface ReachedCluster extends ClusterReach {
+  readonly api: Api
+  readonly clock: Clock
+  tables(): Promise<ClusterTables>
+}
+
+/** Default address of NATS. */
+const DEFAULT_SERVERS = 'nats://127.0.0.1:4222'
+
+/** Connection options from the command line. Credentials come from environment variables (NATS_USER, NATS_CREDS, …). */
+export function clusterOf(flags: ClusterFlags) {
+  const servers = serversOf(flags) ?? DEFAULT_SERVERS
+  const options = clusterOptionsOf({ ...process.env, NATS_URL: servers })!
+  const { clusterName: name } = flags
+  return name === undefined ? options : { ...options, name }
+}
+
+/** Returns the result of `use` for the cluster. The signal aborts all waiting. */
+export async function withCluster<Result>(
+  flags: ClusterFlags,
+  use: (cluster: ReachedCluster) => Promise<Result>,
+  signal?: AbortSignal,
+): Promise<Result> {
+  const clock = new SystemClock()
+  const reach = await reachCluster({ cluster: clusterOf(flags), clock, limits, mintId: mintCommandId })
+  const close = () => void reach.close().catch(() => {})
+  signal?.addEventListener('abort', close, { once: true })
+  try {
+    const api = apiOf(reach.client, limits, mintCommandId)
+    const tables = () => readTables(reach.connection, reach.layout, () => clock.now())
+    return await use({ ...reach, clock, api, tables })
+  } finally {
+    await reach.close()
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Opens a journal without a running runtime. Loaded only when needed, since a command that reaches a runtime starts faster
+ * without it.
+ */
+
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Api } from '../../../actors/contract/contract.js'
+import { InvalidEventError, SetupError, UnavailableError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import { type Address, parentOf } from '../../../actors/model/address.js'
+import type { OperatorOrder } from '../../../actors/model/command.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { openJournal } from '../../../journal/index.js'
+import { livingHolder } from '../../api/control/socket-path.js'
+import { offlineApi } from '../../api/offline-api.js'
+import { admitReason } from '../../client/handle/admission.js'
+import { thisProcess } from '../../compose.js'
+import { Bindings } from '../../engine/step/bindings.js'
+import { builtInDefinitions } from '../../features/built-in.js'
+import { commitOrder, eraseAtRest } from '../../shard/offline-operations.js'
+import { mintCommandId } from '../../util/command-id.js'
+import { packageVersion } from '../../util/package-version.js'
+import { definitionsOf } from '../input/definitions.js'
+
+/** Returns the result of `use` for a journal. `module` may name the actors' definitions. */
+export async function withJournal<Result>(
+  path: string,
+  actors: string | undefined,
+  clock: Clock,
+  use: (api: Api) => Promise<Result>,
+): Promise<Result> {
+  const bindings =
+    actors === undefined
+      ? undefined
+      : new Bindings(await definitionsOf(actors), { builtIn: builtInDefinitions() })
+  const journal = openAtRest(path)
+  try {
+    const perdure = packageVersion()
+    const holderPid = livingHolder(path)?.pid
+    const reads = offlineApi({ journal, path, clock, limits, perdure, bindings, holderPid })
+    return await use(holderPid === undefined ? { ...reads, ...writesAtRest(path, clock, journal) } : reads)
+  } finally {
+    journal.close()
+  }
+}
+
+/** The verbs that change a journal without a runtime. */
+function writesAtRest(path: string, clock: Clock, reader: Journal): Partial<Api> {
+  // The file is replaced, so nothing else may have it open.
+  const rewrite = <Result>(use: (journal: Journal) => Promise<Result>) => {
+    reader.close()
+    return withHeldJournal(path, clock, use)
+  }
+  const commit = async (target: Address, order: OperatorOrder) => {
+    if (parentOf(target) !== undefined)
+      throw new InvalidEventError(target, 'a root actor: its children are included', 'the address of a child')
+    const command = { kind: 'operator', commandId: mintCommandId(), target, order } as const
+    return withHeldJournal(path, clock, journal => commitOrder(command, { journal, clock, limits }))
+  }
+  return {
+    quarantine: async ({ address, reason }) =>
+      commit(address, { type: 'quarantine', reason: admitReason(address, reason, limits) }),
+    erase: ({ address }) => rewrite(journal => eraseAtRest(address, { journal, clock, limits })),
+    compact: () => rewrite(journal => journal.compact()),
+    release: ({ address }) => commit(address, { type: 'release' }),
+  }
+}
+
+/** Returns the result of `use` for the journal opened for writing. @throws SetupError `DirectoryHeld` */
+async function withHeldJournal<Result>(
+  path: string,
+  clock: Clock,
+  use: (journal: Journal) => Promise<Result>,
+): Promise<Result> {
+  const holderFile = join(path, 'holder.json')
+  const killedHolder = existsSync(holderFile) ? readFileSync(holderFile) : undefined
+  const journal = openJournal({ path, ownThread: true, holder: { ...thisProcess(), since: clock.now() } })
+  try {
+    if (journal.logPosition === undefined) return await use(journal)
+    const why = `${path} is a copy of a cluster's log and cannot be changed alone: ask the cluster, with --nats`
+    throw new UnavailableError(why, undefined, false)
+  } finally {
+    journal.close()
+    // The next runtime learns from this file that the last one was killed.
+    if (killedHolder !== undefined && !existsSync(holderFile)) writeFileSync(holderFile, killedHolder)
+  }
+}
+
+/** Opens a journal for reading, whether a runtime is running or not. @throws SetupError */
+export function openAtRest(path: string) {
+  try {
+    return openJournal({ path, readOnly: true })
+  } catch (error) {
+    if (!(error instanceof SetupError) || error.code !== 'JournalMissing') throw error
+    const shard = existsSync(path) ? readdirSync(path).find(name => /^shard-\d+$/.test(name)) : undefined
+    if (shard !== undefined)
+      throw new SetupError(
+        'JournalMissing',
+        `${path} is the directory of a cluster's member: name one of its shards, such as ${join(path, shard)}`,
+        error.details,
+      )
+    throw new SetupError(
+      'JournalMissing',
+      `${error.message}: name the data directory with --path or PERDURE_PATH, or make one with 'perdure run <module> --path ${path}'`,
+      error.details,
+    )
+  }
+}

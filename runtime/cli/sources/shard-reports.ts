@@ -1,0 +1,88 @@
+/**
+ * Combines the information about a cluster's shards from the buckets, the log and the members.
+ */
+
+import { limits } from '../../../actors/limits/limits.js'
+import { type ImageRow, readImages, readTail, type ShardRow } from '../../../cluster/index.js'
+import type { ShardHere } from '../../member/api/member-views.js'
+import type { ReachedCluster } from './cluster.js'
+import { copiesOf } from './member-replies.js'
+
+export interface Finding {
+  readonly about: string
+  /** `bad`: data is lost or work has stopped, or soon will; `note`: information that the servers do not provide. */
+  readonly verdict: 'good' | 'note' | 'poor' | 'bad'
+  readonly found: string
+  readonly advice?: string
+}
+
+export interface ShardReport extends ShardRow {
+  /** Position of the owner's journal: its number of committed entries. */
+  readonly position?: number
+  /** Entries that the standby has not applied yet. Negative when the standby replied later than the owner. */
+  readonly lag?: number
+  /** Commands that wait to be stepped. */
+  readonly waiting?: number
+  /** Incarnation of the log with the shard's last commit or claim. */
+  readonly incarnation?: number
+  readonly sequence?: number
+  /** Position of the newest image, up to which the log may be deleted. */
+  readonly image?: number
+  readonly floor?: number
+  /** Position from which the owner has the history; absent when it is complete. */
+  readonly historyFrom?: number
+  readonly trouble?: string
+}
+
+/** One report for each shard, in order. */
+export async function shardReports(cluster: ReachedCluster): Promise<readonly ShardReport[]> {
+  const { connection, layout } = cluster
+  const tables = await cluster.tables()
+  const memberCopies = await copiesOf(
+    cluster,
+    tables.members.map(one => one.id),
+  )
+  const copies = new Map(
+    memberCopies.flatMap(({ member, copies }) =>
+      copies.map(copy => [`${member} ${copy.shard}`, copy] as const),
+    ),
+  )
+  const tails = await Promise.all(tables.shards.map(({ shard }) => readTail({ connection, layout }, shard)))
+  const images = await readImages({ ...cluster, limits })
+  return tables.shards.map((row, index) => ({
+    ...reportOf(row, copies, tails[index]),
+    ...imageReport(images[index]),
+  }))
+}
+
+function imageReport(row: ImageRow | undefined): Pick<ShardReport, 'image' | 'floor'> {
+  const image = row?.images[0]?.position
+  const floor = row?.floor?.position
+  return { image, floor }
+}
+
+type Tail = Awaited<ReturnType<typeof readTail>>
+
+function reportOf(row: ShardRow, copies: ReadonlyMap<string, ShardHere>, tail: Tail): ShardReport {
+  const at = (member: string | undefined) => copies.get(`${member} ${row.shard}`)
+  const own = at(row.owner)
+  const standby = at(row.standby)
+  const position = own?.position
+  const lag = position === undefined || standby === undefined ? undefined : position - standby.position
+  const trouble =
+    own?.error ??
+    own?.noRoom ??
+    standby?.error ??
+    standby?.noRoom ??
+    (row.owner === undefined ? 'it has no owner' : own?.role === 'standby' ? 'not taken up yet' : undefined)
+  return {
+    ...row,
+    position,
+    lag,
+    historyFrom: own?.historyFrom,
+    waiting: own?.waiting,
+    incarnation: tail?.incarnation,
+    sequence: tail?.sequence,
+    trouble,
+  }
+}

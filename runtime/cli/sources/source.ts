@@ -1,0 +1,152 @@
+/**
+ * Selects the source of a command's data: a cluster, the runtime that uses the data directory, or the journal in it when no
+ * runtime is running.
+ */
+import { existsSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { type Command, Option } from 'commander'
+import type { Api } from '../../../actors/contract/contract.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { ConnectionLostError, NotRunningError, SilentError } from '../../api/control/connection.js'
+import { type ControlApi, controlApi } from '../../api/control/control-api.js'
+import { findControl } from '../../api/control/socket-path.js'
+import { mintCommandId } from '../../util/command-id.js'
+import { SystemClock } from '../../util/system-clock.js'
+import { type ClusterFlags, clusterNameOption, natsOption, serversOf } from '../input/cluster-flags.js'
+
+/** Options of every command that reads a data directory or a cluster. */
+export interface SourceFlags extends ClusterFlags {
+  readonly path: string
+  /** A module with the definitions, for information that the journal does not contain. */
+  readonly actors?: string
+}
+
+export function pathOption(): Option {
+  return new Option('--path <dir>', "the runtime's data directory, or a demo's (--path)")
+    .env('PERDURE_PATH')
+    .default('./data')
+}
+
+export function actorsOption(): Option {
+  return new Option(
+    '--actors <module>',
+    'definitions, JavaScript or TypeScript: for states of the past when no runtime runs',
+  )
+}
+
+/** Adds the options that select the source. */
+export function withSourceOptions(command: Command): Command {
+  return command
+    .addOption(pathOption())
+    .addOption(
+      natsOption('use the cluster on these NATS servers; an explicit --path takes precedence over NATS_URL'),
+    )
+    .addOption(clusterNameOption())
+    .option('--json', 'for programs: JSON instead of a table')
+    .hook('preAction', (_, asked) => preferPath(asked))
+}
+
+/** An explicit directory takes precedence over servers from environment variables. */
+function preferPath(command: Command): void {
+  const isNamed = command.getOptionValueSource('path') !== 'default'
+  if (isNamed && command.getOptionValueSource('nats') === 'env')
+    command.setOptionValueWithSource('nats', undefined, 'default')
+}
+
+/** The path of the journal: the directory itself, or the folder in a demo's directory. */
+export function dataDirectory(path: string): string {
+  const inside = join(path, 'journal')
+  return resolve(existsSync(join(inside, 'journal.db')) ? inside : path)
+}
+
+/**
+ * Returns the result of `use` for the cluster, the running runtime, or the journal if none runs. The signal aborts all
+ * waiting.
+ */
+export async function withApi<Result>(
+  flags: SourceFlags,
+  use: (api: Api) => Promise<Result>,
+  signal?: AbortSignal,
+): Promise<Result> {
+  if (serversOf(flags) !== undefined) {
+    const { withCluster } = await import('./cluster.js')
+    return withCluster(flags, ({ api }) => use(api), signal)
+  }
+  const path = dataDirectory(flags.path)
+  const clock = new SystemClock()
+  const live = await findRuntime(path, clock)
+  if (live === undefined) {
+    const { withJournal } = await import('./offline.js')
+    return withJournal(path, flags.actors, clock, use)
+  }
+  const close = () => live.close()
+  signal?.addEventListener('abort', close, { once: true })
+  try {
+    return await use(live)
+  } finally {
+    close()
+  }
+}
+
+/** The runtime that uses the directory, if it answers. A killed runtime may have left its files behind. */
+export async function findRuntime(path: string, clock: Clock): Promise<ControlApi | undefined> {
+  if (findControl(path) === undefined) return undefined
+  const live = controlApi({ path, clock, limits })
+  try {
+    await live.describe()
+    return live
+  } catch (error) {
+    live.close()
+    if (error instanceof NotRunningError) return undefined
+    throw error
+  }
+}
+
+// Reads a paged result as one stream.
+
+/**
+ * Items of all pages, until a page is empty or `limit` is reached. Each page is requested with the last item of the
+ * previous one.
+ */
+export async function* pagesOf<Item>(
+  next: (last: Item | undefined) => Promise<readonly Item[]>,
+  limit = Number.POSITIVE_INFINITY,
+): AsyncGenerator<Item> {
+  let left = limit
+  for (let last: Item | undefined; left > 0; ) {
+    const page = await next(last)
+    for (const item of page.slice(0, left)) yield item
+    left -= page.length
+    if (page.length === 0) return
+    last = page.at(-1)
+  }
+}
+
+// Runs a command under an id that is generated here unless the user gave one. If the runtime stops before it replies, the
+// command can be repeated with this id without being applied twice.
+
+/** @throws PerdureError that contains the id, if the command may have been applied. */
+export async function withCommandId<Result>(
+  given: string | undefined,
+  work: (id: string) => Promise<Result>,
+): Promise<Result> {
+  const id = given ?? mintCommandId()
+  try {
+    return await work(id)
+  } catch (error) {
+    if (!isOpen(error) || error.message.includes(id)) throw error
+    const { code, retryable, actorId, details, message } = error
+    throw new PerdureError(code, `${message}: --id ${id}`, {
+      retryable,
+      actorId,
+      details: { ...details, commandId: id },
+    })
+  }
+}
+
+function isOpen(error: unknown): error is PerdureError {
+  if (error instanceof ConnectionLostError || error instanceof SilentError) return true
+  return error instanceof PerdureError && error.code === 'Timeout'
+}

@@ -1,0 +1,75 @@
+/**
+ * Replays a journal with the definitions of a module, or those of the demo.
+ */
+
+import { fileURLToPath } from 'node:url'
+import { SetupError } from '../../../actors/errors/errors.js'
+import { limitsWith } from '../../../actors/limits/limits.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { eventTimeLimits } from '../../embedded/event-time.js'
+import { Bindings } from '../../engine/step/bindings.js'
+import { type VerifyReport, verifyJournal } from '../../engine/verify/verify.js'
+import {
+  assertVersioned,
+  editedVersions,
+  tryUpgrades,
+  type UpgradeTrial,
+} from '../../engine/verify/versions.js'
+import { builtInDefinitions } from '../../features/built-in.js'
+import { SystemClock } from '../../util/system-clock.js'
+import { definitionsOf } from '../input/definitions.js'
+import { demoDefinitions } from './demo-program.js'
+import { openAtRest } from './offline.js'
+
+export interface Verified extends VerifyReport {
+  /** Versions, such as `order@1`, whose functions have changed since the journal's actors started. */
+  readonly edited: readonly string[]
+  /** Absent when there is nothing to migrate. */
+  readonly upgrades?: readonly UpgradeTrial[]
+}
+
+/**
+ * @throws SetupError for a module or a journal that cannot be read, or for definitions with which a runtime would not
+ * start.
+ */
+export async function verified(path: string, module: string | undefined): Promise<Verified> {
+  const definitions = await definitionsOf(module ?? fileURLToPath(demoDefinitions))
+  const bindings = new Bindings(definitions, { builtIn: builtInDefinitions() })
+  const journal = openAtRest(path)
+  try {
+    if (module === undefined) assertOfDemo(path, journal, bindings)
+    const edited = module === undefined ? [] : assertStartable(bindings, journal)
+    const limits = limitsWith(module === undefined ? eventTimeLimits : {})
+    const report = verifyJournal(journal, bindings, limits)
+    const upgrades = tryUpgrades({ journal, bindings, limits, now: new SystemClock().now() })
+    return { ...report, edited, ...(upgrades.length > 0 && { upgrades }) }
+  } finally {
+    journal.close()
+  }
+}
+
+/**
+ * Refuses definitions with which a runtime would not start on that journal. Returns the versions whose functions have
+ * changed. @throws SetupError
+ */
+function assertStartable(bindings: Bindings, journal: Journal): readonly string[] {
+  if (process.env.NODE_ENV === 'production') assertVersioned(bindings)
+  return editedVersions(bindings, journal).map(({ type, version }) => `${type}@${version}`)
+}
+
+/** With definitions of other actors that have the same type names, every actor would differ. */
+function assertOfDemo(path: string, journal: Journal, bindings: Bindings): void {
+  const areKnown = journal.counts().every(({ type }) => bindings.all.some(one => one.type === type))
+  const isSame = bindings.all.every(
+    one => journal.fingerprint(one.type, one.version, one.fingerprint) === one.fingerprint,
+  )
+  if (areKnown && isSame) return
+  throw new SetupError(
+    'InvalidDefinition',
+    areKnown
+      ? `the journal in ${path} is of a demo with other machines than this release's: verify it with the release that ` +
+          'made it, or give --actors a module that exports its definitions'
+      : `the journal in ${path} is not a demo's: expected --actors with a module that exports its definitions`,
+    { path },
+  )
+}

@@ -1,0 +1,433 @@
+/**
+ * The verbs of the contract for a whole cluster. Commands go into the inbox of their actor's shard. Requests about one actor go to the
+ * owner of its shard. Requests about all actors go to every shard, and the answers are merged here.
+ *
+ * Invariants: nothing is retried here except a command whose answer was lost, under the same id; a shard without an owner for longer
+ * than `shardAwayMsMax` gives `Unavailable`, retryable.
+ */
+
+import { encode } from '../../../actors/codec/codec.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import type {
+  ActorView,
+  CompactReply,
+  DeadLetterView,
+  ListedView,
+  StartReply,
+  Stats,
+} from '../../../actors/contract/views.js'
+import { InvalidEventError, TimeoutError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, addressOf, typeOf } from '../../../actors/model/address.js'
+import type { ActorEvent, Command } from '../../../actors/model/command.js'
+import { AttributeOrder } from '../../../actors/model/list.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import { onAbort } from '../../../actors/util/on-abort.js'
+import { Wakeup } from '../../../actors/util/wakeup.js'
+import type { ClusterClient, CommandOptions, OwnersFeed, OwnersFeedListener } from '../../../cluster/index.js'
+import { answeredBy } from '../../api/common/answered-by.js'
+import { queuedEvents } from '../../api/common/event-queue.js'
+import { actorView } from '../../api/common/views.js'
+import type { Bindings } from '../../engine/step/bindings.js'
+import { matchesUntil, neverAfter } from '../../engine/step/until.js'
+import type { Tracing } from '../../observe/tracing.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import { resumedEvents } from '../handle/resumed-events.js'
+import { RemoteService } from '../remote/remote-service.js'
+import type { RemoteApi, StatesListener } from '../remote/watching.js'
+import { workerVerbs } from './cluster-queues.js'
+import { type FeedRequest, readFeedMessage } from './feed-messages.js'
+import { ShardRequests, type ShardWire } from './shard-requests.js'
+
+/** The connection to a cluster, as this API needs it. */
+export interface ClusterWire extends ShardWire {
+  /** Subscribes to an actor at the owner of a shard. @throws UnavailableError when it cannot be asked now */
+  follow(shard: number, body: Uint8Array, timeoutMs: number, listener: OwnersFeedListener): OwnersFeed
+  /**
+   * Appends a command to its shard's inbox and waits for the answer. The snapshot is plain data, without methods.
+   * @throws PerdureError that the step ended in; TimeoutError with the id under which to ask again; UnavailableError, OverloadedError
+   * and TooLargeError when the command could not be appended.
+   */
+  command(command: Command, options: CommandOptions): Promise<AppliedCommand>
+  /** Calls the listener for each event that the actor publishes, from when this resolves until the signal aborts. */
+  events(
+    address: Address,
+    listener: (event: ActorEvent, seq?: number) => void,
+    signal: AbortSignal,
+    onlyNew: boolean,
+  ): Promise<void>
+  readonly eventLog: Api['eventLog']
+  mintId(): string
+}
+
+export type ClusterApi = RemoteApi & Required<Pick<RemoteApi, 'submit' | 'watch'>>
+
+type Waiting = Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>
+
+export function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
+  const requests = new ShardRequests(wire, limits)
+  const ofOwner = answeredBy((name, input) => requests.ofOwner(name, input))
+  return {
+    ...ofOwner,
+    ...commandsThrough(wire, limits, requests),
+    ...ofAllShards(requests, wire.shards, limits),
+    fork: async request => {
+      const shard = wire.shardOf(addressOf(typeOf(request.address), request.key))
+      return requests.of(shard, 'fork', { ...request, point: await ofOwner.restorePoint(request) })
+    },
+    ...workerVerbs(wire, requests, limits),
+    changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
+    events: request => events(wire, limits, request, ofOwner.published),
+    eventLog: wire.eventLog,
+    watch: (request, listener) =>
+      readFeed({ ...request, isBare: true }, feedsOf(wire, limits, request.address), listener),
+  }
+}
+
+type Commands = Pick<ClusterApi, 'storesCommands' | 'submit' | 'start' | 'tell' | 'ask' | 'terminate'>
+
+function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardRequests): Commands {
+  const envelope = ({ address, id, trace }: { address: Address; id?: string; trace?: string }) => ({
+    commandId: id ?? wire.mintId(),
+    target: address,
+    ...(trace !== undefined && { trace }),
+  })
+  const message = ({ event, start, delayMs, ...request }: Input<'tell'>): Command => ({
+    ...envelope(request),
+    kind: 'message',
+    event,
+    ...(start && { start: { input: start.input } }),
+    ...(delayMs !== undefined && { delayMs }),
+  })
+  const applied = (command: Command, waiting: Waiting = {}) =>
+    answerTo(command, waiting, { wire, limits, requests })
+  return {
+    storesCommands: true,
+    submit: (command, until) =>
+      wire.command(command, {
+        timeoutMs: limits.askTimeoutMs,
+        isBare: true,
+        ...(until !== undefined && { until }),
+      }),
+    start: ({ input, ...request }) => applied({ ...envelope(request), kind: 'start', input }, request),
+    tell: request => applied(message(request)),
+    ask: request => applied(message(request), request),
+    terminate: ({ reason, ...request }) =>
+      applied({ ...envelope(request), kind: 'operator', order: { type: 'terminate', reason } }),
+  }
+}
+
+/** Sends a command. If its answer came before the awaited state, the actor's states are followed from there. */
+async function answerTo(
+  command: Command,
+  { until, signal, timeoutMs }: Waiting,
+  { wire, limits, requests }: { wire: ClusterWire; limits: Limits; requests: ShardRequests },
+): Promise<StartReply> {
+  const waitMs = timeoutMs ?? limits.askTimeoutMs
+  const fits = until === undefined ? undefined : matchesUntil(command.target, until)
+  const began = wire.clock.elapsed()
+  const options = { timeoutMs: waitMs, ...(until !== undefined && { until }), ...(signal && { signal }) }
+  const reply = replyOf(command.target, await wire.command(command, options))
+  if (fits === undefined || fits(judged(reply.snapshot))) return reply
+  const { id: address, seq: after, status } = reply.snapshot
+  const neverFrom = (state: ActorView) => neverAfter(address, until, state, undefined, reply.id)
+  if (status !== 'active') {
+    // The answer to a repeated command may show the present state: the states in between are in the history.
+    const now = reply.duplicate
+      ? ((await requests.ofOwner('get', { address })) as ActorView | undefined)
+      : undefined
+    if ((now?.seq ?? after) === after) throw neverFrom(reply.snapshot)
+  }
+  const ending = new AbortController()
+  const end = () => ending.abort()
+  const cancel = wire.clock.after(Math.max(0, waitMs - (wire.clock.elapsed() - began)), end)
+  const removeAbortListener = signal && onAbort(signal, end)
+  try {
+    const feeds = feedsOf(wire, limits, address)
+    for await (const snapshot of changesFromFeeds({ address, after, signal: ending.signal }, feeds)) {
+      if (fits(judged(snapshot))) return { ...reply, snapshot }
+      const never = neverFrom(snapshot)
+      if (never !== undefined) throw never
+    }
+  } finally {
+    cancel()
+    removeAbortListener?.()
+  }
+  signal?.throwIfAborted()
+  throw new TimeoutError(command.target, `the wait for '${until}'`, waitMs, reply.id)
+}
+
+function replyOf(address: Address, applied: AppliedCommand): StartReply {
+  const { commandId: id, position, duplicate, handled, created } = applied
+  const snapshot = actorView(address, applied)
+  return { id, position, durability: 'replicated', duplicate, handled, created, snapshot }
+}
+
+function judged({ value, status, tags }: ActorView) {
+  return { value, status, tags: new Set(tags) }
+}
+
+/** Feeds from the shard's owner, each of which ends after a while. */
+function feedsOf(wire: ClusterWire, { changesWaitMs, remoteReplyMsMax }: Limits, address: Address): OpenFeed {
+  const shard = wire.shardOf(address)
+  return (request, listener) => wire.follow(shard, request, changesWaitMs + remoteReplyMsMax, listener)
+}
+
+async function* events(
+  wire: ClusterWire,
+  { eventsWaitingMax }: Limits,
+  request: Input<'events'>,
+  published: Api['published'],
+): AsyncGenerator<ActorEvent> {
+  const { address, signal, onOpen } = request
+  const ending = new AbortController()
+  let notify: (event: ActorEvent, seq?: number) => void = () => {}
+  const source = {
+    address,
+    follow: (listener: typeof notify) => {
+      notify = listener
+      return () => ending.abort()
+    },
+    onEnd: () => () => {},
+  }
+  const queued = queuedEvents(source, eventsWaitingMax, signal)
+  // A resumed stream needs older events too: the owner's history may not have the last commit in the log yet.
+  await wire.events(address, notify, ending.signal, request.after === undefined)
+  // A stream that begins in the history is established once the owner has answered.
+  if (request.after === undefined) onOpen?.()
+  yield* resumedEvents(request, queued, async input => {
+    const page = await published(input)
+    onOpen?.()
+    return page
+  })
+}
+
+/** Verbs about the actors or dead letters of all shards, and those that a cluster does not have. */
+function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: Limits): Partial<Api> {
+  return {
+    describe: () => requests.of(0, 'describe', {}),
+    stats: async () => addedUp(await requests.ofAll<Stats>('stats', {})),
+    /** The page is the first part of all shards' pages, merged. */
+    list: async (request = {}) => {
+      const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
+      const pages = await requests.ofAll<readonly ListedView[]>('list', { ...request, limit })
+      if (request.orderBy !== undefined) {
+        const all = pages.flat().map(view => ({ address: view.id, attributes: view.attributes, view }))
+        return new AttributeOrder(request.orderBy, request.after).page(all, limit).map(({ view }) => view)
+      }
+      return pages
+        .flat()
+        .sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
+        .slice(0, limit)
+    },
+    count: async (request = {}) => sum(await requests.ofAll<number>('count', request)),
+    /** Ordered by shard, then by age. */
+    deadLetters: async ({ after, limit = pageRowsMax } = {}) => {
+      const letters: DeadLetterView[] = []
+      const from = after === undefined ? { shard: 0, id: undefined } : placeOf(after)
+      for (let shard = from.shard; shard < shards && letters.length < limit; shard++) {
+        const page = await requests.of<readonly DeadLetterView[]>(shard, 'deadLetters', {
+          limit: limit - letters.length,
+          ...(shard === from.shard && from.id !== undefined && { after: from.id }),
+        })
+        letters.push(...page.map(letter => ({ ...letter, id: nameOf(shard, letter.id) })))
+      }
+      return letters
+    },
+    deadLetter: async ({ id }) => {
+      const place = placeOf(id)
+      const letter = await requests.of<DeadLetterView | undefined>(place.shard, 'deadLetter', {
+        id: place.id,
+      })
+      return letter && { ...letter, id }
+    },
+    retryDeadLetter: async ({ id }) => {
+      const place = placeOf(id)
+      return requests.of(place.shard, 'retryDeadLetter', { id: place.id })
+    },
+    dropDeadLetter: async ({ id, ...request }) => {
+      const place = placeOf(id)
+      return requests.of(place.shard, 'dropDeadLetter', { ...request, id: place.id })
+    },
+    compact: () => compactAll(requests),
+    backup: async () => {
+      throw new UnavailableError(
+        'a cluster is not copied as one: back up each shard of a member, as in perdure backup TO --path DIR/shard-0',
+        undefined,
+        false,
+      )
+    },
+  }
+}
+
+async function compactAll(requests: ShardRequests): Promise<CompactReply> {
+  const all = await requests.ofAll<CompactReply>('compact', {})
+  return {
+    bytesBefore: sum(all.map(one => one.bytesBefore)),
+    bytesAfter: sum(all.map(one => one.bytesAfter)),
+  }
+}
+
+function addedUp(all: readonly Stats[]): Stats {
+  const counts = new Map<string, Stats['actors'][number]>()
+  for (const one of all.flatMap(({ actors }) => actors)) {
+    const name = `${one.type}@${one.version}@${one.status}`
+    const before = counts.get(name)
+    counts.set(name, { ...one, count: one.count + (before?.count ?? 0) })
+  }
+  return {
+    position: sum(all.map(one => one.position)),
+    bytes: sum(all.map(one => one.bytes)),
+    actors: [...counts.values()],
+    deadLetters: sum(all.map(one => one.deadLetters)),
+    live: {
+      uptimeMs: Math.max(...all.map(one => one.live?.uptimeMs ?? 0)),
+      commandsWaiting: sum(all.map(one => one.live?.commandsWaiting ?? 0)),
+      activitiesRunning: sum(all.map(one => one.live?.activitiesRunning ?? 0)),
+      actorsInMemory: sum(all.map(one => one.live?.actorsInMemory ?? 0)),
+    },
+  }
+}
+
+/** The id of a dead letter: its shard and its id in that shard's journal. */
+function nameOf(shard: number, id: string): string {
+  return `${shard}.${id}`
+}
+
+/** @throws InvalidEventError for an invalid dead letter id. */
+function placeOf(letter: string): { readonly shard: number; readonly id: string } {
+  const at = letter.indexOf('.')
+  const shard = Number(letter.slice(0, at))
+  if (at < 1 || !Number.isSafeInteger(shard) || shard < 0)
+    throw new InvalidEventError('', "a letter's id as 'dead list' shows it, <shard>.<number>", `'${letter}'`)
+  return { shard, id: letter.slice(at + 1) }
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((all, one) => all + one, 0)
+}
+
+// Reads an actor's states from the feeds of its shard's owner.
+
+/** Opens a feed at the owner of a shard. */
+export type OpenFeed = (request: Uint8Array, listener: OwnersFeedListener) => OwnersFeed
+
+/** Reads one feed, until it ends or the returned function is called. @throws an error when the owner cannot be asked now */
+export function readFeed(request: FeedRequest, open: OpenFeed, listener: StatesListener): () => void {
+  let isOver = false
+  const finish = (last: () => void) => {
+    if (isOver) return
+    isOver = true
+    last()
+  }
+  const lost = (error: unknown) => finish(() => listener.lost(error))
+  const receive = (bytes: Uint8Array) => {
+    const message = readFeedMessage(bytes)
+    if (message.kind === 'end' || message.kind === 'error') feed.end()
+    if (message.kind === 'error') return lost(message.error)
+    listener.answered()
+    if (message.kind === 'end') finish(listener.ended)
+    else listener.next(message.kind === 'state' ? message.view : undefined)
+  }
+  const feed = open(encode(request), {
+    next: bytes => {
+      try {
+        if (!isOver) receive(bytes)
+      } catch (error) {
+        feed.leave()
+        lost(error)
+      }
+    },
+    moved: () => finish(listener.ended),
+    lost,
+  })
+  return () => finish(() => feed.leave())
+}
+
+/** The verb `changes`. The next feed is opened only when the reader has consumed the last, which bounds what is buffered. */
+export async function* changesFromFeeds(
+  { address, after, signal, onOpen }: Input<'changes'>,
+  open: OpenFeed,
+): AsyncGenerator<ActorView> {
+  const changed = new Wakeup()
+  const views: ActorView[] = []
+  let cursor = after
+  let failure: { readonly error: unknown } | undefined
+  let closeFeed: (() => void) | undefined
+  const listener: StatesListener = {
+    answered: () => onOpen?.(),
+    next: view => {
+      // Without a cursor the feed begins with the present state, which is not a change.
+      if (cursor !== undefined) views.push(view as ActorView)
+      cursor = view?.seq ?? 0
+      changed.notify()
+    },
+    ended: () => {
+      closeFeed = undefined
+      changed.notify()
+    },
+    lost: error => {
+      failure = { error }
+      changed.notify()
+    },
+  }
+  const removeAbortListener = signal && onAbort(signal, changed.notify)
+  try {
+    while (signal?.aborted !== true) {
+      if (views.length > 0) yield views.shift()!
+      else if (failure !== undefined) throw failure.error
+      else if (closeFeed !== undefined) await changed.wait()
+      else
+        closeFeed = readFeed(cursor === undefined ? { address } : { address, after: cursor }, open, listener)
+    }
+  } finally {
+    removeAbortListener?.()
+    closeFeed?.()
+  }
+}
+
+// Connects the verbs of the contract with a client of a cluster, for members and for other processes.
+
+/** The API and the service for handles, over one client. */
+export function clientOf(
+  client: ClusterClient,
+  parts: {
+    readonly bindings: Bindings
+    readonly clock: Clock
+    readonly limits: Limits
+    readonly logger: HostLogger
+    readonly tracing?: Tracing
+    mintId(): string
+  },
+): { readonly api: ClusterApi; readonly service: RemoteService } {
+  const { bindings, clock, limits, logger, tracing } = parts
+  const mintId = () => parts.mintId()
+  const api = apiOf(client, limits, mintId, tracing)
+  return { api, service: new RemoteService({ api, bindings, clock, limits, logger, mintId }) }
+}
+
+export function apiOf(
+  client: ClusterClient,
+  limits: Limits,
+  mintId: () => string,
+  tracing?: Tracing,
+): ClusterApi {
+  return clusterApi(
+    {
+      shards: client.shards,
+      shardOf: address => client.shardOf(address),
+      ask: (shard, verb, body, how) => client.owners.ask(shard, verb, body, how),
+      follow: (shard, body, timeoutMs, listener) => client.owners.follow(shard, body, timeoutMs, listener),
+      command: (command, wish) => {
+        if (tracing === undefined) return client.command(command, wish)
+        return tracing.sending(command, traced => client.command(traced, wish))
+      },
+      events: (...args) => client.events(...args),
+      eventLog: request => client.eventLog(request),
+      mintId,
+      clock: client.clock,
+    },
+    limits,
+  )
+}

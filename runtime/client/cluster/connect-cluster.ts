@@ -1,0 +1,107 @@
+/** `connect({ servers })`: a client of a cluster with the same handles as a runtime. */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { PerdureError, SetupError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import {
+  ClusterClient,
+  type ClusterConnection,
+  type ClusterLayout,
+  type ClusterOptions,
+  type ClusterShape,
+  connectCluster,
+  prepareStreams,
+} from '../../../cluster/index.js'
+import { Reconnecting } from '../remote/reconnecting.js'
+import { assertUnderstood, RemoteClient } from '../remote/remote-client.js'
+import type { RemoteDeps } from '../remote/remote-service.js'
+import type { Client } from '../types.js'
+import { clientOf } from './cluster-api.js'
+
+export type ConnectClusterParts = Omit<RemoteDeps, 'api'> & { readonly cluster: ClusterOptions }
+
+/**
+ * @throws what `reachCluster` throws; UnavailableError when no member answers within `remoteAwayMsMax`, or client and cluster have no
+ * version of a type in common; UnknownTypeError; SetupError for a definition whose structure differs there.
+ */
+export async function connectToCluster(parts: ConnectClusterParts): Promise<Client> {
+  const { clock, limits, bindings } = parts
+  const reach = await reachCluster(parts)
+  try {
+    const { api, service } = clientOf(reach.client, parts)
+    // Waits for members that are starting, and for shards that are moving.
+    assertUnderstood(bindings, await new Reconnecting(clock, limits).retry(() => api.describe()))
+    return new RemoteClient(service, () => reach.close())
+  } catch (error) {
+    await reach.close()
+    throw error
+  }
+}
+
+// Connects to a cluster from a process that is not a member: for `connect({ servers })` and the command line. Imported only when needed.
+
+export interface ReachParts {
+  readonly cluster: ClusterOptions
+  readonly clock: Clock
+  readonly limits: Limits
+  mintId(): string
+}
+
+/** A connection to an existing cluster. */
+export interface ClusterReach {
+  readonly connection: ClusterConnection
+  readonly layout: ClusterLayout
+  readonly client: ClusterClient
+  /** Everybody who still waits gets an error. */
+  close(): Promise<void>
+}
+
+/**
+ * Creates no streams.
+ * @throws UnavailableError when no server answers; SetupError `ClusterRefused`, `ServerUnfit`, `StreamMismatch`.
+ */
+export async function reachCluster({ cluster, clock, limits, mintId }: ReachParts): Promise<ClusterReach> {
+  const id = mintId()
+  const connection = await connectCluster(cluster, `perdure-client-${id}`, limits)
+  try {
+    const layout = await waitForStreams(connection, cluster.name, { mustExist: true }, { clock, limits })
+    const client = new ClusterClient({ connection, layout, id, clock, limits })
+    const close = async () => {
+      client.close()
+      await connection.close()
+    }
+    return { connection, layout, client, close }
+  } catch (error) {
+    await connection.close()
+    throw error
+  }
+}
+
+// Prepares the cluster's streams, and retries while servers are starting or electing a leader: they then refuse what they accept a
+// moment later.
+
+/** @throws as `prepareStreams`; UnavailableError when that fails for `remoteAwayMsMax`. */
+export function waitForStreams(
+  connection: ClusterConnection,
+  name: string | undefined,
+  shape: ClusterShape,
+  deps: { readonly clock: Clock; readonly limits: Limits },
+): Promise<ClusterLayout> {
+  return waitForServers(deps, () => prepareStreams(connection, name, shape))
+}
+
+/** Repeats requests to the servers in the same way. */
+export function waitForServers<Result>(
+  { clock, limits }: { readonly clock: Clock; readonly limits: Limits },
+  request: () => Promise<Result>,
+): Promise<Result> {
+  return new Reconnecting(clock, limits).retry(async () => {
+    try {
+      return await request()
+    } catch (error) {
+      if (error instanceof PerdureError || error instanceof SetupError) throw error
+      throw new UnavailableError(`the servers did not answer in time: ${toErrorValue(error).message}`)
+    }
+  })
+}

@@ -1,0 +1,75 @@
+/** Sends verbs of the contract to the owners of shards. */
+
+import { decode, encode } from '../../../actors/codec/codec.js'
+import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { readAttemptToken } from '../../../actors/model/attempt-token.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { errorIn } from '../../api/control/wire-reply.js'
+
+export interface ShardWire {
+  readonly shards: number
+  shardOf(address: string): number
+  /**
+   * Asks the owner of a shard. A request that only reads may also be sent to the next owner.
+   * @throws UnavailableError when the shard has no owner for a while, or does not answer in time
+   */
+  ask(
+    shard: number,
+    verb: string,
+    body: Uint8Array,
+    how: { readonly timeoutMs: number; readonly isRead: boolean },
+  ): Promise<Uint8Array>
+  readonly clock: Clock
+}
+
+export class ShardRequests {
+  readonly #wire: ShardWire
+  readonly #limits: Limits
+
+  constructor(wire: ShardWire, limits: Limits) {
+    this.#wire = wire
+    this.#limits = limits
+  }
+
+  /** Asks the shard of the actor or attempt that the input names. */
+  async ofOwner(verb: VerbName, input: Readonly<Record<string, unknown>>): Promise<unknown> {
+    const { address, token } = input as { readonly address?: string; readonly token?: string }
+    return this.of(this.#wire.shardOf(address ?? readAttemptToken(token!).actor), verb, input)
+  }
+
+  /** Asks every shard. Results are in the order of shards. */
+  ofAll<Result>(verb: VerbName, input: object): Promise<Result[]> {
+    const shards = Array.from({ length: this.#wire.shards }, (_, shard) => shard)
+    return Promise.all(shards.map(shard => this.of<Result>(shard, verb, input)))
+  }
+
+  async of<Result>(shard: number, verb: VerbName, input: object): Promise<Result> {
+    const answer = decode(await this.#answered(shard, verb, encode(input)))
+    const { ok, result } = answer as { ok: boolean; result: Result }
+    if (!ok) throw errorIn(answer)
+    return result
+  }
+
+  /**
+   * An owner that does not answer for `leaseMs` may be frozen or cut off, and the shard may belong to another. Requests that only read are
+   * then sent again; the first answer counts.
+   */
+  async #answered(shard: number, verb: VerbName, body: Uint8Array): Promise<Uint8Array> {
+    const { leaseMs, remoteReplyMsMax } = this.#limits
+    if (verbOf(verb).isLong)
+      return this.#wire.ask(shard, verb, body, { timeoutMs: this.#limits.waitMsMax, isRead: false })
+    const isRead = verbOf(verb).isRead === true
+    const asked: Promise<Uint8Array>[] = []
+    for (let leftMs = remoteReplyMsMax; ; leftMs -= leaseMs) {
+      asked.push(this.#wire.ask(shard, verb, body, { timeoutMs: leftMs, isRead }))
+      if (!isRead || leftMs <= leaseMs) return Promise.race(asked)
+      let cancel = () => {}
+      const term = new Promise<undefined>(resolve => {
+        cancel = this.#wire.clock.after(leaseMs, () => resolve(undefined))
+      })
+      const answer = await Promise.race([...asked, term]).finally(() => cancel())
+      if (answer !== undefined) return answer
+    }
+  }
+}

@@ -1,0 +1,17 @@
+/** The names of the options that say how to reach a cluster. Does not load the NATS client. */
+import { type Names, OptionNames } from '../../actors/options/option-names.js'
+import type { ClusterOptions } from '../../cluster/index.js'
+
+// The names of the options of runtimes, clients and workers. The compiler holds each list to the public type.
+
+/** How to reach the servers of a cluster. */
+export const CONNECTION_NAMES: Names<ClusterOptions> = {
+  servers: true,
+  name: true,
+  user: true,
+  password: true,
+  token: true,
+  credentialsFile: true,
+  nkeySeed: true,
+  tls: new OptionNames<ClusterOptions['tls']>('tls', { caFile: true, certFile: true, keyFile: true }),
+}

@@ -1,0 +1,395 @@
+/** A handle on one actor: turns calls into commands and waits for their results. It holds no state of the actor. */
+
+import type { AnyActorLogic, EmittedFrom, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { ownCopy } from '../../../actors/codec/own-copy.js'
+import {
+  InvalidEventError,
+  LaterEntryError,
+  NotBornError,
+  PerdureError,
+  RemovedError,
+  StepFailedError,
+} from '../../../actors/errors/errors.js'
+import { stepFailed } from '../../../actors/errors/wire-error.js'
+import { type Address, childAddress, parentOf, rootOf } from '../../../actors/model/address.js'
+import type { ActorEvent, MessageCommand, StartCommand } from '../../../actors/model/command.js'
+import { type Behaviour, behaviour } from '../../../actors/model/definition.js'
+import type { ActorLogic } from '../../../actors/model/logic.js'
+import { isWorkInProgress } from '../../../actors/model/revision.js'
+import type { OptionNames } from '../../../actors/options/option-names.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import { onAbort } from '../../../actors/util/on-abort.js'
+import type { ActorDefinition } from '../../../machines/index.js'
+import { assertKnownState, matchesUntil } from '../../engine/step/until.js'
+import { mapMaybePromise } from '../../util/map-maybe-promise.js'
+import { callOptions } from './call-options.js'
+import { durableSnapshot, selected } from './durable-snapshot.js'
+import { firstFromNow, neverFor, type Sought } from './first-state.js'
+import { parseEventId } from './resumed-events.js'
+import {
+  firstLater,
+  type MessageOptions,
+  messageCommand,
+  type Recipient,
+  receipt,
+  startCommand,
+  submitWithin,
+  terminateCommand,
+  waitForState,
+} from './sending.js'
+import { type ActorService, isErased, type SeenActor } from './service.js'
+import { changesOf } from './states.js'
+import type {
+  ActorHandle,
+  Applied,
+  DurableSnapshot,
+  HistoryEntry,
+  PendingWork,
+  Receipt,
+  Until,
+  Wait,
+} from './types.js'
+
+type Show<L extends AnyActorLogic> = (seen: SeenActor) => DurableSnapshot<L>
+type Predicate<L extends AnyActorLogic> = (snapshot: DurableSnapshot<L>) => boolean
+
+/** The state that a call waits for, and when the call began. */
+type Begun<L extends AnyActorLogic> = Sought<DurableSnapshot<L>> & { readonly began: number }
+
+type Given = StartCommand | MessageCommand
+
+type Selected<S, K extends keyof S> = S[K] extends (...args: never[]) => infer R ? R : never
+
+export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle<L, S> {
+  readonly id: `${string}/${string}`
+  readonly #service: ActorService
+  readonly #to: Recipient
+  readonly #show: Show<L>
+
+  /** @param show turns the actor's states into what users get */
+  constructor(
+    address: Address,
+    behaviour: Behaviour,
+    service: ActorService,
+    show: Show<L> = durableSnapshot<L>,
+  ) {
+    this.id = address as `${string}/${string}`
+    this.#service = service
+    this.#to = { address, behaviour, service }
+    this.#show = show
+  }
+
+  child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N> {
+    const { logic, ...rest } = definition[behaviour]
+    // Inputs and events of a child are checked by its own machine, not by a schema here.
+    const child = { ...rest, logic, checkEvent: () => undefined, retainMs: this.#to.behaviour.retainMs }
+    const show: Show<C> = seen => durableSnapshot<C>(readBy(logic, seen))
+    return new LocalActorHandle<C, N>(childAddress(this.id, id), child, this.#service, show)
+  }
+
+  async start(
+    input: InputFrom<L>,
+    options: Wait & { id?: string; until?: Until<L> } = {},
+  ): Promise<Applied<L> & { created: boolean }> {
+    this.#assertNames(callOptions.start, options)
+    if (parentOf(this.id) !== undefined)
+      throw new InvalidEventError(this.id, 'a root actor: children are started by their parent', 'a child')
+    const sought = this.#soughtOf(options.until)
+    const applied = await this.#submitted(startCommand(this.#to, input, options), options)
+    const { handled, created } = applied
+    const snapshot = atOnce(this.#show(applied), sought) ?? (await this.#later(applied, sought!, options))
+    return { handled, snapshot, created, ...receipt(applied) }
+  }
+
+  async send(
+    event: EventFromLogic<L>,
+    options: { id?: string; start?: InputFrom<L>; delayMs?: number } = {},
+  ): Promise<Receipt> {
+    this.#assertNames(callOptions.send, options)
+    const message = messageCommand(this.#to, event, withStart(this.#to, options))
+    return receipt(await mapMaybePromise(message, given => this.#service.submit(given)))
+  }
+
+  async ask(
+    event: EventFromLogic<L>,
+    options: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> } = {},
+  ): Promise<Applied<L>> {
+    this.#assertNames(callOptions.ask, options)
+    const sought = this.#soughtOf(options.until)
+    const applied = await this.#submitted(
+      messageCommand(this.#to, event, withStart(this.#to, options)),
+      options,
+    )
+    const { handled } = applied
+    const snapshot = atOnce(this.#show(applied), sought) ?? (await this.#later(applied, sought!, options))
+    return { handled, snapshot, ...receipt(applied) }
+  }
+
+  /** Not async: a closure for each command would live as long as the command. */
+  #submitted(
+    command: Given | Promise<Given>,
+    options: Wait & { until?: Until<L> },
+  ): ReturnType<ActorService['submit']> {
+    if (command instanceof Promise) return command.then(given => this.#submitted(given, options))
+    return submitWithin(
+      this.#to,
+      command,
+      options,
+      typeof options.until === 'string' ? options.until : undefined,
+    )
+  }
+
+  /** The first state after the command's that fits. */
+  #later(
+    applied: AppliedCommand,
+    sought: Begun<L>,
+    { timeoutMs, signal }: Wait,
+  ): Promise<DurableSnapshot<L>> {
+    return firstLater(this.#to, applied, sought, { timeoutMs, signal, began: sought.began })
+  }
+
+  /** @throws InvalidEventError for a text that fits no state. */
+  #soughtOf(until: Until<L> | undefined): Begun<L> | undefined {
+    if (until === undefined) return undefined
+    const { behaviour } = this.#to
+    const text = typeof until === 'string' ? until : undefined
+    const fits = text === undefined ? until : matchesUntil(this.id, text)
+    if (text !== undefined) assertKnownState(this.id, text, behaviour)
+    // A child's snapshot shows the version of its root.
+    const isRoot = parentOf(this.id) === undefined
+    return {
+      show: this.#show,
+      fits: fits as Predicate<L>,
+      never: neverFor(this.id, text, isRoot ? behaviour : undefined),
+      began: this.#service.clock.elapsed(),
+    }
+  }
+
+  async select<K extends keyof S>(name: K) {
+    return (await selected(this.#to, String(name), this.#show)) as Selected<S, K>
+  }
+
+  async getSnapshot(options: { atSeq?: number } = {}): Promise<DurableSnapshot<L> | undefined> {
+    this.#assertNames(callOptions.getSnapshot, options)
+    const seen = await this.#service.see(this.id, options.atSeq)
+    return seen && this.#show(seen)
+  }
+
+  async waitFor(until: Until<L>, options: Wait = {}): Promise<DurableSnapshot<L>> {
+    this.#assertNames(callOptions.waitFor, options)
+    const sought = this.#soughtOf(until)!
+    const isRetained = Number.isFinite(this.#to.behaviour.retainMs)
+    return firstFromNow(this.id, this.#service, sought, waitForState(this.#to, options), isRetained)
+  }
+
+  async output(options: Wait = {}): Promise<OutputFrom<L>> {
+    this.#assertNames(callOptions.output, options)
+    // A workflow may take years; for others the time-out is that of every wait.
+    const { behaviour, service } = this.#to
+    const { timeoutMs = behaviour.kind === 'workflow' ? service.limits.waitMsMax : undefined, signal } =
+      options
+    const ended = await this.waitFor(snapshot => statusOf(snapshot) !== 'active', { timeoutMs, signal })
+    const { status, output, error } = ended as unknown as {
+      status: string
+      output: OutputFrom<L>
+      error: unknown
+    }
+    if (status === 'done') return output
+    if (status === 'error') throw stepFailed(this.id, ended.seq, toErrorValue(error))
+    if (await isErased(rootOf(this.id), service)) throw new RemovedError(this.id)
+    throw new StepFailedError(this.id, ended.seq, `it was ${status}`)
+  }
+
+  subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription {
+    return { unsubscribe: this.#service.follow(this.id, seen => listener(this.#show(seen))) }
+  }
+
+  changes(options: { afterSeq?: number; signal?: AbortSignal } = {}): AsyncIterable<DurableSnapshot<L>> {
+    this.#assertNames(callOptions.changes, options)
+    return shown(changesOf(this.id, this.#service, options), this.#show)
+  }
+
+  events(options: { after?: string; signal?: AbortSignal } = {}): ReturnType<ActorHandle<L, S>['events']> {
+    this.#assertNames(callOptions.events, options)
+    return eventsOf(this.id, this.#service, options) as ReturnType<ActorHandle<L, S>['events']>
+  }
+
+  on<T extends EmittedFrom<L>['type']>(
+    type: T,
+    listener: (event: Extract<EmittedFrom<L>, { type: T }>) => void,
+  ): Subscription {
+    // A promise from an async listener is passed on, so that its rejection is reported. All listeners get the same event.
+    const unsubscribe = this.#service.followEvents(this.id, event =>
+      event.type === type ? listener(ownCopy(event) as Extract<EmittedFrom<L>, { type: T }>) : undefined,
+    )
+    return { unsubscribe }
+  }
+
+  async *history(options: { afterSeq?: number } = {}): AsyncIterable<HistoryEntry> {
+    this.#assertNames(callOptions.history, options)
+    yield* this.#service.entries(this.id, options.afterSeq ?? 0)
+  }
+
+  async terminate(reason: string): Promise<Receipt> {
+    return receipt(await this.#service.submit(terminateCommand(this.#to, reason)))
+  }
+
+  async erase(options: { wait?: boolean } = {}): ReturnType<ActorService['erase']> {
+    this.#assertNames(callOptions.erase, options)
+    const { wait = false } = options
+    return this.#service.erase({ address: this.id, wait })
+  }
+
+  async pending(): Promise<readonly PendingWork[]> {
+    const seen = await this.#service.see(this.id)
+    if (seen === undefined) throw new NotBornError(this.id)
+    const beats = new Map(seen.heartbeats?.map(({ id, task = 0, details }) => [`${task} ${id}`, details]))
+    return (seen.waiting?.().pending ?? []).map(({ id, src, state, attempt, task, error, dueAt }) => {
+      const heartbeat = beats.get(`${task ?? 0} ${id}`)
+      return {
+        ...{ id, src, state, attempt },
+        ...(task !== undefined && { task }),
+        ...(error !== undefined && { lastError: ownCopy(error) }),
+        ...(heartbeat !== undefined && { heartbeat: ownCopy(heartbeat) }),
+        ...(state === 'waiting' && { nextAt: new Date(dueAt!) }),
+      }
+    })
+  }
+
+  async reset(to: Parameters<ActorHandle<L, S>['reset']>[0]): Promise<Applied<L>> {
+    this.#assertNames(callOptions.reset, to)
+    return this.#revised(await this.#service.revisions.reset({ ...to, address: this.#root }))
+  }
+
+  async fork(key: string, from?: Parameters<ActorHandle<L, S>['fork']>[1]): Promise<Applied<L>> {
+    this.#assertNames(callOptions.fork, from)
+    return this.#revised(await this.#service.revisions.fork({ ...from, key, address: this.#root }))
+  }
+
+  async upgrade(options: { timeoutMs?: number; id?: string } = {}): Promise<Applied<L>> {
+    this.#assertNames(callOptions.upgrade, options)
+    const { clock, revisions } = this.#service
+    const request = { ...options, address: this.#root, version: this.#to.behaviour.version }
+    const deadline = clock.elapsed() + waitForState(this.#to, options).timeoutMs
+    // The owner waits only a few seconds for each request.
+    for (;;) {
+      try {
+        const timeoutMs = Math.max(0, Math.ceil(deadline - clock.elapsed()))
+        return this.#revised(await revisions.upgrade({ ...request, timeoutMs }))
+      } catch (error) {
+        if (!isWorkInProgress(error) || clock.elapsed() >= deadline) throw error
+      }
+    }
+  }
+
+  #assertNames(names: OptionNames<never>, options: unknown): void {
+    names.assertForCall(options, this.id, this.#service.logger)
+  }
+
+  get #root(): Address {
+    if (parentOf(this.id) === undefined) return this.id
+    throw new InvalidEventError(this.id, 'a root actor to reset, fork or upgrade', 'a child')
+  }
+
+  #revised(applied: AppliedCommand): Applied<L> {
+    return { handled: applied.handled, snapshot: this.#show(applied), ...receipt(applied) }
+  }
+}
+
+/** Converts each item when it is requested. */
+async function* shown<Item, Shown>(
+  items: AsyncGenerator<Item>,
+  show: (item: Item) => Shown,
+): AsyncGenerator<Shown> {
+  for await (const item of items) yield show(item)
+}
+
+/** The state after the command, if that is what the caller waits for. */
+function atOnce<L extends AnyActorLogic>(
+  snapshot: DurableSnapshot<L>,
+  sought: Sought<DurableSnapshot<L>> | undefined,
+): DurableSnapshot<L> | undefined {
+  return sought === undefined || sought.fits(snapshot) ? snapshot : undefined
+}
+
+/** A handle's `start` is the input itself; a command's is `{ input }`. */
+function withStart(
+  to: Recipient,
+  options: Omit<MessageOptions, 'start'> & { start?: unknown },
+): MessageOptions {
+  const { start } = options
+  if (start !== undefined) return { ...options, start: { input: start } }
+  return 'start' in options && startsWithoutInput(to)
+    ? { ...options, start: { input: undefined } }
+    : (options as Omit<MessageOptions, 'start'>)
+}
+
+/** Whether `start: undefined` is the actor's input. For others it is an option that was left out. */
+function startsWithoutInput({ address, behaviour }: Recipient): boolean {
+  return behaviour.readsInput !== true && behaviour.create === undefined && parentOf(address) === undefined
+}
+
+function statusOf(snapshot: unknown): string {
+  return (snapshot as { status: string }).status
+}
+
+/** A child's state, decoded with the child's own definition; the service may know only that of the root. */
+function readBy(logic: ActorLogic, seen: SeenActor): SeenActor {
+  const { seq, version, at, state } = seen
+  const snapshot = logic.snapshot(logic.decode(state))
+  const { status } = seen.outline ?? seen.snapshot
+  const shown = snapshot.status === status ? snapshot : Object.create(snapshot, { status: { value: status } })
+  return { snapshot: shown, seq, version, at, state }
+}
+
+// The events that an actor publishes after an id, none left out. A reader that falls behind continues from the history.
+
+type Published = { readonly id: string; readonly event: ActorEvent }
+
+/** @throws InvalidEventError at once for a malformed id */
+function eventsOf(
+  address: Address,
+  service: ActorService,
+  { after, signal }: { readonly after?: string; readonly signal?: AbortSignal },
+): AsyncIterable<Published> {
+  const { seq } = parseEventId(address, after ?? '0')
+  // The starting point is the state at the call, even if the first item is requested later.
+  const start = service.see(address).then(seen => {
+    const lastSeq = seen?.seq ?? 0
+    if (seq > lastSeq) throw new LaterEntryError(address, seq, lastSeq)
+    return after ?? `${lastSeq}`
+  })
+  start.catch(() => {})
+  return read(address, service, start, signal)
+}
+
+async function* read(
+  address: Address,
+  service: ActorService,
+  start: Promise<string>,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Published> {
+  for (let after = await start; signal?.aborted !== true; ) {
+    const closing = new AbortController()
+    const removeAbortListener = signal && onAbort(signal, () => closing.abort())
+    let id = after
+    const onId = (next: string) => {
+      id = next
+    }
+    try {
+      for await (const event of service.events({ address, after, onId, signal: closing.signal })) {
+        if (id === after) continue
+        after = id
+        yield { id, event: ownCopy(event) }
+      }
+    } catch (error) {
+      const isBehind =
+        error instanceof PerdureError && error.code === 'Overloaded' && error.actorId === address
+      if (!isBehind) throw error
+    } finally {
+      removeAbortListener?.()
+      closing.abort()
+    }
+  }
+}

@@ -1,0 +1,77 @@
+/** Turns what an outside worker reports about an attempt (its result, or a heartbeat) into a command for the actor. */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Input } from '../../../actors/contract/contract.js'
+import { AttemptOverError, type ErrorValue, InvalidEventError } from '../../../actors/errors/errors.js'
+import { readAttemptToken } from '../../../actors/model/attempt-token.js'
+import type { Command, Outcome } from '../../../actors/model/command.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import { defined } from '../../../actors/util/defined.js'
+import { isWait } from '../../engine/dispatch/thrown-failure.js'
+import { idempotencyKeyOf } from '../../engine/step/attempt-commands.js'
+import { admitPayload } from './admission.js'
+import type { ActorService } from './service.js'
+
+/**
+ * The command's id derives from the token, so a worker that lost the answer may report the same result again: it gets the first answer, as
+ * long as the actor remembers the id.
+ * @throws InvalidKeyError, InvalidEventError, TooLargeError, AttemptOverError
+ */
+export async function completed(service: ActorService, request: Input<'complete'>): Promise<AppliedCommand> {
+  const token = readAttemptToken(request.token)
+  const outcome = outcomeOf(token.actor, request, service)
+  const commandId = `${idempotencyKeyOf(token)}.done.${token.attempt}`
+  return counted(service, { kind: 'result', commandId, target: token.actor, token, outcome }, token.attempt)
+}
+
+/** @throws InvalidKeyError, TooLargeError, AttemptOverError */
+export async function beaten(
+  service: ActorService,
+  request: { readonly token: string; readonly details?: unknown },
+): Promise<AppliedCommand> {
+  const token = readAttemptToken(request.token)
+  const { details } = request
+  const given =
+    details === undefined
+      ? {}
+      : { details: admitPayload(token.actor, 'the details of a heartbeat', details, service.limits) }
+  return counted(
+    service,
+    {
+      kind: 'operator',
+      commandId: service.mintId(),
+      target: token.actor,
+      order: { type: 'beat', token, ...given },
+    },
+    token.attempt,
+  )
+}
+
+async function counted(service: ActorService, command: Command, attempt: number): Promise<AppliedCommand> {
+  if ((await service.see(command.target)) === undefined) throw new AttemptOverError(command.target, attempt)
+  return service.submit(command)
+}
+
+function outcomeOf(actor: string, { output, error }: Input<'complete'>, { limits }: ActorService): Outcome {
+  if (error === undefined) return { status: 'done', output: admitPayload(actor, 'a result', output, limits) }
+  if (output !== undefined) throw new InvalidEventError(actor, 'an output or an error', 'both')
+  if (typeof error !== 'object' || error === null || typeof error.message !== 'string')
+    throw new InvalidEventError(actor, "an error with a text as its 'message'", typeof error)
+  const { message, name = 'Error', code, details, retry = true, retryAfterMs } = error
+  if (
+    typeof name !== 'string' ||
+    !['string', 'undefined'].includes(typeof code) ||
+    typeof retry !== 'boolean'
+  )
+    throw new InvalidEventError(
+      actor,
+      "texts as an error's name and code, and 'retry' as true or false",
+      'others',
+    )
+  if (retryAfterMs !== undefined && !isWait(retryAfterMs))
+    throw new InvalidEventError(actor, "'retryAfterMs' as a number of milliseconds", String(retryAfterMs))
+  const value = { name, message, ...defined({ code, details, cause: toErrorValue(error).cause }) }
+  const taken = admitPayload(actor, 'an error', value, limits) as ErrorValue
+  const stack = typeof error.stack === 'string' ? error.stack.slice(0, limits.errorBytesMax) : undefined
+  return { status: 'error', error: taken, retry, ...defined({ retryAfterMs, stack }) }
+}

@@ -1,0 +1,281 @@
+/**
+ * Waits for the first state of an actor that fits a condition. States are judged in order, none skipped: first those in the history, then
+ * those that are committed meanwhile.
+ *
+ * Invariant: following begins before the history is read, so no state falls between the two. A state that arrives live and fits has to wait
+ * until the history is judged, since an earlier one may fit.
+ */
+
+import {
+  OutcomeUnknownError,
+  type PerdureError,
+  RemovedError,
+  TimeoutError,
+} from '../../../actors/errors/errors.js'
+import { type Address, rootOf } from '../../../actors/model/address.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import { onAbort } from '../../../actors/util/on-abort.js'
+import { neverAfter, type Versioned } from '../../engine/step/until.js'
+import type { ActorService, SeenActor } from './service.js'
+
+/** A condition, and the form in which the caller gets the state. */
+export interface Sought<Found> {
+  show(seen: SeenActor): Found
+  fits(found: Found): boolean
+  /** Called for a state that does not fit: the error if no later state can fit; undefined if one may. */
+  never(seen: SeenActor, commandId: string | undefined): PerdureError | undefined
+}
+
+/** `Sought.never` for a text; `until` is undefined for a predicate. @param of the actor's definition, if it is known */
+export function neverFor(
+  address: Address,
+  until: string | undefined,
+  of: Versioned | undefined,
+): Sought<unknown>['never'] {
+  return (seen, commandId) => {
+    const { status, value } = seen.outline ?? seen.snapshot
+    const { version, seq, failure } = seen
+    // Reading the error decodes the state, so it is done only when there is one.
+    const error = status === 'error' ? seen.snapshot.error : undefined
+    return neverAfter(address, until, { status, value, version, seq, error, failure }, of, commandId)
+  }
+}
+
+/**
+ * The first state that fits, beginning with the present one. The actor may be started during the wait.
+ * @param isRetained whether its type has `retainMs`: then an actor that stays missing is taken for deleted
+ */
+export function firstFromNow<Found>(
+  address: Address,
+  service: ActorService,
+  sought: Sought<Found>,
+  waiting: WaitOptions,
+  isRetained = false,
+): Promise<Found> {
+  const { askTimeoutMs } = service.limits
+  let presence: 'unknown' | 'missing' | 'seen' = 'unknown'
+  /** A child may begin late in the life of its root. */
+  const isDeleted = async () =>
+    isRetained && (await service.see(rootOf(address))) === undefined && presence === 'missing'
+  const deleted = () =>
+    new RemovedError(
+      address,
+      `does not exist after ${askTimeoutMs} ms: retention has deleted it, or it was never started`,
+    )
+  const first = firstOf(sought, waiting, (listener, isEnough, _, fail) => {
+    let cancelAlarm = () => {}
+    let isOver = false
+    const stillMissing = async () => {
+      if (await isDeleted()) fail(deleted())
+      else if (presence === 'missing' && !isOver)
+        service.logger?.warn(
+          { actor: address, waitedMs: askTimeoutMs },
+          'the awaited actor does not exist: the wait goes on until it is started',
+        )
+    }
+    const next = (seen: SeenActor) => {
+      presence = 'seen'
+      cancelAlarm()
+      listener(seen)
+    }
+    const { now, stop } = service.watch(address, next, () => {
+      if (presence === 'seen') fail(new RemovedError(address))
+    })
+    const judged = now.then(seen => {
+      if (seen !== undefined) {
+        presence = 'seen'
+        isEnough(seen)
+      } else if (presence === 'unknown') {
+        presence = 'missing'
+        if (!isOver && waiting.leftMs > askTimeoutMs)
+          cancelAlarm = service.clock.after(askTimeoutMs, () => void stillMissing().catch(fail))
+      }
+    })
+    const end = () => {
+      isOver = true
+      cancelAlarm()
+      stop()
+    }
+    return { stop: end, judged }
+  })
+  if (!isRetained || waiting.leftMs < askTimeoutMs) return first
+  // The default time-out ends the wait at the same moment.
+  return first.catch(async (error: unknown) => {
+    throw error instanceof TimeoutError && presence === 'missing' && (await isDeleted()) ? deleted() : error
+  })
+}
+
+/** The first state that fits after the one a command led to, which does not fit. */
+export function firstSince<Found>(
+  address: Address,
+  service: ActorService,
+  sought: Sought<Found>,
+  waiting: WaitOptions,
+  applied: AppliedCommand & Pick<SeenActor, 'outline'>,
+): Promise<Found> {
+  return firstOf(sought, waiting, (listener, isEnough, nothingAfter, fail) => {
+    const stop = service.follow(address, listener, () => fail(new RemovedError(address)))
+    const judge = async () => {
+      let isLast = true
+      for await (const seen of service.states(address, applied.seq)) {
+        if (isEnough(seen)) return
+        isLast = false
+      }
+      // The answer to a repeated command may show a later state than its own. So it is judged only when none follows.
+      if (isLast) nothingAfter(applied)
+    }
+    return { stop, judged: judge() }
+  })
+}
+
+/**
+ * Starts to follow an actor, and judges the states of its history, oldest first, until `isEnough` returns true.
+ * @param nothingAfter to be called with a state that does not fit if the history has none after it
+ */
+type Begin = (
+  listener: (seen: SeenActor) => void,
+  isEnough: (seen: SeenActor) => boolean,
+  nothingAfter: (seen: SeenActor) => void,
+  fail: (error: unknown) => void,
+) => { stop(): void; readonly judged: Promise<void> }
+
+function firstOf<Found>(
+  { show, fits, never }: Sought<Found>,
+  waiting: WaitOptions,
+  begin: Begin,
+): Promise<Found> {
+  return wait<Found>(waiting, (resolve, reject) => {
+    const endOf = (seen: SeenActor): (() => void) | undefined => {
+      const found = show(seen)
+      if (fits(found)) return () => resolve(found)
+      const error = never(seen, waiting.commandId)
+      return error && (() => reject(error))
+    }
+    /** The first live state that ends the wait. */
+    let held: { readonly seq: number; readonly end: () => void } | undefined
+    let isPastJudged = false
+    let isOver = false
+    const listener = (seen: SeenActor) => {
+      if (held !== undefined) return
+      try {
+        const end = endOf(seen)
+        if (end === undefined) return
+        held = { seq: seen.seq, end }
+        if (isPastJudged) end()
+      } catch (error) {
+        reject(error)
+      }
+    }
+    const isEnough = (seen: SeenActor): boolean => {
+      if (isOver || (held !== undefined && seen.seq >= held.seq)) return true
+      const end = endOf(seen)
+      end?.()
+      return end !== undefined
+    }
+    const nothingAfter = (seen: SeenActor) => {
+      const error = never(seen, waiting.commandId)
+      if (error !== undefined) reject(error)
+    }
+    const { stop, judged } = begin(listener, isEnough, nothingAfter, error => {
+      if (held === undefined) reject(error)
+    })
+    judged.then(() => {
+      isPastJudged = true
+      held?.end()
+    }, reject)
+    return () => {
+      isOver = true
+      stop()
+    }
+  })
+}
+
+// A wait that always ends: with a result, a time-out, the caller's signal, or the end of the runtime.
+
+export interface WaitOptions {
+  /** When it ends, the result cannot come any more. */
+  readonly service: Pick<ActorService, 'clock' | 'onEnd'>
+  /** Time left for this wait. */
+  readonly leftMs: number
+  readonly signal: AbortSignal | undefined
+  /** For the time-out error: the actor, what was awaited, the original time-out, and the id to ask again with. */
+  readonly address: Address
+  readonly what: string
+  readonly timeoutMs: number
+  readonly commandId: string | undefined
+  /** Whether the wait is for the answer to that command. If the runtime ends first, the command may have been applied. */
+  readonly isAnswer?: boolean
+}
+
+/** `begin` gets functions that end the wait, and returns one that stops whatever it started. */
+export function wait<Result>(
+  options: WaitOptions,
+  begin: (resolve: (result: Result) => void, reject: (error: unknown) => void) => () => void,
+): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    if (options.signal?.aborted === true) reject(options.signal.reason)
+    else new Wait(options, resolve, reject).begin(begin)
+  })
+}
+
+/** There is one for every command in progress, so it uses few closures and objects. */
+class Wait<Result> {
+  readonly #options: WaitOptions
+  readonly #resolve: (result: Result) => void
+  readonly #reject: (error: unknown) => void
+  #cancelAlarm = nothing
+  #stopListening = nothing
+  #removeAbortListener = nothing
+  #stop = nothing
+  #isOver = false
+
+  constructor(options: WaitOptions, resolve: (result: Result) => void, reject: (error: unknown) => void) {
+    this.#options = options
+    this.#resolve = resolve
+    this.#reject = reject
+  }
+
+  begin(begin: (resolve: (result: Result) => void, reject: (error: unknown) => void) => () => void): void {
+    const { service, leftMs, signal } = this.#options
+    const fail = (error: unknown) => {
+      if (this.#end()) this.#reject(error)
+    }
+    if (signal !== undefined) this.#removeAbortListener = onAbort(signal, () => fail(signal.reason))
+    this.#cancelAlarm = service.clock.after(leftMs, () => fail(this.#timedOut()))
+    this.#stopListening = service.onEnd(error => this.#ended(error, fail))
+    try {
+      this.#stop = begin(result => {
+        if (this.#end()) this.#resolve(result)
+      }, fail)
+    } catch (error) {
+      fail(error)
+    }
+    // The wait may have ended during `begin`, before its function was known.
+    if (this.#isOver) this.#stop()
+  }
+
+  /** Returns whether this call ended the wait. */
+  #end(): boolean {
+    if (this.#isOver) return false
+    this.#isOver = true
+    this.#cancelAlarm()
+    this.#stopListening()
+    this.#removeAbortListener()
+    this.#stop()
+    return true
+  }
+
+  /** The answer may have been given already and arrive in this turn, so the error waits for the end of it. */
+  #ended(error: PerdureError, fail: (error: unknown) => void): void {
+    const { service, address, commandId, isAnswer } = this.#options
+    if (isAnswer !== true || commandId === undefined) return fail(error)
+    service.clock.soon(() => fail(new OutcomeUnknownError(address, error.message, commandId)))
+  }
+
+  #timedOut(): TimeoutError {
+    const { address, what, timeoutMs, commandId } = this.#options
+    return new TimeoutError(address, what, timeoutMs, commandId)
+  }
+}
+
+const nothing = () => {}

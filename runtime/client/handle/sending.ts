@@ -1,0 +1,181 @@
+/** Checks, sends and awaits commands from outside, for handles and for `Api`. */
+import type { Address } from '../../../actors/model/address.js'
+import type {
+  ActorEvent,
+  MessageCommand,
+  OperatorCommand,
+  OperatorOrder,
+  StartCommand,
+} from '../../../actors/model/command.js'
+import type { Behaviour } from '../../../actors/model/definition.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import { mapMaybePromise } from '../../util/map-maybe-promise.js'
+import { admitCommandId, admitDelay, admitEvent, admitInput, admitReason, admitWait } from './admission.js'
+import { firstSince, type Sought, type WaitOptions, wait } from './first-state.js'
+import type { ActorService } from './service.js'
+import type { Receipt } from './types.js'
+
+/** The target of a command, with the definition that checks it. */
+export interface Recipient {
+  readonly address: Address
+  readonly behaviour: Behaviour
+  readonly service: ActorService
+}
+
+export interface Patience {
+  /** Milliseconds; `limits.askTimeoutMs` when absent. */
+  readonly timeoutMs?: number
+  readonly signal?: AbortSignal
+}
+
+/** Synchronous unless a schema is asynchronous. @throws InvalidEventError, InvalidKeyError, TooLargeError */
+export function startCommand(
+  to: Recipient,
+  input: unknown,
+  options: { id?: string; trace?: string },
+): StartCommand | Promise<StartCommand> {
+  const { address: target, behaviour, service } = to
+  const commandId = commandIdOf(to, options.id)
+  const commandOf = (admitted: unknown): StartCommand => ({
+    kind: 'start',
+    commandId,
+    target,
+    input: admitted,
+    ...traceOf(options.trace),
+  })
+  return mapMaybePromise(admitInput(target, input, behaviour, service.limits), commandOf)
+}
+
+export interface MessageOptions {
+  readonly id?: string
+  readonly start?: { readonly input: unknown }
+  readonly delayMs?: number
+  readonly trace?: string
+}
+
+/** Synchronous unless a schema is asynchronous. @throws InvalidEventError, InvalidKeyError, TooLargeError */
+export function messageCommand(
+  to: Recipient,
+  event: unknown,
+  { id, start, delayMs, trace }: MessageOptions,
+): MessageCommand | Promise<MessageCommand> {
+  const { address: target, behaviour, service } = to
+  const { limits } = service
+  const commandId = commandIdOf(to, id)
+  const delay = delayMs === undefined ? NONE : { delayMs: admitDelay(target, delayMs) }
+  const more = { ...delay, ...traceOf(trace) }
+  const admitted = admitEvent(target, event, behaviour, limits)
+  const commandOf = (event: ActorEvent): MessageCommand => ({
+    kind: 'message',
+    commandId,
+    target,
+    event,
+    ...more,
+  })
+  if (start === undefined) return mapMaybePromise(admitted, commandOf)
+  return mapMaybePromise(admitted, event =>
+    mapMaybePromise(admitInput(target, start.input, behaviour, limits), input => ({
+      ...commandOf(event),
+      start: { input },
+    })),
+  )
+}
+
+/** @throws InvalidEventError, InvalidKeyError, TooLargeError */
+export function terminateCommand(
+  to: Recipient,
+  reason: string,
+  { id, trace }: { id?: string; trace?: string } = {},
+): OperatorCommand {
+  const type = 'terminate'
+  const { address: target, service } = to
+  const commandId = commandIdOf(to, id)
+  const order = { type, reason: admitReason(target, reason, service.limits) } as const
+  return { kind: 'operator', commandId, target, order, ...traceOf(trace) }
+}
+
+/** @throws InvalidEventError, TooLargeError */
+export function quarantineCommand(to: Recipient, reason: string): OperatorCommand {
+  return order(to, { type: 'quarantine', reason: admitReason(to.address, reason, to.service.limits) })
+}
+
+export function releaseCommand(to: Recipient): OperatorCommand {
+  return order(to, { type: 'release' })
+}
+
+function order({ address, service }: Recipient, order: OperatorOrder): OperatorCommand {
+  return { kind: 'operator', commandId: service.mintId(), target: address, order }
+}
+
+/** Sends a command and waits for at most the caller's time-out. @param until as for `submit`. @throws TimeoutError, and what `submit` throws */
+export function submitWithin(
+  to: Recipient,
+  command: StartCommand | MessageCommand,
+  patience: Patience,
+  until?: string,
+): Promise<AppliedCommand> {
+  const timeoutMs = timeoutOf(to, patience)
+  const options = waitOptions(to, patience, `'${command.kind}'`, timeoutMs, command.commandId)
+  const waiting = { ...options, isAnswer: true }
+  return wait<AppliedCommand>(waiting, (resolve, reject) => {
+    to.service.submit(command, until).then(resolve, reject)
+    return nothing
+  })
+}
+
+/** The first state that fits after a command, within what is left of the caller's time-out since `began` (steady clock). */
+export async function firstLater<Found>(
+  to: Recipient,
+  applied: AppliedCommand,
+  sought: Sought<Found>,
+  patience: Patience & { readonly began: number },
+): Promise<Found> {
+  const givenMs = timeoutOf(to, patience)
+  const leftMs = Math.max(0, givenMs - (to.service.clock.elapsed() - patience.began))
+  const waiting = waitOptions(to, patience, STATE, givenMs, applied.commandId)
+  return firstSince(to.address, to.service, sought, { ...waiting, leftMs }, applied)
+}
+
+/** The receipt for an applied command. */
+export function receipt(applied: AppliedCommand): Receipt {
+  return {
+    id: applied.commandId,
+    position: applied.position,
+    durability: applied.durability ?? 'disk',
+    duplicate: applied.duplicate,
+  }
+}
+
+/** Options for waiting for a state without a command. */
+export function waitForState(to: Recipient, patience: Patience): WaitOptions {
+  return waitOptions(to, patience, STATE, timeoutOf(to, patience))
+}
+
+const STATE = 'the wait for a state'
+const nothing = () => {}
+/** Shared, so that spreading nothing allocates nothing. */
+const NONE = {}
+
+function waitOptions(
+  { address, service }: Recipient,
+  { signal }: Patience,
+  what: string,
+  timeoutMs: number,
+  commandId?: string,
+): WaitOptions {
+  return { service, leftMs: timeoutMs, signal, address, what, timeoutMs, commandId }
+}
+
+function timeoutOf({ address, service }: Recipient, { timeoutMs }: Patience): number {
+  return timeoutMs === undefined
+    ? service.limits.askTimeoutMs
+    : admitWait(address, 'a time-out', timeoutMs, service.limits)
+}
+
+function commandIdOf({ address, service }: Recipient, id: string | undefined): string {
+  return id === undefined ? service.mintId() : admitCommandId(address, id, service.limits)
+}
+
+function traceOf(trace: string | undefined): { trace?: string } {
+  return trace === undefined ? NONE : { trace }
+}

@@ -1,0 +1,123 @@
+/**
+ * What handles need of a runtime, in this process or another. Subscriptions push states and events; histories are read at the reader's pace.
+ * Nobody who uses both misses a state.
+ */
+
+import type { Api, Input } from '../../../actors/contract/contract.js'
+import type {
+  ActorView,
+  CompactReply,
+  EraseReply,
+  HeartbeatView,
+  QuarantineView,
+} from '../../../actors/contract/views.js'
+import type { ErrorValue, PerdureError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { ActorEvent, Command } from '../../../actors/model/command.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import type { ListedActor, ListFilter, ListQuery } from '../../../actors/ports/journal.js'
+
+/** Properties of a state that are known before it is decoded. */
+export type StateOutline = Pick<ActorSnapshot, 'value' | 'status' | 'tags'>
+
+export interface SeenActor {
+  readonly snapshot: ActorSnapshot
+  /** Present for a state that was not decoded yet. */
+  readonly outline?: StateOutline | undefined
+  readonly seq: number
+  readonly version: string
+  /** `at` of the entry, milliseconds since 1970. */
+  readonly at: number
+  /** The encoded state. */
+  readonly state: Uint8Array
+  /** Decodes `state`. Absent: `snapshot` was made for this object alone. */
+  readonly logic?: ActorLogic
+  /** Not from `see`: the error of a timer's failed step, which left the actor in this state. The timer does not fire again by itself. */
+  readonly failure?: ErrorValue | undefined
+  /** Only from `see`, for an actor that is quarantined. */
+  readonly quarantine?: QuarantineView
+  /** Only from `see`, if activities have sent heartbeats. */
+  readonly heartbeats?: readonly HeartbeatView[]
+  /** Only from `see`: the actor's pending work, timers and children. */
+  waiting?(): Pick<ActorView, 'pending' | 'timers' | 'children'>
+}
+
+export interface Watch {
+  /** Undefined if the actor does not exist. @throws PerdureError */
+  readonly now: Promise<SeenActor | undefined>
+  stop(): void
+}
+
+/** The verbs of these names. Each resolves once its commit is durable. @throws PerdureError */
+export type Revisions = {
+  readonly [Name in 'reset' | 'fork' | 'upgrade']: (request: Input<Name>) => Promise<AppliedCommand>
+}
+
+export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
+  readonly clock: Clock
+  readonly limits: Limits
+  /** For warnings about calls. */
+  readonly logger?: WarningLogger | undefined
+  readonly types: readonly string[]
+  readonly revisions: Revisions
+  erase(request: Input<'erase'>): Promise<EraseReply>
+  compact(): Promise<CompactReply>
+  /** A new, unique command id. */
+  mintId(): string
+  /**
+   * Resolves once the command's commit is durable.
+   * @param until a state's path, `#tag` or `done` that the caller waits for. The result may then come later, with the first state at or after
+   * the command that fits; the caller must check.
+   * @throws PerdureError
+   */
+  submit(command: Command, until?: string): Promise<AppliedCommand & Pick<SeenActor, 'outline'>>
+  /** Runs a selector where the actor is. Absent: the caller runs it on the result of `see`. @throws PerdureError */
+  select?(address: Address, selector: string): Promise<unknown>
+  /** The actor as last committed, or as it was after entry `atSeq`. @throws LaterEntryError */
+  see(address: Address, atSeq?: number): Promise<SeenActor | undefined>
+  /**
+   * Calls the listener for each state committed from now on, in order, none left out. Returns a function that ends it. A later call of `see`,
+   * `states` or `submit` shows every state that the listener does not get. Heartbeats make no new state, here and in `states`.
+   * @param onRemoved called when the actor was removed before its last states could be delivered, as during a lost connection
+   */
+  follow(address: Address, listener: (seen: SeenActor) => void, onRemoved?: () => void): () => void
+  /** `follow`, together with the actor as last committed, after which the listener's states begin. */
+  watch(address: Address, listener: (seen: SeenActor) => void, onRemoved?: () => void): Watch
+  /** Calls the listener for each event that the actor publishes, and that its running activities emit. */
+  followEvents(address: Address, listener: (event: ActorEvent) => void): () => void
+  /** Calls the listener once when the runtime has ended or cannot be reached any more. Returns a function that removes it. */
+  onEnd(listener: (error: PerdureError) => void): () => void
+  /** The states after entry `after` up to the last committed, oldest first. Keeps one page in memory. */
+  states(address: Address, after: number): AsyncIterable<SeenActor>
+  /** The entries after `after`, likewise. */
+  entries(address: Address, after: number): AsyncIterable<JournalEntry>
+  /** A page of actors, in address order. */
+  list(query: ListQuery): Promise<readonly ListedActor[]>
+  /** How many roots there are. */
+  count(query: ListFilter): Promise<number>
+}
+
+export const ERASED = 'erased'
+
+/** For a root that existed: whether it is gone, or was terminated to be erased. False if that cannot be read. */
+export async function isErased(
+  root: Address,
+  service: Pick<ActorService, 'see' | 'entries'>,
+): Promise<boolean> {
+  try {
+    const seen = await service.see(root)
+    if (seen?.snapshot.status !== 'stopped') return seen === undefined
+    for await (const { command } of service.entries(root, seen.seq - 1))
+      return (
+        command.kind === 'operator' && command.order.type === 'terminate' && command.order.reason === ERASED
+      )
+    return true
+  } catch {
+    return false
+  }
+}

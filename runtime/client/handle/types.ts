@@ -1,0 +1,220 @@
+/**
+ * The public types of clients and handles. They are inferred from the actor's logic, so that a wrong event, state or selector is a compile
+ * error.
+ */
+
+import type {
+  AnyActorLogic,
+  EmittedFrom,
+  EventFromLogic,
+  InputFrom,
+  OutputFrom,
+  Snapshot,
+  SnapshotFrom,
+  Subscription,
+} from 'xstate'
+import type { EraseReply, PendingView } from '../../../actors/contract/views.js'
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import type { WhereOf } from '../../../actors/model/attributes.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { ActorDefinition } from '../../../machines/index.js'
+
+type SnapshotKey = 'value' | 'context' | 'status' | 'output' | 'error' | 'tags' | 'matches' | 'hasTag' | 'can'
+
+/** An actor's state as committed, with the number of the entry that made it and the version it runs. */
+export type DurableSnapshot<L extends AnyActorLogic> = Pick<
+  SnapshotFrom<L>,
+  Extract<keyof SnapshotFrom<L>, SnapshotKey>
+> & { readonly seq: number; readonly version: string }
+
+/** What a sender gets once its command is durable. */
+export interface Receipt {
+  /** Id of the command. Ask again with it to get the same outcome. */
+  readonly id: string
+  /** Position of the command's entry in its shard. */
+  readonly position: number
+  readonly durability: 'disk' | 'replicated'
+  /** The id was used before, and nothing was applied again. */
+  readonly duplicate: boolean
+}
+
+/** A receipt with the actor's state after the command. */
+export interface Applied<L extends AnyActorLogic> extends Receipt {
+  /** Whether the state had a transition for the event. */
+  readonly handled: boolean
+  readonly snapshot: DurableSnapshot<L>
+}
+
+/** Paths of the states in a state value: `{ a: 'b' }` is in `a` and in `a.b`. */
+type StatePath<Value> = Value extends string
+  ? Value
+  : string extends keyof Value
+    ? string
+    : { [K in keyof Value & string]: K | `${K}.${StatePath<NonNullable<Value[K]>>}` }[keyof Value & string]
+
+type ValueOf<S> = S extends { value: infer Value } ? Value : never
+type TagOf<S> = S extends { hasTag(tag: infer Tag extends string): boolean } ? Tag : never
+
+/**
+ * The state to wait for: its path `a.b`, `#tag`, `done` (it has ended in any way), or a predicate. In a cluster texts are judged where the
+ * actor runs, so states in between are not sent to the client.
+ */
+export type Until<L extends AnyActorLogic> =
+  | StatePath<ValueOf<SnapshotFrom<L>>>
+  | `#${TagOf<SnapshotFrom<L>>}`
+  | 'done'
+  | ((snapshot: DurableSnapshot<L>) => boolean)
+
+export interface Wait {
+  /** Milliseconds; `limits.askTimeoutMs` when absent. */
+  readonly timeoutMs?: number
+  readonly signal?: AbortSignal
+}
+
+/** Events of the engine and of XState cannot be sent. */
+export type Sendable<E> = E extends { type: `xstate.${string}` | `$${string}` } ? never : E
+
+/** One entry of an actor's history: a command and its outcome. */
+export type HistoryEntry = Omit<JournalEntry, 'address' | 'digest' | 'format'>
+
+/** An activity, an ask, or an item of an `each`, that has no result yet. */
+export interface PendingWork extends Pick<PendingView, 'id' | 'src' | 'state' | 'attempt' | 'task'> {
+  readonly lastError?: ErrorValue
+  /** Details of the last heartbeat that was stored. */
+  readonly heartbeat?: unknown
+  /** When the next attempt begins, if it waits for one. */
+  readonly nextAt?: Date
+}
+
+/** Refers to one actor by name. Making a handle does nothing, and the actor need not exist. */
+export interface ActorHandle<L extends AnyActorLogic, S> {
+  readonly id: `${string}/${string}`
+  /**
+   * Starts the actor. If it exists already, nothing changes and `created` is false (but see `reopen` of definitions). With `until` it resolves with the first state at or after
+   * the start that fits.
+   */
+  start(
+    input: InputFrom<L>,
+    options?: Wait & { id?: string; until?: Until<L> },
+  ): Promise<Applied<L> & { created: boolean }>
+  /**
+   * Sends an event; resolves when it is durable and applied. With `start`, an actor that does not exist is started first with that input;
+   * `start: undefined` starts one that declares no input.
+   * @throws PerdureError `NotFound`, `InvalidEvent`, `NotHandled`, `IdConflict`, `Overloaded`, `StepFailed`, `Unavailable`.
+   */
+  send(
+    event: Sendable<EventFromLogic<L>>,
+    options?: { id?: string; start?: InputFrom<L>; delayMs?: number },
+  ): Promise<Receipt>
+  /**
+   * Sends an event and resolves with the state after it; with `until`, with the first state at or after it that fits.
+   * @throws PerdureError as `send`; `Timeout`, whose details hold the id to ask again with; `NotFound` with `details.until` or
+   * `details.status` when that state can no longer occur, although the event was applied.
+   */
+  ask(
+    event: Sendable<EventFromLogic<L>>,
+    options?: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> },
+  ): Promise<Applied<L>>
+  /** Runs a selector of the definition on the present state. @throws PerdureError `NotFound` */
+  select<K extends keyof S>(name: K): Promise<S[K] extends (...args: never[]) => infer R ? R : never>
+  /**
+   * The present state, or the one after entry `atSeq`; undefined if the actor does not exist. Changes nothing.
+   * @throws PerdureError `NotFound` for an entry that does not exist yet; `details.lastSeq` is the last one.
+   */
+  getSnapshot(options?: { atSeq?: number }): Promise<DurableSnapshot<L> | undefined>
+  /** The first state that fits, beginning with the present one. @throws PerdureError `Timeout`; `NotFound` when the actor has ended in another state, `StepFailed` when it has ended with an error */
+  waitFor(until: Until<L>, options?: Wait): Promise<DurableSnapshot<L>>
+  /**
+   * The output, once the actor is done. For a workflow there is no time-out unless one is given.
+   * @throws PerdureError `StepFailed` when it ended otherwise; `Timeout`
+   */
+  output(options?: Wait): Promise<OutputFrom<L>>
+  /** Calls the listener for each state committed from now on. */
+  subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription
+  /** Each state after entry `afterSeq` (default: the present one), none left out, until the signal aborts. */
+  changes(options?: { afterSeq?: number; signal?: AbortSignal }): AsyncIterable<DurableSnapshot<L>>
+  /** Calls the listener for each event of that type that the actor or one of its running activities emits from now on. */
+  on<T extends EmittedFrom<L>['type']>(
+    type: T,
+    listener: (event: Extract<EmittedFrom<L>, { type: T }>) => void,
+  ): Subscription
+  /** Each event that the actor publishes after the one with that id (default: from now on; `'0'`: all), none left out, until the signal aborts. */
+  events(options?: {
+    after?: string
+    signal?: AbortSignal
+  }): AsyncIterable<{ readonly id: string; readonly event: EmittedFrom<L> }>
+  /** Its entries after `afterSeq`, oldest first. */
+  history(options?: { afterSeq?: number }): AsyncIterable<HistoryEntry>
+  /**
+   * A handle on a child, by its id: in a machine, the id it was invoked or spawned with; in a workflow, the name it was called by, then
+   * `name.2` and so on.
+   */
+  child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N>
+  /** Ends the actor in its present state, with everything it runs. */
+  terminate(reason: string): Promise<Receipt>
+  /**
+   * Ends the actor and deletes it with its children, history, events and dead letters. Resolves when its owner's files hold nothing of it; with
+   * `wait`, when standbys, images and streams of a cluster do not either. Backups and what it has sent to others are not covered.
+   */
+  erase(options?: { wait?: boolean }): Promise<EraseReply>
+  /** Its activities and asks that have no result yet. @throws PerdureError `NotFound` */
+  pending(): Promise<readonly PendingWork[]>
+  /**
+   * Continues from the state after entry `toSeq`, also if the actor has ended. Later entries stay in the history; what they started is stopped.
+   * @throws PerdureError `NotHandled` when work that was in progress at that entry would run a second time and `rerun` is not set,
+   * or when it has started actors since and `newKeys` does not confirm that it will not start their keys again;
+   * `NotFound` for an entry that does not exist or is not kept
+   */
+  reset(to: {
+    toSeq: number
+    reason: string
+    rerun?: boolean
+    newKeys?: boolean
+    id?: string
+  }): Promise<Applied<L>>
+  /**
+   * Starts another actor of this type with this one's state, now or after entry `atSeq`.
+   * @throws PerdureError as `reset`; `AlreadyExists` when the key is in use
+   */
+  fork(key: string, from?: { atSeq?: number; rerun?: boolean; id?: string }): Promise<Applied<L>>
+  /**
+   * Moves it to the newest version by that version's `migrate`; changes nothing if it has that version. Waits up to `timeoutMs` for the end of
+   * work that the new version cannot take over.
+   * @throws PerdureError `StepFailed` when `migrate` fails; `NotHandled` when the actor has ended, or that work has not
+   */
+  upgrade(options?: { timeoutMs?: number; id?: string }): Promise<Applied<L>>
+}
+
+export interface ListOptions {
+  /** A state's path `a.b`; also matches states below it. */
+  readonly state?: string
+  readonly tag?: string
+  readonly status?: Snapshot<unknown>['status']
+  /** The version it is pinned to. */
+  readonly version?: string
+  /** Whether an activity of it has failed and waits for its next attempt. */
+  readonly retrying?: boolean
+  /** Without an entry for at least that long. */
+  readonly idleMs?: number
+  readonly limit?: number
+}
+
+/** What a list asks for, of a definition that says by which attributes its actors are found. */
+export interface Query<Found = Record<never, never>> extends ListOptions {
+  /** Attributes that all fit: a value, or `{ gt, gte, lt, lte, in }`. */
+  readonly where?: [keyof Found] extends [never] ? never : WhereOf<Found>
+  /** The attribute that orders a list, with `-` for descending. Actors without it are left out. Default: the key. */
+  readonly orderBy?: `${'' | '-'}${keyof Found & string}`
+}
+
+/** One actor in a list. */
+export interface Listed<Found = Record<never, never>> {
+  /** Type and key, percent-encoded: `order/b%2E11`. */
+  readonly id: string
+  /** The key as it was given, for `client.actor`: `b.11`. */
+  readonly key: string
+  readonly version: string
+  readonly value: unknown
+  readonly seq: number
+  readonly attributes: Found
+}

@@ -1,0 +1,133 @@
+/**
+ * States of actors in another process, decoded with the client's definitions.
+ *
+ * A state is decoded when its contents are accessed; value, tags and status come beside it. If the client does not have the actor's version,
+ * commands work as usual, and only access to the state fails.
+ */
+
+import type { ActorView, AskReply } from '../../../actors/contract/views.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import { type Address, idOf } from '../../../actors/model/address.js'
+import type { ActorSnapshot } from '../../../actors/model/logic.js'
+import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import type { Bindings } from '../../engine/step/bindings.js'
+import type { SeenActor, StateOutline } from '../handle/service.js'
+
+/** The parts of a view that are needed to decode its state. */
+export type StateView = Pick<
+  ActorView,
+  'id' | 'seq' | 'version' | 'at' | 'status' | 'value' | 'tags' | 'state' | 'failure'
+>
+
+/** An encoded state and its place in the actor's history. */
+type Stored = Pick<SeenActor, 'seq' | 'version' | 'at' | 'state' | 'failure'>
+
+class RemoteSeen implements SeenActor {
+  readonly address: Address
+  readonly seq: number
+  readonly version: string
+  readonly at: number
+  readonly state: Uint8Array
+  readonly failure: SeenActor['failure']
+  readonly #outline: StateOutline
+  readonly #bindings: Bindings
+  #snapshot: ActorSnapshot | undefined
+
+  constructor(
+    address: Address,
+    { seq, version, at, state, failure }: Stored,
+    outline: StateOutline,
+    bindings: Bindings,
+  ) {
+    this.address = address
+    this.seq = seq
+    this.version = version
+    this.at = at
+    // A copy, since the original is a view of a larger message, which it would keep in memory.
+    this.state = Buffer.from(state)
+    this.failure = failure
+    this.#outline = outline
+    this.#bindings = bindings
+  }
+
+  /** @throws UnavailableError when the client does not have the actor's version. */
+  get outline(): StateOutline {
+    this.#assertHeld()
+    return this.#outline
+  }
+
+  /** @throws UnavailableError as `outline` */
+  get snapshot(): ActorSnapshot {
+    this.#snapshot ??= this.#decoded()
+    return this.#snapshot
+  }
+
+  #decoded(): ActorSnapshot {
+    const { status } = this.outline
+    const { logic } = this.#bindings.find(idOf(this.address).type, this.version, [], this.address)
+    const snapshot = logic.snapshot(logic.decode(this.state))
+    if (snapshot.status === status) return snapshot
+    return Object.create(snapshot, { status: { value: status, enumerable: true } })
+  }
+
+  #assertHeld(): void {
+    const { type } = idOf(this.address)
+    if (this.#bindings.hasVersion(type, this.version)) return
+    throw new UnavailableError(
+      `it runs ${type}@${this.version}, which this client was not given, so its state cannot be shown ` +
+        `(a command sent to it is applied all the same); give connect that version, or list it under 'previous' of '${type}'`,
+      this.address,
+      false,
+    )
+  }
+}
+
+/** @throws UnavailableError for a view without an encoded state, which no runtime of ours sends. */
+export function seenIn(view: StateView, bindings: Bindings): RemoteSeen {
+  return new RemoteSeen(view.id, storedIn(view), outlineOf(view), bindings)
+}
+
+function storedIn({ id, seq, version, at, state, failure }: StateView): Stored {
+  if (state === undefined)
+    throw new UnavailableError('what answered gave no state of it to decode', id, false)
+  return { seq, version, at, state, failure }
+}
+
+function outlineOf({ value, status, tags }: StateView): StateOutline {
+  return { value, status, tags: new Set(tags) }
+}
+
+/** The result of a command, without the state. */
+type Outcome = Pick<
+  AppliedCommand,
+  'commandId' | 'position' | 'durability' | 'duplicate' | 'handled' | 'created'
+>
+
+export class RemoteApplied extends RemoteSeen implements AppliedCommand {
+  readonly commandId: string
+  readonly position: number
+  readonly durability: 'disk' | 'replicated'
+  readonly duplicate: boolean
+  readonly handled: boolean
+  readonly created: boolean
+
+  constructor(address: Address, applied: Outcome & Stored, outline: StateOutline, bindings: Bindings) {
+    super(address, applied, outline, bindings)
+    this.commandId = applied.commandId
+    this.position = applied.position
+    this.durability = applied.durability ?? 'replicated'
+    this.duplicate = applied.duplicate
+    this.handled = applied.handled
+    this.created = applied.created
+  }
+}
+
+/** @throws UnavailableError as `seenIn` */
+export function appliedIn(
+  reply: Omit<AskReply, 'created'> & { readonly created?: boolean },
+  bindings: Bindings,
+): RemoteApplied {
+  const { id: commandId, snapshot, created = false, ...outcome } = reply
+  const applied = { ...outcome, ...storedIn(snapshot), commandId, created }
+  return new RemoteApplied(snapshot.id, applied, outlineOf(snapshot), bindings)
+}

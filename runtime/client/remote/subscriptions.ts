@@ -1,0 +1,264 @@
+/**
+ * Delivers the states of an actor in another process to all its listeners in this one, over a single subscription.
+ *
+ * Invariants: each listener gets every state after the one that was present when it was added, in order, once; until that state is known,
+ * later ones are held back.
+ */
+import { types } from 'node:util'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import type { SeenActor, Watch } from '../handle/service.js'
+import { type Reconnecting, streamEnded } from './reconnecting.js'
+
+export interface WatchListener {
+  /** First the present state, undefined if the actor does not exist; then each state after it, or undefined if it was removed. */
+  next(seen: SeenActor | undefined): void
+  failed(error: unknown): void
+}
+
+export interface SubscriptionSource {
+  /** The present state, undefined if the actor does not exist. */
+  now(): Promise<SeenActor | undefined>
+  /** The present state and each one after it, over restarts of the runtime, until the returned function is called. */
+  watch(listener: WatchListener): () => void
+  /** Called with the reason when the subscription has to be given up. */
+  onFailed(error: unknown): void
+  readonly logger: HostLogger
+}
+
+interface Listener {
+  readonly notify: (seen: SeenActor) => void
+  readonly onRemoved: (() => void) | undefined
+  /** The listener gets states after this entry; undefined while that is not known. */
+  after: number | undefined
+  /** States held back until then, in order. */
+  held: SeenActor[]
+}
+
+const nothing = () => {}
+
+export class SharedSubscription {
+  readonly #source: SubscriptionSource
+  readonly #onEmpty: () => void
+  readonly #listeners = new Set<Listener>()
+  #stop = nothing
+  /** Resolves the first listener's wait for the present state, which will not come any more. */
+  #giveUp = nothing
+  #isOver = false
+
+  /** @param onEmpty called when the last listener is gone. */
+  constructor(source: SubscriptionSource, onEmpty: () => void) {
+    this.#source = source
+    this.#onEmpty = onEmpty
+  }
+
+  /** The listener gets every state after the one that `now` resolves to. */
+  add(notify: (seen: SeenActor) => void, onRemoved?: () => void): Watch {
+    const listener: Listener = { notify, onRemoved, after: undefined, held: [] }
+    const isFirst = this.#listeners.size === 0
+    this.#listeners.add(listener)
+    const now = isFirst ? this.#begin(listener) : this.#join(listener)
+    now.catch(error => this.#fail(error))
+    return { stop: () => this.#remove(listener), now }
+  }
+
+  end(): void {
+    this.#isOver = true
+    this.#stop()
+    this.#giveUp()
+    // A remaining reference to this object must not keep the source alive.
+    this.#stop = nothing
+    this.#giveUp = nothing
+  }
+
+  #begin(listener: Listener): Promise<SeenActor | undefined> {
+    return new Promise((resolve, reject) => {
+      let isBase = true
+      this.#giveUp = () => resolve(undefined)
+      const stop = this.#source.watch({
+        next: seen => {
+          if (!isBase) return seen === undefined ? this.#removed() : this.#receive(seen)
+          isBase = false
+          listener.after = seen?.seq ?? 0
+          resolve(seen)
+        },
+        failed: error => {
+          reject(error)
+          this.#fail(error)
+        },
+      })
+      this.#stop = stop
+      if (this.#isOver) stop()
+    })
+  }
+
+  async #join(listener: Listener): Promise<SeenActor | undefined> {
+    const seen = await this.#source.now()
+    const after = seen?.seq ?? 0
+    listener.after = after
+    const { held } = listener
+    listener.held = []
+    for (const one of held) if (one.seq > after) this.#notify(listener, one)
+    return seen
+  }
+
+  #receive(seen: SeenActor): void {
+    for (const listener of [...this.#listeners]) {
+      if (listener.after === undefined) listener.held.push(seen)
+      else if (seen.seq > listener.after) this.#notify(listener, seen)
+    }
+  }
+
+  /** Another actor may get the address, and counts its entries from the beginning. */
+  #removed(): void {
+    for (const listener of [...this.#listeners]) {
+      if (listener.after !== undefined) listener.after = 0
+      listener.onRemoved?.()
+    }
+  }
+
+  #notify(listener: Listener, seen: SeenActor): void {
+    if (this.#isOver || !this.#listeners.has(listener)) return
+    const { logger } = this.#source
+    const failed = (error: unknown) => logger.warn({ error: toErrorValue(error) }, 'a listener threw')
+    try {
+      const returned: unknown = listener.notify(seen)
+      if (types.isPromise(returned)) returned.catch(failed)
+    } catch (error) {
+      failed(error)
+    }
+  }
+
+  #remove(listener: Listener): void {
+    if (!this.#listeners.delete(listener) || this.#listeners.size > 0) return
+    this.end()
+    this.#onEmpty()
+  }
+
+  #fail(error: unknown): void {
+    if (this.#isOver) return
+    this.end()
+    this.#onEmpty()
+    this.#source.onFailed(error)
+  }
+}
+
+// Delivers the events that an actor in another process publishes to one listener. The stream is opened again after a lost connection; events
+// published in between are missed, since they are stored nowhere.
+
+export interface EventSubscriptionOptions {
+  /** Opens a stream; `onOpen` is called once it is established. */
+  events(opening: { readonly signal: AbortSignal; readonly onOpen: () => void }): AsyncIterable<ActorEvent>
+  readonly reconnecting: Reconnecting
+  listener(event: ActorEvent): void
+  /** Delays commands to the actor until the stream is established, so that the events they cause are not missed. */
+  hold(opening: Promise<void>): void
+  onFailed(error: unknown): void
+  readonly logger: HostLogger
+}
+
+export class EventSubscription {
+  readonly #options: EventSubscriptionOptions
+  readonly #ending = new AbortController()
+  /** Called once the stream in the making is established or given up. */
+  #opened = () => {}
+
+  constructor(options: EventSubscriptionOptions) {
+    this.#options = options
+    this.#opening()
+    this.#run().catch(error => {
+      const wasEnded = this.#ending.signal.aborted
+      this.end()
+      if (!wasEnded) options.onFailed(error)
+    })
+  }
+
+  end(): void {
+    this.#ending.abort()
+    this.#opened()
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#ending
+    const { events, reconnecting } = this.#options
+    const outage = reconnecting.outage()
+    const onOpen = () => {
+      outage.answered()
+      this.#opened()
+    }
+    for (;;) {
+      let lost: unknown = streamEnded()
+      try {
+        for await (const event of events({ signal, onOpen })) this.#notify(event)
+      } catch (error) {
+        lost = error
+      }
+      if (signal.aborted) return
+      this.#opening()
+      await outage.waitOut(this.#meant(lost))
+    }
+  }
+
+  /** When events were dropped because the listener was too slow, the stream is just opened again. */
+  #meant(lost: unknown): unknown {
+    if (!(lost instanceof PerdureError) || lost.code !== 'Overloaded') return lost
+    this.#options.logger.warn(
+      { error: toErrorValue(lost) },
+      'events of an actor came faster than they were read',
+    )
+    return streamEnded()
+  }
+
+  #opening(): void {
+    this.#opened()
+    this.#options.hold(
+      new Promise(resolve => {
+        this.#opened = resolve
+      }),
+    )
+  }
+
+  #notify(event: ActorEvent): void {
+    const { listener, logger } = this.#options
+    const failed = (error: unknown) => logger.warn({ error: toErrorValue(error) }, 'a listener threw')
+    try {
+      const returned: unknown = listener(event)
+      if (types.isPromise(returned)) returned.catch(failed)
+    } catch (error) {
+      failed(error)
+    }
+  }
+}
+
+/**
+ * Delays reads of an actor, and commands to it, until subscriptions that began earlier are established. Otherwise a state could be missed,
+ * since subscriptions and requests use different connections.
+ */
+export class SubscriptionBarrier {
+  readonly #open = new Map<Address, Set<Promise<void>>>()
+
+  /** Delays later calls until `opening` has settled. */
+  hold(address: Address, opening: Promise<unknown>): void {
+    const held = this.#open.get(address) ?? new Set()
+    this.#open.set(address, held)
+    const done = () => {
+      held.delete(over)
+      if (held.size === 0 && this.#open.get(address) === held) this.#open.delete(address)
+    }
+    const over: Promise<void> = opening.then(done, done)
+    held.add(over)
+  }
+
+  isHeld(address: Address): boolean {
+    return this.#open.has(address)
+  }
+
+  /** Resolves once everything that began before this call is established. */
+  async passed(address: Address): Promise<void> {
+    const held = this.#open.get(address)
+    if (held !== undefined) await Promise.all(held)
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * The dead letters that a batch creates and removes.
+ *
+ * Invariant: a letter is removed once, by the commit that records its outcome.
+ */
+
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import type { Command, InvocationToken, LetterOrder, OperatorCommand } from '../../../actors/model/command.js'
+import type { DeadLetter, SettledLetter } from '../../../actors/model/commit.js'
+import type { KeptLetter } from '../../../actors/ports/journal.js'
+import { isLetterOrder } from '../step/apply-operation.js'
+
+export interface LetterCommand extends OperatorCommand {
+  readonly order: LetterOrder
+}
+
+export function isAboutLetter(command: Command): command is LetterCommand {
+  return command.kind === 'operator' && isLetterOrder(command.order)
+}
+
+/** A dead letter's command, prepared for redrive. Its crash count is reset. */
+export function redrivenCommand({ id, command }: KeptLetter): Command {
+  const { attempts: _, unheard: __, ...meant } = command
+  return { ...meant, redriven: id }
+}
+
+/**
+ * The token under which another actor waits for this command: an ask, or the start of a child or linked actor. If that
+ * actor has already handled the failure, a redrive would contradict what it has done since.
+ */
+export function awaitedAs(command: Command): InvocationToken | undefined {
+  if (command.kind === 'message') return command.ask?.replyTo
+  if (command.kind === 'start') return command.link
+  return command.kind === 'operator' && command.order.type === 'spawn' ? command.order.token : undefined
+}
+
+/** The error for a command whose step keeps killing the process. */
+export function poisonError({ attempts }: Command): ErrorValue {
+  const message = `its step was begun ${attempts} times and never ended; the process was killed each time`
+  return { name: 'Poisonous', message, code: 'Poisonous' }
+}
+
+export function isPoisonous({ error }: Pick<KeptLetter, 'error'>): boolean {
+  return error.name === 'Poisonous'
+}
+
+export class Letters {
+  readonly dead: DeadLetter[] = []
+  readonly #settled = new Map<string, SettledLetter>()
+  readonly #committed: (id: string) => KeptLetter | undefined
+
+  /** @param committed looks up a letter in the journal. */
+  constructor(committed: (id: string) => KeptLetter | undefined) {
+    this.#committed = committed
+  }
+
+  /** The letter that an order refers to; undefined if it was removed or belongs to another actor. */
+  find({ order, target }: LetterCommand): KeptLetter | undefined {
+    if (this.#settled.has(order.letter)) return undefined
+    const letter = this.#committed(order.letter)
+    return letter?.command.target === target ? letter : undefined
+  }
+
+  settle({ order }: LetterCommand): void {
+    const { letter: id } = order
+    const dropped = { id, how: 'dropped' as const }
+    if (order.type === 'redrive') this.#settled.set(id, { id, how: 'redriven' })
+    else this.#settled.set(id, order.reason === undefined ? dropped : { ...dropped, reason: order.reason })
+  }
+
+  get settled(): readonly SettledLetter[] {
+    return [...this.#settled.values()]
+  }
+
+  get isEmpty(): boolean {
+    return this.dead.length === 0 && this.#settled.size === 0
+  }
+}

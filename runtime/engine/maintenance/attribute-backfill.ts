@@ -1,0 +1,130 @@
+/**
+ * Backfills the attribute index for actors that have not been stepped since their definition's attributes changed. Runs
+ * in the background in small pages. Progress is stored, so it resumes after a restart.
+ *
+ * It starts once all earlier commits are materialized. Actors stepped after that get their attributes in the step.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Address } from '../../../actors/model/address.js'
+import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
+import type { Behaviour } from '../../../actors/model/definition.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import type { AttributesEntered, ListedActor } from '../../../actors/ports/journal.js'
+import { runDeterministically } from '../../../machines/index.js'
+import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import { revive, snapshotOf } from '../step/actor-instance.js'
+
+type BackfillDeps = Pick<
+  ShardHostOptions,
+  'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'format' | 'time'
+>
+
+/** Actors per page: 1–2 ms of work. */
+const ACTORS = 64
+/** Pause between pages, which leaves most of the time to commands. */
+const PAUSE_MS = 5
+/** Longest interval between checks whether the backfill can start. */
+const WAIT_MS_MAX = 60_000
+/** The first format in which steps record attributes. */
+const FORMAT = 3
+
+export class AttributeBackfill {
+  readonly #deps: BackfillDeps
+  readonly #since: number
+  /** Definitions still to backfill. */
+  #left: readonly Behaviour[]
+  #progress: AttributesEntered | undefined
+  #failed = 0
+  #waitMs = 0
+  #cancel: (() => void) | undefined
+
+  constructor(deps: BackfillDeps) {
+    this.#deps = deps
+    this.#since = deps.clock.now()
+    this.#left = deps.bindings.all.filter(one => {
+      if (one.attributes === undefined) return false
+      const entered = deps.journal.attributesEntered(one.type, one.version)
+      return entered?.by !== one.attributes.fingerprint || entered.to !== undefined
+    })
+    this.#next()
+  }
+
+  stop(): void {
+    this.#left = []
+    this.#cancel?.()
+  }
+
+  #next(): void {
+    const [behaviour] = this.#left
+    if (behaviour === undefined) return
+    this.#progress = this.#deps.journal.attributesEntered(behaviour.type, behaviour.version)
+    this.#failed = 0
+    this.#waitMs = this.#deps.limits.settleAfterMs
+    this.#later(this.#waitMs)
+  }
+
+  #later(delayMs: number): void {
+    this.#cancel = this.#deps.clock.after(delayMs, () => this.#advance())
+  }
+
+  #advance(): void {
+    const [behaviour] = this.#left
+    if (behaviour === undefined) return
+    const { journal, format = () => CURRENT_FORMAT } = this.#deps
+    const { since } = journal.backlog()
+    if (format() < FORMAT || (since !== undefined && since <= this.#since)) {
+      this.#waitMs = Math.min(WAIT_MS_MAX, 2 * this.#waitMs)
+      return this.#later(this.#waitMs)
+    }
+    if (this.#enter(behaviour)) {
+      this.#left = this.#left.slice(1)
+      this.#next()
+    } else this.#later(PAUSE_MS)
+  }
+
+  /** Indexes the next page. Returns true if it was the last. */
+  #enter(behaviour: Behaviour): boolean {
+    const { journal } = this.#deps
+    const { type, version } = behaviour
+    const by = behaviour.attributes!.fingerprint
+    const after = this.#progress?.by === by ? this.#progress.to : undefined
+    const page = journal.list({
+      roots: true,
+      type,
+      version,
+      limit: ACTORS,
+      after,
+    })
+    const isEnd = page.length < ACTORS
+    const entered = { by, to: isEnd ? undefined : page.at(-1)!.address }
+    const actors = page.flatMap(({ address, seq }: ListedActor) => {
+      const attributes = this.#attributesOf(address, behaviour)
+      return attributes === undefined ? [] : [{ address, seq, attributes }]
+    })
+    journal.enterAttributes({ type, version, from: this.#progress, entered, actors })
+    this.#progress = entered
+    return isEnd
+  }
+
+  #attributesOf(address: Address, behaviour: Behaviour): Attributes | undefined {
+    const { journal, bindings, limits, logger } = this.#deps
+    try {
+      const stored = journal.read(address)
+      if (stored === undefined || stored.stale !== undefined) return undefined
+      const { record } = stored
+      const snapshot = snapshotOf(revive(record, bindings.of(record)))
+      const computed = runDeterministically({ at: record.at, seed: 0 }, () =>
+        behaviour.attributes!.of(snapshot),
+      )
+      return storedAttributes(computed, limits)
+    } catch (error) {
+      if (this.#failed++ === 0)
+        logger.warn(
+          { actor: address, error: toErrorValue(error) },
+          'the attributes of an actor could not be computed: searches by attribute may miss it',
+        )
+      return undefined
+    }
+  }
+}

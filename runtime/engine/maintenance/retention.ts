@@ -1,0 +1,188 @@
+/**
+ * Decides what each commit removes: ended actors whose `retainMs` has passed, actors to erase, and old entries
+ * (history-pruner.ts). Since removals are part of commits, every copy of the journal applies the same ones, and no
+ * command waits for their rows to be deleted.
+ *
+ * Invariant: it decides while no commit is in flight, so the journal and the batch together show every actor as it is.
+ */
+
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import { type Address, rootOf } from '../../../actors/model/address.js'
+import type { Commit, Removals } from '../../../actors/model/commit.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import type { ActorCache } from '../commit/actor-cache.js'
+import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import { HistoryPruner } from './history-pruner.js'
+
+/** The format with which commits have removals. */
+const FORMAT = 4
+/** Time between two shares while more actors have expired, and between two sweeps while actors keep expiring. */
+const SHARE_MS = 5
+const BUSY_SWEEP_MS = 250
+/** Backpressure: with this many removals waiting for the journal's writer, only as many actors are removed as end. */
+const UNAPPLIED_MAX = 2_048
+
+interface Erasure {
+  readonly root: Address
+  readonly resolve: () => void
+  readonly reject: (error: unknown) => void
+}
+
+export class Retention {
+  readonly pruner: HistoryPruner
+  readonly #deps: ShardHostOptions
+  readonly #wake: () => void
+  readonly #cache: ActorCache
+  /** Retention time in ms, by type. */
+  readonly #retainMs: ReadonlyMap<string, number>
+  /**
+   * By type, the time up to which ended actors were looked at. Their rows may still exist, and would be read again and
+   * again.
+   */
+  readonly #reached = new Map<string, number>()
+  #rescanAt = 0
+  #unread: ReadonlyMap<string, number> | undefined
+  #nextAt: number
+  #lastAt = 0
+  /** Actors that have ended, and that no share has made up for yet. */
+  #ended = 0
+  /** Doubles with each sweep that finds nothing. */
+  #sweepMs = Number.POSITIVE_INFINITY
+  /** `Journal.removedSince`, read at the first sweep and then kept up to date here. */
+  #removedSince: number | undefined
+  #waiting: Erasure[] = []
+  #inFlight: Erasure[] = []
+
+  /** The longest retention among a type's versions applies. In event time nothing is deleted. */
+  constructor(deps: ShardHostOptions, cache: ActorCache, wake: () => void) {
+    this.#deps = deps
+    this.#cache = cache
+    this.#wake = wake
+    this.pruner = new HistoryPruner(deps, wake, () => this.#mayRemove)
+    const longest = new Map<string, number>()
+    const behaviours = deps.time === 'event' ? [] : deps.bindings.all
+    for (const { type, retainMs = Number.POSITIVE_INFINITY } of behaviours)
+      longest.set(type, Math.max(longest.get(type) ?? 0, retainMs))
+    this.#retainMs = new Map([...longest].filter(([, retainMs]) => Number.isFinite(retainMs)))
+    this.#nextAt = this.#retainMs.size === 0 ? Number.POSITIVE_INFINITY : deps.clock.now()
+  }
+
+  /** Time of the next search for expired actors; Infinity if nothing expires. */
+  get nextAt(): number {
+    return this.#nextAt
+  }
+
+  /** Whether `offer` should be called, even if no command was stepped. */
+  get wantsCommit(): boolean {
+    if (this.#waiting.length > 0 || this.pruner.hasBases) return true
+    return this.#retainMs.size > 0 && this.#nextAt <= this.#deps.clock.now()
+  }
+
+  /** @throws UnavailableError while a member of the cluster would ignore an erasure. */
+  assertCanErase(root: Address): void {
+    if (!this.#mayRemove)
+      throw new UnavailableError(
+        'it cannot be erased until all members of the cluster are upgraded',
+        root,
+        false,
+      )
+  }
+
+  /** Resolves once a commit has removed the root and its children. */
+  erase(root: Address): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.assertCanErase(root)
+      this.#waiting.push({ root, resolve, reject })
+      this.#wake()
+    })
+  }
+
+  /** The removals for a commit that is about to be written. */
+  offer({ records, pending }: Commit): Pick<Commit, 'removals'> | undefined {
+    if (this.#retainMs.size > 0)
+      for (const { record } of records) if (record.status !== 'active') this.#ended++
+    if (!this.wantsCommit) return undefined
+    // What an actor has sent is stepped first: it may start or stop children.
+    const busy = new Set(pending.flatMap(({ sender }) => (sender === undefined ? [] : rootOf(sender))))
+    this.#inFlight = this.#waiting.filter(({ root }) => !busy.has(root))
+    this.#waiting = this.#waiting.filter(({ root }) => busy.has(root))
+    for (const { record } of records) busy.add(rootOf(record.address))
+    const expired = this.#expired(records.length).filter(root => !busy.has(root))
+    const roots = [...this.#inFlight.map(({ root }) => root), ...expired]
+    const bases = this.pruner.take()
+    const isErasure = this.#inFlight.length > 0 || this.#isErasureDue
+    if (roots.length + bases.length === 0 && !isErasure) return undefined
+    return { removals: { roots, bases, isErasure } }
+  }
+
+  committed({ roots, isErasure }: Removals): void {
+    if (isErasure) this.#removedSince = Number.POSITIVE_INFINITY
+    else if (roots.length > 0 && this.#removedSince === Number.POSITIVE_INFINITY)
+      this.#removedSince = this.#deps.clock.now()
+    // The children of an expired root have ended, and the cache holds no ended children.
+    for (const root of roots) this.#cache.forgetState(root)
+    for (const { root, resolve } of this.#inFlight.splice(0)) {
+      this.#cache.drop(root)
+      resolve()
+    }
+  }
+
+  /** The commit was not written. Expired actors and old entries are found again later. */
+  lost(error: unknown): void {
+    this.#reached.clear()
+    for (const { reject } of this.#inFlight.splice(0)) reject(error)
+  }
+
+  stop(): void {
+    this.pruner.stop()
+    this.#inFlight.push(...this.#waiting.splice(0))
+    this.lost(new UnavailableError('the runtime ended during the erasure: repeat it'))
+  }
+
+  /** Whether actors expired in a period that has ended. Periods count from 1970. */
+  get #isErasureDue(): boolean {
+    const { clock, journal, limits } = this.#deps
+    const periodMs = Math.max(1, limits.retentionEraseMs)
+    this.#removedSince ??= journal.removedSince
+    return Math.floor(this.#removedSince / periodMs) < Math.floor(clock.now() / periodMs)
+  }
+
+  get #mayRemove(): boolean {
+    return (this.#deps.format?.() ?? CURRENT_FORMAT) >= FORMAT
+  }
+
+  /** @param stepped actors in the commit: removal must be able to outrun any rate of work. */
+  #expired(stepped: number): Address[] {
+    const { clock, limits, hosts, journal } = this.#deps
+    const now = clock.now()
+    if (now < this.#nextAt) return []
+    const allowed = ((now - this.#lastAt) * limits.retentionPerSecond) / 1000 / Math.max(1, hosts?.() ?? 1)
+    const wanted =
+      journal.backlog().removed < UNAPPLIED_MAX ? Math.max(stepped, Math.ceil(allowed)) : this.#ended
+    this.#ended = Math.max(0, Math.min(this.#ended, UNAPPLIED_MAX) - limits.retentionShareMax)
+    const share = Math.min(limits.retentionShareMax, Math.max(1, wanted))
+    const found = this.#mayRemove ? this.#find(now, share) : []
+    this.#sweepMs = Math.min(limits.retentionSweepMs, found.length > 0 ? BUSY_SWEEP_MS : 2 * this.#sweepMs)
+    this.#lastAt = now
+    this.#nextAt =
+      now + (found.length >= share ? SHARE_MS * Math.max(1, hosts?.() ?? 1) : Math.max(1, this.#sweepMs))
+    if (found.length < share) this.#unread = undefined
+    return found
+  }
+
+  #find(now: number, share: number): Address[] {
+    const { journal, limits } = this.#deps
+    if (now >= this.#rescanAt) {
+      this.#reached.clear()
+      this.#rescanAt = now + limits.retentionSweepMs
+    }
+    return [...this.#retainMs].flatMap(([type, retainMs]) => {
+      const ended = journal.ended(type, now - retainMs, share, this.#reached.get(type))
+      if (ended.length === 0) return []
+      this.#unread ??= this.#deps.features.firstUnread(this.#deps)
+      const unread = this.#unread.get(type) ?? Number.POSITIVE_INFINITY
+      this.#reached.set(type, (ended.find(({ position }) => position >= unread) ?? ended.at(-1)!).at)
+      return ended.filter(one => one.position < unread && !one.hasActiveChild).map(({ address }) => address)
+    })
+  }
+}

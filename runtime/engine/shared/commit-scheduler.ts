@@ -1,0 +1,181 @@
+/**
+ * Group commit across the shards of a member. The cost of a commit hardly depends on its size, so busy shards wait for
+ * each other. A group of commits is sent once the previous group has completed and the batches have nearly stopped
+ * growing. The other shards follow in turn and keep filling their batches meanwhile. A shard whose last commit was very
+ * small commits immediately.
+ *
+ * This adapts to load: the busier the log and the process, the larger the commits. When both are idle, a group is sent
+ * without delay.
+ *
+ * Invariant: a group waits at most `departGatherMsMax` for more steps, and at most `departWaitMsMax` for the previous
+ * group.
+ */
+
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+
+type SchedulerLimits = Pick<
+  Limits,
+  'departFreelyCommandsMax' | 'departTogetherMax' | 'departGatherMsMax' | 'departWaitMsMax'
+>
+
+/**
+ * Waiting continues only while a turn grows the batches by more than one part in this many. Waiting for slower growth
+ * could leave the process idle.
+ */
+const GROWTH_PARTS = 8
+
+/** A shard, as the scheduler sees it. It sends one commit at a time. */
+export interface WaitingCommit {
+  /** Called on the shard's turn. If it sends a commit, it must call `sent` on its slot. */
+  sendCommit(): void
+  /** Number of commands in the open batch. */
+  gathered(): number
+}
+
+/** Commits that were sent together. */
+interface CommitGroup {
+  /** Number of commits that have not completed. */
+  left: number
+  cancelAlarm: () => void
+}
+
+export class CommitScheduler {
+  readonly #clock: Clock
+  readonly #limits: SchedulerLimits
+  #waiting: CommitSlot[] = []
+  /** The group that the next one waits for. */
+  #group: CommitGroup | undefined
+  #isDue = false
+
+  constructor(clock: Clock, limits: SchedulerLimits) {
+    this.#clock = clock
+    this.#limits = limits
+  }
+
+  slot(waitingCommit: WaitingCommit): CommitSlot {
+    return new CommitSlot(this, this.#limits, waitingCommit)
+  }
+
+  wait(commitSlot: CommitSlot): void {
+    this.#waiting.push(commitSlot)
+    this.#prepare()
+  }
+
+  forget(commitSlot: CommitSlot): void {
+    this.#waiting = this.#waiting.filter(one => one !== commitSlot)
+  }
+
+  completed(group: CommitGroup): void {
+    group.left--
+    if (group.left === 0) this.#end(group)
+  }
+
+  #end(group: CommitGroup): void {
+    group.cancelAlarm()
+    if (this.#group !== group) return
+    this.#group = undefined
+    if (this.#waiting.length > 0) this.#prepare()
+  }
+
+  /** Waits while the batches keep growing, so that commands caused by the previous group join this one. */
+  #prepare(): void {
+    if (this.#isDue || this.#group !== undefined) return
+    this.#isDue = true
+    const began = this.#clock.elapsed()
+    const look = (before: number): void =>
+      this.#clock.soon(() => {
+        const gathered = this.#gathered
+        const isOver = this.#clock.elapsed() - began >= this.#limits.departGatherMsMax
+        if (gathered - before > before / GROWTH_PARTS && !isOver) return look(gathered)
+        this.#isDue = false
+        this.#sendGroup()
+      })
+    // Skip one turn: shards that were just woken have not run yet.
+    this.#clock.soon(() => look(this.#gathered))
+  }
+
+  get #gathered(): number {
+    return this.#waiting.reduce((sum, commitSlot) => sum + commitSlot.gathered, 0)
+  }
+
+  #sendGroup(): void {
+    const slots = this.#waiting.splice(0, this.#limits.departTogetherMax)
+    // Starts at 1, so that the group cannot complete before all its slots are called.
+    const group: CommitGroup = { left: 1, cancelAlarm: () => {} }
+    this.#group = group
+    for (const commitSlot of slots) if (commitSlot.call(group)) group.left++
+    if (group.left > 1)
+      group.cancelAlarm = this.#clock.after(this.#limits.departWaitMsMax, () => this.#end(group))
+    this.completed(group)
+  }
+}
+
+/** One shard's handle on the scheduler. */
+export class CommitSlot {
+  readonly #commitScheduler: CommitScheduler
+  readonly #limits: SchedulerLimits
+  readonly #waitingCommit: WaitingCommit
+  /** Number of commands in the last commit. */
+  #lastCommitSize = 0
+  /** The group being sent, during this slot's turn. */
+  #called: CommitGroup | undefined
+  /** The group of the commit that is being written. */
+  #group: CommitGroup | undefined
+  #isWaiting = false
+
+  constructor(commitScheduler: CommitScheduler, limits: SchedulerLimits, waitingCommit: WaitingCommit) {
+    this.#commitScheduler = commitScheduler
+    this.#limits = limits
+    this.#waitingCommit = waitingCommit
+  }
+
+  get isWaiting(): boolean {
+    return this.#isWaiting
+  }
+
+  get gathered(): number {
+    return this.#waitingCommit.gathered()
+  }
+
+  /** Whether the shard may commit now. If not, it is queued for a group. */
+  ask(): boolean {
+    if (this.#called !== undefined || this.#lastCommitSize <= this.#limits.departFreelyCommandsMax)
+      return true
+    if (!this.#isWaiting) {
+      this.#isWaiting = true
+      this.#commitScheduler.wait(this)
+    }
+    return false
+  }
+
+  /** Returns whether the shard sent a commit with the group. */
+  call(group: CommitGroup): boolean {
+    this.#isWaiting = false
+    this.#called = group
+    this.#waitingCommit.sendCommit()
+    this.#called = undefined
+    return this.#group === group
+  }
+
+  /** Call for every commit that is sent, in a group or not. */
+  sent(commands: number): void {
+    this.#lastCommitSize = commands
+    this.#group = this.#called
+    this.close()
+  }
+
+  /** Call when the commit is durable or has failed. */
+  completed(): void {
+    const group = this.#group
+    this.#group = undefined
+    if (group !== undefined) this.#commitScheduler.completed(group)
+  }
+
+  /** Leaves the queue. */
+  close(): void {
+    if (!this.#isWaiting) return
+    this.#isWaiting = false
+    this.#commitScheduler.forget(this)
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * Subscriptions in this process: listeners get each applied entry and each published event, after the commit and in order.
+ * Delivery is best effort; a client that must not miss anything reads the history.
+ */
+import { types } from 'node:util'
+import type { PerdureError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import type { JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import { ListenerList } from '../../../actors/util/listener-list.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+
+export interface FollowedStep {
+  readonly entry: JournalEntry
+  readonly instance: ActorInstance
+}
+
+type Listener<Item> = (item: Item) => void
+
+/** Replaced, never changed, so that listeners added or removed during a notification do not affect it. */
+type Listeners<Item> = readonly Listener<Item>[]
+
+export class Followers {
+  readonly #steps = new Map<Address, Listeners<FollowedStep>>()
+  readonly #published = new Map<Address, Listeners<PublishedEvent>>()
+  readonly #live = new Map<Address, Listeners<ActorEvent>>()
+  readonly #all = new Set<Listener<FollowedStep>>()
+  /** Every waiting call is registered here. */
+  #ends = new ListenerList<Listener<PerdureError>>()
+  readonly #onError: (error: unknown) => void
+  readonly #forward: Followers['tellLive'] | undefined
+
+  /**
+   * @param onError called when a listener throws or rejects; the other listeners are still called.
+   * @param forward gets all events of running activities, for listeners in other processes.
+   */
+  constructor(onError: (error: unknown) => void, forward?: Followers['tellLive']) {
+    this.#forward = forward
+    this.#onError = onError
+  }
+
+  onStep(address: Address, listener: Listener<FollowedStep>): () => void {
+    return add(this.#steps, address, listener)
+  }
+
+  /** Calls the listener for each step of every actor, before the listeners of that actor. */
+  onEveryStep(listener: Listener<FollowedStep>): () => void {
+    this.#all.add(listener)
+    return () => {
+      this.#all.delete(listener)
+    }
+  }
+
+  onPublished(address: Address, listener: Listener<PublishedEvent>): () => void {
+    return add(this.#published, address, listener)
+  }
+
+  /** Events that a running activity emits; they are not stored. */
+  onLive(address: Address, listener: Listener<ActorEvent>): () => void {
+    return add(this.#live, address, listener)
+  }
+
+  /** Calls the listener once, when the runtime ends. */
+  onEnd(listener: Listener<PerdureError>): () => void {
+    return this.#ends.add(listener)
+  }
+
+  /** Notifies all listeners that the runtime has ended, with the reason. */
+  end(error: PerdureError): void {
+    const listeners = this.#ends.all()
+    this.#ends = new ListenerList()
+    this.#notify(listeners, error)
+  }
+
+  /** @param instances the actor after each entry. */
+  tellSteps(entries: readonly JournalEntry[], instances: readonly ActorInstance[]): void {
+    if (this.#all.size > 0)
+      for (let at = 0; at < entries.length; at++)
+        this.#notify([...this.#all], { entry: entries[at]!, instance: instances[at]! })
+    if (this.#steps.size === 0) return
+    for (let at = 0; at < entries.length; at++) {
+      const entry = entries[at]!
+      const listeners = this.#steps.get(entry.address)
+      if (listeners !== undefined) this.#notify(listeners, { entry, instance: instances[at]! })
+    }
+  }
+
+  tellPublished(events: readonly PublishedEvent[]): void {
+    if (this.#published.size === 0) return
+    for (const event of events) this.#notify(this.#published.get(event.address), event)
+  }
+
+  tellLive(address: Address, event: ActorEvent): void {
+    this.#notify(this.#live.get(address), event)
+    try {
+      this.#forward?.(address, event)
+    } catch (error) {
+      this.#onError(error)
+    }
+  }
+
+  #notify<Item>(listeners: Listeners<Item> | undefined, item: Item): void {
+    if (listeners === undefined) return
+    for (const listener of listeners) {
+      try {
+        const returned: unknown = listener(item)
+        if (returned !== undefined && types.isPromise(returned)) returned.catch(this.#onError)
+      } catch (error) {
+        this.#onError(error)
+      }
+    }
+  }
+}
+
+function add<Item>(
+  map: Map<Address, Listeners<Item>>,
+  address: Address,
+  listener: Listener<Item>,
+): () => void {
+  const before = map.get(address)
+  map.set(address, before === undefined ? [listener] : [...before, listener])
+  let isOver = false
+  return () => {
+    const now = map.get(address)
+    if (isOver || now === undefined) return
+    isOver = true
+    if (now.length === 1) {
+      map.delete(address)
+      // The map may keep the old array in memory after it grows, so the array must not hold the listener.
+      const emptied = now as Listener<Item>[]
+      emptied.length = 0
+    } else map.set(address, now.toSpliced(now.indexOf(listener), 1))
+  }
+}

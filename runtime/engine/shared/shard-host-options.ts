@@ -1,0 +1,87 @@
+/** The dependencies and callbacks of a shard host. */
+
+import type { QueueSettings } from '../../../actors/contract/queues.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command, MemberSession } from '../../../actors/model/command.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Inbox } from '../../../actors/ports/inbox.js'
+import type { CommitLog, Journal } from '../../../actors/ports/journal.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import type { ActorInstance } from '../step/actor-instance.js'
+import type { AttemptOrder } from '../step/attempt-commands.js'
+import type { Bindings } from '../step/bindings.js'
+import type { CommitScheduler } from './commit-scheduler.js'
+import type { Followers } from './followers.js'
+import type { Observer } from './observer.js'
+import type { PoisonLock } from './poison-lock.js'
+import type { QueueHost, QueueNetwork, Queues } from './queues.js'
+import type { StorageHealth } from './storage-health.js'
+
+export interface ShardHostOptions {
+  readonly journal: Journal
+  /** Makes commits durable and also appends them to the journal. Default: the journal itself. */
+  readonly log?: CommitLog
+  readonly inbox: Inbox
+  readonly bindings: Bindings
+  readonly features: ShardFeatures
+  readonly clock: Clock
+  readonly limits: Limits
+  /** The newest format that all readers of its commits support. Default: the current one. */
+  readonly format?: () => number
+  readonly logger: HostLogger
+  readonly followers: Followers
+  /** `event`: commands carry their own time, and the caller decides when timers are due. */
+  readonly time?: 'wall' | 'event'
+  /** Called last after each commit, with the new instances of the actors it changed. */
+  readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
+  /** Called when an attempt starts. */
+  readonly onAttempt?: (order: AttemptOrder) => void
+  readonly queues?: QueueSettings
+  /** Absent: this is the only shard. */
+  readonly queueNetwork?: QueueNetwork
+  readonly observer?: Observer
+  /** Tracks whether the journal is full. If absent, the log handles that. */
+  readonly storage?: StorageHealth
+  /** Periodically replay sampled actors and compare. Default: off. */
+  readonly verify?: VerifyOptions
+  /** The number of hosts that currently share the process-wide limits. Default: 1. */
+  readonly hosts?: () => number
+  /** Whether the previous host was killed, which enables poison detection. Default: `journal.wasKilled`. */
+  readonly wasKilled?: boolean
+  /** Serializes poison detection among the shards of a process. Absent for a single shard. */
+  readonly poisonLock?: PoisonLock
+  /** Serializes, among shards, the restart of activities suspected of crashes. Absent for a single shard. */
+  readonly suspectsLock?: PoisonLock
+  /** Groups the commits of a member's shards under load. If absent, each commit is sent immediately. */
+  readonly commitScheduler?: CommitScheduler
+  /** Whether an actor belongs to this shard. Default: all do. */
+  readonly isHere?: (address: Address) => boolean
+  /** Whether this member still owns the shard; checked before each dispatch. Default: true. */
+  readonly isOurs?: () => boolean
+  /** Whether the previous owner handed over cleanly, with its running attempts recorded as `away`. */
+  readonly isLeftInOrder?: boolean
+  /** Whether the member session that runs detached attempts is lost. Default: true. */
+  readonly isGone?: (at: MemberSession) => boolean
+  /**
+   * Receives the order that counts a lost session's attempts, to queue it behind all results from that session. If
+   * absent, the order is submitted immediately.
+   */
+  readonly onGone?: (order: Command) => void
+  /** Receives the results of detached attempts after the host has stopped. */
+  readonly onLate?: (command: Command) => void
+  /** Called once if the journal fails and the host stops. */
+  readonly onFailed?: (error: Error) => void
+}
+
+/** What the engine calls of the features that are built on it (runtime/features). */
+export interface ShardFeatures {
+  createQueues(options: ShardHostOptions, host: QueueHost): Queues
+  /** By actor type, the position from which consumer groups still need entries. */
+  firstUnread(options: ShardHostOptions): ReadonlyMap<string, number>
+}
+
+export interface VerifyOptions {
+  /** Quarantine an actor that differs, until an operator releases it. By default it is only reported. */
+  readonly quarantine?: boolean
+}

@@ -1,0 +1,111 @@
+/** The activities of definitions by name, and checks of the names by which tests, workers and `queues` refer to them. */
+
+import type { QueueSettings } from '../../../actors/contract/queues.js'
+import { SetupError } from '../../../actors/errors/errors.js'
+import { type Behaviour, behaviour, type Definition } from '../../../actors/model/definition.js'
+import type { ActivitySource, ActorLogic } from '../../../actors/model/logic.js'
+import { suggestion, type WarningLogger } from '../../../actors/options/option-names.js'
+import { nearestFirst, nearMiss } from '../../../actors/util/similar-names.js'
+import { taskSource } from './apply-effects.js'
+
+type Named = readonly [name: string, activity: ActivitySource]
+
+/** All activities of these types: of older versions, of children and under an `each` too. */
+export function activitiesOf(types: readonly Behaviour[]): Named[] {
+  const logics = new Set<ActorLogic>(types.flatMap(logicsOf))
+  const found: Named[] = []
+  for (const logic of logics)
+    for (const name of logic.sourceNames ?? []) {
+      const source = logic.source(name)
+      if (source?.kind === 'child') logics.add(source.logic)
+      const task = taskSource(source)
+      if (task?.kind === 'activity') found.push([name, task])
+    }
+  return found
+}
+
+/** What is no definition is left out: the runtime refuses it with a message of its own. */
+export function behavioursOf(actors: readonly Definition[]): Behaviour[] {
+  return Array.isArray(actors) ? actors.flatMap(actor => actor?.[behaviour] ?? []) : []
+}
+
+function logicsOf({ logic, previous }: Behaviour): ActorLogic[] {
+  return [logic, ...previous.flatMap(logicsOf)]
+}
+
+/** The names of a type's activities by their queues. */
+export function queuesOf(type: Behaviour): Record<string, string[]> {
+  const queues = new Map<string, Set<string>>()
+  for (const [name, { policy }] of activitiesOf([type]))
+    if (policy.queue !== undefined)
+      queues.set(policy.queue, (queues.get(policy.queue) ?? new Set()).add(name))
+  return Object.fromEntries([...queues].map(([queue, names]) => [queue, [...names]]))
+}
+
+/** `expected one of 'a', 'b'`, the nearest first. */
+export function expectedOneOf(asked: string, names: Iterable<string>): string {
+  const quoted = nearestFirst(asked, names).map(name => `'${name}'`)
+  return quoted.length === 0 ? 'there is none' : `expected one of ${quoted.join(', ')}`
+}
+
+/** Settings of a queue that no activity is on have no effect. Other members of a cluster may have such activities, so it is no error. */
+export function warnOfUnusedQueues(
+  actors: readonly Definition[],
+  settings: QueueSettings | undefined,
+  logger: WarningLogger,
+): void {
+  if (typeof settings !== 'object') return
+  const used = behavioursOf(actors).flatMap(type => Object.keys(queuesOf(type)))
+  for (const queue of Object.keys(settings).filter(name => !used.includes(name)))
+    logger.warn(
+      { queue },
+      `queues.${queue} is ignored: no activity is on that queue${suggestion(queue, used)}`,
+    )
+}
+
+/**
+ * Compares the names of a worker's activities with those of the runtime. A worker may be deployed before the definitions that use it, so only a
+ * near miss of an activity that it does not serve is refused; a name that differs in digits alone is taken for another version.
+ * @param queues the activities of each of the runtime's types, by queue
+ * @throws SetupError `InvalidDefinition`
+ */
+export function checkServedNames(
+  queue: string,
+  served: readonly string[],
+  queues: readonly Readonly<Record<string, readonly string[]>>[],
+  logger: WarningLogger,
+): void {
+  const all = queues.flatMap(Object.entries<readonly string[]>)
+  // An older runtime does not tell.
+  if (all.length === 0) return
+  const known = new Set(all.flatMap(([name, activities]) => (name === queue ? activities : [])))
+  if (known.size === 0) {
+    const expected = expectedOneOf(queue, new Set(all.map(([name]) => name)))
+    return logger.warn(
+      { queue },
+      `the runtime has no activity on queue '${queue}', so this worker gets no work: ${expected}`,
+    )
+  }
+  const unserved = [...known].filter(name => !served.includes(name))
+  for (const name of served.filter(one => !known.has(one))) {
+    const lacks = `the runtime has no activity '${name}' on queue '${queue}'`
+    const meant = nearMiss(
+      name,
+      unserved.filter(other => withoutVersion(other) !== withoutVersion(name)),
+    )
+    if (meant !== undefined)
+      throw new SetupError('InvalidDefinition', `createWorker: ${lacks}: did you mean '${meant}'?`, {
+        queue,
+        activity: name,
+        meant,
+      })
+    logger.warn(
+      { queue, activity: name },
+      `${lacks}, so this worker gets no work for it: ${expectedOneOf(name, known)}`,
+    )
+  }
+}
+
+function withoutVersion(name: string): string {
+  return name.replace(/[-_]?[vV]?\d+/g, '')
+}

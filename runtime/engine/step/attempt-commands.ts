@@ -1,0 +1,112 @@
+/**
+ * Makes the commands by which attempts report to their actors: results, heartbeats, hand-offs and losses.
+ */
+import type { Address } from '../../../actors/model/address.js'
+import type {
+  InvocationToken,
+  MemberSession,
+  OperatorCommand,
+  OperatorOrder,
+  Outcome,
+  ResultCommand,
+} from '../../../actors/model/command.js'
+import type { ActivitySource } from '../../../actors/model/logic.js'
+import type { Task } from '../../../actors/model/record.js'
+import { carried } from './carried-trace.js'
+
+export interface Suspect {
+  readonly token: InvocationToken
+  readonly src: string
+  readonly task: Task
+  readonly trace: string | undefined
+}
+
+export interface AttemptOrder {
+  readonly token: InvocationToken
+  readonly task: Task
+  readonly source: ActivitySource
+  readonly src: string
+  readonly deadlineAt: number
+  /** Trace context of the step that started its invocation. */
+  readonly trace: string | undefined
+}
+
+/** The attempt begins, has a heartbeat, is handed off to an external worker, or leaves or rejoins its queue. */
+export type AttemptReport = Extract<
+  OperatorOrder,
+  { type: 'attempt' | 'beat' | 'handOff' | 'claim' | 'unclaim' }
+>
+
+export const TOO_LATE: Outcome = {
+  status: 'error',
+  error: {
+    name: 'Timeout',
+    message: 'its overall deadline passed before the attempt could begin',
+    code: 'Timeout',
+  },
+  retry: false,
+}
+
+/** Unique name of an attempt. */
+export function nameOf({ actor, incarnation, epoch, task, attempt }: InvocationToken): string {
+  return `${actor}:${incarnation}.${epoch}.${task}.${attempt}`
+}
+
+export function orderOf(order: AttemptReport, trace: string | undefined): OperatorCommand {
+  const { type, token } = order
+  const what = type === 'attempt' ? 'begin' : type
+  return {
+    kind: 'operator',
+    commandId: `${idempotencyKeyOf(token)}.${what}.${token.attempt}`,
+    sender: token.actor,
+    target: token.actor,
+    ...carried(trace),
+    order,
+  }
+}
+
+export function resultOf(
+  token: InvocationToken,
+  key: string,
+  outcome: Outcome,
+  trace: string | undefined,
+): ResultCommand {
+  const { actor, attempt } = token
+  const commandId = `${key}.${attempt}`
+  const result: ResultCommand = { kind: 'result', commandId, sender: actor, target: actor, token, outcome }
+  return trace === undefined ? result : { trace, ...result }
+}
+
+/** Begins a suspect in a group with that many others; without the number, clears it of suspicion. */
+export function trialOf({ token, trace }: Suspect, begunWith?: number): OperatorCommand {
+  const order = { type: 'attempt', token, ...(begunWith !== undefined && { begunWith }) } as const
+  return orderOf(order, trace)
+}
+
+/** Order that these attempts of an actor continue on that member, and its other attempts do not. */
+export function awayAt(
+  target: Address,
+  at: MemberSession,
+  running: readonly InvocationToken[],
+): OperatorCommand {
+  const commandId = `${target}.away.${at.member}.${at.life}`
+  return { kind: 'operator', commandId, sender: target, target, order: { type: 'away', at, running } }
+}
+
+/**
+ * Order that the actor's attempts on that member have ended with unknown outcome. @param isInOrder whether the member
+ * stopped orderly
+ */
+export function goneFrom(target: Address, at: MemberSession, isInOrder = false): OperatorCommand {
+  const commandId = `${target}.gone.${at.member}.${at.life}`
+  const order = { type: 'gone', at, ...(isInOrder && { isInOrder }) } as const
+  return { kind: 'operator', commandId, sender: target, target, order }
+}
+
+/** The key is the same for all attempts of an invocation's task, and unique to that task. */
+export function idempotencyKeyOf(token: InvocationToken): string {
+  return `${token.actor}:${token.incarnation}.${token.epoch}.${token.task}`
+}
+
+/** Whose attempts a scan of the records is for. */
+export type PoolKind = 'users' | 'builtIn'

@@ -1,0 +1,113 @@
+/**
+ * A quarantined actor: which commands still reach it, which are refused and which are held.
+ *
+ * A sender that waits for an answer gets an error at once. Commands without a waiting sender (stream commands,
+ * commands from actors, results of its own work) are held in its record, in order. So they move and are restored with
+ * the actor, and need no action by the sender. Timers and attempts are already in the record.
+ *
+ * Invariants: none of the actor's logic runs; replaying the entries, with those that say `held`, gives the record.
+ */
+
+import { QuarantinedError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Command, InvocationToken, OperatorOrder } from '../../../actors/model/command.js'
+import { isCancellable } from '../../../actors/model/logic.js'
+import { type ActorRecord, isInstance } from '../../../actors/model/record.js'
+import type { ActorInstance, Binding } from './actor-instance.js'
+import type { Application, StepDeps } from './application.js'
+import { parkResult } from './apply-result.js'
+import { Draft } from './draft.js'
+
+/** Orders that are applied during quarantine: they end the actor, or only update its record. */
+const APPLIED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set([
+  'release',
+  'terminate',
+  'stop',
+  'watch',
+  'recover',
+  'away',
+  'gone',
+  'handOff',
+  'beat',
+  'unclaim',
+])
+/** Orders that are dropped, since they are issued again after the release. */
+const DROPPED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set(['attempt', 'claim', 'quarantine'])
+
+/** The result of a command to a quarantined actor; undefined when the command is applied as usual. */
+export function duringQuarantine(
+  { record, binding }: ActorInstance,
+  command: Command,
+): Application | undefined {
+  if (record.quarantine === undefined) return undefined
+  if (command.kind === 'timer') return { kind: 'dropped' }
+  if (command.kind === 'operator') {
+    if (APPLIED_ORDERS.has(command.order.type) && !runsCleanUp(command.order, binding)) return undefined
+    if (DROPPED_ORDERS.has(command.order.type)) return { kind: 'dropped' }
+  }
+  return { kind: 'refused', error: new QuarantinedError(record.address, record.quarantine.reason) }
+}
+
+function runsCleanUp(order: OperatorOrder, binding: Binding): boolean {
+  return order.type === 'stop' && order.cleansUp === true && isCancellable(binding)
+}
+
+/** Whether to hold a refused command. @param expectsReply whether a sender waits for the answer. */
+export function isToHold(
+  { record }: ActorInstance,
+  command: Command,
+  expectsReply: boolean,
+  limits: Limits,
+): boolean {
+  const { quarantine } = record
+  if (quarantine === undefined) return false
+  // Always held: results are sent only once, and their number is limited by the actor's invocations.
+  if (command.kind === 'result') return true
+  if (expectsReply || (command.kind === 'message' && command.ask !== undefined)) return false
+  return quarantine.held.length < limits.heldCommandsMax
+}
+
+/** Adds the command to the actor's record, for its release or its successor. @throws TooLargeError when the record would exceed its limit. */
+export function hold(before: ActorInstance, command: Command, at: number, deps: StepDeps): Application {
+  const draft = new Draft(before, { ...deps, at, trace: command.trace })
+  const { attempts: _, ...kept } = command
+  const { quarantine, successor = [] } = before.record
+  if (isForSuccessor(before.record, command) && draft.mayUse(5)) draft.successor = [...successor, kept]
+  else draft.quarantine = { ...quarantine!, held: [...quarantine!.held, kept] }
+  draft.weigh(kept)
+  // The result is now stored in the record, so the attempt must not run again.
+  if (command.kind === 'result') parkResult(draft, command.token)
+  draft.assertFits()
+  const { address, seq, position } = draft
+  return {
+    kind: 'applied',
+    instance: draft.finish(),
+    entry: draft.withFormat({ address, seq, position, at, command, outcome: 'held' }),
+    sends: [],
+    published: [],
+    acts: [],
+    leavingBytes: 0,
+    released: [],
+  }
+}
+
+// A parent may start a child at the address of one that still runs its clean-up. The new child starts when the old one has
+// ended. Until then the record of the old one holds the order that starts it, and the messages for it.
+
+/** Whether the command is for the child that follows this one at its address. */
+export function isForSuccessor(record: ActorRecord, command: Command): boolean {
+  if (record.child === undefined || record.status !== 'active') return false
+  if (command.kind === 'operator') return command.order.type === 'spawn'
+  const instance = command.kind === 'message' ? command.instance : undefined
+  return record.successor !== undefined && instance !== undefined && !isInstance(record, instance)
+}
+
+/** The invocation of the child that waits to be started. */
+export function successorToken({
+  successor,
+}: {
+  readonly successor?: readonly Command[] | undefined
+}): InvocationToken | undefined {
+  const spawn = successor?.[0]
+  return spawn?.kind === 'operator' && spawn.order.type === 'spawn' ? spawn.order.token : undefined
+}

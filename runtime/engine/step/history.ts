@@ -1,0 +1,183 @@
+/**
+ * Reconstructs past states of an actor by folding entries onto an earlier record. A fold has no side effects: those
+ * were dispatched when the entries were first committed.
+ */
+
+import { decode } from '../../../actors/codec/codec.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { ActorRecord } from '../../../actors/model/record.js'
+import type { RestorePoint, StartInput } from '../../../actors/model/revision.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { type ActorInstance, revive } from './actor-instance.js'
+import { replay } from './apply-command.js'
+import type { Bindings } from './bindings.js'
+
+/** An actor's entries after `after`, page by page, none after `until`. */
+export function* entriesOf(
+  journal: Journal,
+  address: Address,
+  after: number,
+  limits: Limits,
+  until = Number.POSITIVE_INFINITY,
+): Generator<JournalEntry> {
+  for (let last = after; last < until; ) {
+    const rows = Math.min(limits.pageRowsMax, until - last)
+    const page = journal.entries(address, last, rows, limits.readAheadBytesMax)
+    if (page.length === 0) return
+    for (const entry of page) {
+      if (entry.seq > until) return
+      yield entry
+    }
+    last = page.at(-1)!.seq
+  }
+}
+
+/** The instance after entry `seq`, or after the last entry if the history is shorter. */
+export function foldOnto(
+  instance: ActorInstance,
+  seq: number,
+  journal: Journal,
+  bindings: Bindings,
+  limits: Limits,
+): ActorInstance {
+  const fold = new Fold(instance, { journal, bindings, limits })
+  return foldAll(fold, entriesOf(journal, instance.record.address, fold.seq, limits, seq)) ?? instance
+}
+
+/** The instance after entry `seq`; undefined if that precedes the actor's start or is no longer retained. */
+export function instanceAt(
+  address: Address,
+  seq: number,
+  journal: Journal,
+  bindings: Bindings,
+  limits: Limits,
+): ActorInstance | undefined {
+  const fold = foldTowards(address, seq, journal, bindings, limits)
+  return foldAll(fold, entriesOf(journal, address, fold.seq, limits, seq))
+}
+
+/** A fold that starts at the nearest record at or before `seq`. The caller feeds it the remaining entries. */
+export function foldTowards(
+  address: Address,
+  seq: number,
+  journal: Journal,
+  bindings: Bindings,
+  limits: Limits,
+): Fold {
+  const base = journal.recordAt(address, seq)
+  return new Fold(base && revive(base, bindings.of(base)), { journal, bindings, limits })
+}
+
+interface FoldDeps {
+  readonly journal: Pick<Journal, 'read'>
+  readonly bindings: Bindings
+  readonly limits: Limits
+}
+
+/** Rebuilds an instance one entry at a time, so that the caller can yield in between. */
+class Fold {
+  readonly #deps: FoldDeps
+  #instance: ActorInstance | undefined
+
+  constructor(base: ActorInstance | undefined, deps: FoldDeps) {
+    this.#instance = base
+    this.#deps = deps
+  }
+
+  get instance(): ActorInstance | undefined {
+    return this.#instance
+  }
+
+  /** The last entry applied; 0 before the first. */
+  get seq(): number {
+    return this.#instance?.record.seq ?? 0
+  }
+
+  /** Returns false if the entry cannot be applied because earlier ones were pruned. */
+  take(entry: JournalEntry): boolean {
+    if (entry.seq > this.seq + 1) this.#instance = undefined
+    if (this.#instance === undefined && entry.seq > 1 && !isStartEntry(entry)) return false
+    this.#instance = instanceAfter(this.#instance, entry, this.#deps)
+    return true
+  }
+}
+
+function foldAll(fold: Fold, entries: Iterable<JournalEntry>): ActorInstance | undefined {
+  for (const entry of entries) if (!fold.take(entry)) break
+  return fold.instance
+}
+
+/** The instance after one more entry; undefined if the earlier entries are missing. */
+export function instanceAfter(
+  before: ActorInstance | undefined,
+  entry: JournalEntry,
+  { journal, bindings, limits }: FoldDeps,
+): ActorInstance | undefined {
+  if (before === undefined && entry.seq > 1 && !isStartEntry(entry)) return undefined
+  const application = replay(before, pinned(entry, journal), bindings, limits)
+  return application.kind === 'applied' ? application.instance : before
+}
+
+/**
+ * Prepares an entry for replay. Start entries of the first releases have no version. Such an actor still runs the
+ * version it started on, so that is taken from its record.
+ * @throws UnavailableError if there is no record.
+ */
+export function pinned(entry: JournalEntry, journal: Pick<Journal, 'read'>): JournalEntry {
+  const { address, command } = entry
+  if (command.kind !== 'start' || command.version !== undefined) return entry
+  const version = journal.read(address)?.record.version
+  if (version === undefined)
+    throw new UnavailableError(
+      `entry ${entry.seq} is its start and names no version, and no record of it is kept that does: ` +
+        'the version it started on is unknown',
+      address,
+      false,
+    )
+  return { ...entry, command: { ...command, version } }
+}
+
+export function isStartEntry(entry: JournalEntry): boolean {
+  const { command } = entry
+  if (entry.outcome === 'held') return false
+  if (command.kind !== 'operator') return command.kind === 'start'
+  return command.order.type === 'spawn' || command.order.type === 'fork'
+}
+
+// Finds the entry that created an actor, by binary search: its key may have been used before.
+
+/** The oldest kept entry at or after a position of the shard. */
+function entryFrom(
+  journal: Journal,
+  address: Address,
+  position: number,
+  lastSeq: number,
+): JournalEntry | undefined {
+  const [oldest] = journal.entries(address, 0, 1)
+  if (oldest === undefined || oldest.position >= position) return oldest
+  let [before, from] = [oldest.seq, lastSeq]
+  while (from - before > 1) {
+    const middle = Math.floor((before + from) / 2)
+    const [entry] = journal.entries(address, middle - 1, 1)
+    if (entry === undefined || entry.position >= position) from = middle
+    else before = middle
+  }
+  return journal.entries(address, before, 1)[0]
+}
+
+/** The input of a root actor; undefined when its first entry is not kept. */
+export function startOf(
+  { address, incarnation, seq }: ActorRecord,
+  journal: Journal,
+): StartInput | undefined {
+  const entry = entryFrom(journal, address, incarnation, seq)
+  if (entry?.position !== incarnation) return undefined
+  const { command } = entry
+  if (command.kind === 'start') return { input: command.input }
+  return command.kind === 'operator' && command.order.type === 'fork'
+    ? (decode(command.order.point) as RestorePoint).start
+    : undefined
+}

@@ -1,0 +1,176 @@
+/**
+ * Verification in production: periodically replays one recently committed actor from a persisted snapshot, and compares
+ * the result with what was committed.
+ *
+ * It works in slices of a few entries, within a bounded share of the time. It writes nothing itself: a difference is
+ * logged, and optionally leads to a quarantine order.
+ *
+ * Invariants: sampling is deterministic, so a run is reproducible. An actor whose version is not registered is skipped.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { type Address, idOf, rootOf } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { Commit } from '../../../actors/model/commit.js'
+import type { Difference } from '../shared/observer.js'
+import type { ShardHostOptions } from '../shared/shard-host-options.js'
+import { type ActorInstance, revive } from '../step/actor-instance.js'
+import { Refold } from './verify.js'
+
+type SamplerDeps = Pick<
+  ShardHostOptions,
+  'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'observer' | 'verify' | 'hosts'
+>
+
+/** Knuth's multiplicative hash constant, applied to a commit's position. */
+const SPREAD = 2_654_435_761
+
+export class Sampler {
+  readonly #deps: SamplerDeps
+  readonly #submit: (command: Command) => void
+  /** Actors whose difference was already reported. */
+  readonly #reported = new Set<Address>()
+  /** The candidate among the actors committed since the last sample. */
+  #picked: Address | undefined
+  #commits = 0
+  #cancel: (() => void) | undefined
+  #pauseMs: number
+  #isOver = false
+
+  constructor(deps: SamplerDeps, submit: (command: Command) => void) {
+    this.#deps = deps
+    this.#submit = submit
+    this.#pauseMs = deps.limits.verifyEveryMs * this.#hosts
+  }
+
+  /** Offers the actors of a durable commit as candidates. */
+  note({ records, first }: Commit): void {
+    if (records.length === 0 || this.#isOver) return
+    const at = (first * SPREAD) >>> 0
+    // Reservoir sampling: each commit since the last sample is equally likely.
+    if (at % ++this.#commits === 0) this.#picked = records[at % records.length]!.record.address
+    this.#cancel ??= this.#deps.clock.after(this.#pauseMs, () => this.#begin())
+  }
+
+  stop(): void {
+    this.#isOver = true
+    this.#cancel?.()
+  }
+
+  #begin(): void {
+    const address = this.#picked
+    this.#picked = undefined
+    this.#commits = 0
+    const run = { ms: 0, refold: undefined as Refold | undefined }
+    if (address === undefined) return this.#pause(0)
+    this.#timed(run, () => {
+      run.refold = this.#refoldOf(address)
+      return run.refold !== undefined
+    })
+    if (run.refold === undefined) this.#pause(run.ms)
+    else this.#slice(address, run.refold, run)
+  }
+
+  /** Replays a few entries, then yields. */
+  #slice(address: Address, refold: Refold, run: { ms: number }): void {
+    if (this.#isOver) return
+    const { journal, limits, clock } = this.#deps
+    const hasMore = this.#timed(run, () => {
+      if (refold.entries >= limits.verifyEntriesMax) return this.#ended(address, refold, undefined)
+      // Since the last slice its history may have been pruned, or the actor removed.
+      const { record } = refold
+      if (
+        record &&
+        refold.entries > 0 &&
+        journal.entries(address, record.seq - 1, 1)[0]?.position !== record.position
+      )
+        return this.#ended(address, refold, undefined)
+      const entries = journal.entries(address, refold.seq, limits.readShareEntriesMax)
+      for (const entry of entries) {
+        const difference = refold.take(entry)
+        if (difference !== undefined) return this.#ended(address, refold, difference)
+      }
+      return entries.length > 0 || this.#ended(address, refold, refold.end())
+    })
+    if (hasMore) clock.soon(() => this.#slice(address, refold, run))
+    else this.#pause(run.ms)
+  }
+
+  /** Times `work` and only logs its errors. The engine will detect an unreadable journal by itself. */
+  #timed(run: { ms: number }, work: () => boolean): boolean {
+    const { clock, logger } = this.#deps
+    const began = clock.elapsed()
+    try {
+      return work()
+    } catch (error) {
+      logger.warn({ error: toErrorValue(error) }, 'an actor could not be replayed for verification')
+      return false
+    } finally {
+      run.ms += clock.elapsed() - began
+    }
+  }
+
+  #pause(ms: number): void {
+    const { limits, clock } = this.#deps
+    const shareMs = Math.min((ms * 100) / limits.verifyPercentMax, limits.verifyRestMsMax)
+    this.#pauseMs = Math.max(limits.verifyEveryMs, shareMs) * this.#hosts
+    this.#cancel =
+      this.#picked === undefined || this.#isOver ? undefined : clock.after(this.#pauseMs, () => this.#begin())
+  }
+
+  get #hosts(): number {
+    return Math.max(1, this.#deps.hosts?.() ?? 1)
+  }
+
+  /**
+   * Starts from the second newest snapshot, or the first entry. Undefined if the actor was deleted or its version is
+   * not registered.
+   */
+  #refoldOf(address: Address): Refold | undefined {
+    const { journal, bindings, limits } = this.#deps
+    const stored = journal.read(address)
+    if (stored === undefined || !bindings.hasVersion(idOf(address).type, stored.record.version))
+      return undefined
+    const newest = journal.recordAt(address, stored.record.seq - 1)
+    const older = newest && journal.recordAt(address, newest.seq - 1)
+    const isNear = stored.record.seq - (older?.seq ?? 0) <= limits.verifyEntriesMax
+    const base = isNear && (older ?? stored.record).version === stored.record.version ? older : newest
+    if (base !== undefined && !bindings.hasVersion(idOf(address).type, base.version)) return undefined
+    // Without a snapshot, the replay starts at the first retained entry.
+    const instance: ActorInstance | undefined = base && revive(base, bindings.of(base))
+    return new Refold(address, instance, { journal, bindings, limits })
+  }
+
+  /** Reports the result. Returns false to end the replay. */
+  #ended(actor: Address, { entries }: Refold, difference: Difference | undefined): false {
+    const { observer, logger, verify, limits } = this.#deps
+    const isNew = difference !== undefined && !this.#reported.has(actor)
+    observer?.verified?.(entries, isNew ? difference : undefined)
+    if (!isNew) return false
+    if (this.#reported.size >= limits.verifyToldMax) this.#reported.clear()
+    this.#reported.add(actor)
+    logger.error({ ...difference }, 'a replayed actor differs from what was committed')
+    if (verify?.quarantine === true) this.#quarantine(difference)
+    return false
+  }
+
+  #quarantine({ actor, seq }: Difference): void {
+    const target = rootOf(actor)
+    const reason = `a sample of ${actor} differs at entry ${seq}`
+    this.#submit({
+      kind: 'operator',
+      commandId: `${target}.sampled.${seq}`,
+      sender: target,
+      target,
+      order: { type: 'quarantine', reason },
+    })
+  }
+}
+
+/** Undefined if verification is off. */
+export function samplerFor(
+  options: ShardHostOptions,
+  submit: (command: Command) => void,
+): Sampler | undefined {
+  return options.verify === undefined ? undefined : new Sampler(options, submit)
+}

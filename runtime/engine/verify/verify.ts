@@ -1,0 +1,227 @@
+/**
+ * Verifies a journal by replaying each actor's entries with the current code and comparing the results with what was
+ * committed. A difference names the actor and the entry. Writes nothing.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { digest } from '../../../actors/codec/digest.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { type Address, typeOf } from '../../../actors/model/address.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import type { Difference } from '../shared/observer.js'
+import { type ActorInstance, revive } from '../step/actor-instance.js'
+import type { Applied } from '../step/application.js'
+import { replay } from '../step/apply-command.js'
+import type { Bindings } from '../step/bindings.js'
+import { entriesOf, isStartEntry, pinned } from '../step/history.js'
+
+export interface VerifyReport {
+  readonly actors: number
+  readonly entries: number
+  /** Entries whose digest of state and effects was compared. */
+  readonly digests: number
+  /**
+   * Entries that had effects, such as an activity, a message or a timer; and those of them whose digest was compared.
+   */
+  readonly effects: { readonly entries: number; readonly compared: number }
+  readonly differences: readonly Difference[]
+}
+
+/** Replays every actor of a journal. */
+export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limits): VerifyReport {
+  let [actors, entries, digests] = [0, 0, 0]
+  const effects = { entries: 0, compared: 0 }
+  const differences: Difference[] = []
+  let after: Address | undefined
+  for (;;) {
+    const page = journal.list({ limit: limits.pageRowsMax, after })
+    for (const { address } of page) {
+      const verified = verifyActor(address, journal, bindings, limits)
+      actors++
+      entries += verified.entries
+      digests += verified.digests
+      effects.entries += verified.effects
+      effects.compared += verified.effectsCompared
+      if (verified.difference !== undefined) differences.push(verified.difference)
+    }
+    if (page.length < limits.pageRowsMax) return { actors, entries, digests, effects, differences }
+    after = page.at(-1)!.address
+  }
+}
+
+type Verified = Pick<Refold, 'entries' | 'digests' | 'effects' | 'effectsCompared'> & {
+  readonly difference: Difference | undefined
+}
+
+function verifyActor(address: Address, journal: Journal, bindings: Bindings, limits: Limits): Verified {
+  const refold = new Refold(address, undefined, { journal, bindings, limits })
+  const verified = (difference: Difference | undefined): Verified => {
+    const { entries, digests, effects, effectsCompared } = refold
+    return { entries, digests, effects, effectsCompared, difference }
+  }
+  for (const entry of entriesOf(journal, address, 0, limits)) {
+    const difference = refold.take(entry)
+    if (difference !== undefined) return verified(difference)
+  }
+  return verified(refold.end())
+}
+
+/** Replays one actor and compares the result of each entry. */
+export class Refold {
+  entries = 0
+  digests = 0
+  /** Entries that had effects, and those of them with a digest. */
+  effects = 0
+  effectsCompared = 0
+  readonly #address: Address
+  readonly #deps: { readonly journal: Journal; readonly bindings: Bindings; readonly limits: Limits }
+  #instance: ActorInstance | undefined
+  #agreedUntil = 0
+  /** The last entry taken, while entries of a retired version are skipped. */
+  #skippedTo: number | undefined
+
+  /** @param base the instance to start from; undefined to start at the first retained entry. */
+  constructor(
+    address: Address,
+    base: ActorInstance | undefined,
+    deps: { readonly journal: Journal; readonly bindings: Bindings; readonly limits: Limits },
+  ) {
+    this.#address = address
+    this.#deps = deps
+    this.#instance = base
+    this.#agreedUntil = base?.record.seq ?? 0
+  }
+
+  /** The last entry replayed. */
+  get seq(): number {
+    return this.#skippedTo ?? this.#instance?.record.seq ?? 0
+  }
+
+  get record(): ActorInstance['record'] | undefined {
+    return this.#instance?.record
+  }
+
+  /** Replays the next entry. Must not be called again after a difference. */
+  take(entry: JournalEntry): Difference | undefined {
+    const { journal, bindings, limits } = this.#deps
+    this.entries++
+    try {
+      if (this.#skips(entry)) return undefined
+      if (this.#instance === undefined && entry.seq > 1) this.#instance = baseBefore(entry, journal, bindings)
+      const application = replay(this.#instance, pinned(entry, journal), bindings, limits)
+      if (application.kind !== 'applied')
+        return this.#differs(entry.seq, `the command is ${application.kind} now, and was ${entry.outcome}`)
+      const what = difference(entry, application.entry)
+      if (what !== undefined) return this.#differs(entry.seq, what)
+      const hadEffects = hasEffects(application, this.#instance)
+      if (hadEffects) this.effects++
+      if (entry.digest !== undefined) {
+        this.digests++
+        if (hadEffects) this.effectsCompared++
+        this.#agreedUntil = entry.seq
+      }
+      this.#instance = application.instance
+      return undefined
+    } catch (error) {
+      return this.#differs(entry.seq, toErrorValue(error).message)
+    }
+  }
+
+  /**
+   * An actor that was upgraded or started again has entries of a version that need not be registered any more. These
+   * are skipped, up to the next persisted snapshot of a registered version.
+   */
+  #skips(entry: JournalEntry): boolean {
+    const { journal, bindings } = this.#deps
+    const { address, seq } = entry
+    const isRetired = (version: string | undefined): boolean =>
+      version !== undefined &&
+      !bindings.hasVersion(typeOf(address), version) &&
+      journal.read(address)?.record.version !== version
+    let skips = isRetired(versionBegunBy(entry))
+    if (!skips && this.#instance === undefined && !isStartEntry(entry)) {
+      const base = journal.recordAt(address, seq - 1)
+      skips = isRetired(base?.version) || (this.#skippedTo !== undefined && base?.seq !== seq - 1)
+    } else if (this.#skippedTo !== undefined) skips = true
+    if (skips) this.#instance = undefined
+    this.#skippedTo = skips ? seq : undefined
+    return skips
+  }
+
+  /** After the last entry: compares the record itself. */
+  end(): Difference | undefined {
+    if (this.#skippedTo !== undefined) return undefined
+    const what = recordDifference(this.#address, this.#deps.journal, this.#instance)
+    return what === undefined ? undefined : this.#differs(this.seq, what)
+  }
+
+  #differs(seq: number, what: string): Difference {
+    return { actor: this.#address, seq, agreedUntil: this.#agreedUntil, what }
+  }
+}
+
+/** Describes how the stored record differs from the replayed one. */
+function recordDifference(
+  address: Address,
+  journal: Journal,
+  instance: ActorInstance | undefined,
+): string | undefined {
+  try {
+    const stored = journal.read(address)
+    if (stored === undefined) return undefined
+    if (stored.stale !== undefined) return `its record is damaged: ${stored.stale.reason}`
+    // The journal was created from an image, which omits this actor's history.
+    if (instance === undefined && stored.record.position < journal.historyFrom) return undefined
+    // Pruning keeps the last entry.
+    if (instance === undefined) return `none of the entries is kept that led to ${stored.record.seq}`
+    const committed = revive(stored.record, instance.binding)
+    // Compare only as many recent command ids as both have, since that limit may have changed.
+    const idsMax = Math.min(instance.record.recent.length, stored.record.recent.length)
+    if (recordDigest(instance, idsMax) === recordDigest(committed, idsMax)) return undefined
+    return 'the whole record differs from the one committed'
+  } catch (error) {
+    return toErrorValue(error).message
+  }
+}
+
+/** The version that the actor has from this entry on, if the entry sets one. */
+function versionBegunBy({ command }: JournalEntry): string | undefined {
+  if (command.kind !== 'operator') return command.kind === 'start' ? command.version : undefined
+  return 'version' in command.order ? command.order.version : undefined
+}
+
+function baseBefore(entry: JournalEntry, journal: Journal, bindings: Bindings): ActorInstance | undefined {
+  const base = journal.recordAt(entry.address, entry.seq - 1)
+  return base === undefined ? undefined : revive(base, bindings.of(base))
+}
+
+function difference(was: JournalEntry, is: JournalEntry): string | undefined {
+  if (is.outcome !== was.outcome) return `the outcome is '${is.outcome}' now, and was '${was.outcome}'`
+  if (is.seq !== was.seq) return `the entry's number is ${is.seq} now, and was ${was.seq}`
+  if (digest(is.value) !== digest(was.value))
+    return `it leads to state ${shown(is.value)} now, and led to ${shown(was.value)}`
+  if (is.digest !== was.digest && was.digest !== undefined) return 'the digest of state and effects differs'
+  return undefined
+}
+
+function recordDigest({ record, state, binding }: ActorInstance, idsMax: number): string {
+  // Attributes depend on the definition at the time of the step, so they are not compared.
+  const { state: _, recent, attributes: __, ...rest } = record
+  const newest = recent.slice(recent.length - idsMax)
+  return digest({ ...rest, recent: newest, state: binding.logic.canonical(state) })
+}
+
+/** New invocations and children raise `epoch`, new timers raise `timer`. All other effects are dispatched. */
+function hasEffects(
+  { instance: { record }, sends, published, acts }: Applied,
+  before: ActorInstance | undefined,
+): boolean {
+  const { epoch, timer } = before?.record ?? { epoch: 0, timer: 0 }
+  return sends.length + published.length + acts.length > 0 || record.epoch !== epoch || record.timer !== timer
+}
+
+/** An entry has a state value only if it changed. */
+function shown(value: unknown): string {
+  return value === undefined ? 'as it was' : JSON.stringify(value)
+}

@@ -1,0 +1,197 @@
+/**
+ * The workflow of a batch operation: applies one order to every actor that matches a query, page by page.
+ *
+ * Each page is recorded before anything is sent, so a retry sends the same commands to the same actors, which
+ * deduplicate them. Each actor is checked against the query again in the step that applies the order.
+ */
+
+import type { Address } from '../../../actors/model/address.js'
+import type { Where } from '../../../actors/model/attributes.js'
+import type { BatchOrder } from '../../../actors/model/command.js'
+import type { ActorStatus } from '../../../actors/model/logic.js'
+import {
+  asSchema,
+  type Check,
+  filterFields,
+  hasFields,
+  isOneOf,
+  isText,
+} from '../../../actors/options/field-checks.js'
+import { workflow } from '../../../machines/define/workflow.js'
+import { activity } from '../../../machines/invoke/activity.js'
+
+/** The prefix avoids accidental collisions with user types. */
+export const BATCH_TYPE = 'perdure:batch'
+
+/** Actors per page. The order is sent to all of them concurrently. */
+const PAGE_ACTORS = 100
+/** Pages before `continueAsNew`. Bounds the recorded steps, which are all read when the batch is loaded. */
+const PAGES_MAX = 50
+/** After this many attempts, an unreachable actor counts as failed. */
+const ATTEMPTS = 10
+
+const isEvent: Check = event =>
+  typeof (event as { type?: unknown } | null)?.type === 'string'
+    ? undefined
+    : "must be an event with a 'type'"
+const orders = { send: isEvent, terminate: isText, retry: isOneOf(true), upgrade: isOneOf(true) }
+
+const isBatch = hasFields({
+  query: hasFields({ type: isText }, { ...filterFields, quarantined: isOneOf(true, false) }),
+  order: order => {
+    const given = Object.values(order ?? {})
+    const isSingle = given.length === 1 && given[0] !== undefined
+    return isSingle ? hasFields({}, orders)(order) : `must have one of ${Object.keys(orders).join(', ')}`
+  },
+})
+
+export function batchActor(reach: () => BatchReach) {
+  return workflow({
+    type: BATCH_TYPE,
+    version: '1',
+    schemas: { input: asSchema<never>(isBatch) },
+    types: { context: {} as BatchContext },
+    context: { matched: 0, applied: 0, failed: 0 } as BatchContext,
+    actors: {
+      find: activity<FindReply, FindRequest>(({ input }) => reach().find(input), {
+        retry: { attempts: 1_000, nonRetryable: ['NotFound', 'InvalidEvent'] },
+      }),
+      apply: activity<ApplyReply, ApplyRequest>(
+        ({ input, attempt, signal }) =>
+          reach().apply(input, { isRepeat: attempt > 1, isLast: attempt >= ATTEMPTS, signal }),
+        { retry: { attempts: ATTEMPTS }, attemptMs: 600_000 },
+      ),
+    },
+    *run(steps, { query, order, position }: BatchInput) {
+      const { context, key } = steps
+      const now = position?.now ?? Date.now()
+      let after = position?.after
+      const fitting = queryOf({ query, order })
+      Object.assign(context, position?.counts)
+      for (let page = 0; page < PAGES_MAX; page++) {
+        const reply = yield* steps.find({ query: fitting, now, limit: PAGE_ACTORS, ...(after && { after }) })
+        const isChecked = 'actors' in reply
+        const found = isChecked ? reply.actors : reply
+        if (isChecked) context.skipped ??= 0
+        if (found.length === 0) return countsOf(context)
+        context.matched += found.length
+        const { applied, skipped, failed, failure } = yield* steps.apply({
+          batch: key,
+          actors: found,
+          order,
+          ...(isChecked && { onlyIf: { query: fitting, now } }),
+        })
+        context.applied += applied
+        if (skipped !== undefined) context.skipped = (context.skipped ?? 0) + skipped
+        context.failed += failed
+        if (failure !== undefined) context.failure = failure
+        after = found.at(-1)!
+      }
+      return yield* steps.continueAsNew({
+        query,
+        order,
+        position: { now, after: after!, counts: { ...context } },
+      })
+    },
+  })
+}
+
+export type BatchActor = ReturnType<typeof batchActor>
+
+/** The query with the defaults of its order. */
+export function queryOf({ query, order }: BatchInput): BatchQuery {
+  return 'retry' in order ? { retrying: true, ...query } : query
+}
+
+function countsOf({ matched, applied, skipped, failed }: StoredCounts): BatchCounts {
+  return { matched, applied, ...(skipped !== undefined && { skipped }), failed } as BatchCounts
+}
+
+// The stored types of a batch operation.
+
+/** Selects the target actors. */
+export interface BatchQuery {
+  readonly type: string
+  readonly state?: string
+  readonly tag?: string
+  /** Default: `active`, since ended actors accept no orders. */
+  readonly status?: ActorStatus
+  readonly version?: string
+  readonly quarantined?: boolean
+  /** Defaults to true for a `retry` order. */
+  readonly retrying?: boolean
+  readonly idleMs?: number
+  readonly where?: Where
+}
+
+export type { BatchOrder }
+
+export interface BatchCounts {
+  /** Actors found so far. */
+  matched: number
+  applied: number
+  /** Actors that no longer matched when their turn came. */
+  skipped: number
+  /** Actors that refused the order, had no transition for it, or were unreachable. */
+  failed: number
+}
+
+export interface BatchContext extends BatchCounts {
+  /** The reason for the most recent failure. */
+  failure?: string
+}
+
+/** As stored: `skipped` is there from the first page that is checked. */
+export type StoredCounts = Omit<BatchContext, 'skipped'> & { skipped?: number }
+
+export interface BatchInput {
+  readonly query: BatchQuery
+  readonly order: BatchOrder
+  /** Where to resume after `continueAsNew`. */
+  readonly position?: {
+    /** Start time of the batch, from which `idleMs` is measured. */
+    readonly now: number
+    readonly after: Address
+    readonly counts: StoredCounts
+  }
+}
+
+export interface FindRequest {
+  readonly query: BatchQuery
+  readonly now: number
+  readonly after?: Address
+  readonly limit: number
+}
+
+/**
+ * Addresses in order. A bare list is the form before format 5, after which the batch stores neither `onlyIf` nor
+ * `skipped: 0`. The form of the recorded result decides, so that a replay does the same.
+ */
+export type FindReply = readonly Address[] | { readonly actors: readonly Address[] }
+
+export interface ApplyRequest {
+  /** Key of the batch. */
+  readonly batch: string
+  readonly actors: readonly Address[]
+  readonly order: BatchOrder
+  /** What each actor must still match in the step that applies the order. */
+  readonly onlyIf?: Pick<FindRequest, 'query' | 'now'>
+}
+
+export interface ApplyReply {
+  readonly applied: number
+  /** Absent if the actors were not checked. */
+  readonly skipped?: number
+  readonly failed: number
+  readonly failure?: string
+}
+
+/** The operations that a batch needs from the runtime. */
+export interface BatchReach {
+  find(request: FindRequest): Promise<FindReply>
+  /** Throws for a retry while actors are unreachable. In the last attempt they count as failed instead. */
+  apply(
+    request: ApplyRequest,
+    attempt: { readonly isRepeat: boolean; readonly isLast: boolean; readonly signal: AbortSignal },
+  ): Promise<ApplyReply>
+}

@@ -1,0 +1,216 @@
+/**
+ * Starts batches, and applies their orders. A batch is an actor of a built-in type whose activities are clients of the runtime.
+ */
+
+import type { AnyActorLogic, EventFromLogic } from 'xstate'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { BatchOutcome } from '../../../actors/contract/views.js'
+import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
+import { type Address, addressOf, idOf } from '../../../actors/model/address.js'
+import { behaviour, type Definition } from '../../../actors/model/definition.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import type { ListFilter } from '../../../actors/ports/journal.js'
+import { defined } from '../../../actors/util/defined.js'
+import { LocalActorHandle } from '../../client/handle/actor-handle.js'
+import { admitEvent, admitInput, admitReason } from '../../client/handle/admission.js'
+import { durableSnapshot } from '../../client/handle/durable-snapshot.js'
+import { lazyBehaviour, noRuntime } from '../../client/handle/lazy-behaviour.js'
+import { messageCommand, type Recipient, terminateCommand } from '../../client/handle/sending.js'
+import type { ActorService, SeenActor } from '../../client/handle/service.js'
+import type { ActorHandle, DurableSnapshot, Sendable } from '../../client/handle/types.js'
+import type { Bindings } from '../../engine/step/bindings.js'
+import {
+  type ApplyReply,
+  type ApplyRequest,
+  BATCH_TYPE,
+  type BatchActor,
+  type BatchInput,
+  type BatchOrder,
+  type BatchQuery,
+  type BatchReach,
+  batchActor,
+  queryOf,
+} from './batch-workflow.js'
+
+/** A fixed command id, so that restarting a batch with a different query or order is refused. */
+export const BATCH_START_ID = 'batch'
+
+/** @throws InvalidEventError for an invalid query or order; IdConflictError for another batch of that id */
+export async function batchOf(
+  service: ActorService,
+  id: string,
+  of: Definition,
+  query: Omit<BatchQuery, 'type'>,
+  order: BatchOrder,
+): Promise<BatchHandle> {
+  const address = addressOf(BATCH_TYPE, id)
+  const handle: ActorHandle<BatchActor['machine'], BatchActor['selectors']> = new LocalActorHandle(
+    address,
+    batchBehaviour(),
+    service,
+    withAllCounts,
+  )
+  const { type = of.type }: Partial<BatchQuery> = query ?? {}
+  if (type !== of.type)
+    throw new InvalidEventError(
+      address,
+      `a query for '${of.type}', the type of the definition`,
+      `the type '${type}'`,
+    )
+  // Before undefined fields are dropped: `{ customer: undefined }` must not match every actor.
+  await admitInput(
+    address,
+    { query: query && { ...query, type: of.type }, order },
+    batchBehaviour(),
+    service.limits,
+  )
+  const given = defined(query)
+  const input = { query: { ...given, type: of.type }, order: await admitOrder(address, of, order, service) }
+  await handle.start(input, { id: BATCH_START_ID })
+  return handle
+}
+
+/** The stored state has no `skipped` before the first page is found. */
+function withAllCounts(seen: SeenActor): DurableSnapshot<BatchActor['machine']> {
+  const snapshot = durableSnapshot<BatchActor['machine']>(seen)
+  for (const counts of [snapshot.context, snapshot.output]) if (counts !== undefined) counts.skipped ??= 0
+  return snapshot
+}
+
+async function admitOrder(
+  batch: Address,
+  { [behaviour]: of }: Definition,
+  order: BatchOrder,
+  { limits }: ActorService,
+): Promise<BatchOrder> {
+  if ('send' in order) return { send: await admitEvent(batch, order.send, of, limits) }
+  if ('terminate' in order) return { terminate: admitReason(batch, order.terminate, limits) }
+  if ('retry' in order || of.migration.isDefined) return order
+  throw new InvalidEventError(batch, `a 'migrate' in the definition of ${of.type}@${of.version}`, 'none')
+}
+
+/** The client through which the activities of built-in actors reach other actors. */
+export interface OwnClient {
+  readonly service: ActorService
+  readonly bindings: Bindings
+  readonly api: Pick<Api, 'retry' | 'applyIf'>
+  /** The format that all members read. Absent: the current one. */
+  readonly format?: () => number
+}
+
+/** From this format on, the owner of every actor can check a query in the actor's step. */
+const CHECKING_FORMAT = 5
+
+/** What became of one actor. `again`: the page must be retried. */
+type Outcome = 'applied' | 'skipped' | { readonly failure: string } | { readonly again: unknown }
+
+/** Implements the activities of batches with the runtime's own client. */
+export function batchReach({ service, bindings, api, format = () => CURRENT_FORMAT }: OwnClient): BatchReach {
+  return {
+    async find({ query, now, after, limit }) {
+      // Throws for an unknown type, which would otherwise look like a successful empty batch.
+      bindings.current(query.type)
+      const found = await service.list({ ...filterOf(query, now), after, limit })
+      const actors = found.map(({ address }) => address)
+      return format() >= CHECKING_FORMAT ? { actors } : actors
+    },
+    async apply({ batch, actors, order, onlyIf }, { isRepeat, isLast, signal }) {
+      // Stable across attempts, so that the order is applied once.
+      const id = `${BATCH_TYPE}/${batch}`
+      const asked = onlyIf ?? (format() >= CHECKING_FORMAT ? await startedWith(service, batch) : undefined)
+      const filter = asked && filterOf(asked.query, asked.now)
+      const outcomes = await Promise.all(
+        actors.map(async (address): Promise<Outcome> => {
+          const behaviour = bindings.current(idOf(address).type)
+          try {
+            const outcome = await (filter === undefined
+              ? appliedUnchecked({ address, behaviour, service }, api, order, id)
+              : api.applyIf({ address, id, order, onlyIf: filter, version: behaviour.version }))
+            return countedAs(outcome, address, order, isRepeat)
+          } catch (error) {
+            if (signal.aborted || (!isLast && isTransient(error))) return { again: error }
+            return { failure: toErrorValue(error).message }
+          }
+        }),
+      )
+      return replyOf(outcomes, filter !== undefined)
+    },
+  }
+}
+
+function filterOf({ idleMs, status = 'active', ...query }: BatchQuery, now: number): ListFilter {
+  return { ...query, status, roots: true, ...(idleMs !== undefined && { idleSince: now - idleMs }) }
+}
+
+/** The query for a page that was recorded without it, before format 5. Undefined if the batch's first entry is not kept here. */
+async function startedWith(service: ActorService, batch: string): Promise<ApplyRequest['onlyIf']> {
+  try {
+    for await (const { command, at } of service.entries(addressOf(BATCH_TYPE, batch), 0)) {
+      if (command.kind !== 'start') break
+      const input = command.input as BatchInput
+      return { query: queryOf(input), now: input.position?.now ?? at }
+    }
+  } catch (error) {
+    if (!(error instanceof PerdureError) || error.code !== 'NotFound') throw error
+  }
+  return undefined
+}
+
+/** While a member of the cluster cannot check queries. */
+async function appliedUnchecked(
+  to: Recipient,
+  api: OwnClient['api'],
+  order: BatchOrder,
+  id: string,
+): Promise<BatchOutcome> {
+  const { address, behaviour, service } = to
+  if ('send' in order) {
+    const { handled } = await service.submit(await messageCommand(to, order.send, { id }))
+    return handled ? 'applied' : 'unhandled'
+  }
+  if ('retry' in order) await api.retry({ address })
+  else if ('upgrade' in order) await service.revisions.upgrade({ address, version: behaviour.version, id })
+  else await service.submit(terminateCommand(to, order.terminate, { id }))
+  return 'applied'
+}
+
+function countedAs(outcome: BatchOutcome, address: Address, order: BatchOrder, isRepeat: boolean): Outcome {
+  if (outcome === 'applied' || outcome === 'skipped') return outcome
+  // An earlier attempt may have ended the actor, and retention has removed it with its memory of the command.
+  if (outcome === 'missing') return isRepeat && !('upgrade' in order) ? 'applied' : 'skipped'
+  return { failure: `${address}: its state has no transition for ${'send' in order && order.send.type}` }
+}
+
+/** Quarantine is not transient: it lasts until an operator releases the actor. */
+function isTransient(error: unknown): boolean {
+  return error instanceof PerdureError && error.retryable && error.details?.quarantined === undefined
+}
+
+/** @throws the first transient error, so that the page is retried */
+function replyOf(outcomes: readonly Outcome[], isChecked: boolean): ApplyReply {
+  const failures = outcomes.flatMap(one => {
+    if (typeof one === 'string') return []
+    if ('again' in one) throw one.again
+    return [one.failure]
+  })
+  const count = (outcome: Outcome) => outcomes.filter(one => one === outcome).length
+  return {
+    applied: count('applied'),
+    ...(isChecked && { skipped: count('skipped') }),
+    failed: failures.length,
+    ...defined({ failure: failures.at(-1) }),
+  }
+}
+
+/** What a batch gives each actor: an event, its end with a reason, the next attempt of its failed activities now, or the newest version. */
+export type BatchOrderFor<L extends AnyActorLogic> =
+  | { readonly send: Sendable<EventFromLogic<L>> }
+  | { readonly terminate: string }
+  | { readonly retry: true }
+  | { readonly upgrade: true }
+
+/** `getSnapshot()` says in its context how far the batch is, `output()` how it ended: `{ matched, applied, failed }`. */
+export type BatchHandle = ActorHandle<BatchActor['machine'], Record<never, never>>
+
+export const batchBehaviour = lazyBehaviour(() => batchActor(noRuntime))

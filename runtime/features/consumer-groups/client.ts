@@ -1,0 +1,123 @@
+/** The consumer groups of a client: creates them, and knows its running consumers so that they stop with it. */
+
+import { isDeepStrictEqual } from 'node:util'
+import { InvalidEventError, PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import { type Address, addressOf } from '../../../actors/model/address.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import { OptionNames } from '../../../actors/options/option-names.js'
+import { START_OFFSET } from '../../../actors/ports/event-log.js'
+import { activityPolicy, integer, RETRY_OPTIONS } from '../../../machines/index.js'
+import type { ActorService } from '../../client/handle/service.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import { GroupConsumer, groupStateIn } from './consumer.js'
+import { type DeliveryDeps, sendToGroup } from './delivery.js'
+import { GROUP_TYPE, type GroupSource, type GroupState } from './group-actor.js'
+import type { Consumer, ConsumerGroup, ConsumerGroupOptions, ConsumerOptions } from './types.js'
+
+const GROUP_OPTIONS = new OptionNames<ConsumerGroupOptions>(
+  'consumerGroup',
+  { events: true, from: true },
+  { others: 'refuse' },
+)
+const CONSUME_OPTIONS = new OptionNames<ConsumerOptions>(
+  'consume',
+  { concurrency: true, retry: RETRY_OPTIONS, attemptMs: true, leaseMs: true },
+  { others: 'refuse' },
+)
+
+const CONCURRENCY = 16
+const LEASE_MS = 10_000
+const LEASE_MS_MIN = 100
+/** Keeps idempotency keys within the length of a command's id. */
+const NAME_CHARS_MAX = 128
+
+type Group = Pick<DeliveryDeps, 'address' | 'name' | 'generation' | 'source'>
+
+export class ConsumerGroups {
+  readonly #service: ActorService
+  readonly #logger: HostLogger | undefined
+  readonly #consumers = new Set<GroupConsumer>()
+  #isStopped = false
+
+  constructor(service: ActorService, logger: HostLogger | undefined) {
+    this.#service = service
+    this.#logger = logger
+  }
+
+  async open(name: string, type: string, options: ConsumerGroupOptions): Promise<ConsumerGroup<ActorEvent>> {
+    const service = this.#service
+    const address = addressOf(GROUP_TYPE, name)
+    if (name.length > NAME_CHARS_MAX)
+      throw new InvalidEventError(address, `a name of at most ${NAME_CHARS_MAX} characters`, `${name.length}`)
+    const source = sourceOf(address, type, options)
+    const offset = options.from === 'start' ? START_OFFSET : await this.#endOffset(type)
+    const { snapshot } = await sendToGroup(service, address, { type: 'CREATE', source, offset })
+    const { generation, source: stored } = snapshot.context as GroupState
+    if (!isDeepStrictEqual([stored?.type, stored?.events], [type, source.events]))
+      throw new PerdureError(
+        'IdConflict',
+        `${address} reads ${JSON.stringify(stored)}, not ${JSON.stringify(source)}: choose another name, or remove it first`,
+        { actorId: address },
+      )
+    const group = { address, name, generation, source }
+    return {
+      name,
+      consume: (handler, options = {}) => this.#consume(group, handler, options),
+      async status() {
+        const { handled, deadLettered, pending } = groupStateIn(await service.see(address), group)
+        const retrying = pending.filter(event => event.failures !== undefined).length
+        return { handled, deadLettered, pending: pending.length, retrying }
+      },
+      remove: async () => void (await sendToGroup(service, address, { type: 'REMOVE' })),
+    }
+  }
+
+  /** Whether a virtual clock may advance. */
+  get isIdle(): boolean {
+    return [...this.#consumers].every(consumer => !consumer.isAboutToAct)
+  }
+
+  /** Stops all consumers permanently. Undefined if there is none to wait for. */
+  stop(graceMs = this.#service.limits.stopMsMax): Promise<unknown> | undefined {
+    this.#isStopped = true
+    if (this.#consumers.size === 0) return undefined
+    return Promise.all([...this.#consumers].map(consumer => consumer.stopWithin(graceMs)))
+  }
+
+  #consume(group: Group, handler: DeliveryDeps['handler'], options: ConsumerOptions): Consumer {
+    if (this.#isStopped) throw new UnavailableError('this client was closed', undefined, false)
+    if (typeof handler !== 'function')
+      throw new InvalidEventError(group.address, 'a handler function', typeof handler)
+    CONSUME_OPTIONS.assertForSetup(options)
+    const { concurrency, leaseMs, ...attempts } = options
+    const consumer = new GroupConsumer({
+      ...group,
+      service: this.#service,
+      logger: this.#logger,
+      handler,
+      policy: activityPolicy(attempts, this.#service.limits),
+      concurrency: integer('concurrency', concurrency, CONCURRENCY, 1),
+      leaseMs: integer('leaseMs', leaseMs, LEASE_MS, LEASE_MS_MIN),
+    })
+    this.#consumers.add(consumer)
+    void consumer.closed.then(() => this.#consumers.delete(consumer))
+    return consumer
+  }
+
+  async #endOffset(type: string): Promise<string> {
+    for await (const { offset } of this.#service.eventLog({ type })) return offset
+    throw new UnavailableError('the stream of events has ended')
+  }
+}
+
+/** @throws InvalidEventError; SetupError for an unknown option */
+function sourceOf(address: Address, type: string, options: ConsumerGroupOptions): GroupSource {
+  GROUP_OPTIONS.assertForSetup(options)
+  const { events, from = 'now' } = options
+  if (from !== 'now' && from !== 'start')
+    throw new InvalidEventError(address, "'from' to be 'now' or 'start'", String(from))
+  if (events === undefined) return { type }
+  if (!Array.isArray(events) || events.length === 0 || events.some(one => typeof one !== 'string'))
+    throw new InvalidEventError(address, "'events' to list at least one event type", JSON.stringify(events))
+  return { type, events: [...new Set(events)].sort() }
+}

@@ -1,0 +1,281 @@
+/**
+ * A consumer of a group. It follows the group's state and the event log, and sends a `SYNC` when that would change something: one at a time, with
+ * all results so far. An idle consumer sends nothing. While the runtime is away it tries again, until it is stopped.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import { Wakeup } from '../../../actors/util/wakeup.js'
+import type { SeenActor } from '../../client/handle/service.js'
+import { within } from '../../util/within.js'
+import { type DeliveryDeps, deliver, sendToGroup } from './delivery.js'
+import { EventBuffer } from './event-buffer.js'
+import {
+  available,
+  type EventResult,
+  type GroupState,
+  leasesOf,
+  PENDING_MAX,
+  type PendingEvent,
+} from './group-actor.js'
+import type { Consumer } from './types.js'
+
+const RENEWALS_PER_LEASE = 3
+/** How long a stop waits for the group to take the last results. */
+const LAST_SYNC_MS = 2_000
+
+interface ConsumerDeps extends DeliveryDeps {
+  readonly concurrency: number
+  readonly leaseMs: number
+}
+
+/** What a consumer has while it reaches the runtime. */
+interface Session {
+  readonly buffer: EventBuffer
+  newest: SeenActor
+  /** When that state arrived, by the steady clock. The group's time is estimated from it, so clocks of machines may differ. */
+  seenAt: number
+  failure?: unknown
+}
+
+/** @throws PerdureError `NotFound` unless it is a state of that generation of the group */
+export function groupStateIn(
+  seen: SeenActor | undefined,
+  { address, generation }: { readonly address: Address; readonly generation: number },
+): GroupState {
+  const state = seen?.snapshot.status === 'active' ? (seen.snapshot.context as GroupState) : undefined
+  if (state?.source !== undefined && state.generation === generation) return state
+  throw new PerdureError('NotFound', `${address}: the consumer group was removed`, { actorId: address })
+}
+
+export class GroupConsumer implements Consumer {
+  readonly closed: Promise<Error | undefined>
+  isAboutToAct = false
+  readonly #deps: ConsumerDeps
+  readonly #id: string
+  readonly #wakeup = new Wakeup()
+  /** Leases that the group lists for this consumer; without a controller once their work is over. */
+  readonly #leases = new Map<number, AbortController | undefined>()
+  /** Results that the group has not confirmed. */
+  readonly #results: EventResult[] = []
+  #phase: 'running' | 'stopping' | 'ended' = 'running'
+  /** Steady clock. */
+  #renewAt = 0
+  #cancelExpiry = () => {}
+  /** Failed sessions since the last confirmed result. */
+  #failures = 0
+  #close: (cause: Error | undefined) => void = () => {}
+
+  constructor(deps: ConsumerDeps) {
+    this.#deps = deps
+    this.#id = deps.service.mintId()
+    this.closed = new Promise(resolve => {
+      this.#close = resolve
+    })
+    void this.#run().then(cause => this.#end(cause))
+  }
+
+  stop(): Promise<void> {
+    return this.stopWithin(this.#deps.service.limits.stopMsMax)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
+  /** @param graceMs how long running handlers may take */
+  async stopWithin(graceMs: number): Promise<void> {
+    const { clock } = this.#deps.service
+    const closed = async () => void (await this.closed)
+    if (this.#phase === 'running') this.#phase = 'stopping'
+    this.#wakeup.notify()
+    if (graceMs > 0 && this.#leases.size > 0) await within(clock, graceMs, closed)
+    this.#abortLeases('the consumer stops')
+    await within(clock, LAST_SYNC_MS, closed)
+    this.#end(undefined)
+  }
+
+  #end(cause: Error | undefined): void {
+    this.#phase = 'ended'
+    this.#cancelExpiry()
+    this.#abortLeases('the consumer has ended')
+    this.#wakeup.notify()
+    this.#close(cause)
+  }
+
+  async #run(): Promise<Error | undefined> {
+    const { service, logger, name } = this.#deps
+    const { remoteRetryInitialMs, remoteRetryMsMax } = service.limits
+    while (!this.#isDone()) {
+      try {
+        await this.#runSession()
+      } catch (error) {
+        if (this.#phase !== 'running') break
+        const facts = { group: name, error: toErrorValue(error) }
+        if (!(error instanceof PerdureError) || !(error.retryable || error.code === 'Unavailable')) {
+          logger?.warn(facts, 'a consumer has ended')
+          return error as Error
+        }
+        if (this.#failures === 1) logger?.warn(facts, 'a consumer cannot reach its group and keeps trying')
+        // The first retry is immediate, so that a crash under a virtual clock needs no time to pass.
+        if (this.#failures > 0)
+          await this.#wait(Math.min(remoteRetryMsMax, remoteRetryInitialMs * 2 ** this.#failures))
+        this.#failures++
+      }
+    }
+    return undefined
+  }
+
+  #isDone(): boolean {
+    return this.#phase === 'ended' || (this.#phase === 'stopping' && this.#leases.size === 0)
+  }
+
+  async #runSession(): Promise<void> {
+    const { service, address } = this.#deps
+    // Takes no lease: it only brings the group's time up to date.
+    const session = this.#open(await this.#sync(0))
+    const stops = [() => session.buffer.close(), service.onEnd(error => this.#fail(session, error))]
+    try {
+      const watch = service.watch(address, seen => this.#see(session, seen))
+      stops.push(watch.stop)
+      this.#see(session, (await watch.now) ?? session.newest)
+      while (await this.#step(session)) {
+        // Results of this turn go into one `SYNC`.
+        this.isAboutToAct = true
+        await new Promise<void>(resolve => service.clock.soon(resolve))
+        this.isAboutToAct = false
+      }
+    } finally {
+      for (const stop of stops) stop()
+    }
+  }
+
+  #open(newest: SeenActor): Session {
+    const { service, source, logger, name } = this.#deps
+    const buffer = new EventBuffer(groupStateIn(newest, this.#deps), {
+      service,
+      source,
+      onPage: ({ gap }) => {
+        if (gap) logger?.warn({ group: name }, 'events may have expired before a consumer group read them')
+        this.#wakeup.notify()
+      },
+      onFailed: error => this.#fail(session, error),
+    })
+    const session: Session = { buffer, newest, seenAt: service.clock.elapsed() }
+    return session
+  }
+
+  #see(session: Session, seen: SeenActor): void {
+    if (seen.seq <= session.newest.seq) return
+    session.newest = seen
+    session.seenAt = this.#deps.service.clock.elapsed()
+    this.#wakeup.notify()
+  }
+
+  #fail(session: Session, error: unknown): void {
+    session.failure ??= error
+    this.#wakeup.notify()
+  }
+
+  /** Acts on the newest state, then sends one `SYNC` or waits. Returns false at the end. */
+  async #step(session: Session): Promise<boolean> {
+    if (session.failure !== undefined) throw session.failure
+    const { buffer, newest, seenAt } = session
+    const state = groupStateIn(newest, this.#deps)
+    buffer.update(state)
+    this.#updateLeases(state, session)
+    if (this.#isDone()) return false
+    const concurrency = this.#phase === 'running' ? this.#deps.concurrency : 0
+    const elapsed = this.#deps.service.clock.elapsed()
+    const now = Math.max(newest.at, state.syncedAt ?? 0) + elapsed - seenAt
+    const dueInMs = available(state, this.#id).map(({ dueAt = now }) => dueAt - now)
+    const reports =
+      buffer.hasNews &&
+      state.pending.length < PENDING_MAX &&
+      dueInMs.filter(ms => ms <= 0).length < concurrency
+    const waitsMs = this.#leases.size > 0 ? [this.#renewAt - elapsed] : []
+    if (this.#leases.size < concurrency)
+      waitsMs.push(...(reports ? [0] : dueInMs), ...state.leases.map(({ expiresAt }) => expiresAt - now))
+    const waitMs = this.#results.length > 0 ? 0 : Math.min(...waitsMs)
+    if (waitMs > 0) await this.#wait(waitMs)
+    else this.#see(session, await this.#sync(concurrency, reports ? buffer : undefined))
+    return true
+  }
+
+  async #sync(concurrency: number, buffer?: EventBuffer): Promise<SeenActor> {
+    const { service, address, generation, leaseMs } = this.#deps
+    const results = this.#results.slice(0, PENDING_MAX)
+    const seen = await sendToGroup(service, address, {
+      type: 'SYNC',
+      at: service.clock.now(),
+      consumer: this.#id,
+      generation,
+      concurrency,
+      leaseMs,
+      results,
+      ...(buffer && { read: buffer.range() }),
+    })
+    this.#results.splice(0, results.length)
+    if (results.some(({ outcome }) => outcome !== 'released')) this.#failures = 0
+    this.#renewAt = service.clock.elapsed() + leaseMs / RENEWALS_PER_LEASE
+    this.#cancelExpiry()
+    if (this.#phase !== 'ended')
+      this.#cancelExpiry = service.clock.after(leaseMs, () =>
+        this.#abortLeases('the lease could not be renewed'),
+      )
+    return seen
+  }
+
+  #updateLeases(state: GroupState, session: Session): void {
+    const own = leasesOf(state, this.#id)
+    for (const [id, controller] of this.#leases) {
+      if (own.delete(id)) continue
+      controller?.abort(new UnavailableError('the lease has expired'))
+      this.#leases.delete(id)
+    }
+    const added = new Map([...own].map(id => [id, [] as PendingEvent[]]))
+    for (const event of state.pending) added.get(event.lease ?? 0)?.push(event)
+    for (const [id, events] of added) void this.#work(id, events, session)
+  }
+
+  /** Handles the events of a lease in order, up to the first that is not acknowledged. */
+  async #work(lease: number, events: readonly PendingEvent[], session: Session): Promise<void> {
+    const controller = new AbortController()
+    this.#leases.set(lease, controller)
+    for (const event of events) {
+      const result = {
+        lease,
+        offset: event.offset,
+        ...(await this.#attempt(event, controller.signal, session)),
+      }
+      this.#results.push(result)
+      this.#wakeup.notify()
+      if (result.outcome === 'failed' || result.outcome === 'released') break
+    }
+    if (this.#leases.has(lease)) this.#leases.set(lease, undefined)
+  }
+
+  async #attempt(event: PendingEvent, signal: AbortSignal, session: Session): ReturnType<typeof deliver> {
+    try {
+      const logged = event.retried?.copy ?? (await session.buffer.get(event.offset, signal))
+      if (this.#phase === 'running' && !signal.aborted)
+        return await deliver(event, logged, signal, this.#deps)
+    } catch (error) {
+      if (!signal.aborted) this.#fail(session, error)
+    }
+    return { outcome: 'released' }
+  }
+
+  #abortLeases(why: string): void {
+    for (const controller of this.#leases.values()) controller?.abort(new UnavailableError(why))
+  }
+
+  /** Until something happens, at most that long. */
+  async #wait(ms: number): Promise<void> {
+    const { clock } = this.#deps.service
+    const cancel = Number.isFinite(ms) ? clock.after(Math.ceil(ms), this.#wakeup.notify) : undefined
+    await this.#wakeup.wait()
+    cancel?.()
+  }
+}

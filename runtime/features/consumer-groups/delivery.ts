@@ -1,0 +1,125 @@
+/** One attempt at one event: calls the handler, and decides between acknowledgement, retry and dead letter. */
+
+import { encodedLength } from '../../../actors/codec/codec.js'
+import { ownCopy } from '../../../actors/codec/own-copy.js'
+import { PerdureError, TimeoutError } from '../../../actors/errors/errors.js'
+import { type Address, idOf } from '../../../actors/model/address.js'
+import type { ActorEvent } from '../../../actors/model/command.js'
+import type { ActivityPolicy } from '../../../actors/model/logic.js'
+import { eventIdOf, type LoggedEvent } from '../../../actors/ports/event-log.js'
+import { onAbort } from '../../../actors/util/on-abort.js'
+import type { ActorService, SeenActor } from '../../client/handle/service.js'
+import { failureOf } from '../../engine/dispatch/thrown-failure.js'
+import { backoffMs } from '../../engine/step/apply-result.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import type { EventResult, GroupEvent, GroupSource, PendingEvent } from './group-actor.js'
+import type { EventDelivery } from './types.js'
+
+export interface DeliveryDeps {
+  readonly service: ActorService
+  readonly logger: HostLogger | undefined
+  /** Of the group's actor. */
+  readonly address: Address
+  readonly name: string
+  readonly generation: number
+  readonly source: GroupSource
+  readonly policy: ActivityPolicy
+  handler(delivery: EventDelivery<ActorEvent>): unknown
+}
+
+type Outcome = Pick<EventResult, 'outcome' | 'delayMs'>
+
+export function sendToGroup(service: ActorService, target: Address, event: GroupEvent): Promise<SeenActor> {
+  return service.submit({ kind: 'message', commandId: service.mintId(), target, event: { ...event } })
+}
+
+/**
+ * @param logged undefined if the log no longer has the event.
+ * @throws the reason of `lease` once that aborts; PerdureError when a dead letter could not be stored
+ */
+export async function deliver(
+  pending: PendingEvent,
+  logged: LoggedEvent | undefined,
+  lease: AbortSignal,
+  deps: DeliveryDeps,
+): Promise<Outcome> {
+  const { policy, logger, name } = deps
+  const { failures = 0, losses = 0, offset } = pending
+  if (logged === undefined) return giveUp(pending, logged, `the event at ${offset} is no longer stored`, deps)
+  const what = `'${logged.event.type}' of ${logged.address}`
+  if (failures >= policy.attempts)
+    return giveUp(pending, logged, `${what} lost its consumer in ${losses} of ${failures} attempts`, deps)
+  const attempt = failures + 1
+  try {
+    await callHandler(logged, attempt, lease, deps)
+    return { outcome: 'handled' }
+  } catch (thrown) {
+    lease.throwIfAborted()
+    const { error, stack, retry, retryAfterMs = 0 } = failureOf(thrown, policy, undefined)
+    const facts = { group: name, actor: logged.address, event: logged.event.type, attempt }
+    logger?.warn({ ...facts, error: { ...error, stack } }, 'the handler of a consumer group failed')
+    if (retry && attempt < policy.attempts)
+      return { outcome: 'failed', delayMs: Math.max(retryAfterMs, backoffMs(policy, offset, attempt)) }
+    return giveUp(pending, logged, `${what} failed in attempt ${attempt}: ${error.message}`, deps)
+  }
+}
+
+async function callHandler(
+  { offset, address, seq, at, event }: LoggedEvent,
+  attempt: number,
+  lease: AbortSignal,
+  { handler, name, service, policy: { attemptMs } }: DeliveryDeps,
+): Promise<void> {
+  const controller = new AbortController()
+  const delivery: EventDelivery<ActorEvent> = {
+    event: ownCopy(event),
+    key: idOf(address).key,
+    seq,
+    at,
+    attempt,
+    // The time distinguishes events of another data directory.
+    idempotencyKey: `${name}:${at}:${eventIdOf(offset)}`,
+    get signal() {
+      return controller.signal
+    },
+  }
+  const stops: (() => void)[] = []
+  try {
+    await new Promise((resolve, reject) => {
+      const abort = (reason: unknown) => {
+        reject(reason)
+        controller.abort(reason)
+      }
+      stops.push(
+        onAbort(lease, () => abort(lease.reason)),
+        service.clock.after(attemptMs, () => abort(new TimeoutError(address, 'the handler', attemptMs))),
+      )
+      Promise.resolve(handler(delivery)).then(resolve, reject)
+    })
+  } finally {
+    for (const stop of stops) stop()
+  }
+}
+
+/** The step of `REDELIVER` is meant to fail: that stores the dead letter. A large event is not copied into it, and is read again on a retry. */
+async function giveUp(
+  { offset, actor }: PendingEvent,
+  copy: LoggedEvent | undefined,
+  reason: string,
+  { service, address, generation }: DeliveryDeps,
+): Promise<Outcome> {
+  const fits = copy !== undefined && encodedLength(copy) <= service.limits.payloadBytesMax / 2
+  try {
+    await sendToGroup(service, address, {
+      type: 'REDELIVER',
+      ...(fits && { copy }),
+      reason,
+      generation,
+      offset,
+      actor,
+    })
+  } catch (error) {
+    if (!(error instanceof PerdureError) || error.code !== 'StepFailed') throw error
+  }
+  return { outcome: 'dead' }
+}

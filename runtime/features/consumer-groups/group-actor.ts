@@ -1,0 +1,265 @@
+/** The built-in actor of a consumer group: a store on the transitions of group-actor.ts. */
+import { encodedLength } from '../../../actors/codec/codec.js'
+import { behaviour } from '../../../actors/model/definition.js'
+import { mayUse } from '../../../actors/model/formats.js'
+import type { ActorLogic } from '../../../actors/model/logic.js'
+import { isAfter, type LoggedEvent, START_OFFSET } from '../../../actors/ports/event-log.js'
+import type { AnyDefinition } from '../../../machines/common/definition-types.js'
+import { defineActor } from '../../../machines/define/define-actor.js'
+
+export const GROUP_TYPE = 'perdure:group'
+
+/** Retried dead letters may fill the state up to this size, which leaves room for all other pending events. */
+const RETRIED_BYTES_MAX = 640 * 1024
+
+interface Create {
+  readonly source: GroupSource
+  readonly offset: string
+}
+
+/**
+ * An event that a consumer gives up. While it is pending the step fails, which makes the command a dead letter of the runtime; the consumer then
+ * acknowledges the event. Retrying the letter steps the command again, and now it adds the event.
+ */
+interface Redeliver extends EventReference {
+  readonly generation: number
+  readonly reason: string
+  readonly copy?: LoggedEvent
+}
+
+export type GroupEvent =
+  | ({ readonly type: 'CREATE' } & Create)
+  | ({ readonly type: 'SYNC'; readonly at: number } & Sync)
+  | ({ readonly type: 'REDELIVER' } & Redeliver)
+  | { readonly type: 'REMOVE' }
+
+const EMPTY = { offset: START_OFFSET, pending: [], leases: [], lastLease: 0, handled: 0, deadLettered: 0 }
+
+export function groupActor(): AnyDefinition {
+  const definition = defineActor({
+    type: GROUP_TYPE,
+    version: '1',
+    create: () => undefined,
+    keep: { entries: 1_000 },
+    store: {
+      context: { ...EMPTY, generation: 0 } as GroupState,
+      on: {
+        CREATE: (state, { source, offset }: Create) =>
+          state.source === undefined ? { ...EMPTY, source, offset, generation: state.generation + 1 } : state,
+        SYNC: (state, sync: Sync & { at: number }) => applySync(state, sync, sync.at),
+        REDELIVER: (state, event: Redeliver) => redeliver(state, event),
+        REMOVE: ({ generation }) => ({ ...EMPTY, generation }),
+      },
+    },
+  })
+  const { logic } = definition[behaviour]
+  const initial: ActorLogic['initial'] = (input, context) => {
+    if (!mayUse(context, 4)) throw new Error('consumer groups need all members of the cluster to be upgraded')
+    return logic.initial(input, context)
+  }
+  // The entry's time replaces the consumer's. In event time the entry has none, and all consumers are on one machine.
+  const step: ActorLogic['step'] = (state, stimulus, context) =>
+    logic.step(
+      state,
+      stimulus.type === 'event' && context.at > 0
+        ? { ...stimulus, event: { ...stimulus.event, at: context.at } }
+        : stimulus,
+      context,
+    )
+  return { ...definition, [behaviour]: { ...definition[behaviour], logic: { ...logic, initial, step } } }
+}
+
+function redeliver(state: GroupState, { generation, offset, actor, reason, copy }: Redeliver): GroupState {
+  if (state.source === undefined || generation !== state.generation)
+    throw new Error('the consumer group of this event was removed')
+  if (state.pending.some(event => event.offset === offset))
+    throw Object.assign(new Error(reason), { name: 'EventNotHandled' })
+  const pending = [...state.pending, { offset, actor, retried: { ...(copy && { copy }) } }]
+  if (encodedLength(pending) > RETRIED_BYTES_MAX)
+    throw new Error('too many retried events wait in this group: retry this one after they were handled')
+  return { ...state, pending }
+}
+
+// The state of a consumer group and its transitions. Consumers read the event log themselves; the group stores how far it was read, which events
+// before that are not acknowledged, and who holds them. It has no timers: leases expire in the next `SYNC` of any consumer.
+//
+// Invariants: every event up to `offset` is acknowledged or pending; the events of an actor are under at most one lease, which begins with its
+// oldest pending event; applying a `SYNC` twice acknowledges nothing twice.
+
+/** Pending events of a group. These bounds are part of its steps, so they cannot be configured. */
+export const PENDING_MAX = 1_000
+const LEASE_EVENTS_MAX = 64
+/** An event that was lost with this many consumers may be what ends them. A consumer gets one such event at a time. */
+const SUSPECT_LOSSES = 2
+
+export interface GroupSource {
+  /** Type of the actors. */
+  readonly type: string
+  /** Sorted event types; absent: all. */
+  readonly events?: readonly string[]
+}
+
+export interface GroupState {
+  /** Absent once the group is removed. */
+  readonly source?: GroupSource
+  /** Grows when a group is created under this name. */
+  readonly generation: number
+  readonly offset: string
+  readonly pending: readonly PendingEvent[]
+  readonly leases: readonly Lease[]
+  readonly lastLease: number
+  /** Time of the last `SYNC`. */
+  readonly syncedAt?: number
+  readonly handled: number
+  readonly deadLettered: number
+}
+
+export interface EventReference {
+  readonly offset: string
+  /** Hash of the actor's address. Actors with the same hash are only ordered more strictly than needed. */
+  readonly actor: number
+}
+
+export interface PendingEvent extends EventReference {
+  readonly lease?: number
+  /** Attempts that failed, including `losses`: those whose lease expired. */
+  readonly failures?: number
+  readonly losses?: number
+  readonly dueAt?: number
+  /** Set for a retried dead letter, whose event may have left the log. */
+  readonly retried?: { readonly copy?: LoggedEvent }
+}
+
+interface Lease {
+  readonly id: number
+  readonly consumer: string
+  readonly expiresAt: number
+}
+
+/** `failed` and `released` end the lease. `released` counts no attempt. */
+export interface EventResult {
+  readonly lease: number
+  readonly offset: string
+  readonly outcome: 'handled' | 'dead' | 'failed' | 'released'
+  readonly delayMs?: number
+}
+
+/** All events of the group in the log after `after`, up to `to`. */
+export interface LogRange {
+  readonly after: string
+  readonly to: string
+  readonly events: readonly EventReference[]
+}
+
+/** A consumer reports results and new events, renews its leases, and gets new ones until it has `concurrency`. */
+export interface Sync {
+  readonly consumer: string
+  readonly generation: number
+  readonly concurrency: number
+  readonly leaseMs: number
+  readonly results: readonly EventResult[]
+  readonly read?: LogRange
+}
+
+export function applySync(state: GroupState, sync: Sync, now: number): GroupState {
+  if (state.source === undefined || sync.generation !== state.generation) return state
+  const renewed = withRenewal(withResults(state, sync.results, now), sync, now)
+  return { ...withNewLeases(withRange(renewed, sync.read), sync, now), syncedAt: now }
+}
+
+function withResults(state: GroupState, results: readonly EventResult[], now: number): GroupState {
+  const byOffset = new Map(results.map(result => [result.offset, result]))
+  const ended = new Set<number | undefined>()
+  const pending: PendingEvent[] = []
+  let { handled, deadLettered } = state
+  for (const event of state.pending) {
+    const result = byOffset.get(event.offset)
+    if (result === undefined || result.lease !== event.lease)
+      pending.push(ended.has(event.lease) ? withoutLease(event) : event)
+    else if (result.outcome === 'handled') handled++
+    else if (result.outcome === 'dead') deadLettered++
+    else {
+      ended.add(event.lease)
+      const failure = { failures: (event.failures ?? 0) + 1, dueAt: now + (result.delayMs ?? 0) }
+      pending.push({ ...withoutLease(event), ...(result.outcome === 'failed' && failure) })
+    }
+  }
+  const used = new Set(pending.map(event => event.lease))
+  return { ...state, pending, handled, deadLettered, leases: state.leases.filter(({ id }) => used.has(id)) }
+}
+
+/** Renews the consumer's leases and ends expired ones of others. Only the first event of a lease loses an attempt. */
+function withRenewal(state: GroupState, { consumer, leaseMs }: Sync, now: number): GroupState {
+  const leases = state.leases
+    .map(lease => (lease.consumer === consumer ? { ...lease, expiresAt: now + leaseMs } : lease))
+    .filter(lease => lease.expiresAt > now)
+  if (leases.length === state.leases.length) return { ...state, leases }
+  const valid = new Set(leases.map(lease => lease.id))
+  const counted = new Set<number>()
+  const pending = state.pending.map(event => {
+    if (event.lease === undefined || valid.has(event.lease)) return event
+    if (counted.has(event.lease)) return withoutLease(event)
+    counted.add(event.lease)
+    return { ...withoutLease(event), failures: (event.failures ?? 0) + 1, losses: (event.losses ?? 0) + 1 }
+  })
+  return { ...state, leases, pending }
+}
+
+/** Several consumers may report overlapping ranges. */
+function withRange(state: GroupState, range: LogRange | undefined): GroupState {
+  if (range === undefined || isAfter(range.after, state.offset) || !isAfter(range.to, state.offset))
+    return state
+  const unknown = range.events.filter(event => isAfter(event.offset, state.offset))
+  const added = unknown.slice(0, Math.max(0, PENDING_MAX - state.pending.length))
+  const offset = added.length === unknown.length ? range.to : (added.at(-1)?.offset ?? state.offset)
+  return { ...state, offset, pending: [...state.pending, ...added] }
+}
+
+function withNewLeases(state: GroupState, { consumer, concurrency, leaseMs }: Sync, now: number): GroupState {
+  const room = Math.max(0, concurrency - leasesOf(state, consumer).size)
+  const due = available(state, consumer).filter(event => (event.dueAt ?? 0) <= now)
+  const suspect = due.find(isSuspect)
+  const firsts = due.filter(event => event === suspect || !isSuspect(event)).slice(0, room)
+  if (firsts.length === 0) return state
+  let { lastLease } = state
+  // An event that has failed is leased alone, so that a later one cannot cost it further attempts.
+  const grants = new Map(
+    firsts.map(({ actor, failures }) => [actor, { id: ++lastLease, left: failures ? 1 : LEASE_EVENTS_MAX }]),
+  )
+  const pending = state.pending.map(event => {
+    const grant = grants.get(event.actor)
+    return grant === undefined || grant.left-- <= 0 ? event : { lease: grant.id, ...event }
+  })
+  const added = [...grants.values()].map(({ id }) => ({ id, consumer, expiresAt: now + leaseMs }))
+  return { ...state, pending, lastLease, leases: [...state.leases, ...added] }
+}
+
+/** The events with which a new lease of this consumer can begin, now or at their `dueAt`. */
+export function available(state: GroupState, consumer: string): PendingEvent[] {
+  const own = leasesOf(state, consumer)
+  const hasSuspect = state.pending.some(event => isSuspect(event) && own.has(event.lease ?? 0))
+  const firsts = new Map<number, PendingEvent>()
+  for (const event of state.pending) if (!firsts.has(event.actor)) firsts.set(event.actor, event)
+  return [...firsts.values()].filter(event => event.lease === undefined && !(hasSuspect && isSuspect(event)))
+}
+
+export function leasesOf({ leases }: GroupState, consumer: string): Set<number> {
+  return new Set(leases.filter(lease => lease.consumer === consumer).map(lease => lease.id))
+}
+
+export function isWanted({ events }: GroupSource, eventType: string): boolean {
+  return events === undefined || events.includes(eventType)
+}
+
+/** The oldest pending event that was read from the log, as opposed to a dead letter. */
+export function oldestPending({ pending }: GroupState): PendingEvent | undefined {
+  return pending.find(event => event.retried === undefined)
+}
+
+function isSuspect({ losses = 0 }: PendingEvent): boolean {
+  return losses >= SUSPECT_LOSSES
+}
+
+function withoutLease({ lease: _, ...event }: PendingEvent): PendingEvent {
+  return event
+}

@@ -1,0 +1,263 @@
+/**
+ * One shard's part in queues and limits: tells the coordinator what waits and runs, and commits a claim for each attempt
+ * that it is granted. Does nothing until the first attempt is offered or the coordinator asks.
+ *
+ * Invariant: no more attempts run in the shard than its last reply says, plus the grants sent with that reply's ticket.
+ */
+
+import { copyKnown, encodedLength, toErrorValue } from '../../../actors/codec/codec.js'
+import { type LeasedTask, queueOptions } from '../../../actors/contract/queues.js'
+import { JournalFullError, UnavailableError } from '../../../actors/errors/errors.js'
+import { attemptToken } from '../../../actors/model/attempt-token.js'
+import type { Command, InvocationToken } from '../../../actors/model/command.js'
+import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import type { ActivityPolicy } from '../../../actors/model/logic.js'
+import type { Answer } from '../../../actors/ports/inbox.js'
+import type { PollRequest, QueueHost, Queues } from '../../engine/shared/queues.js'
+import {
+  type Backlog,
+  COORDINATOR_SHARD,
+  type Grant,
+  type QueueMessage,
+  type SyncReply,
+  type SyncRequest,
+} from '../../engine/shared/queues.js'
+import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
+import { currentTask } from '../../engine/step/apply-result.js'
+import { idempotencyKeyOf, orderOf } from '../../engine/step/attempt-commands.js'
+import { heartbeatDueMs } from '../../engine/step/external-attempts.js'
+import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
+import { Coordinator } from './coordinator.js'
+import { type IndexedAttempt, QueueIndex } from './queue-index.js'
+
+export class ShardQueues implements Queues {
+  readonly #options: ShardHostOptions
+  readonly #host: QueueHost
+  #index: QueueIndex | undefined
+  #coordinator: Coordinator | undefined
+  #ticket: string | undefined
+  #replies = 0
+  /** The index's revision at the last reply. */
+  #reported = -1
+  /** Whether the coordinator was asked for a sync, or one is in progress. */
+  #isSyncExpected = false
+  #isScanning = false
+  #cancelReminder: (() => void) | undefined
+
+  constructor(options: ShardHostOptions, host: QueueHost) {
+    this.#options = options
+    this.#host = host
+  }
+
+  /** Whether records are being read, after which attempts may begin. */
+  get isScanning(): boolean {
+    return this.#isScanning
+  }
+
+  backlogs(): readonly Backlog[] {
+    return this.#index?.backlogs() ?? []
+  }
+
+  /** Whether only workers may run the activity. */
+  isElsewhere({ queue }: ActivityPolicy): boolean {
+    return (
+      queue !== undefined && queueOptions(this.#options.queues, queue).elsewhere === true && this.#isSupported
+    )
+  }
+
+  get #isSupported(): boolean {
+    return (this.#options.format?.() ?? CURRENT_FORMAT) >= 4
+  }
+
+  activate(): void {
+    if (this.#index !== undefined || this.#host.refusal !== undefined) return
+    this.#index = new QueueIndex(this.#options, address => this.#host.read(address))
+    this.#update()
+  }
+
+  /** Called after an actor was committed. */
+  note(actor: ActorWork): void {
+    if (this.#index === undefined) return
+    this.#index.note(actor)
+    this.#update()
+  }
+
+  /** Only for the coordinator's shard. @throws UnavailableError, OverloadedError */
+  async poll(request: PollRequest): Promise<readonly LeasedTask[]> {
+    this.#assertOwned()
+    if (!this.#isSupported)
+      throw new UnavailableError('queues are served once all members of the cluster are upgraded')
+    return this.#coordinating().poll(request)
+  }
+
+  /** @throws UnavailableError */
+  async receive(message: QueueMessage): Promise<SyncReply | undefined> {
+    this.#assertOwned()
+    if (message.type === 'sync') return this.#sync(message)
+    this.#coordinating().changed(message.shard)
+    return undefined
+  }
+
+  close(): void {
+    this.#cancelReminder?.()
+    this.#coordinator?.close()
+  }
+
+  #assertOwned(): void {
+    const { refusal } = this.#host
+    if (refusal !== undefined) throw refusal
+    if (this.#options.isOurs?.() === false) throw new UnavailableError('another member may own the shard now')
+  }
+
+  #coordinating(): Coordinator {
+    const { clock, limits, logger, queueNetwork } = this.#options
+    this.#coordinator ??= new Coordinator({
+      clock,
+      limits,
+      logger,
+      shards: queueNetwork?.shards ?? 1,
+      sync: async (shard, request) => (await this.#send(shard, request))!,
+    })
+    return this.#coordinator
+  }
+
+  async #send(shard: number, message: QueueMessage): Promise<SyncReply | undefined> {
+    const network = this.#options.queueNetwork
+    if (network === undefined || network.shard === shard) return this.receive(message)
+    this.#assertOwned()
+    return network.send(shard, message)
+  }
+
+  /** Continues scans, and tells the coordinator of changes. */
+  #update(): void {
+    const index = this.#index!
+    const { clock, limits, queueNetwork } = this.#options
+    if (this.#host.refusal !== undefined) return
+    if (!this.#isScanning && index.wantsScan) {
+      this.#isScanning = true
+      clock.soon(() => this.#scan())
+    }
+    if (!this.#isSyncExpected && index.revision !== this.#reported) this.#notify()
+    // In a cluster messages get lost and the coordinator moves.
+    if (queueNetwork === undefined || this.#cancelReminder !== undefined || index.count('waiting') === 0)
+      return
+    this.#cancelReminder = clock.after(limits.queueRefreshMs, () => {
+      this.#cancelReminder = undefined
+      this.#notify()
+      this.#update()
+    })
+  }
+
+  #scan(): void {
+    const { clock, limits, logger } = this.#options
+    try {
+      if (this.#host.refusal === undefined) this.#index!.scan()
+    } catch (error) {
+      logger.error({ error: toErrorValue(error) }, 'queued activities could not be read from the journal')
+      clock.after(limits.queueRefreshMs, () => this.#scan())
+      return
+    }
+    this.#isScanning = false
+    this.#update()
+  }
+
+  #notify(): void {
+    this.#isSyncExpected = true
+    const shard = this.#options.queueNetwork?.shard ?? COORDINATOR_SHARD
+    // The reminder repeats it.
+    this.#send(COORDINATOR_SHARD, { type: 'changed', shard }).catch(() => {})
+  }
+
+  async #sync({ ticket, grants }: SyncRequest): Promise<SyncReply> {
+    const { clock, limits, journal } = this.#options
+    this.#isSyncExpected = true
+    this.activate()
+    const index = this.#index!
+    const isCurrent = ticket !== undefined && ticket === this.#ticket
+    this.#ticket = undefined
+    const budget = { bytes: limits.pageBytesMax }
+    const tasks = await Promise.all(grants.map(grant => (isCurrent ? this.#claimAll(grant, budget) : [])))
+    this.#ticket = `${clock.now()}.${journal.position}.${++this.#replies}`
+    this.#reported = index.revision
+    this.#isSyncExpected = false
+    this.#update()
+    // After a crash the journal may hold claims that were granted to the previous process.
+    const isComplete = index.isComplete && !this.#host.waiting.pending.some(isClaim)
+    if (!isComplete) this.#reported = -1
+    const room = limits.activitiesRunningMax - index.count('local')
+    return { ticket: this.#ticket, tasks, backlogs: index.backlogs(), isComplete, room }
+  }
+
+  async #claimAll({ activity, count, leaseMs }: Grant, budget: { bytes: number }): Promise<LeasedTask[]> {
+    const claims: Promise<LeasedTask | undefined>[] = []
+    while (claims.length < count && budget.bytes > 0) {
+      const attempt = this.#index!.take(activity)
+      if (attempt === undefined) break
+      const actor = leaseMs === undefined ? undefined : this.#host.read(attempt.token.actor)
+      if (actor !== undefined)
+        budget.bytes -= encodedLength(currentTask(actor.record.invocations, attempt.token))
+      claims.push(this.#claim(attempt, leaseMs))
+    }
+    return (await Promise.all(claims)).filter(task => task !== undefined)
+  }
+
+  async #claim(attempt: IndexedAttempt, leaseMs: number | undefined): Promise<LeasedTask | undefined> {
+    const { clock, limits, observer } = this.#options
+    const { token, trace, since, group } = attempt
+    const command = orderOf({ type: 'claim', token, ...(leaseMs !== undefined && { leaseMs }) }, trace)
+    const answer = await new Promise<Answer>(resolve => {
+      const settle = (given: Answer) => {
+        if (!isProvisional(given)) resolve(given)
+      }
+      this.#host.deliver({ command, bytes: 0, wantsNoReply: true, settle })
+    })
+    if (!('applied' in answer)) {
+      if (attempt.state === 'claiming' && this.#host.refusal === undefined)
+        clock.after(limits.queueRefreshMs, () => {
+          this.#index!.putBack(attempt)
+          this.#update()
+        })
+      return undefined
+    }
+    this.#index!.putBack(attempt)
+    observer?.claimed?.(group.activity, Math.max(0, clock.now() - since))
+    const actor = leaseMs === undefined ? undefined : this.#host.read(token.actor)
+    return actor && leasedTask(actor, token, answer.applied.position)
+  }
+}
+
+/** The command is still committed once there is room, and answered again. */
+function isProvisional(answer: Answer): boolean {
+  return (
+    !answer.ok && answer.error instanceof JournalFullError && answer.error.details?.commandId !== undefined
+  )
+}
+
+function isClaim(command: Command): boolean {
+  return command.kind === 'operator' && command.order.type === 'claim'
+}
+
+/** Undefined if the lease has ended in the commit that began it. */
+function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): LeasedTask | undefined {
+  const { invocations, at } = actor.record
+  const task = currentTask(invocations, token)
+  if (task?.state !== 'elsewhere' || task.lease?.id !== lease) return undefined
+  const invocation = invocations.find(one => one.epoch === token.epoch)!
+  const policy = policyOf(actor, invocation)!
+  return {
+    token: attemptToken(token),
+    lease,
+    activity: invocation.src,
+    actor: token.actor,
+    input: copyKnown(task.input),
+    attempt: token.attempt,
+    idempotencyKey: idempotencyKeyOf(token),
+    timeoutMs: Math.max(0, task.endsAt! - at),
+    leaseMs: heartbeatDueMs(task, policy),
+    heartbeatMs: policy.heartbeatMs,
+    once: policy.once,
+    nonRetryable: policy.nonRetryable,
+    ...(task.heartbeat !== undefined && { lastHeartbeat: copyKnown(task.heartbeat) }),
+    ...(invocation.trace !== undefined && { traceparent: invocation.trace.split(' ')[0]! }),
+  }
+}

@@ -1,0 +1,160 @@
+/** `createWorker`: checks the options, and connects a worker to a data directory, a cluster or a URL. */
+
+import { resolve } from 'node:path'
+import type { AnyActorLogic } from 'xstate'
+import type { Api } from '../../../../actors/contract/contract.js'
+import { assertThrottle, refuseOption } from '../../../../actors/contract/queues.js'
+import { type Limits, limitsWith } from '../../../../actors/limits/limits.js'
+import type { ActivitySource } from '../../../../actors/model/logic.js'
+import { OptionNames } from '../../../../actors/options/option-names.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { ClusterOptions } from '../../../../cluster/index.js'
+import { promiseSource } from '../../../../machines/invoke/activity.js'
+import { integer } from '../../../../machines/invoke/activity-policy.js'
+import { sourceTag } from '../../../../machines/invoke/source-tag.js'
+import { CONNECTION_NAMES } from '../../../client/connection-options.js'
+import { Reconnecting } from '../../../client/remote/reconnecting.js'
+import { checkServedNames } from '../../../engine/step/activity-names.js'
+import { taskSource } from '../../../engine/step/apply-effects.js'
+import { mintCommandId } from '../../../util/command-id.js'
+import { type HostLogger, quietLogger } from '../../../util/default-logger.js'
+import { SystemClock } from '../../../util/system-clock.js'
+import { QueueWorker, type WorkerApi } from './queue-worker.js'
+import type { WorkerUrl } from './url-api.js'
+
+export type WorkerOptions = ({ readonly path: string } | ClusterOptions | WorkerUrl) & {
+  readonly queue: string
+  /** By the names that their actors know them by. */
+  readonly activities: Readonly<Record<string, AnyActorLogic>>
+  /** Attempts at a time in this worker; 100 when absent. */
+  readonly concurrency?: number
+  /** Attempts begun in a second by all workers of the queue together. */
+  readonly perSecond?: number
+  /** The worker's attempts fail when it is silent for this long; 15 s when absent. It renews its leases by itself. */
+  readonly leaseMs?: number
+  /** How long `stop` lets attempts run before it aborts their signals; 5 s when absent. */
+  readonly graceMs?: number
+  readonly limits?: Partial<Limits>
+  /** JSON lines on stderr when absent. */
+  readonly logger?: HostLogger
+}
+
+const WORKER_OPTIONS = new OptionNames<WorkerOptions>('createWorker', {
+  queue: true,
+  activities: true,
+  path: true,
+  url: true,
+  headers: true,
+  ...CONNECTION_NAMES,
+  concurrency: true,
+  perSecond: true,
+  leaseMs: true,
+  graceMs: true,
+  limits: true,
+  logger: true,
+})
+
+export interface Worker extends AsyncDisposable {
+  /** Takes no more work, lets running attempts end, and returns the others to the queue without counting them. */
+  stop(): Promise<void>
+}
+
+/**
+ * Starts a worker that runs the activities of a queue.
+ * @throws SetupError `InvalidDefinition` for invalid options, or a misspelled activity; PerdureError `Unavailable` when no runtime answers.
+ */
+export async function createWorker(options: WorkerOptions): Promise<Worker> {
+  const { queue, concurrency = 100, perSecond, logger = quietLogger() } = options
+  WORKER_OPTIONS.assertForSetup(options, logger)
+  if (typeof queue !== 'string' || queue === '') refuseOption('queue', 'a name', queue)
+  assertThrottle(options)
+  const activities = sourcesOf(options)
+  const leaseMs = integer('leaseMs', options.leaseMs, 15_000, 1)
+  const graceMs = integer('graceMs', options.graceMs, 5_000, 0)
+  const clock = new SystemClock()
+  const limits = limitsWith(options.limits, logger)
+  const { api, close, isCluster } = await connectionTo(options, clock, limits)
+  const worker = new QueueWorker({
+    api,
+    clock,
+    limits,
+    logger,
+    queue,
+    activities,
+    concurrency,
+    perSecond,
+    leaseMs,
+    graceMs,
+  })
+  try {
+    // In a cluster, members may be starting and shards moving.
+    await (isCluster ? new Reconnecting(clock, limits).retry(() => worker.announce()) : worker.announce())
+    // A proxy before the runtime may admit only the verbs of workers.
+    const { types } = await api.describe().catch(() => ({ types: [] }))
+    checkServedNames(
+      queue,
+      [...activities.keys()],
+      types.map(type => type.queues ?? {}),
+      logger,
+    )
+  } catch (error) {
+    await close?.()
+    throw error
+  }
+  worker.start()
+  let stopped: Promise<void> | undefined
+  const stop = () => {
+    stopped ??= worker.stop().then(close)
+    return stopped
+  }
+  return { stop, [Symbol.asyncDispose]: stop }
+}
+
+function sourcesOf({ activities }: WorkerOptions): Map<string, ActivitySource> {
+  const sources = new Map<string, ActivitySource>()
+  for (const [name, logic] of Object.entries(activities ?? {})) {
+    const source =
+      typeof logic === 'object' && logic !== null
+        ? taskSource(sourceTag(logic) ?? promiseSource(logic))
+        : undefined
+    if (source?.kind !== 'activity')
+      refuseOption(`activities.${name}`, 'what activity() returns', typeof logic)
+    sources.set(name, source)
+  }
+  if (sources.size === 0) refuseOption('activities', 'at least one activity', 'none')
+  return sources
+}
+
+interface Connection {
+  readonly api: WorkerApi & Pick<Api, 'describe'>
+  readonly isCluster?: true
+  close?(): void | Promise<void>
+}
+
+/** Loads only the transport that is used. */
+async function connectionTo(options: WorkerOptions, clock: Clock, limits: Limits): Promise<Connection> {
+  const { path, servers, url } = options as { path?: string; servers?: unknown; url?: string }
+  const given = [path, servers, url].filter(one => one !== undefined).length
+  if (given !== 1) refuseOption('path, servers or url', 'exactly one', given)
+  if (url !== undefined)
+    return { api: (await import('./url-api.js')).urlApi(options as WorkerUrl, clock, limits) }
+  if (path !== undefined) {
+    const api = (await import('../../../api/control/control-api.js')).controlApi({
+      path: resolve(path),
+      clock,
+      limits,
+    })
+    return { api, close: api.close }
+  }
+  const [{ reachCluster }, { apiOf }] = await Promise.all([
+    import('../../../client/cluster/connect-cluster.js'),
+    import('../../../client/cluster/cluster-api.js'),
+  ])
+  const { client, close } = await reachCluster({
+    cluster: options as ClusterOptions,
+    clock,
+    limits,
+    mintId: mintCommandId,
+  })
+  return { api: apiOf(client, limits, mintCommandId), close, isCluster: true }
+}

@@ -1,0 +1,125 @@
+/**
+ * A worker: polls a queue for as many attempts as it has room for, and runs them. It outlasts any outage of the runtime.
+ *
+ * Invariant: a poll is not abandoned while the runtime answers, since the answer may hold leases. Polls are short instead.
+ */
+
+import { toErrorValue } from '../../../../actors/codec/codec.js'
+import type { Api } from '../../../../actors/contract/contract.js'
+import type { LeasedTask } from '../../../../actors/contract/queues.js'
+import type { Limits } from '../../../../actors/limits/limits.js'
+import type { ActivitySource } from '../../../../actors/model/logic.js'
+import type { Clock } from '../../../../actors/ports/clock.js'
+import type { HostLogger } from '../../../util/default-logger.js'
+import { within } from '../../../util/within.js'
+import { type LeaseDeps, LeasedAttempt, Reporter } from './leased-attempt.js'
+
+export type WorkerApi = Pick<Api, 'poll' | 'report'>
+
+export interface QueueWorkerOptions {
+  readonly api: WorkerApi
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  readonly queue: string
+  readonly activities: ReadonlyMap<string, ActivitySource>
+  readonly concurrency: number
+  readonly perSecond: number | undefined
+  readonly leaseMs: number
+  readonly graceMs: number
+}
+
+export class QueueWorker {
+  readonly #options: QueueWorkerOptions
+  readonly #leaseDeps: LeaseDeps
+  readonly #attempts = new Set<LeasedAttempt>()
+  #running: Promise<void> = Promise.resolve()
+  #isStopping = false
+  #wake: () => void = () => {}
+
+  constructor(options: QueueWorkerOptions) {
+    this.#options = options
+    const closed = (attempt: LeasedAttempt) => {
+      this.#attempts.delete(attempt)
+      this.#wake()
+    }
+    this.#leaseDeps = { ...options, reporter: new Reporter(options), closed }
+  }
+
+  /** Tells the runtime that this worker is connected. @throws PerdureError when that fails */
+  async announce(): Promise<void> {
+    await this.#poll(0)
+  }
+
+  start(): void {
+    this.#running = this.#run()
+  }
+
+  /** Attempts have `graceMs` to end, then `stopMsMax` with their signal aborted. The rest are returned to the queue. */
+  async stop(): Promise<void> {
+    const { clock, limits, graceMs } = this.#options
+    this.#isStopping = true
+    this.#wake()
+    await within(clock, graceMs, () => this.#running)
+    for (const { attempt } of this.#attempts) attempt.interrupt('the worker stops')
+    await within(clock, limits.stopMsMax, () => this.#running)
+    for (const { attempt } of this.#attempts) attempt.abandon()
+    await within(clock, limits.remoteReplyMsMax, () => this.#running)
+    for (const attempt of this.#attempts) attempt.close('the worker has stopped')
+  }
+
+  #poll(max: number): Promise<readonly LeasedTask[]> {
+    const { api, limits, queue, activities, perSecond, leaseMs } = this.#options
+    return api.poll({
+      queue,
+      max,
+      activities: [...activities.keys()],
+      perSecond,
+      leaseMs,
+      timeoutMs: limits.queueRefreshMs,
+    })
+  }
+
+  async #run(): Promise<void> {
+    const { limits, logger, queue, concurrency } = this.#options
+    let failures = 0
+    while (!this.#isStopping) {
+      try {
+        for (const task of await this.#poll(concurrency - this.#attempts.size)) this.#begin(task)
+        failures = 0
+        if (this.#attempts.size >= concurrency) await this.#pause(limits.queueRefreshMs)
+      } catch (error) {
+        if (this.#isStopping) break
+        if (failures === 1)
+          logger.warn(
+            { queue, error: toErrorValue(error) },
+            'the worker cannot poll its queue and keeps trying',
+          )
+        await this.#pause(Math.min(limits.remoteRetryInitialMs * 2 ** failures++, limits.remoteRetryMsMax))
+      }
+    }
+    while (this.#attempts.size > 0) await this.#pause(limits.queueRefreshMs)
+  }
+
+  #begin(task: LeasedTask): void {
+    const { activities, clock } = this.#options
+    // An upgrade of the actor may have renamed the activity while it was claimed.
+    const source = activities.get(task.activity)
+    const leased = new LeasedAttempt(task, source ?? [...activities.values()][0]!, this.#leaseDeps)
+    this.#attempts.add(leased)
+    if (this.#isStopping || source === undefined) leased.release()
+    else leased.attempt.start(clock.now())
+  }
+
+  /** Ends early when an attempt closes or the worker stops. */
+  #pause(ms: number): Promise<void> {
+    return new Promise(resolve => {
+      const cancel = this.#options.clock.after(ms, resolve)
+      this.#wake = () => {
+        this.#wake = () => {}
+        cancel()
+        resolve()
+      }
+    })
+  }
+}

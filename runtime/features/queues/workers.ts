@@ -1,0 +1,107 @@
+/** What the coordinator knows of workers: their open polls, which activities they run, and the rate they ask for. */
+
+import type { LeasedTask } from '../../../actors/contract/queues.js'
+import { OverloadedError, UnavailableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { BoundedMap } from '../../../actors/util/bounded-map.js'
+import { onAbort } from '../../../actors/util/on-abort.js'
+import type { PollRequest } from '../../engine/shared/queues.js'
+
+export interface Poll {
+  readonly request: PollRequest
+  /** While attempts are claimed for it, it stays open even if its time is over. */
+  isClaiming: boolean
+  isExpired: boolean
+  end(result: readonly LeasedTask[] | UnavailableError): void
+}
+
+export class Workers {
+  readonly #clock: Clock
+  readonly #limits: Limits
+  /** By queue, oldest first. */
+  readonly #polls = new Map<string, Set<Poll>>()
+  /** When a worker was last seen, by queue and activity. */
+  readonly #seenAt: BoundedMap<string, number>
+  readonly #rates: BoundedMap<string, { readonly perSecond: number; readonly until: number }>
+  #open = 0
+
+  constructor(clock: Clock, limits: Limits) {
+    this.#clock = clock
+    this.#limits = limits
+    this.#seenAt = new BoundedMap(limits.remoteRequestsMax)
+    this.#rates = new BoundedMap(limits.remoteRequestsMax)
+  }
+
+  /** @throws OverloadedError */
+  async open(request: PollRequest): Promise<readonly LeasedTask[]> {
+    const { queue, max, timeoutMs, perSecond, signal } = request
+    const { remoteRequestsMax, queuePollMsMax } = this.#limits
+    if (perSecond !== undefined)
+      this.#rates.keep(queue, { perSecond, until: this.#clock.elapsed() + timeoutMs + queuePollMsMax })
+    this.seen(queue, request.activities)
+    if (max === 0 || signal?.aborted === true) return []
+    if (this.#open >= remoteRequestsMax)
+      throw new OverloadedError('the list of open polls', remoteRequestsMax)
+    const polls = this.#polls.get(queue) ?? new Set()
+    return new Promise((resolve, reject) => {
+      const expire = () => {
+        poll.isExpired = true
+        if (!poll.isClaiming) poll.end([])
+      }
+      const cancel = this.#clock.after(timeoutMs, expire)
+      const unlisten = signal && onAbort(signal, expire)
+      const end: Poll['end'] = result => {
+        cancel()
+        unlisten?.()
+        this.#open--
+        polls.delete(poll)
+        if (polls.size === 0) this.#polls.delete(queue)
+        this.seen(queue, request.activities)
+        if (result instanceof UnavailableError) reject(result)
+        else resolve(result)
+      }
+      const poll: Poll = { request, isClaiming: false, isExpired: false, end }
+      this.#open++
+      this.#polls.set(queue, polls.add(poll))
+    })
+  }
+
+  /** @param activities undefined stands for all. */
+  seen(queue: string, activities: readonly string[] | undefined): void {
+    for (const src of activities ?? [undefined]) this.#seenAt.keep(keyOf(queue, src), this.#clock.elapsed())
+  }
+
+  /** The open polls that accept the activity. */
+  *pollsFor(queue: string, src: string): Generator<Poll> {
+    for (const poll of this.#polls.get(queue) ?? [])
+      if (poll.request.activities?.includes(src) !== false) yield poll
+  }
+
+  /** Until when the activity has a worker if nothing more is heard, in the time of `clock.elapsed()`. */
+  connectedUntil(queue: string, src: string): number {
+    const isPolled = this.pollsFor(queue, src).next().done !== true
+    const seenAt = [src, undefined].map(
+      one => this.#seenAt.get(keyOf(queue, one)) ?? Number.NEGATIVE_INFINITY,
+    )
+    return (isPolled ? this.#clock.elapsed() : Math.max(...seenAt)) + this.#limits.workerIdleMs
+  }
+
+  /** The rate that a worker of the queue has stated last. */
+  perSecond(queue: string): number | undefined {
+    const rate = this.#rates.get(queue)
+    return rate !== undefined && this.#clock.elapsed() < rate.until ? rate.perSecond : undefined
+  }
+
+  close(): void {
+    for (const poll of [...this.#polls.values()].flatMap(polls => [...polls])) {
+      poll.isExpired = true
+      if (!poll.isClaiming)
+        poll.end(new UnavailableError('the process that serves queues stops or hands them over'))
+    }
+  }
+}
+
+function keyOf(queue: string, src: string | undefined): string {
+  return JSON.stringify([queue, src])
+}

@@ -1,0 +1,214 @@
+/**
+ * The activities of a schedule. Everything that reads a calendar or other actors is one, so that a step depends only on
+ * recorded values. None of them waits for an actor to end.
+ *
+ * A tick always has the same key, so repeated attempts start one actor, and the actors of a schedule are found by their keys.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { digest } from '../../../actors/codec/digest.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import { type ActorId, encodeToken } from '../../../actors/model/address.js'
+import type { ActivityCall, ActivitySource } from '../../../actors/model/logic.js'
+import { activityPolicy } from '../../../machines/invoke/activity-policy.js'
+import { backfillTicks, nextTickOf, type Period, type PlanRequest, plan, ticksOf } from './ticks.js'
+import type { Run, SchedulePlan, ScheduleReach, Tick } from './types.js'
+
+/** Each crash uses up an attempt. */
+export const ATTEMPTS = 20
+/** Ticks in one activity. A regular tick waits for no more than these to be started. */
+export const TICKS_MAX = 100
+const PAGE_KEYS_MAX = 1_000
+/** Codes of the errors that a start would have again. */
+const FINAL: readonly string[] = ['InvalidEvent', 'InvalidKey', 'StepFailed', 'TooLarge']
+/** Names and codes of the errors that any activity would have again. */
+export const NON_RETRYABLE: readonly string[] = ['RangeError', 'InvalidKey']
+
+export interface CountRequest extends Period {
+  readonly id: string
+  readonly type: string
+  /** Their ticks are started anyway. */
+  readonly waiting: readonly Run[]
+}
+
+export interface Counted {
+  readonly period: Period
+  /** How many of its ticks have no actor, and wait in no run. */
+  readonly ticks: number
+}
+
+export interface StartRequest extends Pick<SchedulePlan, 'type' | 'input'> {
+  readonly id: string
+  readonly ticks: Run | readonly Tick[]
+  /** Present if at most one actor is started, and only while the schedule has no active one. */
+  readonly exclusive?: {
+    readonly earlierTypes: readonly string[]
+    /** Whether the ticks are skipped if there is an active actor; otherwise they wait. */
+    readonly skips: boolean
+    /** The key of an actor that the first tick waits for all the same. */
+    readonly waitsFor?: string | undefined
+  }
+}
+
+export interface Started {
+  /** The ticks of the run up to this time are handled. */
+  readonly after: number
+  readonly started: number
+  readonly skipped: number
+  readonly failed: number
+  readonly failure?: string
+  /** The key of the last actor that was started. */
+  readonly last?: string
+  /** The actor to wait for. */
+  readonly active?: ActorId
+  /** Earlier types of which no actor is active any more. */
+  readonly endedTypes?: readonly string[]
+  /** A tick that was neither started nor skipped, because it waits for `active`. */
+  readonly deferred?: number
+}
+
+export function scheduleActivities(reach: () => ScheduleReach): ReadonlyMap<string, ActivitySource> {
+  const policy = activityPolicy({ retry: { attempts: ATTEMPTS, nonRetryable: [...NON_RETRYABLE] } })
+  const source = (run: ActivitySource['run']): ActivitySource => ({ kind: 'activity', run, policy })
+  return new Map([
+    ['planTicks', source(async ({ input }) => plan(input as PlanRequest))],
+    ['countTicks', source(({ input }) => count(reach(), input as CountRequest))],
+    ['startTicks', source(call => new Starter(reach(), call).run())],
+  ])
+}
+
+/** The key contains no dot, which an address would encode. Only that of a trigger has milliseconds. */
+export function tickOf(id: string, at: number): Tick {
+  const time = new Date(at).toISOString().replace('.000Z', 'Z').replace('.', ':')
+  return { at, key: `${id}-${time}` }
+}
+
+async function count(reach: ScheduleReach, { id, type, waiting, ...period }: CountRequest): Promise<Counted> {
+  const inRuns = waiting.map(isInRun)
+  const ticks = backfillTicks(period)
+    .filter(at => !inRuns.some(has => has(at)))
+    .map(at => tickOf(id, at))
+  return { period, ticks: ticks.length - (await existing(reach, type, ticks, PAGE_KEYS_MAX)).size }
+}
+
+function isInRun({ pattern, after, until, times }: Run): (at: number) => boolean {
+  const listed = times && new Set(times)
+  const next = nextTickOf(pattern)
+  return at => at > after && at <= until && (listed?.has(at) ?? next(at - 1) === at)
+}
+
+/** The keys of the ticks that have an actor. @param ticks in ascending order */
+async function existing(
+  reach: ScheduleReach,
+  type: string,
+  ticks: readonly Tick[],
+  limit: number,
+): Promise<ReadonlySet<string>> {
+  const found = new Set<string>()
+  for (let index = 0; index < ticks.length; ) {
+    const { key: first } = ticks[index]!
+    // A key sorts after those of the triggers within its second, and `Y` between them.
+    const page = await reach.keys(type, `${first.slice(0, -1)}Y`, limit)
+    const keys = new Set(page)
+    const last = page.length === 0 ? undefined : encodeToken(page.at(-1)!)
+    do {
+      const { key } = ticks[index++]!
+      if (keys.has(key)) found.add(key)
+    } while (index < ticks.length && (last === undefined || encodeToken(ticks[index]!.key) <= last))
+  }
+  return found
+}
+
+const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(:\d{3})?Z$/
+
+/** `false`: the tick had an actor already. */
+type Outcome = boolean | { readonly failure: string }
+
+/** One attempt to start ticks. */
+class Starter {
+  readonly #reach: ScheduleReach
+  readonly #request: StartRequest
+  readonly #commandId: string
+  readonly #isLastAttempt: boolean
+  #existing: ReadonlySet<string> = new Set()
+
+  constructor(reach: ScheduleReach, { input, idempotencyKey, attempt }: ActivityCall) {
+    this.#reach = reach
+    this.#request = input as StartRequest
+    this.#commandId = `schedule.${digest(idempotencyKey)}`
+    this.#isLastAttempt = attempt >= ATTEMPTS
+  }
+
+  async run(): Promise<Started> {
+    const { id, type, ticks: given, exclusive } = this.#request
+    if (!('kind' in given)) return this.#startAll(given, 0)
+    const ticks = (given.times ?? ticksOf(given, TICKS_MAX)).map(at => tickOf(id, at))
+    const end = ticks.length < TICKS_MAX ? given.until : ticks.at(-1)!.at
+    if (exclusive !== undefined || this.#reach.reopens(type))
+      this.#existing = await existing(this.#reach, type, ticks, ticks.length)
+    const index = ticks.findIndex(({ key }) => !this.#existing.has(key))
+    if (exclusive === undefined || index === -1) return this.#startAll(ticks, end)
+    const tick = ticks[index]!
+    // An earlier attempt may have started one of these.
+    const before = await this.#startAll(ticks.slice(0, index), tick.at - 1)
+    if (before.started > 0) return before
+    const active = await this.#active(exclusive)
+    if (active === undefined) {
+      const started = await this.#startAll([tick], tick === ticks.at(-1) ? end : tick.at)
+      return { ...started, endedTypes: exclusive.earlierTypes }
+    }
+    if (!exclusive.skips) return { ...before, active }
+    const skipped = ticks.length - this.#existing.size
+    return active.key === exclusive.waitsFor
+      ? { ...before, after: end, skipped: skipped - 1, active, deferred: tick.at }
+      : { ...before, after: end, skipped }
+  }
+
+  /** An active actor of the schedule; the one of `waitsFor` only if there is no other. */
+  async #active({
+    earlierTypes,
+    waitsFor,
+  }: NonNullable<StartRequest['exclusive']>): Promise<ActorId | undefined> {
+    const prefix = `${this.#request.id}-`
+    let found: ActorId | undefined
+    for (const type of [this.#request.type, ...earlierTypes])
+      for (let after = prefix, limit = 2; after.startsWith(prefix); limit = TICKS_MAX) {
+        const page = await this.#reach.keys(type, after, limit, 'active')
+        for (const key of page) {
+          if (!key.startsWith(prefix) || !TIME.test(key.slice(prefix.length))) continue
+          found = { type, key }
+          if (key !== waitsFor) return found
+        }
+        after = page.at(-1) ?? ''
+      }
+    return found
+  }
+
+  async #startAll(ticks: readonly Tick[], after: number): Promise<Started> {
+    // No start of a failed attempt is still on its way when the next attempt begins.
+    const settled = await Promise.allSettled(ticks.map(tick => this.#start(tick)))
+    let result: Started = { after, started: 0, skipped: 0, failed: 0 }
+    for (const [index, one] of settled.entries()) {
+      if (one.status === 'rejected') throw one.reason
+      if (one.value === true) result = { ...result, started: result.started + 1, last: ticks[index]!.key }
+      else if (one.value !== false) result = { ...result, failed: result.failed + 1, ...one.value }
+    }
+    return result
+  }
+
+  async #start({ at, key }: Tick): Promise<Outcome> {
+    const { id, type, input } = this.#request
+    const exists = this.#existing.has(key)
+    if (exists && this.#reach.reopens(type)) return false
+    try {
+      return await this.#reach.start({ type, key }, { ...input, at }, this.#commandId)
+    } catch (thrown) {
+      if (!(thrown instanceof PerdureError) || thrown.retryable) throw thrown
+      if (exists) return false
+      if (!FINAL.includes(thrown.code) && !this.#isLastAttempt) throw thrown
+      const error = toErrorValue(thrown)
+      this.#reach.warn({ schedule: id, type, key, error }, 'a schedule could not start the actor of a tick')
+      return { failure: error.message }
+    }
+  }
+}

@@ -1,0 +1,362 @@
+/**
+ * Handles on schedules, and the start of their actors. A schedule is an actor of a built-in type.
+ */
+
+import { isDeepStrictEqual } from 'node:util'
+import type { AnyActorLogic, InputFrom, Snapshot } from 'xstate'
+import {
+  InvalidEventError,
+  InvalidOptionError,
+  NotBornError,
+  PerdureError,
+  TimeoutError,
+  UnavailableError,
+  UnknownTypeError,
+} from '../../../actors/errors/errors.js'
+import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
+import { type Behaviour, behaviour } from '../../../actors/model/definition.js'
+import { OptionNames } from '../../../actors/options/option-names.js'
+import type { ActorDefinition } from '../../../machines/index.js'
+import { LocalActorHandle } from '../../client/handle/actor-handle.js'
+import { admitInput } from '../../client/handle/admission.js'
+import { lazyBehaviour, noRuntime } from '../../client/handle/lazy-behaviour.js'
+import type { ActorService } from '../../client/handle/service.js'
+import type { ActorHandle } from '../../client/handle/types.js'
+import type { Bindings } from '../../engine/step/bindings.js'
+import { tickOf } from './activities.js'
+import { isPlan, SCHEDULE_TYPE, type ScheduleActor, scheduleActor } from './schedule-actor.js'
+import { assertPattern, type Missed, type Pattern, problemOfNew } from './ticks.js'
+import type { SchedulePlan, ScheduleReach } from './types.js'
+
+type Handle = ActorHandle<ScheduleActor['machine'], ScheduleActor['selectors']>
+
+const BOUNDED = 'give the pattern a year as its seventh field, or pause or remove the schedule'
+const PAUSE = 'call pause(reason) on the schedule'
+const OPTIONS = new OptionNames<ScheduleOptions<AnyActorLogic>>(
+  'schedule',
+  { cron: true, timeZone: true, start: true, input: true, missed: true, overlap: true },
+  {
+    refused: {
+      ...Object.fromEntries(
+        ['startAt', 'endAt', 'startDate', 'endDate', 'stopAt'].map(name => [name, BOUNDED]),
+      ),
+      utcOffset: "give an IANA name as 'timeZone'",
+      suspend: PAUSE,
+      args: "give an object as 'input'",
+    },
+    // A listed schedule may be given back with a change.
+    ignored: { paused: PAUSE, started: 'it is a count of the listing' },
+  },
+)
+
+/** @throws InvalidEventError for an invalid pattern, time zone or input; NotBornError if there is no such schedule */
+export async function scheduleOf<L extends AnyActorLogic>(
+  service: ActorService,
+  id: string,
+  options: ScheduleOptions<L> | undefined,
+): Promise<Schedule> {
+  const address = addressOf(SCHEDULE_TYPE, id)
+  const handle: Handle = new LocalActorHandle(address, scheduleBehaviour(), service)
+  if (options === undefined) {
+    const found = await handle.getSnapshot()
+    if (found === undefined || found.matches({ clock: 'removed' })) throw new NotBornError(address)
+    return new ScheduleHandle(id, handle, service)
+  }
+  if ((options as { readonly paused?: unknown } | null)?.paused === true)
+    throw new InvalidOptionError(address, `schedule has no option 'paused': ${PAUSE}`, { option: 'paused' })
+  OPTIONS.assertForCall(options, address, service.logger)
+  const plan = await planOf(address, service, options)
+  await admitPatternOf(address, plan, service)
+  const isPlanned: Parameters<Handle['waitFor']>[0] = state => !state.matches({ clock: 'planning' })
+  await handle.ask({ type: 'SET', plan }, { start: { id, plan }, until: isPlanned })
+  return new ScheduleHandle(id, handle, service)
+}
+
+/** All that are not removed, in the order of their ids. */
+export async function* schedulesOf(service: ActorService): AsyncGenerator<ListedSchedule> {
+  const query = { type: SCHEDULE_TYPE, status: 'active', limit: service.limits.pageRowsMax } as const
+  for (let after: Address = ''; ; ) {
+    const page = await service.list({ ...query, after })
+    for (const { address } of page) {
+      const handle: Handle = new LocalActorHandle(address, scheduleBehaviour(), service)
+      const found = await handle.getSnapshot()
+      if (found === undefined || found.matches({ clock: 'removed' })) continue
+      const { id, plan, next, paused, started, skipped, failed, failure } = found.context
+      const { pattern, ...options } = plan
+      const nextAt = next === undefined ? undefined : new Date(next)
+      yield { id, ...pattern, ...options, next: nextAt, paused, started, skipped, failed, failure }
+    }
+    if (page.length < query.limit) return
+    after = page.at(-1)!.address
+  }
+}
+
+async function planOf<L extends AnyActorLogic>(
+  address: string,
+  service: ActorService,
+  options: ScheduleOptions<L>,
+): Promise<SchedulePlan> {
+  const { cron, timeZone = 'UTC', start, input, missed = 'last', overlap = 'skip' } = options
+  try {
+    assertPattern({ cron, timeZone })
+  } catch (error) {
+    throw new InvalidEventError(address, 'a cron pattern and a time zone', (error as Error).message)
+  }
+  if (start?.[behaviour] === undefined)
+    throw new InvalidEventError(
+      address,
+      "a definition as 'start'",
+      start === undefined ? 'none' : typeof start,
+    )
+  // Only its fields are copied, so the content of a Map or a Date would be lost.
+  const kind = Object.prototype.toString.call(input ?? {}).slice('[object '.length, -1)
+  if (kind !== 'Object' && kind !== 'Module')
+    throw new InvalidEventError(
+      address,
+      "an object as 'input'",
+      Array.isArray(input) ? 'an array' : typeof input === 'object' ? `a ${kind}` : typeof input,
+    )
+  const { type } = start
+  if (!service.types.includes(type)) throw new UnknownTypeError(type, service.types)
+  const plan = { pattern: { cron, timeZone }, type, input: { ...input }, missed, overlap }
+  await assertStartable(address, plan, start[behaviour], service)
+  return plan
+}
+
+/** Checks the key and the input of a tick. */
+async function assertStartable(
+  schedule: Address,
+  { type, input }: SchedulePlan,
+  of: Behaviour,
+  { limits, clock }: ActorService,
+): Promise<void> {
+  const { key } = tickOf(idOf(schedule).key, 1)
+  await admitInput(addressOf(type, key), { ...input, at: Math.floor(clock.now()) }, of, limits)
+}
+
+/**
+ * The pattern that a schedule has already is always accepted, so that a program can set it at each start.
+ * @param current reads that pattern
+ * @throws InvalidEventError
+ */
+export async function admitPattern(
+  address: Address,
+  pattern: Pattern,
+  now: number,
+  current: () => Promise<Pattern | undefined>,
+): Promise<void> {
+  const problem = problemOfNew(pattern, now)
+  if (problem !== undefined && !isDeepStrictEqual(await current(), pattern))
+    throw new InvalidEventError(address, 'a pattern with one meaning and a tick in the future', problem)
+}
+
+function admitPatternOf(address: Address, { pattern }: SchedulePlan, service: ActorService): Promise<void> {
+  const handle: Handle = new LocalActorHandle(address, scheduleBehaviour(), service)
+  return admitPattern(
+    address,
+    pattern,
+    service.clock.now(),
+    async () => (await handle.getSnapshot())?.context.plan.pattern,
+  )
+}
+
+/**
+ * Checks the plans in a request that starts or changes a schedule against this runtime's definitions. The process that takes the
+ * request does so, not the schedule's owner: during a deploy that may not have the type yet.
+ * @throws InvalidEventError
+ */
+export async function admitPlans(
+  request: Readonly<Record<string, unknown>>,
+  service: ActorService,
+  bindings: Bindings,
+): Promise<void> {
+  const { address, input, event, start } = request as RequestWithPlans
+  if (typeof address !== 'string' || typeOf(address) !== SCHEDULE_TYPE || parentOf(address) !== undefined)
+    return
+  if (event?.type === 'BACKFILL' && Number(event.from) > Number(event.to))
+    throw new InvalidEventError(address, "'from' to be no later than 'to'", `${event.from} and ${event.to}`)
+  for (const plan of [input?.plan, event?.type === 'SET' ? event.plan : undefined, start?.input?.plan]) {
+    // The schedule's schema refuses a malformed plan.
+    if (plan === undefined || isPlan(plan) !== undefined) continue
+    const { types } = service
+    if (!types.includes(plan.type))
+      throw new InvalidEventError(address, `a type of ${types.join(', ')}`, `'${plan.type}'`)
+    await assertStartable(address, plan, bindings.current(plan.type), service)
+    await admitPatternOf(address, plan, service)
+  }
+}
+
+type WithPlan = { readonly type?: unknown; readonly plan?: SchedulePlan }
+
+interface RequestWithPlans {
+  readonly address?: unknown
+  readonly input?: WithPlan
+  readonly event?: WithPlan & { readonly from?: unknown; readonly to?: unknown }
+  readonly start?: { readonly input?: WithPlan }
+}
+
+class ScheduleHandle implements Schedule {
+  readonly id: string
+  readonly #actor: Handle
+  readonly #service: ActorService
+
+  constructor(id: string, actor: Handle, service: ActorService) {
+    this.#service = service
+    this.id = id
+    this.#actor = actor
+  }
+
+  async next(): Promise<Date | undefined> {
+    const next = (await this.#actor.getSnapshot())?.context.next
+    return next === undefined ? undefined : new Date(next)
+  }
+
+  async pause(reason: string): Promise<void> {
+    await this.#actor.send({ type: 'PAUSE', reason })
+  }
+
+  async resume(): Promise<void> {
+    await this.#actor.ask({ type: 'RESUME' }, { until: state => !state.matches({ clock: 'planning' }) })
+  }
+
+  async trigger(): Promise<string> {
+    const { snapshot, handled } = await this.#actor.ask({ type: 'TRIGGER' })
+    const key = snapshot.context.triggered
+    if (!handled || key === undefined) throw new NotBornError(this.#actor.id)
+    const { context } = await this.#actor.waitFor(state => state.context.queue.every(one => one.key !== key))
+    if (context.failed > snapshot.context.failed)
+      throw new UnavailableError(`${key} could not be started: ${context.failure}`, this.#actor.id)
+    return key
+  }
+
+  async backfill(from: Date, to: Date): Promise<number> {
+    if (!(from instanceof Date && to instanceof Date && from <= to))
+      throw new InvalidEventError(this.#actor.id, 'two dates, the earlier first', `${from} and ${to}`)
+    const id = this.#service.mintId()
+    const event = { type: 'BACKFILL', id, from: from.getTime(), to: to.getTime() } as const
+    const { snapshot, handled } = await this.#actor.ask(event, {
+      until: state => state.context.backfills.every(one => one.id !== id),
+    })
+    if (!handled || snapshot.matches({ clock: 'removed' })) throw new NotBornError(this.#actor.id)
+    const { ticks, error } = snapshot.context.backfilled ?? {}
+    if (ticks === undefined) throw new InvalidEventError(this.#actor.id, 'ticks to start', error ?? 'none')
+    return ticks
+  }
+
+  async remove(): Promise<void> {
+    await this.#actor.send({ type: 'REMOVE' })
+  }
+}
+
+/** Timeout of one wait for an actor to end, after which the wait is repeated. */
+const WAIT_MS = 3_600_000
+/**
+ * Actors for which a wait of format 4 has just ended at once. Its result lets the schedule go on in format 5, without an activity.
+ * Only a schedule that asks again has to stay in format 4.
+ */
+const answeredAtOnce = new WeakMap<ActorService, Set<Address>>()
+
+/** Implements the activities of schedules with the runtime's own client. */
+export function scheduleReach(service: ActorService, bindings: Bindings): ScheduleReach {
+  const handleOf = (type: string, key: string) =>
+    new LocalActorHandle(addressOf(type, key), bindings.current(type), service)
+  return {
+    start: async ({ type, key }, input, id) => (await handleOf(type, key).start(input, { id })).created,
+    reopens: type => bindings.has(type) && bindings.current(type).reopen !== undefined,
+    async keys(type, after, limit, status) {
+      if (!bindings.has(type)) return []
+      const rows = Math.min(limit, service.limits.pageRowsMax)
+      const page = await service.list({
+        type,
+        roots: true,
+        after: addressOf(type, after),
+        limit: rows,
+        ...(status && { status }),
+      })
+      return page.map(({ address }) => idOf(address).key)
+    },
+    warn: (fields, message) => service.logger?.warn(fields, message),
+    async begin({ type, key, input, unlessActive }) {
+      if (unlessActive !== undefined) {
+        const before = await handleOf(type, unlessActive).getSnapshot()
+        if (statusOf(before) === 'active') return false
+      }
+      try {
+        // With an id, a repeated attempt does not reopen an actor that has ended meanwhile.
+        await handleOf(type, key).start(input, { id: SCHEDULE_TYPE })
+      } catch (error) {
+        // The tick was started before, with an earlier input.
+        if (!(error instanceof PerdureError) || error.code !== 'IdConflict') throw error
+      }
+      return true
+    },
+    async ended({ type, key }, signal) {
+      const handle = handleOf(type, key)
+      if ((await handle.getSnapshot()) === undefined) return true
+      const answered = answeredAtOnce.get(service) ?? new Set()
+      if (!answered.delete(handle.id)) {
+        answeredAtOnce.set(service, answered.add(handle.id))
+        return false
+      }
+      try {
+        await handle.waitFor(state => statusOf(state) !== 'active', { timeoutMs: WAIT_MS, signal })
+        return true
+      } catch (error) {
+        if (error instanceof TimeoutError) return false
+        throw error
+      }
+    },
+  }
+}
+
+/** Snapshots of every logic have a status. */
+function statusOf(state: unknown): Snapshot<unknown>['status'] | undefined {
+  return (state as Snapshot<unknown> | undefined)?.status
+}
+
+export interface Schedule {
+  readonly id: string
+  /** The next tick; undefined while it is paused, and when there is none any more. */
+  next(): Promise<Date | undefined>
+  /** Ticks from now on start nothing, and those that wait are held. */
+  pause(reason: string): Promise<void>
+  /** Goes on with the next tick; those of the pause start nothing. */
+  resume(): Promise<void>
+  /** Starts an actor now, whatever else is at work, and answers its key. */
+  trigger(): Promise<string>
+  /** Starts an actor for each tick of a past period that has none, both ends included, as `overlap` allows. Returns their number. */
+  backfill(from: Date, to: Date): Promise<number>
+  /** Ends it. Actors it has started keep running. */
+  remove(): Promise<void>
+}
+
+/** What a schedule starts, and when. */
+export interface ScheduleOptions<L extends AnyActorLogic> {
+  /** Five fields (minute, hour, day of month, month, day of week), or six with seconds first. */
+  readonly cron: string
+  /** IANA name, `Europe/Berlin`; UTC when absent. */
+  readonly timeZone?: string
+  readonly start: ActorDefinition<L, unknown>
+  /** What each actor is started with, beside `at`, its tick in milliseconds since 1970. */
+  readonly input: Omit<InputFrom<L>, 'at'>
+  /** Ticks that came while no runtime was there: the last of them when absent. */
+  readonly missed?: Missed
+  /** What becomes of a tick while the previous actor is still active: skipped when absent. */
+  readonly overlap?: 'skip' | 'queue' | 'allow'
+}
+
+export interface ListedSchedule extends Required<Omit<ScheduleOptions<AnyActorLogic>, 'start'>> {
+  readonly id: string
+  /** The type of the actors that it starts. */
+  readonly type: string
+  readonly next: Date | undefined
+  /** The reason, while it is paused. */
+  readonly paused: string | undefined
+  /** Numbers of ticks, and the error of the last one that failed. */
+  readonly started: number
+  readonly skipped: number
+  readonly failed: number
+  readonly failure: string | undefined
+}
+
+export const scheduleBehaviour = lazyBehaviour(() => scheduleActor(noRuntime))

@@ -1,0 +1,179 @@
+/**
+ * The built-in actor of a schedule. From format 5 on its steps are those of schedule-step.ts. Entries of format 4 are replayed by
+ * the machine that wrote them, which also runs while a member of the cluster needs that format. The first step in format 5
+ * converts the state.
+ */
+import { encode } from '../../../actors/codec/codec.js'
+import { behaviour } from '../../../actors/model/definition.js'
+import { mayUse } from '../../../actors/model/formats.js'
+import type {
+  ActorLogic,
+  ActorSnapshot,
+  Effect,
+  Step,
+  StepContext,
+  Stimulus,
+} from '../../../actors/model/logic.js'
+import {
+  asSchema,
+  type Check,
+  hasFields,
+  isNumber,
+  isObject,
+  isOneOf,
+  isText,
+} from '../../../actors/options/field-checks.js'
+import { defineActor } from '../../../machines/define/define-actor.js'
+import { machineOf, rememberMachine } from '../../../machines/statechart/machine-of.js'
+import { scheduleActivities } from './activities.js'
+import { format4Machine } from './format-4.js'
+import { ScheduleStep, type ScheduleValue, WATCH } from './schedule-step.js'
+import { assertPattern, type Pattern } from './ticks.js'
+import type { Run, RunsContext, ScheduleContext, SchedulePlan, ScheduleReach, Tick } from './types.js'
+
+/** Has a prefix, so that no user's type gets this name by accident. */
+export const SCHEDULE_TYPE = 'perdure:schedule'
+
+/**
+ * What journals have stored for version 1. It stays the same while changes keep all stored states valid; any other change needs a new
+ * version.
+ */
+const FINGERPRINT = '4c3349a23c96da5af51e268f8aa7b96d'
+
+const isPattern: Check = pattern => {
+  try {
+    return hasFields({ cron: isText, timeZone: isText })(pattern) ?? void assertPattern(pattern as Pattern)
+  } catch (error) {
+    return (error as Error).message
+  }
+}
+
+export const isPlan = hasFields({
+  pattern: isPattern,
+  type: isText,
+  input: isObject,
+  missed: isOneOf('last', 'all', 'skip'),
+  overlap: isOneOf('skip', 'queue', 'allow'),
+})
+
+const schemas = {
+  input: asSchema<{ readonly id: string; readonly plan: SchedulePlan }>(
+    hasFields({ id: isText, plan: isPlan }),
+  ),
+  events: {
+    SET: asSchema(hasFields({ type: isText, plan: isPlan })),
+    PAUSE: asSchema(hasFields({ type: isText, reason: isText })),
+    BACKFILL: asSchema(hasFields({ type: isText, id: isText, from: isNumber, to: isNumber })),
+  },
+}
+
+export function scheduleActor(reach: () => ScheduleReach) {
+  const definition = defineActor({
+    type: SCHEDULE_TYPE,
+    machine: format4Machine(reach),
+    version: '1',
+    schemas,
+  })
+  const logic = scheduleLogic(definition[behaviour].logic, reach)
+  return {
+    ...definition,
+    [behaviour]: { ...definition[behaviour], logic, fingerprint: FINGERPRINT },
+  } as typeof definition
+}
+
+export type ScheduleActor = ReturnType<typeof scheduleActor>
+
+/** States are snapshots of the machine of format 4, whichever rules made them. */
+function scheduleLogic(machine: ActorLogic, reach: () => ScheduleReach): ActorLogic {
+  const activities = scheduleActivities(reach)
+  const finished = (step: ScheduleStep, handled: boolean): Step<unknown> => {
+    const value = step.finish()
+    return { state: machine.decode(encode([value, step.context])), effects: step.effects, handled }
+  }
+  const logic: ActorLogic = {
+    initial(input, context) {
+      const first = machine.initial(input, context)
+      return mayUse(context, 5) ? finished(converted(machine.snapshot(first.state), context), true) : first
+    },
+    step(state, stimulus, context) {
+      const snapshot = machine.snapshot(state)
+      const isConverted = 'runs' in (snapshot.context as ScheduleContext)
+      if (!(mayUse(context, 5) || isConverted) || stimulus.type === 'fatal')
+        return machine.step(state, stimulus, context)
+      if (isConverted) {
+        const step = new ScheduleStep(
+          snapshot.value as ScheduleValue,
+          snapshot.context as RunsContext,
+          context.at,
+        )
+        return finished(step, step.take(stimulus))
+      }
+      const step = converted(snapshot, context)
+      step.effects.push(...FORMAT_4_WORK.map(ended))
+      return finished(step, isOfReplacedWork(stimulus) || step.take(stimulus))
+    },
+    status: state => machine.status(state),
+    encode: state => machine.encode(state),
+    decode: bytes => machine.decode(bytes),
+    snapshot: state => machine.snapshot(state),
+    canonical: state => machine.canonical(state),
+    source: src =>
+      src.startsWith(WATCH)
+        ? { kind: 'start', actorType: src.slice(WATCH.length), isWatch: true }
+        : (activities.get(src) ?? machine.source(src)),
+  }
+  rememberMachine(logic, machineOf(machine)!)
+  return logic
+}
+
+/** Ids of the timer and the invocations of format 4 that only read, and are therefore replaced. A start in progress is awaited. */
+const FORMAT_4_WORK = [
+  'xstate.after.nextTick.schedule.clock.waiting',
+  '0.schedule.clock.planning',
+  '0.schedule.starts.waitingForLast',
+  '0.schedule.backfills.listing',
+]
+
+function ended(id: string): Effect {
+  return { type: id.startsWith('xstate.after') ? 'cancel' : 'stop', id }
+}
+
+function isOfReplacedWork(stimulus: Stimulus): boolean {
+  return 'id' in stimulus && FORMAT_4_WORK.includes(stimulus.id)
+}
+
+/** The beginning of a step, from a state of format 4. */
+function converted(snapshot: ActorSnapshot, { at }: StepContext): ScheduleStep {
+  const { clock, starts } = snapshot.value as ScheduleValue
+  const old = snapshot.context as ScheduleContext
+  const waiting = starts === 'starting' ? old.queue.slice(1) : old.queue
+  const isTrigger = ({ at, key }: Tick): boolean => at % 1_000 !== 0 || key === old.triggered
+  const runs = runsOf(
+    old.plan,
+    waiting.filter(tick => !isTrigger(tick)),
+  )
+  const context: RunsContext = {
+    ...old,
+    queue: waiting.filter(isTrigger),
+    runs,
+    lastRunId: runs.length,
+    unplanned: [],
+    earlierTypes: [],
+    ...(starts === 'starting' && { starting: 'tick' as const }),
+  }
+  const step = new ScheduleStep({ clock, backfills: 'idle' }, context, at)
+  step.replan()
+  return step
+}
+
+function runsOf({ pattern, missed }: SchedulePlan, ticks: readonly Tick[]): readonly Run[] {
+  const kindOf = ({ isForced }: Tick): Run['kind'] => {
+    if (isForced) return 'backfill'
+    return missed === 'all' ? 'missed' : 'regular'
+  }
+  return [...new Set(ticks.map(kindOf))].map((kind, index) => {
+    const all = new Set(ticks.flatMap(tick => (kindOf(tick) === kind ? tick.at : [])))
+    const times = [...all].sort((one, other) => one - other)
+    return { id: index + 1, kind, pattern, times, after: times[0]! - 1, until: times.at(-1)! }
+  })
+}

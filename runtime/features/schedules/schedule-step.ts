@@ -1,0 +1,331 @@
+/**
+ * One step of a schedule. It has three parts that work side by side: the clock plans ticks, which become runs; backfills are
+ * counted and become runs too; and runs are started, one activity at a time. Where `overlap` makes ticks wait, the schedule
+ * watches the active actor, which reports its end as a linked actor does.
+ *
+ * Invariant: state values and the fields of `ScheduleContext` are those of format 4, which clients of every release read.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import type { ErrorValue } from '../../../actors/errors/errors.js'
+import type { Effect, Stimulus } from '../../../actors/model/logic.js'
+import {
+  type Counted,
+  type CountRequest,
+  NON_RETRYABLE,
+  type Started,
+  type StartRequest,
+  TICKS_MAX,
+} from './activities.js'
+import type { Planned, PlanRequest } from './ticks.js'
+import type { Run, RunsContext, ScheduleEvent, SchedulePlan } from './types.js'
+
+/** Followed by a type, the source that waits for an actor of that type. */
+export const WATCH = 'watch:'
+/** The id of the invocation that starts a tick before format 5. */
+const FORMAT_4_START = '0.schedule.starts.starting'
+/** After a watch was refused, as for an actor whose version is not registered. */
+const WATCH_AGAIN_MS = 5_000
+
+export interface ScheduleValue {
+  /** `over`: the pattern has no further ticks. `stuck`: this runtime cannot evaluate it. */
+  readonly clock: 'planning' | 'waiting' | 'paused' | 'over' | 'stuck' | 'removed'
+  readonly starts: 'idle' | 'waitingForLast' | 'starting'
+  readonly backfills: 'idle' | 'listing'
+}
+
+export class ScheduleStep {
+  readonly effects: Effect[] = []
+  context: RunsContext
+  #clock: ScheduleValue['clock']
+  #isCounting: boolean
+  #mustPlan = false
+  readonly #now: number
+
+  constructor({ clock, backfills }: Omit<ScheduleValue, 'starts'>, context: RunsContext, now: number) {
+    this.context = context
+    this.#clock = clock
+    this.#isCounting = backfills === 'listing'
+    this.#now = now
+  }
+
+  /** Plans the ticks up to now, if the clock runs. */
+  replan(): void {
+    if (this.#clock === 'paused' || this.#clock === 'removed') return
+    this.#clock = 'planning'
+    this.#mustPlan = true
+  }
+
+  /** Returns whether the stimulus was handled. */
+  take(stimulus: Stimulus): boolean {
+    if (stimulus.type === 'event') return this.#event(stimulus.event as ScheduleEvent)
+    if (stimulus.type === 'timer') {
+      if (stimulus.id === 'tick') this.replan()
+      else if (stimulus.id === 'watch') this.#set({ watching: undefined })
+      else return this.#event(stimulus.event as ScheduleEvent)
+    } else if (stimulus.type === 'done') this.#done(stimulus.id, stimulus.output)
+    else if (stimulus.type === 'error') this.#failed(stimulus.id, stimulus.error)
+    else return false
+    return true
+  }
+
+  /** Begins the work that is possible now. */
+  finish(): ScheduleValue {
+    if (this.#mustPlan) this.#plan()
+    this.#count()
+    this.#start()
+    const { starting, watching } = this.context
+    const waiting = watching === undefined ? 'idle' : 'waitingForLast'
+    return {
+      clock: this.#clock,
+      starts: starting === undefined ? waiting : 'starting',
+      backfills: this.#isCounting ? 'listing' : 'idle',
+    }
+  }
+
+  #set(changes: Partial<RunsContext>): void {
+    this.context = { ...this.context, ...changes }
+  }
+
+  #invoke(src: string, input: PlanRequest | CountRequest | StartRequest): void {
+    this.effects.push({ type: 'invoke', id: src, src, input })
+  }
+
+  #event(event: ScheduleEvent): boolean {
+    if (event.type === 'SET') return this.#change(event.plan)
+    if (event.type === 'REMOVE') return this.#remove()
+    if (this.#clock === 'removed') return false
+    const { id, queue, backfills, paused, triggeredAt = Number.NEGATIVE_INFINITY } = this.context
+    switch (event.type) {
+      case 'PAUSE':
+        return this.#pause(event.reason)
+      case 'RESUME':
+        if (paused !== undefined) this.#restart()
+        return paused !== undefined
+      case 'TRIGGER': {
+        const time = Math.max(Math.floor(this.#now), triggeredAt + 1)
+        const key = `${id}-${new Date(time).toISOString().replace('.', ':')}`
+        this.#set({ queue: [...queue, { at: this.#now, key }], triggered: key, triggeredAt: time })
+        return true
+      }
+      case 'BACKFILL': {
+        const backfill = { id: event.id, from: event.from, to: event.to, runsInPause: paused !== undefined }
+        this.#set({ backfills: [...backfills, backfill] })
+        return true
+      }
+      default:
+        return false
+    }
+  }
+
+  #change(plan: SchedulePlan): boolean {
+    const { plan: before, earlierTypes } = this.context
+    const isSame = isDeepStrictEqual(plan, before)
+    if (isSame && this.#clock !== 'removed' && this.#clock !== 'stuck') return this.#clock === 'paused'
+    this.#endPeriod()
+    const types = new Set([...earlierTypes, before.type])
+    types.delete(plan.type)
+    this.#set({ plan, earlierTypes: [...types] })
+    if (plan.overlap === 'allow') this.#stopWatching()
+    if (this.#clock !== 'paused') this.#restart()
+    return true
+  }
+
+  #pause(reason: string): true {
+    this.#endPeriod()
+    const held = <Work extends object>(work: Work): Work => ({ ...work, runsInPause: false })
+    const { runs, backfills } = this.context
+    this.#set({ paused: reason, next: undefined, runs: runs.map(held), backfills: backfills.map(held) })
+    this.#clock = 'paused'
+    return true
+  }
+
+  /** Triggers that were accepted are still started. */
+  #remove(): true {
+    this.#stopWatching()
+    this.effects.push({ type: 'stop', id: 'countTicks' })
+    this.#set({ next: undefined, backfills: [], runs: [], unplanned: [] })
+    this.#clock = 'removed'
+    this.#isCounting = false
+    this.#mustPlan = true
+    return true
+  }
+
+  /** Lets the clock run from now on. */
+  #restart(): void {
+    this.#set({ after: this.#now, paused: undefined })
+    this.#clock = 'planning'
+    this.#mustPlan = true
+  }
+
+  /** Keeps the ticks that are due but not planned, as after downtime, when a change or a pause comes before the timer. */
+  #endPeriod(): void {
+    const { unplanned, after, next = 0 } = this.context
+    const mayBeDue = this.#clock === 'planning' || (this.#clock === 'waiting' && next <= this.#now)
+    if (mayBeDue && after < this.#now)
+      this.#set({ unplanned: [...unplanned, this.#period()], after: this.#now })
+    this.#mustPlan = true
+  }
+
+  #period(): PlanRequest {
+    const { plan, after } = this.context
+    return { pattern: plan.pattern, missed: plan.missed, after, until: this.#now }
+  }
+
+  /** Replaces any planning in progress, so a result is always for the oldest period. */
+  #plan(): void {
+    const period = this.context.unplanned[0] ?? (this.#clock === 'planning' ? this.#period() : undefined)
+    this.effects.push({ type: 'cancel', id: 'tick' })
+    if (period === undefined) this.effects.push({ type: 'stop', id: 'planTicks' })
+    else this.#invoke('planTicks', period)
+  }
+
+  #planned({ due, isCatchUp, until, next }: Planned): void {
+    if (due !== undefined) this.#addRun({ ...due, kind: isCatchUp ? 'missed' : 'regular' })
+    if (this.#endsUnplanned()) return
+    this.#set({ after: until, next })
+    this.#clock = next === undefined ? 'over' : 'waiting'
+    if (next === undefined) return
+    this.effects.push({ type: 'timer', id: 'tick', delayMs: next - this.#now, event: { type: 'TICK' } })
+  }
+
+  #endsUnplanned(): boolean {
+    const [ended, ...unplanned] = this.context.unplanned
+    if (ended === undefined) return false
+    this.#set({ unplanned })
+    this.#mustPlan = true
+    return true
+  }
+
+  /** Regular ticks that follow each other stay one run. */
+  #addRun(run: Omit<Run, 'id'>): void {
+    const { runs, lastRunId } = this.context
+    const index = runs.findLastIndex(({ kind }) => kind !== 'backfill')
+    const last = runs[index]
+    const follows = last?.kind === run.kind && last.until === run.after && last.times === undefined
+    if (follows && isDeepStrictEqual(last.pattern, run.pattern))
+      this.#set({ runs: runs.with(index, { ...last, until: run.until }) })
+    else this.#set({ runs: [...runs, { ...run, id: lastRunId + 1 }], lastRunId: lastRunId + 1 })
+  }
+
+  #count(): void {
+    const { id, plan, runs, backfills } = this.context
+    const [backfill] = backfills
+    if (this.#isCounting || backfill === undefined) return
+    this.#isCounting = true
+    // A future tick would use up its key, and start nothing when it is due.
+    const period = {
+      pattern: plan.pattern,
+      after: backfill.from - 1,
+      until: Math.min(backfill.to, this.#now),
+    }
+    const waiting = runs
+      .filter(({ after, until }) => after < period.until && until > period.after)
+      .filter(run => !backfill.runsInPause || run.runsInPause)
+    this.#invoke('countTicks', { id, type: plan.type, ...period, waiting })
+  }
+
+  #counted(result: Counted | ErrorValue): void {
+    const [{ id, runsInPause = false }] = this.context.backfills as [RunsContext['backfills'][number]]
+    const backfilled = 'ticks' in result ? { id, ticks: result.ticks } : { id, error: result.message }
+    this.#set({ backfills: this.context.backfills.slice(1), backfilled })
+    this.#isCounting = false
+    if ('ticks' in result && result.ticks > 0)
+      this.#addRun({ ...result.period, kind: 'backfill', runsInPause })
+  }
+
+  #start(): void {
+    const { id, plan, queue, runs, starting, earlierTypes, lastBackfilled } = this.context
+    if (starting !== undefined) return
+    const { type, input, overlap } = plan
+    if (queue.length > 0) {
+      const ticks = queue.slice(0, TICKS_MAX)
+      this.#set({ starting: ticks.map(({ key }) => key) })
+      return this.#invoke('startTicks', { id, type, input, ticks })
+    }
+    const run = this.#nextRun()
+    if (run === undefined) return
+    this.#set({ starting: run.id })
+    const ticks = run.times === undefined ? run : { ...run, times: run.times.slice(0, TICKS_MAX) }
+    const exclusive = {
+      earlierTypes,
+      skips: overlap === 'skip' && run.kind === 'regular',
+      waitsFor: runs.some(({ kind }) => kind === 'deferred') ? undefined : lastBackfilled,
+    }
+    this.#invoke('startTicks', { id, type, input, ticks, ...(overlap !== 'allow' && { exclusive }) })
+  }
+
+  /** Backfills come last. Regular ticks come first, except in a queue, which is in the order of time. */
+  #nextRun(): Run | undefined {
+    const { plan, paused, watching } = this.context
+    const runs = this.context.runs.filter(run => paused === undefined || run.runsInPause === true)
+    const first = (...kinds: readonly Run['kind'][]) => runs.find(run => kinds.includes(run.kind))
+    const regular = plan.overlap === 'queue' ? undefined : first('regular')
+    if (regular !== undefined || watching !== undefined) return regular
+    return first('deferred') ?? first('regular', 'missed') ?? first('backfill')
+  }
+
+  #started(result: Started): void {
+    const { after, last, failure, active, deferred, endedTypes = [] } = result
+    const { plan, starting, queue, runs, started, skipped, failed, earlierTypes } = this.context
+    const run = runs.find(({ id }) => id === starting)
+    const rest = run && after < run.until ? [{ ...run, after, ...laterTimes(run, after) }] : []
+    this.#set({
+      starting: undefined,
+      queue: Array.isArray(starting) ? queue.filter(({ key }) => !starting.includes(key)) : queue,
+      runs: runs.flatMap(one => (one === run ? rest : [one])),
+      earlierTypes: earlierTypes.filter(type => !endedTypes.includes(type)),
+      started: started + result.started,
+      skipped: skipped + result.skipped,
+      failed: failed + result.failed,
+      ...(failure !== undefined && { failure }),
+      ...(last !== undefined && { last }),
+      ...(last !== undefined && run?.kind === 'backfill' && { lastBackfilled: last }),
+    })
+    if (run === undefined) return
+    if (deferred !== undefined)
+      this.#addRun({ pattern: run.pattern, after: deferred - 1, until: deferred, kind: 'deferred' })
+    if (active === undefined || plan.overlap === 'allow' || this.context.watching !== undefined) return
+    this.#set({ watching: active })
+    this.effects.push({ type: 'invoke', id: 'watch', src: WATCH + active.type, input: { key: active.key } })
+  }
+
+  #stopWatching(): void {
+    this.effects.push({ type: 'stop', id: 'watch' }, { type: 'cancel', id: 'watch' })
+    this.#set({ watching: undefined })
+  }
+
+  #done(id: string, output: unknown): void {
+    if (id === 'planTicks') this.#planned(output as Planned)
+    else if (id === 'countTicks') this.#counted(output as Counted)
+    else if (id === 'startTicks') this.#started(output as Started)
+    else if (id === 'watch') this.#set({ watching: undefined })
+    else if (id === FORMAT_4_START) this.#started({ ...NOTHING, [output ? 'started' : 'skipped']: 1 })
+  }
+
+  /** An activity that has used up its attempts is invoked again, so that no tick is lost. */
+  #failed(id: string, error: ErrorValue): void {
+    const isFinal = NON_RETRYABLE.includes(error.name) || NON_RETRYABLE.includes(error.code ?? '')
+    if (id === 'countTicks') return this.#counted(error)
+    if (id === 'watch') {
+      if (error.code === 'NotFound') this.#set({ watching: undefined })
+      else this.effects.push({ type: 'timer', id, delayMs: WATCH_AGAIN_MS, event: { type: 'WATCH' } })
+      return
+    }
+    this.#set({ failure: error.message })
+    if (id !== 'planTicks') {
+      if (isFinal || id === FORMAT_4_START) this.#started({ ...NOTHING, failed: 1 })
+      else this.#set({ starting: undefined })
+    } else if (!isFinal) this.#mustPlan = true
+    else if (!this.#endsUnplanned()) {
+      this.#set({ next: undefined })
+      this.#clock = 'stuck'
+    }
+  }
+}
+
+/** Ends a run without starting anything. */
+const NOTHING: Started = { after: Number.POSITIVE_INFINITY, started: 0, skipped: 0, failed: 0 }
+
+function laterTimes({ times }: Run, after: number): Pick<Run, 'times'> {
+  return times === undefined ? {} : { times: times.filter(at => at > after) }
+}

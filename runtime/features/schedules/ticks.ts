@@ -1,0 +1,316 @@
+/**
+ * Computes the ticks of a cron pattern in a time zone. All times are milliseconds since 1970.
+ *
+ * When clocks go forward, the times that are skipped make one tick at the end of the gap. When clocks go back, a time that
+ * occurs twice is a tick the first time. A pattern for every hour follows the clock instead, and so keeps its interval; one with
+ * an interval in its minutes also ticks in both occurrences of a repeated hour.
+ */
+import { Cron, CronPattern } from 'croner'
+import { defined } from '../../../actors/util/defined.js'
+
+export interface Pattern {
+  /** Five fields, or six with seconds first. */
+  readonly cron: string
+  /** IANA name. */
+  readonly timeZone: string
+}
+
+/** Which of the ticks that passed while no runtime was running are started. */
+export type Missed = 'last' | 'all' | 'skip'
+
+/** The ticks of a pattern after one time, up to and including another. */
+export interface Period {
+  readonly pattern: Pattern
+  readonly after: number
+  readonly until: number
+}
+
+/** The first tick after a time; undefined when there is none. */
+export type NextTick = (after: number) => number | undefined
+
+/** A tick that is handled more than this many milliseconds late counts as missed. */
+const LATE_MS_MAX = 60_000
+const BACKFILL_TICKS_MAX = 10_000
+const DAY_MS = 86_400_000
+
+/** @throws RangeError that names the invalid part of the pattern or the time zone */
+export function assertPattern(pattern: Pattern): void {
+  const { cron, timeZone } = pattern
+  if (typeof cron !== 'string') throw new RangeError(`cron: expected a string, found ${typeof cron}`)
+  if (typeof timeZone !== 'string' || timeZone === '') throw unknownZone(timeZone)
+  if (nextTickOf(pattern)(0) === undefined) throw new RangeError(`'${cron}' has no tick at all`)
+}
+
+/** Why a schedule may keep a valid pattern, but not be given it. */
+export function problemOfNew(pattern: Pattern, now: number): string | undefined {
+  const isOver = nextTickOf(pattern)(now) === undefined
+  return isOver ? `'${pattern.cron}', whose ticks have all passed` : ambiguityOf(pattern.cron)
+}
+
+/** @throws RangeError for an invalid pattern or time zone */
+export function nextTickOf({ cron, timeZone }: Pattern): NextTick {
+  const offsetAt = offsetsIn(timeZone)
+  if (/^\d{4}-\d\d-\d\d.*:/.test(cron)) {
+    const once = new Cron(cron, { timezone: timeZone }).nextRun(new Date(0))?.getTime() ?? 0
+    return after => (once > after ? once : undefined)
+  }
+  const calendar = calendarOf(cron)
+  return after => nextIn(calendar, offsetAt, after)
+}
+
+/** The first `max` ticks of a period. */
+export function ticksOf({ pattern, after, until }: Period, max: number): number[] {
+  const next = nextTickOf(pattern)
+  const found: number[] = []
+  for (let tick = next(after); tick !== undefined && tick <= until; tick = next(tick))
+    if (found.push(tick) === max) break
+  return found
+}
+
+/** @throws RangeError when the period has more ticks than one backfill may start */
+export function backfillTicks(period: Period): number[] {
+  const found = ticksOf(period, BACKFILL_TICKS_MAX + 1)
+  if (found.length > BACKFILL_TICKS_MAX)
+    throw new RangeError(`more than ${BACKFILL_TICKS_MAX}: choose a shorter period`)
+  return found
+}
+
+/** A period that ends when its ticks are handled. */
+export interface PlanRequest extends Period {
+  readonly missed: Missed
+}
+
+export interface Planned {
+  /** The ticks to start; absent when there are none. */
+  readonly due?: Period
+  /** Whether `missed: 'all'` catches up on them. */
+  readonly isCatchUp: boolean
+  readonly until: number
+  /** The first tick after the period; absent when the pattern has no further ticks. */
+  readonly next?: number
+}
+
+/** Applies `missed` to the ticks of a period. */
+export function plan({ pattern, after, until, missed }: PlanRequest): Planned {
+  const next = nextTickOf(pattern)
+  const hasTick = (from: number): boolean => (next(from) ?? Number.POSITIVE_INFINITY) <= until
+  const first = next(after)
+  const none = { isCatchUp: false, until, ...defined({ next: next(until) }) }
+  if (first === undefined || first > until) return none
+  const dueAfter = (from: number): Planned => ({ ...none, due: { pattern, after: from, until } })
+  const lateUntil = until - LATE_MS_MAX
+  if (missed === 'all') return { ...dueAfter(after), isCatchUp: first <= lateUntil || hasTick(first) }
+  if (first > lateUntil) return dueAfter(after)
+  if (hasTick(lateUntil)) return dueAfter(lateUntil)
+  return missed === 'skip' ? none : dueAfter(firstWhere(after, until, time => !hasTick(time)) - 1)
+}
+
+/** The time after `low`, and at most `high`, from which on a condition holds. */
+function firstWhere(low: number, high: number, holds: (time: number) => boolean): number {
+  let [before, from] = [Math.floor(low), Math.ceil(high)]
+  while (from - before > 1) {
+    const middle = Math.floor((before + from) / 2)
+    if (holds(middle)) from = middle
+    else before = middle
+  }
+  return from
+}
+
+/** How far the clocks of a zone are ahead of UTC at a time. */
+type Offsets = (time: number) => number
+
+/** Relies on a zone changing its offset at most once a day, and by at most a day. */
+function nextIn(calendar: Calendar, offsetAt: Offsets, after: number): number | undefined {
+  const isOnce = !calendar.isEveryHour && !calendar.hasMinuteInterval
+  let time = after
+  let offset = offsetAt(time)
+  for (;;) {
+    const wall = calendar.next(time + offset) ?? Number.POSITIVE_INFINITY
+    const tick = wall - offset
+    const horizon = Math.min(tick, time + DAY_MS)
+    const later = offsetAt(horizon)
+    if (later !== offset) {
+      const change = firstWhere(time, horizon, one => offsetAt(one) === later)
+      if (later > offset && wall < change + later && !calendar.isEveryHour) return change
+      time = change - 1
+      offset = later
+    } else if (tick === horizon) {
+      if (!(isOnce && isRepeated(tick, offsetAt))) return tick
+      time = tick
+    } else {
+      if (tick === Number.POSITIVE_INFINITY) return undefined
+      time = Math.max(horizon, tick - 2 * DAY_MS)
+      offset = offsetAt(time)
+    }
+  }
+}
+
+/** Whether the clocks have shown the same time before. */
+function isRepeated(time: number, offsetAt: Offsets): boolean {
+  const earlier = offsetAt(time - DAY_MS)
+  const setBack = earlier - offsetAt(time)
+  return setBack > 0 && offsetAt(time - setBack) === earlier
+}
+
+/** A formatter takes much longer to make than to use. The keys are valid names in lower case, so there are few. */
+const formats = new Map<string, Intl.DateTimeFormat>()
+
+function offsetsIn(timeZone: string): Offsets {
+  const format = formats.get(timeZone.toLowerCase()) ?? formatOf(timeZone)
+  formats.set(timeZone.toLowerCase(), format)
+  const exact: Offsets = time => {
+    const [, sign, hours = 0, minutes = 0, seconds = 0] =
+      /GMT([+−-])(\d+):(\d+)(?::(\d+))?/.exec(format.format(time)) ?? []
+    const size = ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1_000
+    return sign === '+' ? size : 0 - size
+  }
+  const days = new Map<number, number>()
+  const atStartOf = (day: number): number => days.get(day) ?? days.set(day, exact(day * DAY_MS)).get(day)!
+  return time => {
+    const day = Math.floor(time / DAY_MS)
+    return atStartOf(day) === atStartOf(day + 1) ? atStartOf(day) : exact(time)
+  }
+}
+
+function formatOf(timeZone: string): Intl.DateTimeFormat {
+  try {
+    // A stored schedule may have an empty zone, which is that of the process.
+    return new Intl.DateTimeFormat('en-US', { timeZone: timeZone || undefined, timeZoneName: 'longOffset' })
+  } catch {
+    throw unknownZone(timeZone)
+  }
+}
+
+function unknownZone(found: unknown): RangeError {
+  const shown = typeof found === 'string' ? `'${found}'` : String(found)
+  return new RangeError(
+    `the time zone ${shown} is unknown: expected an IANA name such as 'Europe/Berlin', or 'UTC'`,
+  )
+}
+
+// Reads cron patterns as people type them. The `croner` package finds the times of a calendar without a time zone; this
+// module first rewrites the forms that it lacks, and refuses those that have no single meaning.
+
+/** The times that a pattern names, on a wall clock: local times, counted in milliseconds as if they were UTC. */
+export interface Calendar {
+  /** The first time after this one. */
+  next(wall: number): number | undefined
+  readonly isEveryHour: boolean
+  /** Whether the minute is given as an interval: with `*`, or as steps from 0 that mean the same. */
+  readonly hasMinuteInterval: boolean
+}
+
+interface Field {
+  readonly min: number
+  readonly max: number
+  readonly names?: readonly string[]
+}
+
+const MONTHS = 'JANUARY FEBRUARY MARCH APRIL MAY JUNE JULY AUGUST SEPTEMBER OCTOBER NOVEMBER DECEMBER'
+const WEEKDAYS = 'SUNDAY MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY'.split(' ')
+const WEEKDAY: Field = { min: 0, max: 6, names: WEEKDAYS }
+/** Second, minute, hour, day of month, month, weekday, year. */
+const FIELDS: readonly Field[] = [
+  { min: 0, max: 59 },
+  { min: 0, max: 59 },
+  { min: 0, max: 23 },
+  { min: 1, max: 31 },
+  { min: 1, max: 12, names: MONTHS.split(' ') },
+  WEEKDAY,
+  { min: 1, max: 9999 },
+]
+/** A number that is a value, not a step or the count after `#`. */
+const VALUE = /(?<![/#\d])\d+/g
+
+/** @throws RangeError that names the invalid part */
+function calendarOf(cron: string): Calendar {
+  try {
+    const text = cron.trim().toUpperCase()
+    const fields = /^@\w+$/.test(text) ? [text] : fieldsOf(text).map((one, at) => rewritten(one, FIELDS[at]!))
+    const { hour, minute } = new CronPattern(fields.join(' '))
+    const times = new Cron(fields.join(' '), { utcOffset: 0 })
+    return {
+      next: wall => times.nextRun(new Date(wall))?.getTime(),
+      isEveryHour: hour.every(Boolean),
+      hasMinuteInterval: minute.every(Boolean) || /^(\*|0-59\/)/.test(fields[1] ?? ''),
+    }
+  } catch (error) {
+    throw new RangeError(`'${cron}': ${(error as Error).message.replace(/^CronPattern: /, '')}`)
+  }
+}
+
+/** Quartz counts weekdays from 1 = Sunday and Spring from 0 = Sunday, in patterns that look the same. Says so for such a pattern. */
+function ambiguityOf(cron: string): string | undefined {
+  const fields = cron.trim().split(/\s+/)
+  if (fields.length < 6 || fields[3] !== '?') return undefined
+  const days = (fields[5]!.match(VALUE) ?? []).map(Number)
+  const [day] = days
+  // Quartz has no weekday 0.
+  if (day === undefined || days.includes(0)) return undefined
+  const [quartz, usual] = [day - 1, day].map(one => WEEKDAYS[one % 7]!.slice(0, 3))
+  return `'${cron}': the weekday ${day} is ${quartz} in Quartz and ${usual} in other schedulers: write the name of the day`
+}
+
+/** Six or seven fields, seconds first, with weekdays from 0 = Sunday. */
+function fieldsOf(text: string): readonly string[] {
+  if (/^(CRON_)?TZ=/.test(text))
+    throw new Error("the time zone is not part of the pattern: give it as 'timeZone'")
+  if (/^(@EVERY\s|RATE\()/.test(text))
+    throw new Error("an interval is not a cron pattern: write every five minutes as '*/5 * * * *'")
+  const wrapped = /^CRON\((.*)\)$/s.exec(text)?.[1]?.trim()
+  const fields = (wrapped ?? text).split(/\s+/).filter(Boolean)
+  if (fields.length === 5) return ['0', ...fields]
+  // With seconds first, EventBridge's one `?` would be the hour or the month, where no scheduler has it.
+  const open = fields.indexOf('?')
+  const isEventBridge = (open === 2 || open === 4) && fields.lastIndexOf('?') === open
+  if (fields.length === 6 && (wrapped !== undefined || isEventBridge))
+    return ['0', ...fields.with(4, fields[4]!.replace(VALUE, eventBridgeWeekday))]
+  if (fields.length === 6 || fields.length === 7) return fields
+  throw new Error(
+    `expected 5 fields (minute, hour, day of month, month, weekday) or 6 with seconds first, found ${fields.length}`,
+  )
+}
+
+function eventBridgeWeekday(digits: string): string {
+  const day = Number(digits)
+  if (day < 1 || day > 7)
+    throw new Error(`a weekday in EventBridge's six fields is 1 (SUN) to 7 (SAT), found ${day}`)
+  return String(day - 1)
+}
+
+/** Without names, `?`, steps that have only a start, and ranges that wrap around. */
+function rewritten(text: string, field: Field): string {
+  const items = text.replaceAll('?', '*').replace(/[A-Z]{3,}/g, word => numbered(word, field))
+  return items.replace(/[^,+]+/g, item => rewrittenItem(item, field))
+}
+
+/** A name of three letters or more, perhaps followed by `L`. */
+function numbered(word: string, { min, names = [] }: Field): string {
+  for (const [name, suffix] of [
+    [word, ''],
+    [word.replace(/(?<=...)L$/, ''), 'L'],
+  ] as const) {
+    const index = names.findIndex(one => one.startsWith(name))
+    if (index !== -1) return `${min + index}${suffix}`
+  }
+  throw new Error(
+    `'${word}' is not ${names.length === 0 ? 'a number' : `one of ${names.map(one => one.slice(0, 3)).join(', ')}`}`,
+  )
+}
+
+function rewrittenItem(item: string, field: Field): string {
+  const [, first, last, every, nth = ''] = /^(\d+)(?:-(\d+))?(?:\/(\d+))?(#\w)?$/.exec(item) ?? []
+  if (first === undefined || (last ?? every) === undefined) return item
+  const { min, max } = field
+  const from = field === WEEKDAY && first === '7' && last !== '7' ? 0 : Number(first)
+  const to = Number(last ?? max)
+  const step = Number(every ?? 1)
+  // Croner reports values that are out of range.
+  if (from <= to || from > max || to < min || step === 0)
+    return `${from}-${to}${every === undefined ? '' : `/${every}`}${nth}`
+  const size = max - min + 1
+  const values: string[] = []
+  for (let value = from; value <= to + size; value += step)
+    values.push(`${value > max ? value - size : value}${nth}`)
+  return values.join(',')
+}

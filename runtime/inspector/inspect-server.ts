@@ -1,0 +1,109 @@
+/**
+ * The inspector's server: its page at `/`, Stately's inspector in a frame at `/stately`, and the WebSocket for both and for
+ * `createWebSocketReceiver`. It listens on this machine only, unless configured otherwise.
+ *
+ * Any web page may try to open a WebSocket to this machine, so the origin is checked. Programs other than browsers send none.
+ */
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import { type AddressInfo, isIP } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { WebSocketServer } from 'ws'
+import { SetupError } from '../../actors/errors/errors.js'
+import { http } from '../util/node-http.js'
+import type { Inspector } from './inspector.js'
+import type { InspectOptions } from './options.js'
+import { pages } from './page.js'
+
+/** The port at which Stately's tools expect an inspected program. */
+const PORT = 8080
+
+export interface RunningInspector {
+  /** Address of the page, `http://127.0.0.1:8080/`, or of the external inspector. */
+  readonly url: string
+  close(): void
+}
+
+/** @throws SetupError `PortTaken` when it cannot listen. */
+export async function serveInspector(
+  inspector: Inspector,
+  { port = PORT, host = '127.0.0.1', origins = [] }: InspectOptions,
+  messageBytesMax: number,
+): Promise<RunningInspector> {
+  const sockets = new WebSocketServer({
+    noServer: true,
+    maxPayload: messageBytesMax,
+    perMessageDeflate: false,
+  })
+  const server = http.createServer(answer)
+  server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+    // Node removes its own listener from an upgraded socket; without one, a client that is gone would end the process.
+    socket.on('error', () => socket.destroy())
+    if (!isAllowed(request, origins)) return refuse(socket)
+    sockets.handleUpgrade(request, socket, head, viewer => {
+      // The socket is closed after any error.
+      viewer.on('error', () => viewer.terminate())
+      inspector.join(viewer)
+    })
+  })
+  await listening(server, port, host)
+  const bound = server.address() as AddressInfo
+  return {
+    url: `http://${bound.family === 'IPv6' ? `[${bound.address}]` : bound.address}:${bound.port}/`,
+    close() {
+      for (const viewer of sockets.clients) viewer.terminate()
+      server.close()
+      server.closeAllConnections()
+    },
+  }
+}
+
+function listening(server: Server, port: number, host: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const failed = (error: NodeJS.ErrnoException) =>
+      reject(
+        new SetupError(
+          'PortTaken',
+          `the inspector cannot listen on ${host}:${port} (${error.code ?? error.message}): give inspect.port another, or 0`,
+          { host, port },
+          error,
+        ),
+      )
+    server.once('error', failed)
+    server.listen(port, host, () => {
+      server.off('error', failed)
+      resolve()
+    })
+  })
+}
+
+function answer(request: IncomingMessage, response: ServerResponse): void {
+  const page = pages.get((request.url ?? '/').split('?', 1)[0]!)
+  if (page === undefined || (request.method !== 'GET' && request.method !== 'HEAD')) {
+    response.writeHead(404, { 'content-type': 'text/plain' }).end('there is / and /stately\n')
+    return
+  }
+  response
+    .writeHead(200, {
+      'content-type': 'text/html; charset=utf-8',
+      'content-security-policy': page.policy,
+      'referrer-policy': 'no-referrer',
+      'cache-control': 'no-store',
+    })
+    .end(page.html)
+}
+
+/** Allowed are pages on this machine, of stately.ai, of configured origins, and of this server when it is addressed by a number. */
+function isAllowed({ headers }: IncomingMessage, origins: readonly string[]): boolean {
+  const { origin, host } = headers
+  if (origin === undefined || origins.includes(origin)) return true
+  if (!URL.canParse(origin)) return false
+  const { protocol, hostname } = new URL(origin)
+  if (['localhost', '127.0.0.1', '[::1]'].includes(hostname)) return true
+  // A host name could be made to point to this machine after its page was loaded (DNS rebinding), a number could not.
+  if (origin === `http://${host}` && isIP(hostname.replace(/[[\]]/g, '')) !== 0) return true
+  return protocol === 'https:' && (hostname === 'stately.ai' || hostname.endsWith('.stately.ai'))
+}
+
+function refuse(socket: Duplex): void {
+  socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n')
+}

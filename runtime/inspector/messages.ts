@@ -1,0 +1,355 @@
+/**
+ * Translates an entry of an actor's history into messages for an inspector, in XState's order: invocations that ended, the event with its
+ * sender, the new state, invocations that began.
+ */
+
+import type { ErrorValue } from '../../actors/errors/errors.js'
+import {
+  type Address,
+  childAddress,
+  childIdOf,
+  encodeToken,
+  parentOf,
+  rootOf,
+} from '../../actors/model/address.js'
+import type { ActorEvent, Command } from '../../actors/model/command.js'
+import type { JournalEntry } from '../../actors/model/commit.js'
+import type { ActorStatus } from '../../actors/model/logic.js'
+import type { Invocation } from '../../actors/model/record.js'
+import { requestOf } from '../../actors/model/revision.js'
+import { configView } from '../../machines/statechart/diagram/config-view.js'
+import { machineOf } from '../../machines/statechart/machine-of.js'
+import { type ActorInstance, snapshotOf } from '../engine/step/actor-instance.js'
+import { isStartEntry } from '../engine/step/history.js'
+import { type ActorMessage, headOf, type Message, type ShownSnapshot } from './protocol.js'
+import type { Redactor } from './redactor.js'
+
+export interface ShownEntry {
+  /** The actor before the entry; absent if the entry created it. */
+  readonly before: ActorInstance | undefined
+  readonly entry: JournalEntry
+  readonly instance: ActorInstance
+  /** Whether the message is about the past, for a viewer that has just connected. */
+  readonly past: boolean
+}
+
+export function messagesOf(shown: ShownEntry, redactor: Redactor): Message[] {
+  const { before, entry, instance, past } = shown
+  const event = eventOf(entry, before, instance)
+  const visible = event && shownEvent(event, entry.address, redactor)
+  const heard =
+    visible === undefined
+      ? []
+      : [
+          {
+            ...head(shown, 1),
+            type: '@xstate.event' as const,
+            sourceId: sourceOf(entry, before),
+            event: visible,
+          },
+          {
+            ...head(shown, 2),
+            type: '@xstate.snapshot' as const,
+            event: visible,
+            snapshot: shownSnapshot(instance, redactor),
+          },
+        ]
+  return [
+    ...(isStartEntry(entry) ? [actorMessage(instance, redactor, past)] : []),
+    ...endedWork(shown, redactor),
+    ...heard,
+    ...begunWork(shown, redactor),
+  ]
+}
+
+/** The event inside a delayed one is redacted separately, so that sanitisers recognise it by its own type. */
+function shownEvent(event: ActorEvent, address: Address, redactor: Redactor): ActorEvent {
+  if (event.type !== '$delayed') return redactor.event(event, address)
+  return { ...event, event: redactor.event(event.event as ActorEvent, address) }
+}
+
+function head({ entry, instance, past }: ShownEntry, number: number, session: string = entry.address) {
+  const { address, seq, position, at, outcome, error } = entry
+  return headOf(session, rootOf(address), at, number, {
+    address,
+    kind: session === address ? 'actor' : 'activity',
+    seq,
+    position,
+    version: instance.record.version,
+    outcome,
+    ...(error !== undefined && { error }),
+    ...(past && { past: true as const }),
+  })
+}
+
+/** The event that the machine got; undefined if it got none, as after a failed attempt that will be repeated. */
+function eventOf(
+  entry: JournalEntry,
+  before: ActorInstance | undefined,
+  instance: ActorInstance,
+): ActorEvent | undefined {
+  const { command } = entry
+  if (entry.outcome === 'held') return undefined
+  switch (command.kind) {
+    case 'start':
+      return { type: 'xstate.init', input: command.input }
+    case 'message':
+      return command.delayMs === undefined
+        ? command.event
+        : { type: '$delayed', delayMs: command.delayMs, event: command.event }
+    case 'result':
+      return resultEvent(command, instance)
+    case 'timer': {
+      const timer = before?.record.timers.find(one => one.number === command.timer)
+      return timer?.to === undefined ? (timer?.event ?? { type: '$timer' }) : undefined
+    }
+    case 'operator':
+      return orderEvent(command.order)
+  }
+}
+
+function resultEvent(
+  { token, outcome }: Extract<Command, { kind: 'result' }>,
+  instance: ActorInstance,
+): ActorEvent | undefined {
+  const { id, epoch } = token
+  // The child's own message has this snapshot.
+  if (outcome.status === 'snapshot') return { type: `xstate.snapshot.${id}` }
+  // Not over: there will be another attempt, or other tasks of an `each` are not done.
+  if (instance.record.invocations.some(one => one.epoch === epoch)) return undefined
+  return outcome.status === 'done'
+    ? { type: `xstate.done.actor.${id}`, output: outcome.output, actorId: id }
+    : { type: `xstate.error.actor.${id}`, error: outcome.error, actorId: id }
+}
+
+function orderEvent(order: Extract<Command, { kind: 'operator' }>['order']): ActorEvent | undefined {
+  switch (order.type) {
+    case 'spawn':
+      return { type: 'xstate.init', input: order.input }
+    case 'terminate':
+      return { type: '$terminate', reason: order.reason }
+    case 'stop':
+      return { type: 'xstate.stop' }
+    case 'quarantine':
+    case 'release':
+    case 'reset':
+    case 'fork':
+    case 'upgrade':
+      return { ...requestOf(order), type: `$${order.type}` }
+    default:
+      // Bookkeeping of attempts, of which the machine is not told.
+      return undefined
+  }
+}
+
+/** The session of the sender; undefined when the event came from outside. */
+function sourceOf({ address, command }: JournalEntry, before: ActorInstance | undefined): string | undefined {
+  if (command.kind === 'timer') return address
+  if (command.kind !== 'result') return command.sender ?? (isSpawn(command) ? parentOf(address) : undefined)
+  const { id, epoch } = command.token
+  const isWork = before?.record.invocations.some(one => one.epoch === epoch) === true
+  return isWork ? invocationSession(address, { id, epoch }) : childAddress(address, id)
+}
+
+function isSpawn(command: Command): boolean {
+  return command.kind === 'operator' && command.order.type === 'spawn'
+}
+
+/** Invocations that ended, or that failed and will be repeated. */
+function endedWork(shown: ShownEntry, redactor: Redactor): Message[] {
+  const { before, entry, instance } = shown
+  const now = new Map(instance.record.invocations.map(one => [one.epoch, one]))
+  return (before?.record.invocations ?? []).flatMap(was => {
+    const still = now.get(was.epoch)
+    if (still !== undefined && !hasMoved(was, still)) return []
+    const end = still === undefined ? endOf(was, entry) : undefined
+    return [
+      {
+        ...head(shown, 0, invocationSession(entry.address, was)),
+        type: '@xstate.snapshot' as const,
+        event: { type: end === undefined ? '$attempt' : `$${end.status}` },
+        snapshot: invocationSnapshot(entry.address, still ?? was, redactor, end),
+      },
+    ]
+  })
+}
+
+function hasMoved(was: Invocation, is: Invocation): boolean {
+  return was.tasks.some((task, index) => {
+    const next = is.tasks[index]
+    return task.attempt !== next?.attempt || task.state !== next.state
+  })
+}
+
+/** How an invocation ended that the record no longer has: by the result in this entry, or because its state was left. */
+function endOf(was: Invocation, { command }: JournalEntry): WorkEnd {
+  if (command.kind !== 'result' || command.token.epoch !== was.epoch) return { status: 'stopped' }
+  const { outcome } = command
+  if (outcome.status === 'error') return { status: 'error', error: outcome.error }
+  return {
+    status: 'done',
+    ...(outcome.status === 'done' && was.tasks.length === 1 && { output: outcome.output }),
+  }
+}
+
+function begunWork(shown: ShownEntry, redactor: Redactor): Message[] {
+  const { before, entry, instance } = shown
+  const known = new Set((before?.record.invocations ?? []).map(one => one.epoch))
+  return instance.record.invocations
+    .filter(one => !known.has(one.epoch))
+    .map(one => workMessage(instance, one, redactor, head(shown, 3, invocationSession(entry.address, one))))
+}
+
+/** Announces an invocation. */
+function workMessage(
+  instance: ActorInstance,
+  invocation: Invocation,
+  redactor: Redactor,
+  common: ReturnType<typeof headOf>,
+): Message {
+  const { address } = instance.record
+  return {
+    ...common,
+    type: '@xstate.actor',
+    name: invocation.src,
+    parentId: address,
+    definition: JSON.stringify({ id: invocation.src }),
+    snapshot: invocationSnapshot(address, invocation, redactor),
+  }
+}
+
+/** The present state of an actor and its invocations, for a viewer that has just connected. */
+export function presentMessages(instance: ActorInstance, redactor: Redactor, past: boolean): Message[] {
+  const { address, seq, position, at, version, invocations } = instance.record
+  return [
+    actorMessage(instance, redactor, past),
+    ...invocations.map(one => {
+      const origin = { address, kind: 'activity' as const, seq, position, version }
+      const common = headOf(invocationSession(address, one), rootOf(address), at, 3, origin)
+      return workMessage(instance, one, redactor, common)
+    }),
+  ]
+}
+
+/** The last messages about an actor whose shard moves to another member. */
+export function leavingMessages(instance: ActorInstance, at: number, redactor: Redactor): Message[] {
+  const { address, seq, position, version } = instance.record
+  const event = { type: '$elsewhere' }
+  const head = (number: number) =>
+    headOf(address, rootOf(address), at, number, { address, kind: 'actor', seq, position, version })
+  return [
+    { ...head(4), type: '@xstate.event', sourceId: undefined, event },
+    { ...head(5), type: '@xstate.snapshot', event, snapshot: shownSnapshot(instance, redactor) },
+  ]
+}
+
+/** The addresses of an actor's present children. */
+export function childrenOf({ record }: ActorInstance): Address[] {
+  return record.children.map(child => childAddress(record.address, child.id))
+}
+
+// Shows an actor and its invocations to the inspector: name, definition, snapshot.
+//
+// The session of an actor is its address. To XState an invocation (an activity, an ask, an `each`) is an actor too; its session is the
+// address, `@`, the id and the epoch: `order/o-1@0%2Echarging.7`.
+
+const definitions = new WeakMap<object, string>()
+
+/** The definition as text; for other logic than machines, only its name. */
+function definitionOf({ binding: { logic, behaviour } }: ActorInstance): string {
+  const known = definitions.get(logic)
+  if (known !== undefined) return known
+  const machine = machineOf(logic)
+  const text = JSON.stringify(machine === undefined ? { id: behaviour.type } : configView(machine))
+  definitions.set(logic, text)
+  return text
+}
+
+function shownSnapshot(instance: ActorInstance, redactor: Redactor): ShownSnapshot {
+  const { address, children } = instance.record
+  const { status, value, context, output, error, tags } = snapshotOf(instance)
+  const ended = { output, error }
+  return {
+    status,
+    value,
+    context: redactor.context(context, address),
+    tags: [...tags],
+    children: Object.fromEntries(children.map(({ id }) => [id, { sessionId: childAddress(address, id) }])),
+    ...shownEnd(address, ended, redactor),
+  }
+}
+
+/** Output and error are redacted as in the corresponding `done` or `error` event. */
+function shownEnd(
+  address: Address,
+  { output, error }: { output: unknown; error: unknown },
+  redactor: Redactor,
+) {
+  const id = childIdOf(address)
+  if (error !== undefined)
+    return { error: redactor.event({ type: `xstate.error.actor.${id}`, error, actorId: id }, address).error }
+  if (output === undefined) return {}
+  return { output: redactor.event({ type: `xstate.done.actor.${id}`, output, actorId: id }, address).output }
+}
+
+/** Announces an actor with its state. */
+function actorMessage(instance: ActorInstance, redactor: Redactor, past: boolean): ActorMessage {
+  const { address, seq, position, at, version } = instance.record
+  const origin = {
+    address,
+    kind: 'actor' as const,
+    seq,
+    position,
+    version,
+    ...(past && { past: true as const }),
+  }
+  return {
+    type: '@xstate.actor',
+    ...headOf(address, rootOf(address), at, 0, origin),
+    name: address,
+    parentId: parentOf(address),
+    definition: definitionOf(instance),
+    snapshot: shownSnapshot(instance, redactor),
+  }
+}
+
+function invocationSession(address: Address, { id, epoch }: { id: string; epoch: number }): string {
+  return `${address}@${encodeToken(id)}.${epoch}`
+}
+
+/** How an invocation ended. */
+export interface WorkEnd {
+  readonly status: ActorStatus
+  readonly output?: unknown
+  readonly error?: ErrorValue
+}
+
+/** The state of an invocation. @param end how it ended; undefined while it runs. */
+function invocationSnapshot(
+  address: Address,
+  { id, tasks }: Invocation,
+  redactor: Redactor,
+  end?: WorkEnd,
+): ShownSnapshot {
+  const [task] = tasks
+  const { attempt, state, error: lastError } = task ?? {}
+  const input =
+    tasks.length === 1
+      ? redactor.event({ type: 'xstate.init', input: task?.input }, address).input
+      : undefined
+  const shownError =
+    lastError === undefined
+      ? undefined
+      : redactor.event({ type: `xstate.error.actor.${id}`, error: lastError }, address).error
+  const context =
+    tasks.length === 1
+      ? { input, attempt, state, lastError: shownError }
+      : { tasks: tasks.length, ended: tasks.filter(one => ['done', 'failed'].includes(one.state)).length }
+  return {
+    status: end?.status ?? 'active',
+    context,
+    ...(end === undefined
+      ? {}
+      : shownEnd(`${address}/${encodeToken(id)}`, { output: end.output, error: end.error }, redactor)),
+  }
+}

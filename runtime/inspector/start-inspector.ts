@@ -1,0 +1,78 @@
+/** Starts the inspector of a runtime. */
+
+import { WebSocket } from 'ws'
+import { toErrorValue } from '../../actors/codec/codec.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { HostLogger } from '../util/default-logger.js'
+import { type RunningInspector, serveInspector } from './inspect-server.js'
+import { type InspectDeps, Inspector } from './inspector.js'
+import { type InspectOptions, inspectionOf } from './options.js'
+
+/** @throws SetupError `InvalidDefinition` for invalid options, `PortTaken` when the server cannot listen. */
+export async function startInspector(options: InspectOptions, deps: InspectDeps): Promise<RunningInspector> {
+  const inspector = new Inspector(inspectionOf(options, deps.bindings.types, deps.limits), deps)
+  return options.url === undefined
+    ? await serveInspector(inspector, options, deps.limits.inspectMessageBytesMax)
+    : reportTo(checkedUrl(options.url), inspector, deps)
+}
+
+function checkedUrl(url: string): string {
+  if (URL.canParse(url) && /^wss?:$/.test(new URL(url).protocol)) return url
+  throw new SetupError('InvalidDefinition', `inspect.url: expected ws://… or wss://…, found '${url}'`, {
+    url,
+  })
+}
+
+interface ReportDeps {
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+}
+
+/**
+ * Reports to an inspector in another process: a relay such as `createInspectorServer()` of `@statelyai/inspect`. A lost connection is made
+ * again; then the present states are reported first.
+ */
+export function reportTo(
+  url: string,
+  inspector: Inspector,
+  { clock, limits, logger }: ReportDeps,
+): RunningInspector {
+  let socket: WebSocket | undefined
+  let cancel = () => {}
+  let isClosed = false
+  let isKnownAway = false
+  const connect = () => {
+    const attempt = new WebSocket(url, {
+      maxPayload: limits.inspectMessageBytesMax,
+      perMessageDeflate: false,
+    })
+    socket = attempt
+    attempt.on('open', () => {
+      isKnownAway = false
+      inspector.join(attempt)
+    })
+    attempt.on('error', error => {
+      if (!isKnownAway && !isClosed)
+        logger.warn(
+          { url, error: toErrorValue(error) },
+          'the inspector cannot be reached; it will be tried again',
+        )
+      isKnownAway = true
+    })
+    attempt.on('close', () => {
+      if (!isClosed) cancel = clock.after(limits.inspectRetryMs, connect)
+    })
+  }
+  connect()
+  return {
+    url,
+    close() {
+      isClosed = true
+      cancel()
+      socket?.terminate()
+    },
+  }
+}

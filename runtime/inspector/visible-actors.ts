@@ -1,0 +1,118 @@
+/**
+ * Selects the actors that are shown, and remembers each as it was last seen. Places for actors selected by id are reserved; actors that match
+ * a query share the others. When no place is free, an actor that has ended is removed, never an active one.
+ *
+ * Children are shown with their root and need no place.
+ */
+import { type Address, idOf, rootOf } from '../../actors/model/address.js'
+import { statePaths } from '../../journal/common/query.js'
+import type { FollowedStep } from '../engine/shared/followers.js'
+import { type ActorInstance, snapshotOf } from '../engine/step/actor-instance.js'
+import { childrenOf } from './messages.js'
+import type { Inspection, InspectQuery } from './options.js'
+
+/** Access to actors. */
+export interface VisibleActorsDeps {
+  read(address: Address): ActorInstance | undefined
+  /** The first actors that match a query, in order of their addresses. */
+  list(query: InspectQuery, limit: number): readonly Address[]
+  readonly actorsMax: number
+}
+
+export class VisibleActors {
+  readonly #inspection: Inspection
+  readonly #deps: VisibleActorsDeps
+  /** For each root that is shown, the actors of its tree, the root first. */
+  readonly #families = new Map<Address, Map<Address, ActorInstance>>()
+
+  constructor(inspection: Inspection, deps: VisibleActorsDeps) {
+    this.#inspection = inspection
+    this.#deps = deps
+    for (const id of inspection.ids) this.#admit(id, deps.read(id))
+    for (const query of inspection.queries)
+      for (const address of deps.list(query, deps.actorsMax))
+        if (this.#hasRoom()) this.#admit(address, deps.read(address))
+  }
+
+  /** All actors that are shown, parents before their children. */
+  *all(): Generator<ActorInstance> {
+    for (const family of this.#families.values()) yield* family.values()
+  }
+
+  /**
+   * Records a step. Returns what viewers must be told: the actor before the step; or, for a root that is shown from now on, its whole tree;
+   * undefined when the actor is not shown.
+   */
+  note({
+    entry,
+    instance,
+  }: FollowedStep):
+    | { before: ActorInstance | undefined }
+    | { arrived: readonly ActorInstance[] }
+    | undefined {
+    const { address } = entry
+    const root = rootOf(address)
+    const family = this.#families.get(root)
+    if (family !== undefined) {
+      const before = family.get(address)
+      if (instance.record.status === 'active' || address === root) family.set(address, instance)
+      else family.delete(address)
+      return { before }
+    }
+    if (address !== root || !this.#isWanted(instance) || !this.#makeRoom(address)) return undefined
+    this.#admit(address, instance)
+    return entry.seq === 1 ? { before: undefined } : { arrived: [...this.#families.get(root)!.values()] }
+  }
+
+  /** Removes actors whose shard has moved. Returns them as they were last seen, parents before their children. */
+  leave(hasLeft: (root: Address) => boolean): readonly ActorInstance[] {
+    const left = [...this.#families].filter(([root]) => hasLeft(root))
+    for (const [root] of left) this.#families.delete(root)
+    return left.flatMap(([, family]) => [...family.values()])
+  }
+
+  #isWanted(instance: ActorInstance): boolean {
+    const { ids, queries } = this.#inspection
+    return ids.includes(instance.record.address) || queries.some(query => fits(instance, query))
+  }
+
+  #admit(address: Address, instance: ActorInstance | undefined): void {
+    if (instance === undefined || this.#families.has(address)) return
+    const family = new Map<Address, ActorInstance>()
+    const add = (one: ActorInstance | undefined) => {
+      if (one === undefined) return
+      family.set(one.record.address, one)
+      for (const child of childrenOf(one)) add(this.#deps.read(child))
+    }
+    add(instance)
+    this.#families.set(address, family)
+  }
+
+  /** Whether a place is free that is not reserved for an actor selected by id. */
+  #hasRoom(): boolean {
+    const { ids } = this.#inspection
+    const named = ids.filter(id => !this.#families.has(id)).length
+    return this.#families.size + named < this.#deps.actorsMax
+  }
+
+  #makeRoom(address: Address): boolean {
+    const { ids } = this.#inspection
+    if (ids.includes(address) || this.#hasRoom()) return true
+    for (const [root, family] of this.#families) {
+      if (ids.includes(root) || family.get(root)?.record.status === 'active') continue
+      this.#families.delete(root)
+      return true
+    }
+    return false
+  }
+}
+
+function fits(instance: ActorInstance, { type, state, tag, status }: InspectQuery): boolean {
+  if (idOf(instance.record.address).type !== type) return false
+  const { value, tags } = snapshotOf(instance)
+  return (
+    (status === undefined || status === instance.record.status) &&
+    (tag === undefined || tags.has(tag)) &&
+    (state === undefined || statePaths(value).includes(state))
+  )
+}

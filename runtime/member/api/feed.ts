@@ -1,0 +1,102 @@
+/**
+ * Sends an actor's states to a subscriber in another process, each as soon as it is durable. A feed ends by itself after
+ * `changesWaitMs` or `readAheadEntriesMax` states, so that nothing is sent for long to a subscriber that is gone; a subscriber that
+ * is still there asks the present owner of the shard again, and continues after the last state it had.
+ */
+
+import { hasFailedTimer } from '../../../actors/contract/views.js'
+import { LaterEntryError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import { type FeedRequest, NO_ACTOR_MESSAGE, stateMessage } from '../../client/cluster/feed-messages.js'
+import type { ActorService, SeenActor } from '../../client/handle/service.js'
+import { StateFollower } from '../../client/handle/states.js'
+
+export interface FeedDeps {
+  readonly service: ActorService & { seeNow(address: Address): SeenActor | undefined }
+  readonly clock: Clock
+  /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
+  readonly limits: Limits
+  /** Whether this member still owns the shard. A former owner may lack the newest entries. */
+  readonly isOurs?: () => boolean
+  send(message: Uint8Array): void
+}
+
+export class Feed {
+  readonly #deps: FeedDeps
+  readonly #request: FeedRequest
+  #left: number
+  #isOver = false
+  readonly #stops: (() => void)[] = []
+  #resolve: () => void = () => {}
+  #reject: (error: unknown) => void = () => {}
+
+  constructor(request: FeedRequest, deps: FeedDeps) {
+    this.#request = request
+    this.#deps = deps
+    this.#left = deps.limits.readAheadEntriesMax
+  }
+
+  /** Resolves when the feed has ended, by itself or by `end`. @throws PerdureError when the runtime has ended */
+  run(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+      try {
+        this.#begin()
+      } catch (error) {
+        this.#over(() => reject(error))
+      }
+    })
+  }
+
+  end(): void {
+    this.#over(this.#resolve)
+  }
+
+  #begin(): void {
+    const { service, clock, limits } = this.#deps
+    const { address, after } = this.#request
+    const follower = new StateFollower(address, service, {
+      next: seen => this.#push(seen),
+      failed: error => this.#over(() => this.#reject(error)),
+    })
+    this.#stops.push(
+      () => follower.stop(),
+      clock.after(limits.changesWaitMs, () => this.end()),
+    )
+    const now = service.seeNow(address)
+    const lastSeq = now?.seq ?? 0
+    let afterSeq = lastSeq
+    if (after === undefined) this.#sendState(now)
+    else if (after > lastSeq && this.#deps.isOurs?.() !== false) {
+      // The actor that had this entry was removed. A subscription goes on with the next one; `changes` fails as it does elsewhere.
+      if (this.#request.isBare !== true) throw new LaterEntryError(address, after, lastSeq)
+      this.#sendState(undefined)
+      afterSeq = 0
+    }
+    // Only the history shows whether the last entry was a heartbeat, which makes no state, or a timer whose step threw.
+    else if (now?.seq === after + 1 && now.heartbeats === undefined && !hasFailedTimer(now.waiting?.() ?? {}))
+      this.#push(now)
+    else afterSeq = after
+    follower.start(afterSeq, lastSeq)
+  }
+
+  #push(seen: SeenActor): undefined {
+    this.#sendState(seen)
+    if (--this.#left <= 0) this.end()
+  }
+
+  #sendState(seen: SeenActor | undefined): void {
+    const { address, isBare = false } = this.#request
+    this.#deps.send(seen === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, seen, isBare))
+  }
+
+  #over(how: () => void): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    for (const stop of this.#stops) stop()
+    how()
+  }
+}

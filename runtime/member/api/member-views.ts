@@ -1,0 +1,126 @@
+/**
+ * What one member tells the command line about its copies of shards, and the orders it takes from there. What all members agree on
+ * (which are alive, which shard is whose) is read from the buckets instead.
+ */
+
+import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import { defined } from '../../../actors/util/defined.js'
+import type { Membership } from '../../../cluster/index.js'
+import type { StorageHealth } from '../../engine/shared/storage-health.js'
+import { type CopyDigest, copyDigest, type DigestRequest } from '../shards/copy-digest.js'
+import type { MemberShard } from '../shards/member-shard.js'
+
+/** The copy of a shard on one member. */
+export interface ShardHere {
+  readonly shard: number
+  readonly role: 'owner' | 'standby' | 'broken'
+  /** Position of its journal, and the last commit of the log that it holds; absent: it holds none. */
+  readonly position: number
+  readonly sequence?: number
+  readonly incarnation?: number
+  /** Only of an owner. */
+  readonly epoch?: number
+  /** Only of an owner: commands that wait for a step. */
+  readonly waiting?: number
+  /** Position of the first entry it has; absent: the shard's very first. */
+  readonly historyFrom?: number
+  /** Why the shard cannot run here. */
+  readonly error?: string
+  /** Why its commits cannot be stored at present. */
+  readonly noRoom?: string
+}
+
+export interface MemberViews {
+  shardsHere(): readonly ShardHere[]
+  readonly trouble: string | undefined
+  /** Hands all shards over to other members and takes no new ones. Returns whether all were taken in time. It stays a member. */
+  drain(): Promise<boolean>
+  /** @throws UnavailableError when the shard has no copy here. */
+  digestOf(request: DigestRequest): CopyDigest
+}
+
+/** Answer to the verbs `shards`, `drain` and `digest`. */
+export type MemberAnswer =
+  | { readonly ok: true; readonly digest: CopyDigest }
+  /** `trouble`: why commits cannot be stored there. */
+  | { readonly ok: true; readonly shards: readonly ShardHere[]; readonly trouble?: string }
+  | { readonly ok: true; readonly drained: boolean }
+  | { readonly ok: false; readonly message: string }
+
+/** Never rejects. */
+export async function answerMemberVerb(
+  views: MemberViews,
+  verb: string,
+  body: Uint8Array,
+): Promise<Uint8Array> {
+  return encode(await answerOf(views, verb, body))
+}
+
+export function readMemberAnswer(bytes: Uint8Array): MemberAnswer {
+  return decode(bytes) as MemberAnswer
+}
+
+async function answerOf(views: MemberViews, verb: string, body: Uint8Array): Promise<MemberAnswer> {
+  try {
+    if (verb === 'shards') {
+      const { trouble } = views
+      return { ok: true, shards: views.shardsHere(), ...defined({ trouble }) }
+    }
+    if (verb === 'drain') return { ok: true, drained: await views.drain() }
+    if (verb === 'digest') return { ok: true, digest: views.digestOf(decode(body) as DigestRequest) }
+    return { ok: false, message: `expected the verb shards, drain or digest, found '${verb}'` }
+  } catch (error) {
+    return { ok: false, message: toErrorValue(error).message }
+  }
+}
+
+interface ViewedMember {
+  readonly membership: Membership
+  readonly broken: ReadonlyMap<number, unknown>
+  shard(number: number): MemberShard | undefined
+}
+
+export function viewsOf(member: ViewedMember, shards: number, storage: StorageHealth): MemberViews {
+  const { membership } = member
+  return {
+    shardsHere: () =>
+      Array.from({ length: shards }, (_, shard) => shardHere(member, shard, storage)).filter(
+        one => one !== undefined,
+      ),
+    get trouble() {
+      return storage.trouble
+    },
+    drain: () => membership.drain(),
+    digestOf: ({ shard, ...stretch }) => {
+      const journal = member.shard(shard)?.journal
+      if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy here`)
+      return copyDigest(journal, stretch)
+    },
+  }
+}
+
+function shardHere(member: ViewedMember, shard: number, storage: StorageHealth): ShardHere | undefined {
+  const noRoom = storage.troubleOf(shard)
+  const { membership, broken } = member
+  const error = broken.get(shard)
+  const copy = member.shard(shard)
+  const journal = copy?.journal
+  if (error === undefined && journal === undefined) return undefined
+  const epoch = membership.held.get(shard)
+  const at = journal?.logPosition
+  const waiting = copy?.shard?.inbox.size
+  return {
+    shard,
+    role: error !== undefined ? 'broken' : copy?.isOwned ? 'owner' : 'standby',
+    position: journal?.position ?? 0,
+    ...defined({
+      sequence: at?.sequence,
+      incarnation: at?.incarnation,
+      epoch: copy?.isOwned ? epoch : undefined,
+      waiting,
+    }),
+    ...((journal?.historyFrom ?? 1) > 1 ? { historyFrom: journal?.historyFrom } : {}),
+    ...defined({ error: error === undefined ? undefined : toErrorValue(error).message, noRoom }),
+  }
+}

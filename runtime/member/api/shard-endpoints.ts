@@ -1,0 +1,193 @@
+/** Subscribes to requests for the owner of a shard, from taking the shard over until before it is released. */
+
+import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
+import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
+import { PerdureError } from '../../../actors/errors/errors.js'
+import {
+  asPublicError,
+  errorBody,
+  internalError,
+  type PublicError,
+} from '../../../actors/errors/wire-error.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import { idOf } from '../../../actors/model/address.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { ClusterClient } from '../../../cluster/index.js'
+import { type About, LiveApi, type LiveDeps } from '../../api/live-api.js'
+import { QUEUE_VERB } from '../../client/cluster/cluster-queues.js'
+import { END_MESSAGE, errorMessage, type FeedRequest } from '../../client/cluster/feed-messages.js'
+import type { QueueMessage } from '../../engine/shared/queues.js'
+import type { Bindings } from '../../engine/step/bindings.js'
+import type { ShardQueues } from '../../features/queues/shard-queues.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import type { MemberShard } from '../shards/member-shard.js'
+import { Feed, type FeedDeps } from './feed.js'
+import { MemberActors } from './member-actors.js'
+
+export interface ShardEndpointsDeps {
+  readonly client: ClusterClient
+  readonly bindings: Bindings
+  readonly about: About
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  readonly eraseCopies: LiveDeps['eraseCopies']
+  /** Subject of requests to the owner of a shard. */
+  verbsOf(shard: number): string
+}
+
+export class ShardEndpoints {
+  /** Actors of the shards that are open. */
+  readonly actors: MemberActors
+  readonly #deps: ShardEndpointsDeps
+  readonly #startedAt: number
+  readonly #verbs = new Map<number, () => void>()
+
+  constructor(deps: ShardEndpointsDeps) {
+    this.#deps = deps
+    this.#startedAt = deps.clock.now()
+    this.actors = new MemberActors(address => deps.client.shardOf(address))
+  }
+
+  /** Also announces the new owner to clients, with the position from which it answers commands. */
+  open(number: number, { service, shard }: MemberShard): void {
+    const { client, verbsOf, bindings, about, clock, limits, logger } = this.#deps
+    if (service === undefined || shard === undefined) return
+    this.actors.add(number, shard)
+    const startedAt = this.#startedAt
+    const durability = 'replicated'
+    const api = new LiveApi({
+      service,
+      bindings,
+      about,
+      startedAt,
+      durability,
+      eraseCopies: this.#deps.eraseCopies,
+      shard: () => shard,
+    })
+    const { host } = shard
+    const isOurs = () => host.isOurs
+    const verbs = new ShardVerbs(api, {
+      service,
+      isOurs,
+      queues: host.queues,
+      bindings,
+      clock,
+      limits,
+      logger,
+    })
+    const stop = client.requests.serve(verbsOf(number), (verb, body, asker) =>
+      verbs.answer(verb, body, asker),
+    )
+    this.#verbs.set(number, () => {
+      stop()
+      verbs.end()
+    })
+    const taken = shard.journal.taken().find(one => one.inbox === 'commands')
+    client.ownershipNotices.announce(number, taken?.sequence ?? 0)
+  }
+
+  shut(number: number): void {
+    this.#verbs.get(number)?.()
+    this.#verbs.delete(number)
+  }
+
+  /** Shuts it, and forgets its actors: nothing more is committed here. */
+  leave(number: number): void {
+    this.shut(number)
+    this.actors.remove(number)
+  }
+}
+
+// Answers requests to the owner of a shard: everything that reads, and operators' orders, which clients with permission only to publish
+// commands must not give. Commands go through the inbox instead.
+//
+// `follow` subscribes to an actor's states for a limited time (feed.ts).
+
+/** The verbs that a single shard can answer. */
+const SHARD_VERBS = verbNames.filter(name => ['owner', 'shards'].includes(verbOf(name).answeredBy ?? ''))
+
+/** The sender of a request. `reply` may be called several times. */
+interface Asker {
+  readonly subject: string
+  reply(answer: Uint8Array): void
+}
+
+export interface ShardVerbsDeps {
+  readonly service: FeedDeps['service']
+  readonly isOurs: FeedDeps['isOurs']
+  readonly queues: Pick<ShardQueues, 'receive'>
+  readonly bindings: Bindings
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+}
+
+class ShardVerbs {
+  readonly #api: Api
+  readonly #deps: ShardVerbsDeps
+  /** By the subject to which each feed is sent. */
+  readonly #feeds = new Map<string, Feed>()
+
+  constructor(api: Api, deps: ShardVerbsDeps) {
+    this.#api = api
+    this.#deps = deps
+  }
+
+  /** Never rejects. */
+  async answer(verb: string, body: Uint8Array, asker: Asker): Promise<Uint8Array> {
+    try {
+      if (verb === 'unfollow') return this.#unfollow(Buffer.from(body).toString('latin1'))
+      if (verb === 'follow') return await this.#follow(decode(body) as FeedRequest, asker)
+      return encode({ ok: true, result: await this.#result(verb, decode(body)) })
+    } catch (error) {
+      const publicError = this.#publicError(error)
+      return verb === 'follow' ? errorMessage(publicError) : encode(errorBody(publicError))
+    }
+  }
+
+  #result(verb: string, request: unknown): Promise<unknown> {
+    if (verb === QUEUE_VERB) return this.#deps.queues.receive(request as QueueMessage)
+    if (!isShardVerb(verb))
+      throw new PerdureError(
+        'InvalidEvent',
+        `no verb '${verb}': expected one of ${SHARD_VERBS.join(', ')}, follow`,
+      )
+    const call = this.#api[verb] as (request: unknown) => Promise<unknown>
+    return call.call(this.#api, request)
+  }
+
+  async #follow(request: FeedRequest, { subject, reply }: Asker): Promise<Uint8Array> {
+    const { service, bindings, clock, limits, isOurs } = this.#deps
+    bindings.current(idOf(request.address).type)
+    const feed = new Feed(request, { service, clock, limits, isOurs, send: reply })
+    this.#feeds.set(subject, feed)
+    try {
+      await feed.run()
+    } finally {
+      this.#feeds.delete(subject)
+    }
+    return END_MESSAGE
+  }
+
+  #unfollow(subject: string): Uint8Array {
+    this.#feeds.get(subject)?.end()
+    return new Uint8Array(0)
+  }
+
+  /** Ends all feeds because the shard leaves: subscribers then ask the new owner. */
+  end(): void {
+    for (const feed of [...this.#feeds.values()]) feed.end()
+  }
+
+  #publicError(thrown: unknown): PublicError {
+    const known = asPublicError(thrown)
+    if (known !== undefined) return known
+    this.#deps.logger.error({ error: toErrorValue(thrown) }, 'a request of another member failed')
+    return internalError('the request')
+  }
+}
+
+function isShardVerb(verb: string): verb is VerbName {
+  return (SHARD_VERBS as readonly string[]).includes(verb)
+}

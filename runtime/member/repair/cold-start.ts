@@ -1,0 +1,151 @@
+/**
+ * Starts a shard on a member that has nothing of it, or too little: from the newest usable image, after which it reads on in the log.
+ *
+ * Invariants: an image is used only if the log still holds the commit it ends with; it is put in place complete or not at all, whenever
+ * the process is killed; a damaged image is reported and skipped; without a usable image the shard is refused, unless the log has all
+ * of it.
+ */
+import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import { open } from 'node:fs/promises'
+import { join } from 'node:path'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { LogMismatchError, SetupError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { LogPosition } from '../../../actors/ports/journal.js'
+import { ImageDamagedError, type ImageStore, type StoredImage } from '../../../cluster/index.js'
+import type { ImageFiles } from '../../../journal/index.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import { hasJournal, shardDirectory } from '../shards/shard-directory.js'
+
+export interface ColdStartDeps {
+  /** The member's data directory. */
+  readonly path: string
+  readonly images: Pick<ImageStore, 'kept' | 'read'>
+  readonly files: Pick<ImageFiles, 'unpack'>
+  /** Stream and incarnation of the log. */
+  readonly stream: string
+  readonly incarnation: number
+  readonly limits: Pick<Limits, 'imageLoadsMax' | 'claimTriesMax'>
+  readonly logger: HostLogger
+  /** @throws LogMismatchError when the log does not hold that commit. */
+  verify(shard: number, at: LogPosition): Promise<unknown>
+}
+
+export class ColdStart {
+  readonly #deps: ColdStartDeps
+  #running = 0
+  readonly #waiting: (() => void)[] = []
+
+  constructor(deps: ColdStartDeps) {
+    this.#deps = deps
+  }
+
+  /** To be called before a shard's journal is opened: makes it from an image if there is none yet. */
+  async prepare(shard: number): Promise<void> {
+    if (hasJournal(shard, this.#deps)) return
+    try {
+      if ((await this.#deps.images.kept(shard)).length === 0) return
+      const { id, position, historyFrom, member, at } = await this.begin(shard, 'not read yet', () => {})
+      const facts = { shard, image: id, position, historyFrom, madeBy: member, madeAt: at }
+      this.#deps.logger.warn(
+        facts,
+        'a shard starts here from an image: this member does not have its earlier history',
+      )
+    } catch (error) {
+      // The log may have everything. If not, reading it will show that, and `begin` is called again.
+      if (!(error instanceof LogMismatchError)) throw error
+    }
+  }
+
+  /**
+   * Makes the shard's journal from the newest usable image. Returns that image.
+   * @param log what is known about the log, for the error message.
+   * @param makeRoom called when the new journal is complete, to move away the old one.
+   * @throws LogMismatchError when no image is usable.
+   */
+  async begin(shard: number, log: string, makeRoom: () => void): Promise<StoredImage> {
+    const { images, limits, stream, incarnation } = this.#deps
+    const refused = new Map<string, string>()
+    for (let tries = 0; tries < limits.claimTriesMax; tries++) {
+      // Images may have been replaced by newer ones meanwhile.
+      const image = (await images.kept(shard)).find(one => !refused.has(one.id))
+      if (image === undefined) break
+      if (image.log.incarnation !== incarnation) {
+        refused.set(
+          image.id,
+          `image ${image.id} is of log ${image.log.incarnation}, this one is ${incarnation}`,
+        )
+        continue
+      }
+      const reason = await this.#try(shard, image, makeRoom)
+      if (reason === undefined) return image
+      refused.set(image.id, reason)
+    }
+    const found =
+      refused.size === 0 ? 'no image' : `no image that can be used: ${[...refused.values()].join('; ')}`
+    throw new LogMismatchError(
+      'purged',
+      { stream, shard },
+      'the log from its beginning, or an image from which the log continues',
+      `${found}; in the log: ${log}. A journal of the shard must be copied from another member`,
+    )
+  }
+
+  /** Returns the reason why the image cannot be used; undefined on success. */
+  async #try(shard: number, image: StoredImage, makeRoom: () => void): Promise<string | undefined> {
+    const { logger, images } = this.#deps
+    await this.#turn()
+    try {
+      await this.#deps.verify(shard, image.log)
+      await this.#load(shard, image, makeRoom)
+      return undefined
+    } catch (error) {
+      if (!isOfTheImage(error)) throw error
+      const isKept = (await images.kept(shard)).some(one => one.id === image.id)
+      // If newer images have replaced it, nothing is wrong.
+      if (isKept) logger.error({ shard, image: image.id, error: toErrorValue(error) }, 'an image was skipped')
+      return `image ${image.id}: ${toErrorValue(error).message}`
+    } finally {
+      this.#running--
+      this.#waiting.shift()?.()
+    }
+  }
+
+  async #load(shard: number, image: StoredImage, makeRoom: () => void): Promise<void> {
+    const directory = shardDirectory(shard, this.#deps)
+    const unfinished = `${directory}.beginning`
+    // Left by a process that was killed while loading.
+    rmSync(unfinished, { recursive: true, force: true })
+    const packed = join(unfinished, 'image')
+    const journal = join(unfinished, 'journal')
+    mkdirSync(journal, { recursive: true, mode: 0o700 })
+    try {
+      const file = await open(packed, 'w')
+      try {
+        await this.#deps.images.read(shard, image, async chunk => void (await file.writeFile(chunk)))
+      } finally {
+        await file.close()
+      }
+      await this.#deps.files.unpack(packed, image, journal)
+      makeRoom()
+      // It holds no journal.
+      if (existsSync(directory)) rmSync(directory, { recursive: true })
+      renameSync(journal, directory)
+    } finally {
+      rmSync(unfinished, { recursive: true, force: true })
+    }
+  }
+
+  /** Limits how many images are loaded at a time. */
+  async #turn(): Promise<void> {
+    while (this.#running >= this.#deps.limits.imageLoadsMax)
+      await new Promise<void>(resolve => this.#waiting.push(resolve))
+    this.#running++
+  }
+}
+
+/** Whether the image is at fault, and not the disk or the connection. */
+function isOfTheImage(error: unknown): boolean {
+  if (error instanceof ImageDamagedError || error instanceof LogMismatchError) return true
+  return error instanceof SetupError && (error.code === 'JournalCorrupt' || error.code === 'JournalTooNew')
+}

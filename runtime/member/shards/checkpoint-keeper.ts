@@ -1,0 +1,239 @@
+/**
+ * Makes images of shards on this member, and purges from the log what the images make unnecessary.
+ *
+ * The standby of a shard makes its images, in a thread of its own. The owner does it when there is no other member, or when an image is
+ * long overdue. Then the owner raises the floor of the log to the oldest image kept. Conditions: there are as many complete images as are
+ * kept, and a member other than the owner has made one of them, if there is another; so the purged history is in two journals.
+ */
+
+import { rmSync } from 'node:fs'
+import { open } from 'node:fs/promises'
+import { join } from 'node:path'
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { InboxPosition } from '../../../actors/model/commit.js'
+import { CURRENT_FORMAT, schemaFormats } from '../../../actors/model/formats.js'
+import type { ImageFacts } from '../../../actors/ports/checkpoint.js'
+import type { Clock } from '../../../actors/ports/clock.js'
+import type { Journal, LogPosition } from '../../../actors/ports/journal.js'
+import type { ImageStore, LogFloors, Membership, SentRetention, StoredImage } from '../../../cluster/index.js'
+import { type ImageFiles, schemaVersion } from '../../../journal/index.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import { shardDirectory } from './shard-directory.js'
+
+export interface ImageKeeperDeps {
+  /** The member's data directory. */
+  readonly path: string
+  readonly images: ImageStore
+  readonly files: ImageFiles
+  readonly floors: LogFloors
+  readonly sent: SentRetention
+  readonly membership: Pick<Membership, 'id' | 'members' | 'owner' | 'format'>
+  /** Incarnation of the log. */
+  readonly incarnation: number
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  /** @throws LogMismatchError when the log does not hold that commit. */
+  verify(shard: number, at: LogPosition): Promise<unknown>
+}
+
+/** A shard on this member. */
+export interface KeptShard {
+  readonly number: number
+  readonly isOwned: boolean
+  readonly journal: Journal | undefined
+}
+
+export class ImageKeeper {
+  readonly #deps: ImageKeeperDeps
+  readonly #stopped = new AbortController()
+  /** Size of each journal when its newest image was first seen. */
+  readonly #bytes = new Map<number, { readonly image: string | undefined; readonly bytes: number }>()
+  /** Sequence up to which this member has purged each shard's log. */
+  readonly #floors = new Map<number, number>()
+  #shards: () => Iterable<KeptShard> = () => []
+  #cancel = () => {}
+  #lastTurn: Promise<unknown> = Promise.resolve()
+
+  constructor(deps: ImageKeeperDeps) {
+    this.#deps = deps
+  }
+
+  start(shards: () => Iterable<KeptShard>): void {
+    this.#shards = shards
+    this.#later()
+  }
+
+  /** Resolves when no image is being made and no journal is read for one. Requests to the servers are not awaited. */
+  async stop(): Promise<void> {
+    this.#stopped.abort(new Error('the member stops'))
+    this.#cancel()
+    await this.#deps.files.close()
+  }
+
+  /** Runs `work` once no image is in the making here. */
+  inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.#lastTurn.then(work)
+    this.#lastTurn = result.catch(() => {})
+    return result
+  }
+
+  /** Makes an image whether or not one is due. Undefined when another member has stored one meanwhile. */
+  makeNow(shard: KeptShard): Promise<ImageFacts | undefined> {
+    return this.inTurn(async () => {
+      const [newest] = await this.#deps.images.kept(shard.number)
+      this.#stopped.signal.throwIfAborted()
+      shard.journal?.flush()
+      return this.#make(shard.number, newest?.sequence ?? 0)
+    })
+  }
+
+  #later(): void {
+    if (this.#stopped.signal.aborted) return
+    this.#cancel = this.#deps.clock.after(this.#deps.limits.imageLookMs, () => {
+      void this.#look().then(() => this.#later())
+    })
+  }
+
+  /** Handles one shard after the other. Never rejects. */
+  async #look(): Promise<void> {
+    for (const shard of [...this.#shards()]) {
+      if (this.#stopped.signal.aborted) return
+      await this.#loggingFailure(shard.number, () => this.inTurn(() => this.#keep(shard)))
+    }
+    this.#deps.files.rest()
+    if (!this.#stopped.signal.aborted) await this.#loggingFailure(undefined, () => this.#forgetSent())
+  }
+
+  async #loggingFailure(shard: number | undefined, work: () => Promise<void>): Promise<void> {
+    try {
+      await work()
+    } catch (error) {
+      if (this.#stopped.signal.aborted) return
+      const what =
+        shard === undefined
+          ? 'delivered messages were not purged from the log'
+          : 'an image was not made, or the log not purged'
+      this.#deps.logger.warn({ shard, error: toErrorValue(error) }, `${what}; it will be tried again`)
+    }
+  }
+
+  async #keep(shard: KeptShard): Promise<void> {
+    const { journal, number } = shard
+    if (journal?.logPosition?.incarnation !== this.#deps.incarnation) return
+    // Read before the first await, since the journal may be closed later.
+    const reached = { position: journal.position, bytes: journal.bytes() }
+    const { images } = this.#deps
+    const kept = await images.kept(number)
+    const good = await this.#goodOnes(number, kept)
+    const times = this.#timesDue(number, reached, good[0])
+    const isDue = times >= this.#patience(shard) && this.#isRead()
+    if (isDue) {
+      shard.journal?.flush()
+      await this.#make(number, kept[0]?.sequence ?? 0)
+    }
+    if (shard.isOwned)
+      await this.#raise(number, isDue ? await this.#goodOnes(number, await images.kept(number)) : good)
+  }
+
+  /** The complete images of the present incarnation of the log. */
+  async #goodOnes(number: number, kept: readonly StoredImage[]): Promise<readonly StoredImage[]> {
+    const { images, incarnation } = this.#deps
+    return await images.whole(
+      number,
+      kept.filter(one => one.log.incarnation === incarnation),
+    )
+  }
+
+  /** How overdue an image is: 1 means that it is due now. */
+  #timesDue(
+    number: number,
+    { position, bytes }: { readonly position: number; readonly bytes: number },
+    newest: StoredImage | undefined,
+  ): number {
+    const { imageEntriesMin, imageEntriesPerActor, imageBytesMin } = this.#deps.limits
+    const before = this.#bytes.get(number)
+    if (before === undefined || before.image !== newest?.id)
+      this.#bytes.set(number, { image: newest?.id, bytes })
+    const grown = bytes - (this.#bytes.get(number)?.bytes ?? 0)
+    const entries = position - (newest?.position ?? 0)
+    return Math.max(
+      entries / Math.max(imageEntriesMin, imageEntriesPerActor * (newest?.actors ?? 0)),
+      grown / Math.max(imageBytesMin, newest?.journalBytes ?? 0),
+    )
+  }
+
+  #patience({ isOwned, number }: KeptShard): number {
+    const { membership, limits } = this.#deps
+    // While the shard has no owner, this member may have to take it over, which is more urgent.
+    if (!isOwned) return membership.owner(number) === undefined ? Number.POSITIVE_INFINITY : 1
+    return this.#isAlone() ? 1 : limits.imagePatience
+  }
+
+  /** Whether all members can read an image that is made now. */
+  #isRead(): boolean {
+    return (schemaFormats[schemaVersion] ?? CURRENT_FORMAT) <= this.#deps.membership.format
+  }
+
+  #isAlone(): boolean {
+    const { membership } = this.#deps
+    return membership.members().every(one => one.id === membership.id || one.draining)
+  }
+
+  /** @param before sequence of the newest manifest. */
+  async #make(number: number, before: number): Promise<ImageFacts | undefined> {
+    const { images, membership, path } = this.#deps
+    const { signal } = this.#stopped
+    const packed = join(path, `shard-${number}.image`)
+    try {
+      const facts = await this.#deps.files.pack(shardDirectory(number, { path }), packed)
+      await this.#deps.verify(number, facts.log)
+      const file = await open(packed, 'r')
+      try {
+        const isStored = await images.store(
+          number,
+          { facts, member: membership.id, before },
+          async (offset, bytes) => {
+            signal.throwIfAborted()
+            const chunk = Buffer.allocUnsafe(bytes)
+            const { bytesRead } = await file.read(chunk, 0, bytes, offset)
+            if (bytesRead !== bytes) throw new Error(`${packed} ends at ${offset + bytesRead}`)
+            return chunk
+          },
+        )
+        return isStored ? facts : undefined
+      } finally {
+        await file.close()
+      }
+    } finally {
+      for (const file of [packed, `${packed}.db`]) rmSync(file, { force: true })
+    }
+  }
+
+  async #raise(number: number, kept: readonly StoredImage[]): Promise<void> {
+    const { floors, membership, clock, limits } = this.#deps
+    const oldest = kept[limits.imagesKept - 1]
+    if (oldest === undefined || (this.#floors.get(number) ?? 0) >= oldest.log.sequence) return
+    if (!this.#isAlone() && kept.every(one => one.member === membership.id)) return
+    for (const image of kept) await this.#deps.verify(number, image.log)
+    const { log, position } = oldest
+    if (await floors.raise(number, { log, position, at: clock.now(), member: membership.id }))
+      this.#floors.set(number, log.sequence)
+  }
+
+  async #forgetSent(): Promise<void> {
+    const { sent, limits } = this.#deps
+    const places = new Map<number, InboxPosition>()
+    let hasFirst = false
+    for (const { isOwned, journal, number } of this.#shards()) {
+      if (!isOwned) continue
+      hasFirst ||= number === 0
+      const place = journal?.taken().find(one => one.inbox === 'sends')
+      if (place !== undefined && place.sequence > 0) places.set(number, place)
+    }
+    await sent.forgetSent(places, limits.logPurgeSpan)
+    // The events of all shards are purged by the owner of the first shard.
+    if (hasFirst) await sent.forgetEvents(limits.logPurgeSpan)
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * The inbox of an owned shard: first operators' orders given on this member, then commands from other shards, then commands from outside.
+ * Only the order within each source is guaranteed.
+ */
+
+import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
+import { parentOf, typeOf } from '../../../actors/model/address.js'
+import type { ActorEvent, Command } from '../../../actors/model/command.js'
+import type { Behaviour } from '../../../actors/model/definition.js'
+import type { Delivery, Inbox } from '../../../actors/ports/inbox.js'
+import { isReservedType } from '../../../machines/index.js'
+import type { MemoryInbox } from '../../engine/inbox/memory-inbox.js'
+import type { Bindings } from '../../engine/step/bindings.js'
+import { assertKnownState } from '../../engine/step/until.js'
+import type { OpenInbox } from '../../shard/shard-service.js'
+
+export class MemberInbox implements Inbox, OpenInbox {
+  readonly #orders: MemoryInbox
+  readonly #sources: readonly Inbox[]
+
+  constructor(orders: MemoryInbox, streams: readonly Inbox[]) {
+    this.#orders = orders
+    this.#sources = [orders, ...streams]
+  }
+
+  offer(delivery: Delivery): void {
+    this.#orders.offer(delivery)
+  }
+
+  shift(): Delivery | undefined {
+    for (const source of this.#sources) {
+      const next = source.shift()
+      if (next !== undefined) return next
+    }
+    return undefined
+  }
+
+  get size(): number {
+    let size = 0
+    for (const source of this.#sources) size += source.size
+    return size
+  }
+
+  get refused(): number {
+    return this.#orders.refused
+  }
+
+  onArrival(listener: () => void): void {
+    for (const source of this.#sources) source.onArrival(listener)
+  }
+}
+
+// Checks commands from the stream before the engine gets them. Any client may have published them, so they need the same checks as
+// commands that are passed to a handle (runtime/client/).
+
+type Verdict = PerdureError | undefined
+
+/**
+ * Undefined when nothing is wrong. Synchronous if the schemas are.
+ * @param until the state that the sender waits for
+ */
+export function checkCommand(
+  command: Command,
+  until: string | undefined,
+  bindings: Bindings,
+): Verdict | Promise<Verdict> {
+  try {
+    const of = bindings.current(typeOf(command.target))
+    // The states of a child are known only to its parent's machine.
+    if (until !== undefined && parentOf(command.target) === undefined)
+      assertKnownState(command.target, until, of)
+    if (command.kind === 'start') return verdictOf(command, 'an input', of.checkInput(command.input))
+    return command.kind === 'message' ? checkMessage(command, of) : undefined
+  } catch (error) {
+    if (error instanceof PerdureError) return error
+    throw error
+  }
+}
+
+function checkMessage(
+  command: Extract<Command, { kind: 'message' }>,
+  of: Behaviour,
+): Verdict | Promise<Verdict> {
+  const { event, start, target } = command
+  if (isReservedType(event.type))
+    return new InvalidEventError(
+      target,
+      "an event type of the machine's own",
+      `'${event.type}', which is reserved`,
+    )
+  const onEvent = checkEvent(command, event, of)
+  if (start === undefined) return onEvent
+  const onStart = verdictOf(command, 'an input', of.checkInput(start.input))
+  if (onEvent instanceof Promise || onStart instanceof Promise)
+    return Promise.all([onEvent, onStart]).then(([event, input]) => event ?? input)
+  return onEvent ?? onStart
+}
+
+/** Events to children are checked by the child's own machine. */
+function checkEvent(command: Command, event: ActorEvent, of: Behaviour): Verdict | Promise<Verdict> {
+  if (parentOf(command.target) !== undefined) return undefined
+  return verdictOf(command, `'${event.type}'`, of.checkEvent(event))
+}
+
+function verdictOf(
+  { target }: Command,
+  what: string,
+  found: Promise<string | undefined> | string | undefined,
+): Verdict | Promise<Verdict> {
+  const verdict = (wrong: string | undefined) =>
+    wrong === undefined ? undefined : new InvalidEventError(target, `${what} as its schema says`, wrong)
+  return found instanceof Promise ? found.then(verdict) : verdict(found)
+}

@@ -1,0 +1,440 @@
+/**
+ * One shard on one member. As a standby it appends the commits of the owner to its own journal; as the owner it runs a shard host that
+ * steps commands. Which of the two it should be is decided in cluster-member.ts.
+ *
+ * Invariants: only one of follower and host appends to the journal; a host starts only after a claim in the log that follows everything
+ * the journal holds; a standby runs no user code.
+ */
+
+import { toErrorValue } from '../../../actors/codec/codec.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import type { Command, MemberSession } from '../../../actors/model/command.js'
+import type { Commit, InboxPosition, LoggedCommit } from '../../../actors/model/commit.js'
+import type { Inbox } from '../../../actors/ports/inbox.js'
+import type { Journal, LogPosition } from '../../../actors/ports/journal.js'
+import type { LastRelease } from '../../../cluster/index.js'
+import { MemoryInbox } from '../../engine/inbox/memory-inbox.js'
+import { ShardHost } from '../../engine/shard-host.js'
+import { Followers } from '../../engine/shared/followers.js'
+import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
+import { assertFingerprints } from '../../engine/verify/versions.js'
+import { shardFeatures } from '../../features/built-in.js'
+import { EmbeddedService, type Shard } from '../../shard/shard-service.js'
+import { within } from '../../util/within.js'
+import type { DetachedAttempts } from './detached-attempts.js'
+import { MemberInbox } from './inbox.js'
+import {
+  appendToReplica,
+  assertNext,
+  type CopyDeps,
+  ReplicatedLog,
+  type SharedLog,
+} from './replicated-log.js'
+
+/** What is read from a shard's log: a commit, or the claim of a new owner. */
+interface Read {
+  readonly at: LogPosition
+  readonly epoch: number
+  readonly commit?: LoggedCommit
+}
+
+/** The end of a shard's log when it was looked up. */
+export interface LogEnd extends LogPosition {
+  readonly epoch: number
+  readonly member: string
+  readonly commitId: string
+  readonly chunks: number
+}
+
+/** Reads the commits of other members. */
+export interface Follower {
+  /** Resolves once everything in the log at the call, or up to a sequence, is applied. @throws the error that ended the reading */
+  caughtUp(to?: number): Promise<void>
+  readonly ended: Promise<void>
+  /** Resolves once nothing more will be applied. */
+  stop(): Promise<void>
+}
+
+/** The two streams that a shard's commands come from. */
+export interface ShardInboxes {
+  readonly streams: readonly Inbox[]
+  /** Messages that are still to be taken, as far as is known. */
+  backlog(): number
+  /** Tells senders that there is no space for commits, until it is called without a reason. */
+  delayed(reason: string | undefined): void
+  /** @throws when a stream does not hold the position up to which it was read. */
+  start(after: readonly InboxPosition[]): Promise<void>
+  stop(): Promise<void>
+}
+
+/** The cluster's log and streams, for one shard. */
+export interface ShardStreams {
+  /** Name of the log's stream, and its incarnation. */
+  readonly log: string
+  readonly incarnation: number
+  follow(after: LogPosition | undefined, take: (read: Read) => Promise<void>): Follower
+  /** Undefined when the log continues after that position, or another member was faster. */
+  claim(
+    epoch: number,
+    after: LogPosition | undefined,
+    known: LogEnd | undefined,
+  ): Promise<(SharedLog & { release(): void }) | undefined>
+  /** Positions from which to read the inboxes in a new incarnation of the log. */
+  positionsAfterNewLog(taken: readonly InboxPosition[]): Promise<readonly InboxPosition[]>
+  /** Sends a command to the shard through its second inbox: the result of a detached attempt, or that none will come. */
+  send(command: Command): Promise<void>
+  /** Sends an event of a running activity to its listeners in all processes. */
+  readonly emit?: Followers['tellLive']
+  /** Other positions for streams that were lost, if an operator has accepted the loss; else nothing. */
+  positionsAfterLoss(taken: readonly InboxPosition[]): Promise<readonly InboxPosition[]>
+  /** @param failed called once when reading cannot continue. */
+  inboxes(failed: (error: unknown) => void): ShardInboxes
+}
+
+type HostParts = Pick<
+  ShardHostOptions,
+  | 'bindings'
+  | 'clock'
+  | 'limits'
+  | 'format'
+  | 'logger'
+  | 'poisonLock'
+  | 'suspectsLock'
+  | 'commitScheduler'
+  | 'isHere'
+  | 'onAttempt'
+  | 'observer'
+  | 'verify'
+  | 'hosts'
+  | 'queues'
+  | 'queueNetwork'
+>
+
+export interface MemberShardDeps extends HostParts, CopyDeps {
+  readonly streams: ShardStreams
+  openJournal(): Journal
+  mintId(): string
+  /** Whether this member owns the shard now, in that epoch. */
+  owns(epoch: number): boolean
+  /** The session in which attempts run that are started now; undefined while this member's lease does not hold. */
+  memberSession(): MemberSession | undefined
+  isGone(at: MemberSession): boolean
+  readonly detachedAttempts: DetachedAttempts
+  /** Called when the shard is lost or has failed here, and nothing of it runs any more. */
+  onLost(error: unknown): void
+}
+
+interface Owned {
+  readonly shard: Shard
+  readonly inboxes: ShardInboxes
+  readonly log: SharedLog & { release(): void }
+  readonly copied: ReplicatedLog
+  readonly epoch: number
+  /** The member's session in which it is owned. */
+  readonly at: MemberSession | undefined
+  readonly stopListening: () => void
+}
+
+type Claimed = Pick<Owned, 'log' | 'inboxes'>
+
+export class MemberShard {
+  readonly number: number
+  readonly #deps: MemberShardDeps
+  #journal: Journal | undefined
+  #follower: Follower | undefined
+  /** The last commit or claim that was read from the log. */
+  #readTo: LogPosition | undefined
+  #epochRead = 0
+  #owned: Owned | undefined
+  #service: EmbeddedService | undefined
+  /** Whether this member has asked the present owner for the shard. */
+  isReady = false
+
+  constructor(number: number, deps: MemberShardDeps) {
+    this.number = number
+    this.#deps = deps
+  }
+
+  /** For requests about its actors, while it is owned here. */
+  get service(): EmbeddedService | undefined {
+    return this.#service
+  }
+
+  get shard(): Shard | undefined {
+    return this.#owned?.shard
+  }
+
+  /** The epoch in which it is owned here; undefined while it is not. */
+  get epoch(): number | undefined {
+    return this.#owned?.epoch
+  }
+
+  get isOwned(): boolean {
+    return this.#owned !== undefined
+  }
+
+  /** The last commit or claim of the log that was applied here. */
+  get readTo(): LogPosition | undefined {
+    return this.#readTo
+  }
+
+  /** For an owner: messages in its inboxes that are still to be taken. */
+  get backlog(): number {
+    return this.#owned?.inboxes.backlog() ?? 0
+  }
+
+  get journal(): Journal | undefined {
+    return this.#journal
+  }
+
+  /** Opens the journal and starts to apply the commits of other members. */
+  stand(): void {
+    if (this.#follower !== undefined || this.#owned !== undefined) return
+    this.#journal ??= this.#deps.openJournal()
+    const journal = this.#journal
+    // After the log was recreated there is nothing to read from before: the journal continues in the new one.
+    if (!this.isOfEarlierLog) this.#readTo ??= journal.logPosition
+    const follower = this.#deps.streams.follow(this.#readTo, async ({ commit, at, epoch }) => {
+      this.#epochRead = Math.max(this.#epochRead, epoch)
+      if (commit !== undefined) {
+        const log = { stream: this.#deps.streams.log, shard: this.number }
+        assertNext(commit, journal, log)
+        const whole = commit.whole(address => journal.stateOf(address), log)
+        await appendToReplica(this.number, journal, { commit: whole, at }, this.#deps)
+      }
+      this.#readTo = at
+    })
+    this.#follower = follower
+    follower.ended.catch((error: unknown) => {
+      if (this.#follower === follower) this.#lose(error)
+    })
+  }
+
+  /** The highest epoch read since it is a standby; 0 for none. */
+  get epochRead(): number {
+    return this.#epochRead
+  }
+
+  /** Whether the journal was last written in an earlier incarnation of the log. */
+  get isOfEarlierLog(): boolean {
+    const at = this.#journal?.logPosition
+    return at !== undefined && at.incarnation < this.#deps.streams.incarnation
+  }
+
+  /** Resolves once the journal holds everything that was committed before the call, or up to a sequence of the log. */
+  async caughtUp(to?: number): Promise<void> {
+    this.stand()
+    await this.#follower?.caughtUp(to)
+  }
+
+  /** As `caughtUp` for a standby. It does not start to follow, so it may be called in any role, also during a takeover. */
+  async followedToEnd(): Promise<void> {
+    await this.#follower?.caughtUp()
+  }
+
+  /**
+   * Takes the shard over in an epoch that the member has claimed in the table. Returns false when another member was faster.
+   * @param end of the log, up to which the journal has caught up.
+   */
+  async own(epoch: number, left: LastRelease, end: LogEnd | undefined): Promise<boolean> {
+    if (this.#owned !== undefined) return true
+    this.isReady = false
+    const claimed = await this.#claim(epoch, end)
+    if (claimed === undefined) return false
+    this.#begin(this.#journal!, { ...claimed, epoch, at: this.#deps.memberSession() }, left)
+    return true
+  }
+
+  /** Commits new read positions for the inboxes, because the former ones no longer hold. Nothing else is in this commit. */
+  async #continueIn(log: SharedLog, journal: Journal, taken: readonly InboxPosition[]): Promise<void> {
+    const { streams, clock, logger } = this.#deps
+    const commit: Commit = {
+      first: journal.position + 1,
+      at: clock.now(),
+      entries: [],
+      records: [],
+      pending: journal.pending(),
+      published: [],
+      deadLetters: [],
+      settledLetters: [],
+      taken,
+    }
+    await new ReplicatedLog(this.number, log, journal, this.#deps).append(commit)
+    const { position } = journal
+    const facts = { shard: this.number, position, incarnation: streams.incarnation, taken }
+    logger.error(
+      facts,
+      'a shard continues from the journal on this member, with streams that were lost or recreated',
+    )
+  }
+
+  async #claim(epoch: number, end: LogEnd | undefined): Promise<Claimed | undefined> {
+    const { claimTriesMax } = this.#deps.limits
+    for (let tries = 0; tries < claimTriesMax; tries++) {
+      if (tries > 0) await this.caughtUp()
+      const follower = this.#follower
+      this.#follower = undefined
+      await follower?.stop()
+      const claimed = await this.#claimOnce(epoch, tries === 0 ? end : undefined)
+      if (claimed !== undefined) return claimed
+    }
+    this.stand()
+    return undefined
+  }
+
+  /** Claims the shard in the log and opens its inboxes at the same time. If the positions of the inboxes must change, that is committed first. */
+  async #claimOnce(epoch: number, end: LogEnd | undefined): Promise<Claimed | undefined> {
+    const { streams, bindings, logger } = this.#deps
+    const journal = this.#journal!
+    const inboxes = streams.inboxes(error => this.#lose(error))
+    const taken = journal.taken()
+    const recreated = await (this.isOfEarlierLog
+      ? streams.positionsAfterNewLog(taken)
+      : streams.positionsAfterLoss(taken))
+    const reading = recreated.length > 0 ? undefined : inboxes.start(taken)
+    reading?.catch(() => {})
+    let log: Owned['log'] | undefined
+    try {
+      log = await streams.claim(epoch, this.#readTo, end)
+      if (log !== undefined) {
+        assertFingerprints(bindings, journal, logger)
+        if (recreated.length > 0) await this.#continueIn(log, journal, recreated)
+        await (reading ?? inboxes.start(journal.taken()))
+        return { log, inboxes }
+      }
+    } catch (error) {
+      await inboxes.stop()
+      log?.release()
+      throw error
+    }
+    await inboxes.stop()
+    return undefined
+  }
+
+  #begin(
+    journal: Journal,
+    { log, inboxes, epoch, at }: Omit<Owned, 'shard' | 'copied' | 'stopListening'>,
+    { wasKilled, isInOrder }: LastRelease,
+  ): void {
+    const { bindings, clock, limits, logger, streams, detachedAttempts } = this.#deps
+    const { poisonLock, suspectsLock, commitScheduler, isHere, onAttempt, observer, verify, format } =
+      this.#deps
+    const send = (from: MemberSession) => (command: Command) =>
+      detachedAttempts.send(from.life, command, late => streams.send(late))
+    const followers = new Followers(
+      error => logger.warn({ error: toErrorValue(error) }, 'a listener threw'),
+      streams.emit,
+    )
+    const inbox = new MemberInbox(new MemoryInbox(limits), inboxes.streams)
+    const copied = new ReplicatedLog(this.number, log, journal, this.#deps)
+    const host = new ShardHost({
+      features: shardFeatures,
+      journal,
+      log: copied,
+      inbox,
+      bindings,
+      clock,
+      limits,
+      logger,
+      followers,
+      wasKilled,
+      format,
+      poisonLock,
+      suspectsLock,
+      commitScheduler,
+      isLeftInOrder: isInOrder,
+      isGone: where => this.#deps.isGone(where),
+      ...(at === undefined ? {} : { onLate: send(at), onGone: send(at) }),
+      isHere,
+      isOurs: () => this.#deps.owns(epoch),
+      onAttempt,
+      observer,
+      verify,
+      queues: this.#deps.queues,
+      queueNetwork: this.#deps.queueNetwork,
+      hosts: () => this.#deps.hosts?.() ?? 1,
+      onFailed: error => {
+        followers.end(new UnavailableError('another member owns the shard now'))
+        this.#lose(error)
+      },
+    })
+    const shard: Shard = { host, inbox, journal }
+    const stopListening = this.#deps.storage.onShard(this.number, reason => {
+      if (reason !== undefined) host.delayed(reason)
+      inboxes.delayed(reason)
+    })
+    this.#owned = { shard, inboxes, log, copied, epoch, at, stopListening }
+    this.#service = new EmbeddedService({
+      bindings,
+      clock,
+      limits,
+      logger: this.#deps.logger,
+      mintId: () => this.#deps.mintId(),
+      shard: () => shard,
+      tracing: undefined,
+    })
+    host.start()
+  }
+
+  /** Tells running attempts that the member stops. */
+  interrupt(): void {
+    this.#owned?.shard.host.runner.interrupt('the member stops')
+  }
+
+  /** Checks again for attempts that were left running on a member that is gone. */
+  review(): void {
+    this.#owned?.shard.host.review()
+  }
+
+  /**
+   * Commits what was taken, releases the shard, and becomes a standby. Returns whether the log says of all running attempts that they
+   * continue on this member; otherwise none of them runs any more.
+   */
+  async release(withinMs: number): Promise<boolean> {
+    const owned = this.#owned
+    if (owned === undefined) return false
+    // No more commands are taken: the next owner reads on from what was committed.
+    await owned.inboxes.stop()
+    const { host } = owned.shard
+    const { at } = owned
+    const isInOrder = at !== undefined && (await host.leave(withinMs, at))
+    if (isInOrder) this.#deps.detachedAttempts.take(host.runner, at, command => host.submit(command))
+    await host.stop(0)
+    if (this.#owned !== owned) return false
+    owned.stopListening()
+    this.#owned = undefined
+    this.#service = undefined
+    owned.log.release()
+    // Commits may still be on their way from the log into the journal; the follower must not read them again.
+    if (!(await within(this.#deps.clock, withinMs, () => owned.copied.settled()))) await this.close()
+    // The follower starts from the journal's own position, and reads the claims since then.
+    this.#readTo = undefined
+    this.stand()
+    return isInOrder
+  }
+
+  /** Stops the shard at once, in whatever role. The journal stays as it is. */
+  async close(): Promise<void> {
+    const owned = this.#owned
+    owned?.stopListening()
+    for (const place of ['journal', 'cluster'] as const) this.#deps.storage.works(place, this.number)
+    this.#owned = undefined
+    this.#service = undefined
+    owned?.shard.host.kill()
+    owned?.log.release()
+    await owned?.inboxes.stop()
+    const follower = this.#follower
+    this.#follower = undefined
+    await follower?.stop()
+    this.#journal?.close()
+    this.#journal = undefined
+    this.#readTo = undefined
+  }
+
+  #lose(error: unknown): void {
+    void this.close().then(
+      () => this.#deps.onLost(error),
+      closing => this.#deps.onLost(closing),
+    )
+  }
+}

@@ -1,0 +1,93 @@
+/** The event log of an embedded runtime. An offset is the position of an entry and the number of the event within it, from 1. */
+import { encodedLength } from '../../actors/codec/codec.js'
+import type { Input } from '../../actors/contract/contract.js'
+import {
+  type EventPage,
+  isAfter,
+  isRootOfType,
+  type LoggedEvent,
+  parseOffset,
+  SKIPPED_MAX,
+} from '../../actors/ports/event-log.js'
+import type { Journal } from '../../actors/ports/journal.js'
+import { onAbort } from '../../actors/util/on-abort.js'
+import { Wakeup } from '../../actors/util/wakeup.js'
+import type { Followers } from '../engine/shared/followers.js'
+
+/** Bounds of what is read before other work may run. */
+const PAGE_COMMITS_MAX = 32
+const PAGE_BYTES_MAX = 1024 * 1024
+
+interface JournalEventsDeps {
+  /** @throws UnavailableError once the runtime has ended */
+  journal(): Journal
+  readonly followers: Followers
+  /** Lets other work run. */
+  turn(): Promise<void>
+}
+
+/** @throws InvalidEventError at once for a malformed offset */
+export function journalEvents(request: Input<'eventLog'>, deps: JournalEventsDeps): AsyncIterable<EventPage> {
+  const [position, index] = parseOffset(request.after ?? `${deps.journal().position + 1}.0`)
+  return pages(request, `${position}.${index}`, deps)
+}
+
+async function* pages(
+  { type, signal }: Input<'eventLog'>,
+  start: string,
+  { journal, followers, turn }: JournalEventsDeps,
+): AsyncGenerator<EventPage> {
+  const wakeup = new Wakeup()
+  const stops = [followers.onEnd(wakeup.notify), signal && onAbort(signal, wakeup.notify)]
+  try {
+    yield { events: [], offset: start }
+    let hasCaughtUp = false
+    for (let offset = start, sent = start; signal?.aborted !== true; await turn()) {
+      if (positionOf(offset) > journal().position) {
+        const stop = followers.onEveryStep(() => {
+          stop()
+          wakeup.notify()
+        })
+        await wakeup.wait()
+        stop()
+        continue
+      }
+      const page = readPage(journal(), type, offset)
+      offset = page.offset
+      // A reader that looks for a removed event learns from this page that it is gone.
+      const catchesUp: boolean = !hasCaughtUp && positionOf(offset) > journal().position
+      hasCaughtUp ||= catchesUp
+      if (page.events.length === 0 && !catchesUp && positionOf(offset) - positionOf(sent) < SKIPPED_MAX)
+        continue
+      sent = offset
+      yield page
+    }
+  } finally {
+    for (const stop of stops) stop?.()
+  }
+}
+
+function readPage(journal: Journal, type: string, after: string): EventPage {
+  const events: LoggedEvent[] = []
+  const first = positionOf(after)
+  let commits = 0
+  let bytes = 0
+  for (const { last, published } of journal.published(Math.max(0, first - 1))) {
+    let index = 0
+    for (const [row, { position, address, seq, at, event }] of published.entries()) {
+      index = published[row - 1]?.position === position ? index + 1 : 1
+      const offset = `${position}.${index}`
+      if (!isRootOfType(address, type) || !isAfter(offset, after)) continue
+      events.push({ offset, address, seq, at, event })
+      bytes += encodedLength(event)
+    }
+    const isFull = ++commits >= PAGE_COMMITS_MAX || bytes >= PAGE_BYTES_MAX || last - first >= SKIPPED_MAX
+    // Commits without entries do not move the offset.
+    if (isFull && last >= first) return { events, offset: `${last + 1}.0` }
+  }
+  return { events, offset: `${journal.position + 1}.0` }
+}
+
+function positionOf(offset: string): number {
+  return Number.parseInt(offset, 10)
+}

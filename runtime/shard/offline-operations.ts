@@ -1,0 +1,132 @@
+/**
+ * Commits an operator's order to a journal that no runtime holds. No definitions are needed and no user code runs: these orders change
+ * the record of an actor, never its state.
+ */
+
+import type { EraseReply, ReceiptReply } from '../../actors/contract/views.js'
+import { NotBornError, UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import { type Address, rootOf } from '../../actors/model/address.js'
+import type { Command, OperatorCommand } from '../../actors/model/command.js'
+import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
+import { FIRST_FORMAT } from '../../actors/model/formats.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { Journal } from '../../actors/ports/journal.js'
+import { listedActor } from '../api/common/offline-view.js'
+import { ERASED } from '../client/handle/service.js'
+import { indexOf } from '../engine/commit/record-index.js'
+import { lossesAfter } from '../engine/recovery/lost-attempts.js'
+import { type ActorInstance, type Binding, revive } from '../engine/step/actor-instance.js'
+import type { Application } from '../engine/step/application.js'
+import { applyCommand } from '../engine/step/apply-command.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { assertErasable } from './erasure.js'
+
+interface AtRestDeps {
+  readonly journal: Journal
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+/**
+ * Quarantines or releases an actor with its children. Commands that a release frees become pending, for the next runtime.
+ * @throws NotBornError
+ */
+export async function commitOrder(order: OperatorCommand, deps: AtRestDeps): Promise<ReceiptReply> {
+  const { journal } = deps
+  const entries: JournalEntry[] = []
+  const records: RecordChange[] = []
+  const released: Command[] = []
+  const pending = [...journal.pending()]
+  const awaitingOrders = new Set(pending.filter(one => one.kind === 'operator').map(one => one.target))
+  const orders: Command[] = [order]
+  for (const command of orders) {
+    const application = applyAtRest(command, journal.position + entries.length + 1, deps)
+    if (application.kind === 'refused') throw application.error
+    if (application.kind !== 'applied') continue
+    const { instance, entry, sends } = application
+    const { attributes } = listedActor(journal, command.target)!
+    entries.push(entry)
+    records.push({
+      record: instance.record,
+      index: { ...indexOf(instance), attributes },
+      persistSnapshot: false,
+    })
+    for (const held of application.released) released.push({ ...held, unheard: true })
+    // An order for a child must not overtake an earlier one, such as the order that starts it.
+    for (const sent of sends) (awaitingOrders.has(sent.target) ? pending : orders).push(sent)
+  }
+  if (entries.length > 0) await commitAtRest({ entries, records, pending: [...released, ...pending] }, deps)
+  return { id: order.commandId, position: journal.position, durability: 'disk', duplicate: false }
+}
+
+/** Erases a root with its children. What their end means to linked actors becomes pending, for the next runtime. */
+export async function eraseAtRest(root: Address, deps: AtRestDeps): Promise<EraseReply> {
+  assertErasable(root)
+  const { journal } = deps
+  const pending = journal.pending().filter(({ target }) => rootOf(target) !== root)
+  const existed = journal.stateOf(root) !== undefined
+  const orders: Command[] = [
+    {
+      kind: 'operator',
+      commandId: `${ERASED}.${journal.position}`,
+      target: root,
+      order: { type: 'terminate', reason: ERASED },
+    },
+  ]
+  for (const command of orders) {
+    if (command.kind !== 'operator' || journal.stateOf(command.target) === undefined) continue
+    const application = applyAtRest(command, journal.position + 1, deps)
+    if (application.kind !== 'applied') continue
+    for (const sent of application.sends) (rootOf(sent.target) === root ? orders : pending).push(sent)
+  }
+  await commitAtRest({ pending, removals: { roots: [root], bases: [], isErasure: true } }, deps)
+  if (journal.hasErasure) await journal.compact()
+  return { existed }
+}
+
+function applyAtRest(command: Command, position: number, { journal, limits }: AtRestDeps): Application {
+  const before = withoutCode(command.target, journal)
+  return applyCommand(before, command, {
+    position,
+    // The journal may be in event time, where the clock would move the actor past all its deadlines.
+    now: before.record.at,
+    limits,
+    // Only the start of an actor looks up a definition.
+    bindings: {} as Bindings,
+    format: FIRST_FORMAT,
+    sendsMax: Number.POSITIVE_INFINITY,
+    sendsBytesMax: Number.POSITIVE_INFINITY,
+    digest: false,
+  })
+}
+
+/** Appends a commit that changes nothing but the given fields. */
+function commitAtRest(fields: Partial<Commit>, { journal, clock }: AtRestDeps): Promise<void> {
+  const { entries = [] } = fields
+  return journal.append({
+    first: journal.position + 1,
+    at: clock.now(),
+    entries,
+    records: [],
+    pending: journal.pending(),
+    published: [],
+    deadLetters: [],
+    settledLetters: [],
+    losses: lossesAfter(journal, entries.length),
+    ...fields,
+  })
+}
+
+/** The actor with a logic that leaves its state encoded, and takes its value and tags from the journal's index. */
+function withoutCode(address: Address, journal: Journal): ActorInstance {
+  const stored = journal.read(address)
+  if (stored === undefined) throw new NotBornError(address)
+  if (stored.stale !== undefined)
+    throw new UnavailableError('its record is damaged: start a runtime, which rebuilds it', address, false)
+  const { record } = stored
+  const { value, tags } = listedActor(journal, address)!
+  const logic = { decode: (bytes: Uint8Array) => bytes, snapshot: () => ({ value, tags: new Set(tags) }) }
+  const behaviour = { attributes: record.attributes && { of: () => record.attributes } }
+  return revive(record, { behaviour, logic } as unknown as Binding)
+}

@@ -1,0 +1,288 @@
+/** `reset`, `fork` and `upgrade` on the owner of an actor: checks the request, reads from the history what the order carries, and submits it. */
+
+import { encode } from '../../actors/codec/codec.js'
+import type { Input } from '../../actors/contract/contract.js'
+import {
+  InvalidEventError,
+  LaterEntryError,
+  NotBornError,
+  PerdureError,
+  UnavailableError,
+} from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import { type Address, addressOf, childAddress, parentOf, typeOf } from '../../actors/model/address.js'
+import type { Command, InvocationToken, RevisionOrder } from '../../actors/model/command.js'
+import type { JournalEntry } from '../../actors/model/commit.js'
+import type { ActorRecord, Child } from '../../actors/model/record.js'
+import { isWorkInProgress, type RestorePoint, WorkInProgressError } from '../../actors/model/revision.js'
+import type { AppliedCommand } from '../../actors/ports/inbox.js'
+import type { Journal, ListFilter } from '../../actors/ports/journal.js'
+import { defined } from '../../actors/util/defined.js'
+import { admitCommandId, admitReason, admitWait } from '../client/handle/admission.js'
+import type { ActorService, Revisions } from '../client/handle/service.js'
+import type { ActorInstance } from '../engine/step/actor-instance.js'
+import { replay } from '../engine/step/apply-command.js'
+import { continuing } from '../engine/step/apply-revision.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { isStartEntry, pinned, startOf } from '../engine/step/history.js'
+
+interface RevisionDeps {
+  readonly service: ActorService & { readonly journal: Journal }
+  readonly bindings: Bindings
+  /** As last committed. */
+  instance(address: Address): ActorInstance | undefined
+  instanceAt(address: Address, seq: number): Promise<ActorInstance | undefined>
+}
+
+export class OwnerRevisions implements Revisions {
+  readonly #deps: RevisionDeps
+
+  constructor(deps: RevisionDeps) {
+    this.#deps = deps
+  }
+
+  async reset({
+    toSeq,
+    rerun = false,
+    newKeys = false,
+    ...request
+  }: Input<'reset'>): Promise<AppliedCommand> {
+    const { address } = request
+    const reason = admitReason(address, request.reason, this.#deps.service.limits)
+    assertSeq(address, 'toSeq', toSeq)
+    const { incarnation } = this.#record(address)
+    const { start: _, ...point } = await this.restorePoint({ address, atSeq: toSeq, rerun })
+    if (typeof newKeys !== 'boolean')
+      throw new InvalidEventError(address, "true or false for 'newKeys'", typeof newKeys)
+    if (!newKeys) await this.#assertKeysAreFree(address, toSeq, request.id)
+    return this.#submit(
+      address,
+      { type: 'reset', toSeq, reason, incarnation, rerun, ...carried(point) },
+      request,
+    )
+  }
+
+  async #assertKeysAreFree(address: Address, toSeq: number, id: string | undefined): Promise<void> {
+    const { service, bindings } = this.#deps
+    const now = this.#record(address)
+    const isRepeated = now.recent.some(({ commandId }) => commandId === id)
+    const then = isRepeated || toSeq === now.seq ? undefined : await this.#deps.instanceAt(address, toSeq)
+    if (then === undefined) return
+    const { journal, limits } = service
+    const entries = service.entries.bind(service)
+    const started = await startedSince(then, now, { journal, bindings, limits, entries })
+    if (started.length === 0) return
+    throw new WorkInProgressError(
+      address,
+      started,
+      names =>
+        `it has started ${names} after entry ${toSeq}, and a key cannot be started twice: choose a later entry, ` +
+        "or set 'newKeys' if it will start other keys or none",
+    )
+  }
+
+  /** @param request in a cluster with the point, which the owner of the original has read. */
+  async fork(request: Input<'fork'> & { readonly point?: RestorePoint }): Promise<AppliedCommand> {
+    const { address, key, atSeq, rerun = false } = request
+    const target = addressOf(typeOf(address), key)
+    const point = request.point ?? (await this.restorePoint(request))
+    return this.#submit(
+      target,
+      { type: 'fork', of: address, ...defined({ atSeq }), rerun, ...carried(point) },
+      request,
+    )
+  }
+
+  /** While work is in progress that the new version cannot take over, it is tried again after each step of the actor. */
+  async upgrade(request: Input<'upgrade'>, onlyIf?: ListFilter): Promise<AppliedCommand> {
+    const { service, bindings } = this.#deps
+    const { clock, limits } = service
+    const { address, version: needed, timeoutMs = limits.askTimeoutMs } = request
+    const { type, version } = bindings.current(typeOf(address))
+    if (needed !== undefined && !bindings.hasVersion(type, needed))
+      throw new UnavailableError(
+        `its runtime does not have ${type}@${needed}: deploy that first`,
+        address,
+        false,
+      )
+    // The answer must come before a client in another process gives up on it.
+    const waitMs = Math.min(admitWait(address, 'a time-out', timeoutMs, limits), limits.remoteReplyMsMax / 2)
+    const deadline = clock.elapsed() + waitMs
+    for (;;) {
+      const record = this.#record(address)
+      const start = record.version === version ? undefined : startOf(record, service.journal)
+      try {
+        return await this.#submit(
+          address,
+          { type: 'upgrade', version, ...(start && { start }) },
+          request,
+          onlyIf,
+        )
+      } catch (error) {
+        const leftMs = deadline - clock.elapsed()
+        if (!isWorkInProgress(error) || leftMs <= 0) throw error
+        if (this.#record(address).seq === record.seq) await this.#nextStep(address, leftMs)
+      }
+    }
+  }
+
+  #nextStep(address: Address, withinMs: number): Promise<void> {
+    const { service } = this.#deps
+    return new Promise(resolve => {
+      const end = (): void => {
+        for (const stop of stops) stop()
+        resolve()
+      }
+      const stops = [service.follow(address, end), service.onEnd(end), service.clock.after(withinMs, end)]
+    })
+  }
+
+  async restorePoint({ address, atSeq, rerun = false }: Input<'restorePoint'>): Promise<RestorePoint> {
+    if (atSeq !== undefined) assertSeq(address, 'atSeq', atSeq)
+    if (typeof rerun !== 'boolean')
+      throw new InvalidEventError(address, "true or false for 'rerun'", typeof rerun)
+    const now = this.#record(address)
+    const seq = atSeq ?? now.seq
+    if (seq > now.seq) throw new LaterEntryError(address, seq, now.seq)
+    const then = seq === now.seq ? now : (await this.#deps.instanceAt(address, seq))?.record
+    if (then?.seq !== seq) throw this.#notKept(now, seq)
+    const { incarnation, version, at, status, state, invocations, terminated } = then
+    const pending = new Set(now.incarnation === incarnation ? now.timers.map(({ number }) => number) : [])
+    const timers = then.timers.map(timer =>
+      pending.has(timer.number) ? timer : { ...timer, leftMs: Math.max(0, timer.dueAt - at) },
+    )
+    const children: RestorePoint['children'][number][] = []
+    for (const child of then.children) children.push(rerun ? await this.#withStart(then, child) : child)
+    const start = startOf(then, this.#deps.service.journal)
+    return {
+      ...{ address, incarnation, version, seq, at, status, state, invocations, timers, children },
+      ...defined({ terminated, start }),
+    }
+  }
+
+  #notKept({ address: actorId, seq: lastSeq }: ActorRecord, seq: number): PerdureError {
+    const firstSeq = this.#deps.service.journal.entries(actorId, 0, 1)[0]?.seq ?? lastSeq
+    const message = `${actorId}: its state after entry ${seq} is not kept here: the oldest is ${firstSeq}`
+    return new PerdureError('NotFound', message, { actorId, details: { firstSeq } })
+  }
+
+  async #withStart(parent: ActorRecord, child: Child): Promise<RestorePoint['children'][number]> {
+    for await (const { command } of this.#deps.service.entries(childAddress(parent.address, child.id), 0)) {
+      if (command.kind !== 'operator' || command.order.type !== 'spawn') continue
+      const { token, input, syncSnapshot } = command.order
+      if (token.incarnation === parent.incarnation && token.epoch === child.epoch)
+        return { ...child, start: { input, syncSnapshot } }
+    }
+    return child
+  }
+
+  #record(address: Address): ActorRecord {
+    if (parentOf(address) !== undefined)
+      throw new InvalidEventError(address, 'a root actor to reset, fork or upgrade', 'the address of a child')
+    this.#deps.bindings.current(typeOf(address))
+    const instance = this.#deps.instance(address)
+    if (instance === undefined) throw new NotBornError(address)
+    return instance.record
+  }
+
+  #submit(
+    target: Address,
+    order: RevisionOrder,
+    { id, trace }: Pick<Input<'upgrade'>, 'id' | 'trace'>,
+    onlyIf?: ListFilter,
+  ): Promise<AppliedCommand> {
+    const { service } = this.#deps
+    const commandId = id === undefined ? service.mintId() : admitCommandId(target, id, service.limits)
+    return service.submit({
+      kind: 'operator',
+      commandId,
+      target,
+      order,
+      ...defined({ trace, onlyIf }),
+    })
+  }
+}
+
+function carried(point: RestorePoint): { readonly point: Uint8Array; readonly version: string } {
+  return { point: encode(point), version: point.version }
+}
+
+function assertSeq(address: Address, name: string, seq: unknown): void {
+  if (Number.isSafeInteger(seq) && (seq as number) >= 1) return
+  const found = typeof seq === 'number' ? String(seq) : typeof seq
+  throw new InvalidEventError(address, `the number of an entry, from 1, for '${name}'`, found)
+}
+
+// Finds the root actors that were started by the work that a reset undoes. A key is used once, so the same `starts` would
+// fail with `AlreadyExists` when the actor comes to it again.
+
+interface HistoryDeps {
+  readonly journal: Journal
+  readonly bindings: Bindings
+  readonly limits: Limits
+  entries(address: Address, after: number): AsyncIterable<JournalEntry>
+}
+
+/** The addresses of those that cannot be started again, by the actor after `then` or by children that would run again. */
+async function startedSince(then: ActorInstance, now: ActorRecord, deps: HistoryDeps): Promise<Address[]> {
+  const { address, position, children: childrenThen, epoch, incarnation } = then.record
+  const isSameActor = incarnation === now.incarnation
+  const running = isSameActor ? continuing(now, then.record.state) : new Set<number>()
+  /** By the token of the step that waits. */
+  const started = new Map<string, Address>()
+  /** The actors to read, each with the position after which its entries are undone. */
+  const undone = new Map<Address, number>(isSameActor && epoch === now.epoch ? [] : [[address, position]])
+  for (const child of childrenThen)
+    if (!running.has(child.epoch)) undone.set(childAddress(address, child.id), 0)
+  for (const [actor, after] of undone)
+    for await (const { entry, sends } of stepsOf(actor, actor === address ? then : undefined, deps)) {
+      if (entry.position <= after) continue
+      if (entry.command.kind === 'result') {
+        const key = keyOf(entry.command.token)
+        if (started.has(key) && leavesKeyAsItWas(entry.command, started.get(key)!, deps)) started.delete(key)
+      }
+      for (const sent of sends) {
+        if (sent.kind === 'start' && sent.link !== undefined) started.set(keyOf(sent.link), sent.target)
+        const isSpawn = sent.kind === 'operator' && sent.order.type === 'spawn'
+        if (isSpawn && !undone.has(sent.target)) undone.set(sent.target, after)
+      }
+    }
+  return [...new Set(started.values())]
+}
+
+/** Whether the start was refused, or the actor has ended in a way after which its definition lets it start again. */
+function leavesKeyAsItWas(
+  { outcome, commandId }: Extract<Command, { kind: 'result' }>,
+  started: Address,
+  { bindings }: HistoryDeps,
+): boolean {
+  if (/\.(refused|stillborn)$/.test(commandId)) return true
+  const type = typeOf(started)
+  const reopen = bindings.has(type) ? bindings.current(type).reopen : undefined
+  return reopen === 'ended' || (reopen === 'failed' && outcome.status === 'error')
+}
+
+function keyOf({ actor, incarnation, epoch, task }: InvocationToken): string {
+  return `${actor} ${incarnation} ${epoch} ${task}`
+}
+
+/** Replays an actor's entries after `from`, or all that are kept, as far as their code is registered. */
+async function* stepsOf(
+  address: Address,
+  from: ActorInstance | undefined,
+  { journal, bindings, limits, entries }: HistoryDeps,
+): AsyncGenerator<{ readonly entry: JournalEntry; readonly sends: readonly Command[] }> {
+  let instance = from
+  for await (const entry of entries(address, from?.record.seq ?? 0)) {
+    if (instance === undefined && !isStartEntry(entry)) continue
+    try {
+      const application = replay(instance, pinned(entry, journal), bindings, limits)
+      if (application.kind !== 'applied') continue
+      instance = application.instance
+      yield application
+    } catch (error) {
+      if (!(error instanceof UnavailableError)) throw error
+      instance = undefined
+    }
+  }
+}

@@ -1,0 +1,402 @@
+/** `ActorService` on a shard host in this process. */
+
+import { encodedLength } from '../../actors/codec/codec.js'
+import type { Input } from '../../actors/contract/contract.js'
+import type { CompactReply, EraseReply, PublishedPage } from '../../actors/contract/views.js'
+import { LaterEntryError, LetterNotFoundError, type PerdureError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Address } from '../../actors/model/address.js'
+import type { ActorEvent, Command, LetterOrder } from '../../actors/model/command.js'
+import type { JournalEntry } from '../../actors/model/commit.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { EventPage } from '../../actors/ports/event-log.js'
+import type { Answer, AppliedCommand, Delivery, LetterReceipt } from '../../actors/ports/inbox.js'
+import type { Journal, ListedActor, ListFilter, ListQuery, Shares } from '../../actors/ports/journal.js'
+import { isWorkflowMistake } from '../../machines/index.js'
+import { type EventSource, queuedEvents } from '../api/common/event-queue.js'
+import { publishedPage } from '../api/common/published-page.js'
+import {
+  assertNoneElsewhere,
+  assertNotPruned,
+  heartbeatsIn,
+  quarantineIn,
+  waitingView,
+} from '../api/common/views.js'
+import { resumedEvents } from '../client/handle/resumed-events.js'
+import type { ActorService, SeenActor, Watch } from '../client/handle/service.js'
+import type { ShardHost } from '../engine/shard-host.js'
+import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-instance.js'
+import type { Bindings } from '../engine/step/bindings.js'
+import { isHeartbeat } from '../engine/step/external-attempts.js'
+import { foldTowards, instanceAfter, instanceAt } from '../engine/step/history.js'
+import type { Load } from '../observe/load.js'
+import type { Tracing } from '../observe/tracing.js'
+import { eraseActor } from './erasure.js'
+import { journalEvents } from './journal-events.js'
+import { OwnerRevisions } from './revisions.js'
+
+/** Rounds of the event loop between two shares of a search while there are commands to step. */
+const TURNS_BETWEEN_SHARES = 4
+
+/** An inbox that accepts commands from this process. */
+export interface OpenInbox {
+  /** @throws OverloadedError when it is full, in commands or bytes. */
+  offer(delivery: Delivery): void
+  readonly size: number
+  /** How many commands were refused because it was full. */
+  readonly refused: number
+}
+
+/** The parts of a running shard; a restart makes new ones. */
+export interface Shard {
+  readonly host: ShardHost
+  readonly inbox: OpenInbox
+  readonly journal: Journal
+}
+
+export interface EmbeddedDeps {
+  readonly bindings: Bindings
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger?: ActorService['logger']
+  mintId(): string
+  /** The shard as it runs now. */
+  shard(): Shard
+  readonly tracing: Tracing | undefined
+}
+
+export class EmbeddedService implements ActorService {
+  readonly revisions: OwnerRevisions
+  readonly #deps: EmbeddedDeps
+  /** Resolves when all readers that wait for a turn have had it. */
+  #turns = Promise.resolve()
+
+  constructor(deps: EmbeddedDeps) {
+    this.#deps = deps
+    this.revisions = new OwnerRevisions({
+      service: this,
+      bindings: deps.bindings,
+      instance: address => this.#open().host.cache.get(address, deps.clock.now()),
+      instanceAt: (address, seq) => this.#instanceAt(address, seq),
+    })
+  }
+
+  get clock(): Clock {
+    return this.#deps.clock
+  }
+
+  get limits(): Limits {
+    return this.#deps.limits
+  }
+
+  get logger(): ActorService['logger'] {
+    return this.#deps.logger
+  }
+
+  get types(): readonly string[] {
+    return this.#deps.bindings.types
+  }
+
+  mintId(): string {
+    return this.#deps.mintId()
+  }
+
+  submit(command: Command): Promise<AppliedCommand> {
+    const { tracing } = this.#deps
+    if (tracing !== undefined) return tracing.sending(command, traced => this.#submit(traced))
+    if (command.trace === undefined) return this.#submit(command)
+    // Without tracing the context is not stored.
+    const { trace: _, ...untraced } = command
+    return this.#submit(untraced)
+  }
+
+  #submit(command: Command): Promise<AppliedCommand> {
+    return this.#offer(command, answer => 'applied' in answer && answer.applied)
+  }
+
+  /**
+   * Redrives or drops a dead letter; resolves once that is durable.
+   * @throws LetterNotFoundError when there is no such letter any more; StepFailedError when the command failed again, which made a new
+   * letter; any other PerdureError when the order was refused and the letter is still there.
+   */
+  async settleLetter(order: LetterOrder): Promise<LetterReceipt> {
+    const letter = this.journal.deadLetter(order.letter)
+    if (letter === undefined) throw new LetterNotFoundError(order.letter)
+    const { target } = letter.command
+    const command: Command = { kind: 'operator', commandId: this.mintId(), target, order }
+    return this.#offer(command, answer => 'letter' in answer && answer.letter)
+  }
+
+  /** @param pick takes the result out of the answer; false when it is an answer to something else. */
+  #offer<Receipt>(
+    command: Command,
+    pick: (answer: Extract<Answer, { ok: true }>) => Receipt | false,
+  ): Promise<Receipt> {
+    const { host, inbox } = this.#deps.shard()
+    return new Promise((resolve, reject) => {
+      const { refusal } = host
+      if (refusal !== undefined) throw refusal
+      inbox.offer({
+        command,
+        bytes: encodedLength(command),
+        settle: answer => {
+          const picked = answer.ok && pick(answer)
+          if (picked !== false) resolve(picked)
+          else
+            reject(answer.ok ? new Error(`${command.commandId} has an answer of another kind`) : answer.error)
+        },
+      })
+    })
+  }
+
+  async erase({ address }: { readonly address: Address }): Promise<EraseReply> {
+    return eraseActor(address, this.#open(), this)
+  }
+
+  async compact(): Promise<CompactReply> {
+    return this.journal.compact()
+  }
+
+  async see(address: Address, atSeq?: number): Promise<SeenActor | undefined> {
+    const now = this.seeNow(address)
+    if (now === undefined || atSeq === undefined || isLast(address, now.seq, atSeq)) return now
+    const then = await this.#instanceAt(address, atSeq)
+    return then && seenWithDetails(then)
+  }
+
+  /** Like `see`, in this turn: the caller waits for the fold, and so does everybody else. */
+  seeNow(address: Address, atSeq?: number): SeenActor | undefined {
+    const { host, journal } = this.#open()
+    const { bindings, limits, clock } = this.#deps
+    const instance = host.cache.get(address, clock.now())
+    if (instance === undefined || atSeq === undefined || isLast(address, instance.record.seq, atSeq))
+      return instance && { ...seenWithDetails(instance), failure: mistakeOf(instance, journal) }
+    const then = instanceAt(address, atSeq, journal, bindings, limits)
+    return then && seenWithDetails(then)
+  }
+
+  /** Like `instanceAt`, but other work of the process may run in between. */
+  async #instanceAt(address: Address, seq: number): Promise<ActorInstance | undefined> {
+    const { bindings, limits } = this.#deps
+    const fold = foldTowards(address, seq, this.journal, bindings, limits)
+    if (fold.seq >= seq) return fold.instance
+    for await (const entry of this.entries(address, fold.seq, seq - fold.seq)) {
+      if (entry.seq > seq || !fold.take(entry)) break
+    }
+    if (fold.seq < seq) assertNotPruned(address, seq, this.journal)
+    return fold.instance
+  }
+
+  follow(address: Address, listener: (seen: SeenActor) => void): () => void {
+    return this.#deps.shard().host.followers.onStep(address, ({ entry, instance }) => {
+      if (!isHeartbeat(entry.command)) listener(seenAfter(entry, instance))
+    })
+  }
+
+  watch(address: Address, listener: (seen: SeenActor) => void): Watch {
+    const stop = this.follow(address, listener)
+    return { now: this.see(address), stop }
+  }
+
+  followEvents(address: Address, listener: (event: ActorEvent, seq?: number) => void): () => void {
+    const { followers } = this.#deps.shard().host
+    const ends = [
+      followers.onPublished(address, published => listener(published.event, published.seq)),
+      followers.onLive(address, listener),
+    ]
+    return () => {
+      for (const end of ends) end()
+    }
+  }
+
+  events(request: Input<'events'>): AsyncIterable<ActorEvent> {
+    const { address, signal } = request
+    const source: EventSource = {
+      address,
+      follow: listener => this.followEvents(address, listener),
+      onEnd: listener => this.onEnd(listener),
+    }
+    const live = queuedEvents(source, this.limits.eventsWaitingMax, signal)
+    return resumedEvents(request, live, page => this.published(page))
+  }
+
+  published(request: Input<'published'>): Promise<PublishedPage> {
+    return publishedPage(request, { ...this.#deps, journal: () => this.journal })
+  }
+
+  eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {
+    const { followers } = this.#open().host
+    return journalEvents(request, { journal: () => this.journal, followers, turn: () => this.#turn() })
+  }
+
+  onEnd(listener: (error: PerdureError) => void): () => void {
+    return this.#deps.shard().host.followers.onEnd(listener)
+  }
+
+  async *states(address: Address, after: number): AsyncGenerator<SeenActor> {
+    const { journal } = this.#open()
+    const { bindings, limits } = this.#deps
+    if (journal.historyFrom === 1) {
+      if (after > 0 && journal.entries(address, after, 1).length === 0) return
+    } else if ((this.seeNow(address)?.seq ?? 0) <= after) return
+    let instance = await this.#stateToGoOnFrom(address, after)
+    if (instance !== undefined && instance.record.seq > after) yield seen(instance)
+    for await (const entry of this.entries(address, instance?.record.seq ?? 0)) {
+      // Pruning has overtaken a slow reader.
+      if (instance !== undefined && entry.seq > instance.record.seq + 1)
+        assertNotPruned(address, instance.record.seq + 1, this.journal)
+      instance = instanceAfter(instance, entry, { journal: this.journal, bindings, limits })
+      if (instance !== undefined && entry.seq > after && !isHeartbeat(entry.command))
+        yield seenAfter(entry, instance)
+    }
+  }
+
+  /** The state after that entry. If the entries that follow were pruned, or are older than the journal's image, the first state it knows. */
+  async #stateToGoOnFrom(address: Address, after: number): Promise<ActorInstance | undefined> {
+    const { journal } = this.#open()
+    const { bindings } = this.#deps
+    const [next] = journal.entries(address, after, 1)
+    if (next?.seq === after + 1) return after > 0 ? await this.#instanceAt(address, after) : undefined
+    const known = next === undefined ? journal.read(address)?.record : journal.recordAt(address, next.seq - 1)
+    return known && revive(known, bindings.of(known))
+  }
+
+  /** @param limit most entries to return. */
+  async *entries(
+    address: Address,
+    after: number,
+    limit = Number.POSITIVE_INFINITY,
+  ): AsyncGenerator<JournalEntry> {
+    const { readAheadEntriesMax, readAheadBytesMax, readShareEntriesMax } = this.#deps.limits
+    // Entries committed during the read are left out, or it might never end.
+    const end = this.#open().journal.position
+    let read = 0
+    for (let last = after; read < limit; ) {
+      const rows = Math.min(readAheadEntriesMax, limit - read)
+      // The shard is looked up for each page: a reader may be slow, and the shard may have stopped or restarted meanwhile.
+      const page = this.#open().journal.entries(address, last, rows, readAheadBytesMax)
+      if (page.length === 0) {
+        if (read === 0) assertNoneElsewhere(address, last, this.#open().journal)
+        return
+      }
+      for (const [index, entry] of page.entries()) {
+        if (entry.position > end) return
+        // Also at the beginning of each page, since a few large entries take as long as many small ones.
+        if (read > 0 && (index === 0 || read % readShareEntriesMax === 0)) await this.#turn()
+        yield entry
+        read++
+      }
+      last = page.at(-1)!.seq
+    }
+  }
+
+  /** Lets other work run. All readers together get one share in each round of the event loop. */
+  #turn(): Promise<void> {
+    this.#turns = this.#turns.then(() => new Promise(resolve => this.clock.soon(resolve)))
+    return this.#turns
+  }
+
+  async list(query: ListQuery): Promise<readonly ListedActor[]> {
+    // Otherwise a reader of many pages would block all other work.
+    if (query.after !== undefined) await this.#turn()
+    return this.lookThrough(this.#open().journal.listing(query))
+  }
+
+  async count(query: ListFilter): Promise<number> {
+    return this.lookThrough(this.#open().journal.counting(query))
+  }
+
+  /** Looks through the journal, all who do so one share in a round of the event loop. @throws UnavailableError once it has ended */
+  async lookThrough<Result>(shares: Shares<Result>): Promise<Result> {
+    for (;;) {
+      this.#open()
+      const share = shares.next()
+      if (share.done === true) return share.value
+      await this.#turn()
+      for (let turns = 1; turns < TURNS_BETWEEN_SHARES && !this.#open().host.isIdle; turns++)
+        await this.#turn()
+    }
+  }
+
+  /** The journal, for reading. @throws UnavailableError once it is closed */
+  get journal(): Journal {
+    return this.#open().journal
+  }
+
+  /** Numbers for metrics. */
+  load(): Load {
+    const { host, inbox, journal } = this.#open()
+    const { inside, pending, held } = host.waiting
+    const unsettled = journal.backlog()
+    return {
+      inboxCommands: inbox.size,
+      inboxRefused: inbox.refused,
+      insideCommands: inside,
+      pendingCommands: pending.length,
+      heldCommands: held,
+      deadLetters: journal.countDeadLetters(),
+      activitiesRunning: host.runner.running,
+      activitiesWaiting: host.runner.waiting,
+      cacheActors: host.cache.size,
+      cacheHits: host.cache.hits,
+      cacheMisses: host.cache.misses,
+      journalPosition: journal.position,
+      journalBytes: journal.bytes(),
+      unsettled,
+      unsettledMs: unsettled.since === undefined ? 0 : Math.max(0, this.clock.now() - unsettled.since),
+    }
+  }
+
+  /** The shard, for reading. @throws UnavailableError once it has ended and its journal is closed. */
+  #open(): Shard {
+    const shard = this.#deps.shard()
+    if (shard.host.isOver) throw shard.host.refusal
+    return shard
+  }
+}
+
+/** Whether the requested state is the present one. @throws LaterEntryError when it does not exist yet */
+function isLast(address: Address, lastSeq: number, atSeq: number): boolean {
+  if (atSeq > lastSeq) throw new LaterEntryError(address, atSeq, lastSeq)
+  return atSeq === lastSeq
+}
+
+/** With details for `get` that followers of states do not need. */
+function seenWithDetails(instance: ActorInstance): SeenActor {
+  const { record, binding } = instance
+  return { ...seen(instance), ...heartbeatsIn(record), waiting: () => waitingView(record, binding.logic) }
+}
+
+/** The error in a workflow's code that made its last step fail, so that a wait which begins afterwards fails too. */
+function mistakeOf(instance: ActorInstance, journal: Journal): SeenActor['failure'] {
+  const { address, seq, invocations, timers } = instance.record
+  const isParked =
+    invocations.some(({ tasks }) => tasks.some(task => task.state === 'parked')) ||
+    timers.some(({ dueAt }) => !Number.isFinite(dueAt))
+  const [last] = isParked ? journal.entries(address, seq - 1, 1) : []
+  return last?.error !== undefined && isWorkflowMistake(last.error)
+    ? seenAfter(last, instance).failure
+    : undefined
+}
+
+function seenAfter({ command, outcome, error }: JournalEntry, instance: ActorInstance): SeenActor {
+  if (outcome !== 'failed' || error === undefined) return seen(instance)
+  // After these the actor cannot continue by itself, and no sender gets the error.
+  const isStuck = command.kind === 'timer' || (command.kind === 'result' && isWorkflowMistake(error))
+  if (!isStuck) return seen(instance)
+  // Where it was thrown stands in the entry alone.
+  const { stack: _, ...failure } = error
+  return { ...seen(instance), failure }
+}
+
+function seen(instance: ActorInstance): SeenActor {
+  return {
+    snapshot: snapshotOf(instance),
+    seq: instance.record.seq,
+    version: instance.record.version,
+    at: instance.record.at,
+    state: instance.record.state,
+    logic: instance.binding.logic,
+    ...quarantineIn(instance.record),
+  }
+}

@@ -1,0 +1,70 @@
+/** Limits can be overridden, but only with valid, finite values. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { mkdtemp, readdir, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { documentedLimits, limits, limitsWith } from '../../../actors/limits/limits.js'
+import { createRuntime } from '../../../runtime/index.js'
+
+test('given limits override their defaults and leave the others unchanged', () => {
+  assert.deepEqual(limitsWith(), limits)
+  assert.deepEqual(limitsWith({ batchCommandsMax: 7, idleMsMax: 0 }), {
+    ...limits,
+    batchCommandsMax: 7,
+    idleMsMax: 0,
+  })
+})
+
+test('an invalid or unknown limit is refused, and the error names it', () => {
+  for (const value of [0, -1, Number.NaN, Number.POSITIVE_INFINITY, '5' as unknown as number])
+    assert.throws(() => limitsWith({ batchCommandsMax: value }), {
+      code: 'InvalidDefinition',
+      message: /batchCommandsMax/,
+    })
+  assert.throws(() => limitsWith({ batchMax: 5 } as object), {
+    code: 'InvalidDefinition',
+    message: /batchMax/,
+  })
+})
+
+test('a member refuses a poisonAttemptsMax so low that it would drop harmless commands', async t => {
+  const path = await mkdtemp(join(tmpdir(), 'perdure-limits-'))
+  t.after(() => rm(path, { recursive: true }))
+  const refused = createRuntime({
+    actors: [],
+    path,
+    limits: { poisonAttemptsMax: 2 },
+    cluster: { servers: 'nats://127.0.0.1:1' },
+  })
+  await assert.rejects(refused, {
+    name: 'SetupError',
+    code: 'InvalidDefinition',
+    message: /poisonAttemptsMax.*at least 3 in a cluster, found 2/,
+  })
+  assert.deepEqual(await readdir(path), [], 'nothing was begun')
+})
+
+test('docs/limits.md lists exactly the documented limits, with their defaults', () => {
+  const page = readFileSync('docs/limits.md', 'utf8')
+  const rows = [...page.matchAll(/^\| `(\w+)` \| ([\d.,]+)(?: (\w+))? \|/gm)]
+  assert.ok(rows.length > 30)
+  assert.deepEqual(rows.map(([, name]) => name).sort(), Object.keys(documentedLimits).sort())
+  const units: Record<string, number> = {
+    s: 1000,
+    ms: 1,
+    min: 60_000,
+    day: 86_400_000,
+    days: 86_400_000,
+    bytes: 1,
+    KiB: 2 ** 10,
+    MiB: 2 ** 20,
+  }
+  for (const [, name = '', amount = '', unit] of rows)
+    assert.equal(
+      limits[name as keyof typeof limits],
+      Number(amount.replaceAll(',', '')) * (unit ? units[unit]! : 1),
+      name,
+    )
+})

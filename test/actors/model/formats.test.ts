@@ -1,0 +1,112 @@
+/** A step uses a newer format only if all members read it, and a replay makes the same decision. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { limits } from '../../../actors/limits/limits.js'
+import type { Command } from '../../../actors/model/command.js'
+import type { JournalEntry } from '../../../actors/model/commit.js'
+import { type Behaviour, behaviour, type Definition } from '../../../actors/model/definition.js'
+import { CURRENT_FORMAT, mayUse, schemaFormats } from '../../../actors/model/formats.js'
+import { schemaVersion } from '../../../journal/index.js'
+import type { ActorInstance } from '../../../runtime/engine/step/actor-instance.js'
+import type { Application, Applied } from '../../../runtime/engine/step/application.js'
+import { applyCommand, replay } from '../../../runtime/engine/step/apply-command.js'
+import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import { defineActor } from '../../../runtime/index.js'
+import { counterMachine } from '../../support/engine-counter.js'
+
+const target = 'counter/a'
+
+/** A counter that also emits the newest format it may use, except on `NOTE`. On `BREAK` it fails after calling `mayUse`. */
+function announcing(): Bindings {
+  const counter = defineActor({ machine: counterMachine, version: '1' })
+  const { logic, ...rest } = counter[behaviour]
+  const step: typeof logic.step = (state, stimulus, context) => {
+    const type = stimulus.type === 'event' ? stimulus.event.type : undefined
+    const newest = type === 'NOTE' ? 0 : ([3, 2].find(format => mayUse(context, format)) ?? 1)
+    const stepped = logic.step(state, stimulus, context)
+    return {
+      ...stepped,
+      effects: [...stepped.effects, { type: 'publish', event: { type: 'NEWEST', newest } }],
+    }
+  }
+  const changed: Behaviour = { ...rest, logic: { ...bound(logic), step } }
+  return new Bindings([{ ...counter, [behaviour]: changed } as Definition])
+}
+
+/** A copy of the logic with bound methods as own properties, so that they survive a spread. */
+function bound<Logic extends object>(logic: Logic): Logic {
+  const copy: Record<string, unknown> = {}
+  for (let from: object = logic; from !== Object.prototype; from = Object.getPrototypeOf(from))
+    for (const name of Object.getOwnPropertyNames(from)) {
+      const value = (logic as Record<string, unknown>)[name]
+      if (name !== 'constructor') copy[name] ??= typeof value === 'function' ? value.bind(logic) : value
+    }
+  return copy as Logic
+}
+
+const bindings = announcing()
+
+function step(before: ActorInstance | undefined, command: Command, format: number): Applied {
+  const position = (before?.record.position ?? 0) + 1
+  const deps = {
+    position,
+    now: 5,
+    limits,
+    bindings,
+    format,
+    sendsMax: 10,
+    sendsBytesMax: 1_000,
+    digest: true,
+  }
+  return appliedOf(applyCommand(before, command, deps))
+}
+
+function appliedOf(application: Application): Applied {
+  assert.equal(application.kind, 'applied')
+  return application as Applied
+}
+
+const born = step(undefined, { kind: 'start', commandId: 's', target, input: { from: 0 } }, 3).instance
+const message = (type: string): Command => ({
+  kind: 'message',
+  commandId: type,
+  target,
+  at: 5,
+  event: { type, n: 1, text: '', why: 'so' },
+})
+
+function assertReplays({ entry, published, instance }: Applied): void {
+  const again = appliedOf(replay(born, entry as JournalEntry, bindings, limits))
+  assert.deepEqual(again.published, published)
+  assert.deepEqual(again.entry, entry)
+  assert.deepEqual(again.instance.record, instance.record)
+}
+
+for (const [format, said] of [
+  [1, undefined],
+  [2, 2],
+  [3, 3],
+] as const)
+  test(`a step in a cluster that reads format ${format}`, () => {
+    const applied = step(born, message('ADD'), format)
+    assert.equal(applied.published.at(-1)?.event.newest, format)
+    assert.equal(applied.entry.format, said)
+    assertReplays(applied)
+    const failed = step(born, message('BREAK'), format)
+    assert.equal(failed.entry.outcome, 'failed')
+    assertReplays(failed)
+  })
+
+test('the entry of a step that used no newer format has no format field', () => {
+  const applied = step(born, message('NOTE'), 3)
+  assert.ok(!('format' in applied.entry))
+  assertReplays(applied)
+})
+
+test('the current journal schema is mapped to a known format', () => {
+  const format = schemaFormats[schemaVersion]
+  assert.ok(
+    format !== undefined && format <= CURRENT_FORMAT,
+    `actors/model/formats.ts: say in schemaFormats with which format schema ${schemaVersion} came, a new one unless older members read it`,
+  )
+})

@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import fc from 'fast-check'
+import { InvalidEventError, type PerdureError } from '../../../actors/errors/errors.js'
+import type { Delivery } from '../../../actors/ports/inbox.js'
+import { Arrivals } from '../../../cluster/inbox/stream-inbox.js'
+import { runs } from '../../support/effort.js'
+
+function delivery(number: number): Delivery {
+  return {
+    command: { kind: 'message', commandId: `${number}`, target: 'order/o-1', event: { type: 'A' } },
+    bytes: 10,
+    settle: () => {},
+  }
+}
+
+/** Removes up to `max` deliveries that are ready. */
+function take(arrivals: Arrivals, max: number): Delivery[] {
+  const taken: Delivery[] = []
+  for (let next = arrivals.shift(); next !== undefined; next = arrivals.shift()) {
+    taken.push(next)
+    if (taken.length === max) break
+  }
+  return taken
+}
+
+suite('Arrivals', () => {
+  test('yields deliveries in order of arrival, however long each check takes', async () => {
+    // undefined: the check is synchronous. A number: its rank in the order in which the asynchronous checks finish.
+    const plan = fc.array(fc.oneof(fc.constant(undefined), fc.nat(100)), { minLength: 1, maxLength: 60 })
+    await fc.assert(
+      fc.asyncProperty(plan, fc.integer({ min: 1, max: 7 }), async (waits, max) => {
+        const arrivals = new Arrivals(() => {})
+        const slow: { number: number; wait: number; decide: (verdict: undefined) => void }[] = []
+        const taken: number[] = []
+        const checked = new Set(waits.flatMap((wait, number) => (wait === undefined ? [number] : [])))
+        const takeSome = () => {
+          const some = take(arrivals, max).map(one => Number(one.command.commandId))
+          for (const number of some) assert.ok(checked.has(number), `${number} is not checked yet`)
+          taken.push(...some)
+        }
+        const held = () => taken.length + arrivals.held
+        for (const [number, wait] of waits.entries()) {
+          if (wait === undefined) arrivals.push(delivery(number), undefined)
+          else {
+            const verdict = new Promise<PerdureError | undefined>(decide =>
+              slow.push({ number, wait, decide }),
+            )
+            arrivals.push(delivery(number), verdict)
+          }
+          if (number % 3 === 0) takeSome()
+          assert.equal(held(), number + 1)
+        }
+        for (const { number, decide } of slow.sort((a, b) => a.wait - b.wait)) {
+          checked.add(number)
+          decide(undefined)
+          await Promise.resolve()
+          takeSome()
+        }
+        while (arrivals.ready > 0) takeSome()
+        assert.deepEqual(taken, [...waits.keys()])
+        assert.deepEqual([arrivals.held, arrivals.bytes], [0, 0])
+      }),
+      { numRuns: runs(500) },
+    )
+  })
+
+  test('attaches the refusal of a check, or the error that the check threw', async () => {
+    const arrivals = new Arrivals(() => {})
+    const refusal = new InvalidEventError('order/o-1', 'a', 'b')
+    arrivals.push(delivery(0), refusal)
+    arrivals.push(delivery(1), Promise.resolve(refusal))
+    arrivals.push(delivery(2), Promise.reject(new Error('schema broke')))
+    await new Promise(setImmediate)
+    const [first, second, third] = take(arrivals, 3)
+    assert.equal(first?.refusal, refusal)
+    assert.equal(second?.refusal, refusal)
+    assert.match(third?.refusal?.message ?? '', /schema broke/)
+  })
+
+  test('drops deliveries that are pushed after end()', () => {
+    const arrivals = new Arrivals(() => assert.fail('nothing comes any more'))
+    arrivals.end()
+    arrivals.push(delivery(0), undefined)
+    assert.deepEqual([take(arrivals, 5), arrivals.ready, arrivals.held], [[], 0, 0])
+  })
+})

@@ -1,0 +1,262 @@
+/** Images of journals: a journal restored from an image behaves like the original, and damaged images are refused. */
+import assert from 'node:assert/strict'
+import { existsSync, mkdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterEach, beforeEach, describe, it } from 'node:test'
+import fc from 'fast-check'
+import type { ImageFacts } from '../../../actors/ports/checkpoint.js'
+import type { Journal } from '../../../actors/ports/journal.js'
+import { ImageFiles } from '../../../journal/index.js'
+import { runs } from '../../support/effort.js'
+import { type Applied, CommitMaker, T0 } from '../../support/journal-commits.js'
+import { flipByte, flipEvery, openForTest, temporaryDirectory } from '../../support/journal-files.js'
+import { refusal } from '../../support/journal-refusal.js'
+import { MemoryJournal } from '../../support/memory-journal.js'
+import { pendingWorkAddresses } from '../../support/pending-work-pages.js'
+
+const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/c', 'z/9']
+
+const files = new ImageFiles()
+let root = ''
+let remove = () => {}
+const at = (name: string) => join(root, name)
+
+beforeEach(() => {
+  const directory = temporaryDirectory()
+  root = directory.path
+  remove = directory.remove
+})
+afterEach(() => remove())
+
+const logAt = (sequence: number) => ({ incarnation: 1, sequence, hash: `h${sequence}` })
+const taken = (sequence: number) => [{ inbox: 'commands', sequence, hash: `c${sequence}` }] as const
+
+/** The journal of a member and an in-memory model, which receive the same commits. */
+class ActorInstance {
+  readonly maker = new CommitMaker()
+  readonly model = new MemoryJournal()
+  journal = openForTest(at('data'), { durability: 'normal' })
+
+  async commit(applied: readonly Applied[], isLetter = false): Promise<void> {
+    const position = this.maker.position + 1
+    const command = {
+      kind: 'message',
+      commandId: `p-${position}`,
+      target: 'order/1',
+      event: { type: 'GO' },
+    } as const
+    const letter = { position, at: T0, command, error: { name: 'E', message: 'm' } }
+    const commit = {
+      ...this.maker.make(applied, { pending: [command], deadLetters: isLetter ? [letter] : [] }),
+      taken: taken(position),
+    }
+    for (const one of [this.model, this.journal]) await one.append(commit, logAt(position))
+  }
+
+  /** Replaces the journal with one restored from its own image. */
+  async throughImage(name: string): Promise<ImageFacts> {
+    const facts = await files.pack(this.#directory, at(`${name}.image`))
+    this.journal.close()
+    this.#directory = at(name)
+    mkdirSync(this.#directory)
+    await files.unpack(at(`${name}.image`), facts, this.#directory)
+    this.journal = openForTest(this.#directory, { durability: 'normal' })
+    return facts
+  }
+
+  #directory = at('data')
+}
+
+/** Asserts that journal and model answer all queries alike, except for history from before the image. */
+function assertGoesOn(journal: Journal, model: Journal): void {
+  const same = (ask: (one: Journal) => unknown) => assert.deepStrictEqual(ask(journal), ask(model))
+  same(one => one.position)
+  same(one => one.logPosition)
+  same(one => one.taken())
+  same(one => one.losses())
+  same(one => one.pending())
+  same(one => one.deadLetters(undefined, 100))
+  same(one => one.counts())
+  same(one => one.list({ limit: 100 }))
+  same(one => pendingWorkAddresses(one))
+  for (const kind of ['timer', 'retry'] as const) same(one => one.due(kind, T0 + 5, 100))
+  for (const address of ADDRESSES) {
+    same(one => one.read(address))
+    assert.deepStrictEqual(
+      journal.entries(address, 0, 1_000),
+      model.entries(address, 0, 1_000).filter(one => one.position >= journal.historyFrom),
+    )
+    const { seq } = model.read(address)?.record ?? { seq: 0 }
+    assert.deepStrictEqual(journal.recordAt(address, seq), model.recordAt(address, seq))
+  }
+}
+
+const applied: fc.Arbitrary<Applied> = fc
+  .record({
+    address: fc.constantFrom(...ADDRESSES),
+    index: fc.record({
+      value: fc.constantFrom('a', { a: 'b' }),
+      tags: fc.subarray(['x', 'y']),
+      timerDueAt: fc.option(fc.integer({ min: T0, max: T0 + 5 }), { nil: undefined }),
+      owes: fc.boolean(),
+    }),
+    status: fc.constantFrom('active' as const, 'done' as const),
+    persistSnapshot: fc.boolean(),
+  })
+  .map(({ status, ...rest }) => ({ ...rest, record: { status } }))
+
+const steps = fc.array(
+  fc.oneof(
+    {
+      weight: 6,
+      arbitrary: fc.tuple(fc.constant('commit' as const), fc.array(applied, { maxLength: 4 }), fc.boolean()),
+    },
+    { weight: 2, arbitrary: fc.tuple(fc.constant('settle' as const)) },
+    { weight: 2, arbitrary: fc.tuple(fc.constant('image' as const)) },
+  ),
+  { maxLength: 20 },
+)
+
+describe('an image', () => {
+  it('restores to a journal that behaves like the original, at any position', async () => {
+    let run = 0
+    await fc.assert(
+      fc.asyncProperty(steps, async steps => {
+        const directory = temporaryDirectory()
+        root = directory.path
+        const instance = new ActorInstance()
+        try {
+          await instance.commit([{ address: 'order/1' }])
+          for (const step of steps) {
+            if (step[0] === 'commit') await instance.commit(step[1], step[2])
+            else if (step[0] === 'settle') instance.journal.materialize()
+            else {
+              const facts = await instance.throughImage(`image-${run++}`)
+              assert.equal(facts.historyFrom, instance.journal.historyFrom)
+              assert.deepEqual(facts.log, instance.model.logPosition)
+            }
+            assertGoesOn(instance.journal, instance.model)
+            assert.equal(instance.journal.verifyChain(), instance.model.position)
+          }
+        } finally {
+          instance.journal.close()
+          directory.remove()
+        }
+      }),
+      { numRuns: runs(15) },
+    )
+  })
+
+  it('omits the materialized history, and reports where the history begins', async () => {
+    const instance = new ActorInstance()
+    for (let n = 0; n < 10; n++) await instance.commit([{ address: 'order/1' }])
+    instance.journal.materialize()
+    await instance.throughImage('first')
+    assert.deepEqual([instance.journal.historyFrom, instance.journal.entries('order/1', 0, 100)], [11, []])
+    await instance.commit([{ address: 'order/1' }])
+    // Later entries can be folded onto the record from the image, before and after they are materialized.
+    for (let round = 0; round < 2; round++) {
+      assert.deepEqual(
+        instance.journal.entries('order/1', 0, 100).map(one => one.seq),
+        [11],
+      )
+      assert.equal(instance.journal.recordAt('order/1', 10)?.seq, 10)
+      assert.equal(instance.journal.recordAt('order/1', 9), undefined)
+      instance.journal.materialize()
+    }
+    instance.journal.close()
+  })
+
+  it('is consistent as of one commit while a writer thread keeps appending', async () => {
+    const journal = openForTest(at('busy'), { durability: 'normal', ownThread: true })
+    const maker = new CommitMaker()
+    const append = (n: number) => journal.append(maker.make([{ address: `order/${n}` }]), logAt(n))
+    for (let n = 1; n <= 50; n++) await append(n)
+    journal.flush()
+    const packed = files.pack(at('busy'), at('busy.image'))
+    for (let n = 51; n <= 150; n++) await append(n)
+    const facts = await packed
+    journal.close()
+    mkdirSync(at('new'))
+    await files.unpack(at('busy.image'), facts, at('new'))
+    const copy = openForTest(at('new'))
+    assert.ok(facts.position >= 50 && facts.position <= 150, String(facts.position))
+    assert.deepEqual(
+      [copy.position, copy.logPosition?.sequence, copy.count({}), copy.verifyChain()],
+      [facts.position, facts.position, facts.position, facts.position],
+    )
+    copy.close()
+  })
+
+  it('completes when rest() is called meanwhile, and a new thread makes the next one', async () => {
+    const instance = new ActorInstance()
+    await instance.commit([{ address: 'order/1' }])
+    const packed = files.pack(at('data'), at('first.image'))
+    files.rest()
+    const first = await packed
+    files.rest()
+    assert.deepEqual(await files.pack(at('data'), at('second.image')), first)
+    instance.journal.close()
+  })
+
+  it('is refused when its bytes are damaged or do not match its metadata', async () => {
+    const instance = new ActorInstance()
+    for (let n = 0; n < 50; n++) await instance.commit([{ address: `order/${n}` }])
+    const file = at('good.image')
+    const facts = await files.pack(at('data'), file)
+    instance.journal.close()
+    const whole = readFileSync(file)
+    const refused = async (what: string, given: ImageFacts = facts) => {
+      mkdirSync(at(what))
+      await assert.rejects(
+        files.unpack(at('bad.image'), given, at(what)),
+        refusal('JournalCorrupt', /an image is damaged/),
+      )
+    }
+    for (const offset of [3, Math.floor(whole.length / 2), whole.length - 2]) {
+      writeFileSync(at('bad.image'), whole)
+      flipByte(at('bad.image'), offset)
+      await refused(`byte-${offset}`)
+    }
+    writeFileSync(at('bad.image'), whole)
+    truncateSync(at('bad.image'), whole.length - 100)
+    await refused('short')
+    writeFileSync(at('bad.image'), whole)
+    await refused('position', { ...facts, position: facts.position + 1 })
+    await refused('chain', { ...facts, chain: '00'.repeat(32) })
+    await refused('sequence', { ...facts, log: logAt(3) })
+    await refused('larger', { ...facts, journalBytes: 4_096 })
+    assert.ok(statSync(join(at('larger'), 'journal.db')).size <= 2 * 65_536)
+  })
+
+  it('from a later release is refused as too new', async () => {
+    const instance = new ActorInstance()
+    await instance.commit([{ address: 'order/1' }])
+    instance.journal.close()
+    const made = await files.pack(at('data'), at('good.image'))
+    await assert.rejects(
+      files.unpack(at('good.image'), { ...made, schema: made.schema + 1 }, at('data')),
+      refusal('JournalTooNew', /knows schemas up to/),
+    )
+  })
+
+  it('is refused for a damaged record or a journal outside a cluster, and leaves no file', async () => {
+    const instance = new ActorInstance()
+    await instance.commit([{ address: 'order/1', record: { state: Buffer.from('here it stands') } }])
+    instance.journal.materialize()
+    instance.journal.close()
+    flipEvery(join(at('data'), 'journal.db'), Buffer.from('here it stands'))
+    await assert.rejects(
+      files.pack(at('data'), at('a.image')),
+      refusal('JournalCorrupt', /order\/1 is damaged/),
+    )
+    const alone = openForTest(at('alone'))
+    await alone.append(new CommitMaker().make([{ address: 'order/1' }]))
+    await assert.rejects(
+      files.pack(at('alone'), at('a.image')),
+      refusal('JournalCorrupt', /never in a cluster/),
+    )
+    alone.close()
+    assert.deepEqual([existsSync(at('a.image')), existsSync(at('a.image.db'))], [false, false])
+  })
+})

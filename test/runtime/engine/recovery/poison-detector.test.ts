@@ -1,0 +1,382 @@
+/**
+ * Poison detection after a kill: many commands are stepped together, in several commits if necessary; a few
+ * are stepped one by one.
+ */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { InvalidEventError } from '../../../../actors/errors/errors.js'
+import { type Limits, limits } from '../../../../actors/limits/limits.js'
+import type { Command, OperatorOrder } from '../../../../actors/model/command.js'
+import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
+import type { Answer } from '../../../../actors/ports/inbox.js'
+import { Batch, type BatchDeps } from '../../../../runtime/engine/commit/batch.js'
+import type { CommandSources } from '../../../../runtime/engine/inbox/command-sources.js'
+import { PoisonDetector } from '../../../../runtime/engine/recovery/poison-detector.js'
+import { PoisonLetters } from '../../../../runtime/engine/recovery/poison-letters.js'
+import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
+import { Bindings } from '../../../../runtime/engine/step/bindings.js'
+import { defineActor } from '../../../../runtime/index.js'
+import { counterMachine } from '../../../support/engine-counter.js'
+import { MemoryJournal } from '../../../support/memory-journal.js'
+
+const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+const bindings = new Bindings([counter])
+/** Command sources without any external command. */
+const nothing = { take: () => undefined } as unknown as CommandSources
+
+/** Simulates a sequence of commits, each on the state that the previous ones left. */
+class Commits {
+  readonly sizes: { published: number; pending: number; marked: number }[] = []
+  readonly applied: string[] = []
+  readonly #instances = new Map<string, ActorInstance>()
+  readonly #limits: Limits
+  pending: readonly Command[]
+  #position = 0
+
+  constructor(pending: readonly Command[], bounds: Limits) {
+    this.pending = pending
+    this.#limits = bounds
+  }
+
+  get deps(): BatchDeps {
+    return {
+      cache: { get: address => this.#instances.get(address) },
+      bindings,
+      limits: this.#limits,
+      format: CURRENT_FORMAT,
+      position: this.#position,
+      now: 1_000,
+      stamp: 1_000,
+      pending: this.pending,
+      letter: () => undefined,
+    }
+  }
+
+  take(batch: Batch): void {
+    const { entries, published, pending } = batch.toCommit()
+    for (const [address, instance] of batch.instances) this.#instances.set(address, instance)
+    this.#position += entries.length
+    this.pending = pending
+    this.applied.push(...entries.map(({ command }) => command.commandId))
+    const marked = pending.filter(one => one.attempts !== undefined).length
+    this.sizes.push({ published: published.length, pending: pending.length, marked })
+  }
+}
+
+const adds = (count: number): Command[] =>
+  Array.from({ length: count }, (_, n) => ({
+    kind: 'message',
+    commandId: `add-${n}`,
+    target: 'counter/c',
+    event: { type: 'ADD', n: 1 },
+  }))
+
+suite('poison detection', () => {
+  for (const bound of [{ commitMessagesMax: 10 }, { commitBytesMax: 1 }])
+    test(`respects ${Object.keys(bound)} and steps each command once, in order`, () => {
+      const bounds = { ...limits, soloCommandsMax: 1, ...bound }
+      const commits = new Commits(adds(35), bounds)
+      const careful = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
+      while (commits.pending.length > 0) commits.take(careful.next(commits.deps, nothing).batch)
+      const [marking, ...stepping] = commits.sizes
+      assert.deepEqual(marking, { published: 0, pending: 35, marked: 35 })
+      const most = bounds.commitMessagesMax === 10 ? 10 : 1
+      for (const { published } of stepping) assert.ok(published <= most, `${published} in one commit`)
+      assert.ok(
+        stepping.every(({ pending, marked }) => pending === marked),
+        'those left over stay marked',
+      )
+      assert.deepEqual(
+        commits.applied.filter(id => !id.endsWith('.start')),
+        adds(35).map(one => one.commandId),
+      )
+    })
+
+  test('admits at most pendingBytesMax and leaves the other commands in the inbox', () => {
+    const bounds = { ...limits, pendingBytesMax: 20_000 }
+    const commits = new Commits([], bounds)
+    const waiting = adds(30).map(command => {
+      const event = { type: 'ADD', n: 1, note: 'x'.repeat(3_000) }
+      return { command: { ...command, event } as Command, delivery: undefined }
+    })
+    const sources = { take: () => waiting.shift() } as unknown as CommandSources
+    const careful = new PoisonDetector(true, [], bounds, new MemoryJournal())
+    commits.take(careful.next(commits.deps, sources).batch)
+    assert.deepEqual([commits.pending.length, waiting.length], [4, 26])
+    while (commits.pending.length > 0) commits.take(careful.next(commits.deps, sources).batch)
+    assert.deepEqual(
+      commits.applied.filter(id => !id.endsWith('.start')),
+      adds(4).map(one => one.commandId),
+    )
+  })
+
+  test('after a crash between two commits treats the rest as suspects and abandons none', () => {
+    const bounds = { ...limits, soloCommandsMax: 1, commitMessagesMax: 10 }
+    const commits = new Commits(adds(35), bounds)
+    const first = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
+    for (let n = 0; n < 2; n++) commits.take(first.next(commits.deps, nothing).batch)
+    assert.equal(commits.pending.length, 25)
+    const second = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
+    while (commits.pending.length > 0) {
+      commits.take(second.next(commits.deps, nothing).batch)
+      assert.ok(commits.pending.every(one => one.attempts === 1 || one === commits.pending[0]))
+    }
+    assert.equal(new Set(commits.applied).size, 36)
+  })
+
+  test('steps a few commands one by one, marking each first and answering each', () => {
+    const bounds = { ...limits, soloCommandsMax: 3 }
+    const commits = new Commits([], bounds)
+    const answered: string[] = []
+    const waiting = adds(3).map(command => ({
+      command,
+      delivery: { command, bytes: 1, settle: () => void answered.push(command.commandId) },
+    }))
+    const sources = { take: () => waiting.shift() } as unknown as CommandSources
+    const careful = new PoisonDetector(true, [], bounds, new MemoryJournal())
+    const marks: (number | undefined)[][] = []
+    const step = () => {
+      const { batch } = careful.next(commits.deps, sources)
+      commits.take(batch)
+      for (const { delivery, answer } of batch.answers) delivery.settle(answer)
+      marks.push(commits.pending.map(one => one.attempts))
+    }
+    step()
+    assert.equal(careful.waiting.length, 3)
+    while (commits.pending.length > 0) step()
+    assert.deepEqual(marks, [[2, 1, 1], [2, 1], [2], []])
+    assert.deepEqual(answered, ['add-0', 'add-1', 'add-2'])
+    step()
+    assert.deepEqual(careful.waiting, [])
+  })
+
+  for (const soloCommandsMax of [1, 64])
+    test(`never moves the inbox offset back (soloCommandsMax ${soloCommandsMax})`, () => {
+      const bounds = { ...limits, soloCommandsMax, commitMessagesMax: 10 }
+      const commits = new Commits([], bounds)
+      const waiting = adds(35).map((command, n) => {
+        const place = { inbox: 'sends' as const, sequence: n + 1, hash: '' }
+        return { command, delivery: { command, bytes: 1, wantsNoReply: true, place, settle: () => {} } }
+      })
+      const sources = { take: () => waiting.shift() } as unknown as CommandSources
+      const careful = new PoisonDetector(true, [], bounds, new MemoryJournal())
+      let read = 0
+      do {
+        const { batch } = careful.next(commits.deps, sources)
+        commits.take(batch)
+        for (const { sequence } of batch.toCommit().taken ?? []) {
+          assert.ok(sequence >= read, `read up to ${read}, then ${sequence} is said`)
+          read = sequence
+        }
+        const stepped = commits.applied.filter(id => !id.endsWith('.start')).length
+        assert.equal(stepped + commits.pending.length, read, 'all that was read is applied or pending')
+      } while (commits.pending.length > 0)
+      assert.equal(read, 35)
+    })
+
+  for (const soloCommandsMax of [1, 64])
+    test(`rejects invalid commands at once, without a step (soloCommandsMax ${soloCommandsMax})`, () => {
+      const bounds = { ...limits, soloCommandsMax }
+      const commits = new Commits([], bounds)
+      const refusal = new InvalidEventError('counter/c', 'an event that it knows', 'ADD')
+      const told: unknown[] = []
+      const waiting = adds(3).map((command, n) => {
+        const place = { inbox: 'commands' as const, sequence: n + 1, hash: '' }
+        const bad = n === 1 ? {} : { refusal, ...(n === 0 ? { wantsNoReply: true } : {}) }
+        const settle = (answer: Answer) => void told.push(answer.ok || answer.error)
+        return { command, delivery: { command, bytes: 1, place, ...bad, settle } }
+      })
+      const sources = { take: () => waiting.shift() } as unknown as CommandSources
+      const { batch } = new PoisonDetector(true, [], bounds, new MemoryJournal()).next(commits.deps, sources)
+      for (const { delivery, answer } of batch.answers) delivery.settle(answer)
+      const { deadLetters, taken } = batch.toCommit()
+      assert.deepEqual(told, [refusal, refusal])
+      assert.deepEqual(
+        deadLetters.map(({ command }) => command.commandId),
+        ['add-0'],
+        'nobody waits for the first',
+      )
+      assert.deepEqual(
+        taken?.map(one => one.sequence),
+        [3],
+      )
+      commits.take(batch)
+      // The remaining command kills the process. The next one has only the pending commands, not their
+      // deliveries.
+      const next = new PoisonDetector(true, commits.pending, bounds, new MemoryJournal())
+      while (commits.pending.length > 0) commits.take(next.next(commits.deps, nothing).batch)
+      assert.deepEqual(commits.applied, ['add-1.start', 'add-1'])
+    })
+
+  test('makes an undeliverable no-reply command a dead letter, also after a crash', () => {
+    const commits = new Commits([], limits)
+    const waiting = adds(2).map((command, n) => {
+      const target = 'nobody/knows'
+      const delivery = { command: { ...command, target }, bytes: 1, wantsNoReply: n === 0, settle: () => {} }
+      return { command: delivery.command, delivery }
+    })
+    const sources = { take: () => waiting.shift() } as unknown as CommandSources
+    commits.take(new PoisonDetector(true, [], limits, new MemoryJournal()).next(commits.deps, sources).batch)
+    assert.equal(commits.pending.length, 2)
+    const next = new PoisonDetector(true, commits.pending, limits, new MemoryJournal())
+    const letters: string[] = []
+    while (commits.pending.length > 0) {
+      const { batch } = next.next(commits.deps, nothing)
+      letters.push(...batch.toCommit().deadLetters.map(({ command }) => command.commandId))
+      commits.take(batch)
+    }
+    assert.deepEqual(letters, ['add-0'], 'who waited for the other asks again')
+  })
+
+  test('repeats a failed commit and answers each sender once', () => {
+    const bounds = { ...limits, soloCommandsMax: 3 }
+    const commits = new Commits([], bounds)
+    const waiting = adds(2).map(command => ({ command, delivery: { command, bytes: 1, settle: () => {} } }))
+    const sources = { take: () => waiting.shift() } as unknown as CommandSources
+    const careful = new PoisonDetector(true, [], bounds, new MemoryJournal())
+    commits.take(careful.next(commits.deps, sources).batch)
+    const answers = () => {
+      const { batch } = careful.next(commits.deps, sources)
+      const ids = batch.answers.map(({ delivery }) => delivery.command.commandId)
+      return { batch, ids }
+    }
+    const lost = answers()
+    assert.deepEqual(lost.ids, ['add-0'])
+    careful.undo([lost.batch])
+    careful.undo([lost.batch])
+    assert.equal(careful.waiting.length, 2)
+    const again = answers()
+    assert.deepEqual(again.ids, ['add-0'])
+    commits.take(again.batch)
+    const last = answers()
+    assert.deepEqual(last.ids, ['add-1'])
+    commits.take(last.batch)
+    careful.next(commits.deps, sources)
+    assert.deepEqual([careful.waiting, commits.pending], [[], []])
+  })
+
+  test('steps the commands held in quarantine one by one after the release', () => {
+    const [first, ...more] = adds(3)
+    const order = (order: OperatorOrder): Command => ({
+      kind: 'operator',
+      commandId: order.type,
+      target: 'counter/c',
+      order,
+    })
+    const commits = new Commits([first!, order({ type: 'quarantine', reason: 'why' }), ...more], limits)
+    const stepAll = () => {
+      const careful = new PoisonDetector(true, commits.pending, limits, new MemoryJournal())
+      const made: { stepped: string[]; marks: unknown[] }[] = []
+      while (commits.pending.length > 0) {
+        const before = commits.applied.length
+        commits.take(careful.next(commits.deps, nothing).batch)
+        const marks = commits.pending.map(one => one.attempts)
+        made.push({ stepped: commits.applied.slice(before), marks })
+      }
+      return made
+    }
+    stepAll()
+    commits.pending = [order({ type: 'release' })]
+    assert.deepEqual(stepAll(), [
+      { stepped: [], marks: [2] },
+      { stepped: ['release'], marks: [1, undefined] },
+      { stepped: ['add-1'], marks: [1] },
+      { stepped: ['add-2'], marks: [] },
+    ])
+  })
+
+  test('abandons a command after two solo crashes, but not the command pending behind it', () => {
+    const commits = new Commits(adds(2), limits)
+    commits.take(
+      new PoisonDetector(true, commits.pending, limits, new MemoryJournal()).next(commits.deps, nothing)
+        .batch,
+    )
+    assert.deepEqual(
+      commits.pending.map(one => one.attempts),
+      [2, 1],
+    )
+    commits.take(
+      new PoisonDetector(true, commits.pending, limits, new MemoryJournal()).next(commits.deps, nothing)
+        .batch,
+    )
+    assert.deepEqual(
+      commits.pending.map(one => one.attempts),
+      [3, 1],
+    )
+    const last = new PoisonDetector(true, commits.pending, limits, new MemoryJournal())
+    const letters: string[] = []
+    while (commits.pending.length > 0) {
+      const { batch } = last.next(commits.deps, nothing)
+      letters.push(...batch.toCommit().deadLetters.map(({ command }) => command.commandId))
+      commits.take(batch)
+    }
+    assert.deepEqual(letters, ['add-0'])
+    assert.equal(commits.applied.at(-1), 'add-1')
+  })
+})
+
+suite('a poison command for an actor that was never created', () => {
+  const poisoned: Command = { ...adds(1)[0]!, attempts: limits.poisonAttemptsMax }
+  const giveUp = async (journal: MemoryJournal, bounds = limits) => {
+    const careful = new PoisonDetector(true, [poisoned], bounds, journal)
+    assert.equal(sentAgain(journal, careful.poisonLetters), 'applied')
+    const commit = careful.next(new Commits([poisoned], bounds).deps, nothing).batch.toCommit()
+    assert.deepEqual(
+      commit.deadLetters.map(({ command, error }) => [command.commandId, error.name]),
+      [['add-0', 'Poisonous']],
+    )
+    await journal.append(commit)
+    return careful.poisonLetters
+  }
+  const sentAgain = (journal: MemoryJournal, poisonLetters: PoisonLetters, given: Partial<Command> = {}) => {
+    const { attempts: _, ...command } = { ...poisoned, ...given } as Command
+    const batch = new Batch({
+      ...new Commits([], limits).deps,
+      letter: id => journal.deadLetter(id),
+      poisonLetters,
+    })
+    const delivery = { command, bytes: 1, settle: () => {} }
+    batch.apply(command, delivery)
+    assert.deepEqual(batch.toCommit().deadLetters, [])
+    const [{ answer } = assert.fail()] = batch.answers
+    return answer.ok ? 'applied' : answer.error.code
+  }
+
+  test('is refused when resent, also after a restart; other commands are not', async () => {
+    const journal = new MemoryJournal()
+    const poisonLetters = await giveUp(journal)
+    for (const known of [poisonLetters, new PoisonLetters(journal, limits)]) {
+      assert.equal(sentAgain(journal, known), 'StepFailed')
+      assert.equal(sentAgain(journal, known, { commandId: 'another' }), 'applied')
+      assert.equal(sentAgain(journal, known, { target: 'counter/d' }), 'applied')
+    }
+  })
+
+  test('is accepted again once its dead letter is dropped', async () => {
+    const journal = new MemoryJournal()
+    const poisonLetters = await giveUp(journal)
+    assert.equal(sentAgain(journal, poisonLetters), 'StepFailed')
+    const [letter] = journal.deadLetters(undefined, 1)
+    const { position } = journal
+    await journal.append({
+      first: position + 1,
+      at: 1_000,
+      entries: [],
+      records: [],
+      pending: [],
+      published: [],
+      deadLetters: [],
+      settledLetters: [{ id: letter!.id, how: 'dropped' }],
+    })
+    assert.equal(sentAgain(journal, poisonLetters), 'applied')
+  })
+
+  test('is looked up only after a kill if there are more than lettersReadMax letters', async () => {
+    const journal = new MemoryJournal()
+    const few = { ...limits, lettersReadMax: 0 }
+    await giveUp(journal, few)
+    const poisonLetters = new PoisonLetters(journal, few)
+    assert.equal(poisonLetters.refusal(adds(1)[0]!), undefined)
+    assert.equal(poisonLetters.refusal({ ...adds(1)[0]!, attempts: 1 })?.code, 'StepFailed')
+  })
+})

@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Child } from '../../../../actors/model/record.js'
+import { ChildList } from '../../../../runtime/engine/step/draft.js'
+import { type Committed, countCommitted } from '../../../support/committed.js'
+import { engineWorld } from '../../../support/engine-world.js'
+import { limitsFor, parent } from '../../../support/parent-machine.js'
+
+const childAt = (index: number): Child => ({ id: `c${index}`, src: 'child', epoch: index })
+
+test('few and many changes both give the right list, and leave the original array intact', () => {
+  for (const count of [3, 50]) {
+    const before = Array.from({ length: count }, (_, index) => childAt(index))
+    const list = new ChildList(before)
+    for (let index = 0; index < count; index += 2) list.remove(childAt(index))
+    for (let index = 0; index < count; index++) list.add(childAt(count + index))
+    const expected = [
+      ...before.filter(({ epoch }) => epoch % 2 === 1),
+      ...before.map((_, at) => childAt(count + at)),
+    ]
+    assert.deepEqual(list.toArray(), expected)
+    assert.deepEqual([list.size, list.get('c0'), list.get('c1')], [expected.length, undefined, childAt(1)])
+    assert.equal(before.length, count)
+  }
+})
+
+/** The amounts committed when one event starts `children` children and another stops them. */
+async function written(children: number): Promise<readonly Committed[]> {
+  await using rt = await engineWorld([parent], limitsFor(children))
+  const committed = countCommitted(rt.engine.shard.journal)
+  const handle = rt.actor(parent, 'one')
+  const steps: Committed[] = []
+  for (const type of ['START_ALL', 'STOP_ALL'] as const) {
+    const before = { ...committed }
+    await handle.send({ type, count: children })
+    await rt.advance(0)
+    steps.push({
+      commits: committed.commits - before.commits,
+      records: committed.records - before.records,
+      bytes: committed.bytes - before.bytes,
+    })
+  }
+  return steps
+}
+
+test('the writes for starting and stopping many children grow linearly with their number', async () => {
+  const [few, many] = [await written(500), await written(2_000)]
+  for (const [index, { records, bytes }] of many.entries()) {
+    const one = few[index]!
+    const what = `step ${index}: ${JSON.stringify(one)}, then ${JSON.stringify(many[index])}`
+    assert.ok(records <= 4 * one.records, what)
+    assert.ok(bytes <= 6 * one.bytes, what)
+  }
+})

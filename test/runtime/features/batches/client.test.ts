@@ -1,0 +1,143 @@
+/** Batch operations in virtual time: which actors they reach, how often, and what they report. */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { setup } from 'xstate'
+import { activity, defineActor } from '../../../../machines/index.js'
+import { createTestRuntime } from '../../../../runtime/testing/index.js'
+
+const account = defineActor({
+  version: '1',
+  machine: setup({
+    types: {
+      input: {} as { customer: string },
+      context: {} as { customer: string },
+      events: {} as { type: 'CREDIT' } | { type: 'CLOSE' } | { type: 'REOPEN' },
+    },
+  }).createMachine({
+    id: 'account',
+    context: ({ input }) => input,
+    initial: 'open',
+    states: {
+      open: {
+        on: {
+          CREDIT: 'credited',
+          CLOSE: 'closed',
+        },
+      },
+      credited: { on: { CREDIT: 'creditedTwice', CLOSE: 'closed' } },
+      creditedTwice: {},
+      closed: { type: 'final' },
+    },
+  }),
+  attributes: ({ context }) => ({ customer: context.customer }),
+})
+
+async function runtimeWith(accounts: number) {
+  const runtime = await createTestRuntime({ actors: [account], now: '2026-05-01T00:00:00Z' })
+  await Promise.all(
+    Array.from({ length: accounts }, (_, n) =>
+      runtime
+        .actor(account, `a-${String(n).padStart(3, '0')}`)
+        .start({ customer: n % 10 === 9 ? 'bob' : 'ann' }),
+    ),
+  )
+  return runtime
+}
+
+const anns = { where: { customer: 'ann' } } as const
+
+suite('a batch', () => {
+  test('with an invalid query is refused and terminates no actor', async () => {
+    await using runtime = await runtimeWith(2)
+    for (const query of [
+      { customer: 'bob' },
+      { customer: undefined },
+      { limit: 1 },
+      { type: 'order' },
+      { status: 'open' },
+      undefined,
+    ])
+      await assert.rejects(runtime.batch('typo', account, query as never, { terminate: 'left' }), {
+        code: 'InvalidEvent',
+      })
+    await assert.rejects(runtime.count(account, { customer: 'bob' } as never), /'customer' is none of/)
+    assert.equal(await runtime.count(account, { status: 'active' }), 2)
+  })
+
+  test('sends its event once to each matching actor, despite a crash within a page', async () => {
+    await using runtime = await runtimeWith(300)
+    const batch = await runtime.batch('credit', account, anns, { send: { type: 'CREDIT' } })
+    await runtime.actor(account, 'a-150').waitFor('credited')
+    await runtime.crash()
+    await runtime.advance(60_000)
+    assert.deepEqual(await batch.output(), { matched: 270, applied: 270, skipped: 0, failed: 0 })
+    assert.equal(await runtime.count(account, { ...anns, state: 'credited' }), 270)
+    assert.equal(await runtime.count(account, { state: 'open' }), 30)
+  })
+
+  test('is idempotent by id, and refuses the same id with another query', async () => {
+    await using runtime = await runtimeWith(20)
+    const credit = () => runtime.batch('credit', account, anns, { send: { type: 'CREDIT' } })
+    await (await credit()).output()
+    assert.deepEqual(await (await credit()).output(), { matched: 18, applied: 18, skipped: 0, failed: 0 })
+    assert.equal(await runtime.count(account, { state: 'credited' }), 18)
+    await assert.rejects(runtime.batch('credit', account, {}, { send: { type: 'CREDIT' } }), {
+      code: 'IdConflict',
+    })
+  })
+
+  test('terminates actors, skips those that have ended, and reports failures', async () => {
+    await using runtime = await runtimeWith(20)
+    await runtime.actor(account, 'a-000').send({ type: 'CLOSE' })
+    const reopened = await runtime.batch('reopen', account, anns, { send: { type: 'REOPEN' } })
+    assert.deepEqual(await reopened.output(), { matched: 17, applied: 0, skipped: 0, failed: 17 })
+    assert.match((await reopened.getSnapshot())?.context.failure ?? '', /account\/a-018.*REOPEN/)
+    const ended = await runtime.batch('end', account, anns, { terminate: 'ann left' })
+    assert.deepEqual(await ended.output(), { matched: 17, applied: 17, skipped: 0, failed: 0 })
+    assert.equal(await runtime.count(account, { status: 'stopped' }), 17)
+    assert.equal(await runtime.count(account, { status: 'active' }), 2)
+  })
+
+  test('retries failed activities immediately, matching only actors that have any', async () => {
+    let isDown = true
+    const work = activity(
+      async () => {
+        if (isDown) throw new Error('the service is down')
+      },
+      { retry: { initialMs: 3_600_000, maxMs: 3_600_000 } },
+    )
+    const job = defineActor({
+      version: '1',
+      machine: setup({ actors: { work } }).createMachine({
+        id: 'job',
+        initial: 'idle',
+        states: {
+          idle: { on: { WORK: 'working' } },
+          working: { invoke: { src: 'work', onDone: 'worked' } },
+          worked: {},
+        },
+      }),
+    })
+    await using runtime = await createTestRuntime({ actors: [job] })
+    for (const key of ['a', 'b', 'c']) await runtime.actor(job, key).start(undefined)
+    for (const key of ['a', 'b']) await runtime.actor(job, key).send({ type: 'WORK' })
+    await runtime.advance(0)
+    assert.equal(await runtime.count(job, { retrying: true }), 2)
+    isDown = false
+    const batch = await runtime.batch('up-again', job, {}, { retry: true })
+    assert.deepEqual(await batch.output(), { matched: 2, applied: 2, skipped: 0, failed: 0 })
+    await runtime.advance(0)
+    assert.equal(await runtime.count(job, { state: 'worked' }), 2)
+  })
+
+  test('refuses invalid arguments before anything is stored', async () => {
+    await using runtime = await runtimeWith(1)
+    const wrong = [
+      runtime.batch('wrong', account, { where: { customer: {} } }, { terminate: 'x' }),
+      runtime.batch('wrong', account, {}, { terminate: ' ' }),
+      runtime.batch('wrong', account, {}, {} as { terminate: string }),
+    ]
+    for (const one of wrong) await assert.rejects(one, { code: 'InvalidEvent' })
+    assert.equal(await runtime.count(account, { status: 'active' }), 1)
+  })
+})

@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  applySync,
+  type GroupState,
+  leasesOf,
+  PENDING_MAX,
+  type Sync,
+} from '../../../../runtime/features/consumer-groups/group-actor.js'
+
+const empty: GroupState = {
+  source: { type: 't' },
+  generation: 1,
+  offset: '0.0',
+  pending: [],
+  leases: [],
+  lastLease: 0,
+  handled: 0,
+  deadLettered: 0,
+}
+
+function sync(state: GroupState, consumer: string, now: number, more: Partial<Sync> = {}): GroupState {
+  return applySync(state, { consumer, generation: 1, concurrency: 8, leaseMs: 10, results: [], ...more }, now)
+}
+
+/** One event at each position after `after`, each of another actor. */
+function range(after: number, to: number): Pick<Sync, 'read'> {
+  const events = Array.from({ length: to - after }, (_, n) => ({
+    offset: `${after + n + 1}.1`,
+    actor: after + n,
+  }))
+  return { read: { after: after === 0 ? '0.0' : `${after}.1`, to: `${to}.1`, events } }
+}
+
+test('overlapping ranges add each event once, and a range after a gap adds none', () => {
+  const state = [range(0, 9), range(5, 11), range(12, 14)].reduce((s, read) => sync(s, 'a', 0, read), empty)
+  assert.deepEqual([state.pending.length, state.offset], [11, '11.1'])
+})
+
+test('the offset stops at the last event for which there is room', () => {
+  assert.equal(sync(empty, 'a', 0, range(0, PENDING_MAX + 5)).offset, `${PENDING_MAX}.1`)
+})
+
+test('a result under an expired lease is ignored', () => {
+  const moved = sync(sync(empty, 'a', 0, range(0, 1)), 'b', 10)
+  assert.deepEqual(
+    sync(moved, 'a', 10, { results: [{ lease: 1, offset: '1.1', outcome: 'handled' }] }),
+    moved,
+  )
+})
+
+test('events that lost two consumers are leased one at a time', () => {
+  const once = sync(sync(empty, 'a', 0, range(0, 3)), 'b', 10)
+  assert.equal(leasesOf(once, 'b').size, 3)
+  assert.equal(leasesOf(sync(sync(once, 'c', 20), 'c', 21), 'c').size, 1)
+})

@@ -1,0 +1,64 @@
+/** The default logger, in processes of its own: what it loads, and what reaches stderr. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { hostname } from 'node:os'
+import { test } from 'node:test'
+import { promisify } from 'node:util'
+
+const PRELUDE = `
+import Module, { createRequire } from 'node:module'
+const url = ${JSON.stringify(new URL('../../../runtime/util/default-logger.js', import.meta.url))}
+const logger = (await import(url)).quietLogger()
+const hasPino = () => createRequire(url).resolve('pino') in createRequire(url).cache
+`
+
+async function run(program: string) {
+  const args = ['--input-type=module', '-e', PRELUDE + program]
+  return await promisify(execFile)(process.execPath, args, { maxBuffer: 2 ** 24 })
+}
+
+const LOG = `
+const err = Object.assign(new Error('broken'), { code: 'E1' })
+logger.warn({ address: 'a/\\u202e1', sizes: new Map([['k', 2n ** 70n]]) }, '100 %s done')
+logger.error({ err, nested: { cause: err } }, 'failed')
+`
+
+const linesOf = (stderr: string) =>
+  stderr
+    .trimEnd()
+    .split('\n')
+    .map(line => JSON.parse(line))
+
+test('is pino, which is loaded with the first line', async () => {
+  const { stdout, stderr } = await run(`console.log(hasPino());${LOG};console.log(hasPino())`)
+  assert.equal(stdout, 'false\ntrue\n')
+  const [warning, error] = linesOf(stderr)
+  assert.deepEqual(Object.keys(warning).join(), 'level,time,pid,hostname,name,address,sizes,msg')
+  assert.deepEqual(
+    [warning.level, warning.hostname, warning.name, warning.address, warning.msg],
+    [40, hostname(), 'perdure', 'a/\u202e1', '100 %s done'],
+  )
+  assert.deepEqual([error.level, error.nested.cause], [50, error.err])
+  assert.match(JSON.stringify(error.err), /broken/)
+  assert.doesNotMatch(stderr, /\u202e/)
+})
+
+test('writes the same lines where pino cannot be loaded', async () => {
+  const missing = `Module.prototype.require = () => { throw new Error('not installed') }`
+  const [usual, without] = await Promise.all([run(LOG), run(`${LOG.replace('\n', `${missing}\n`)}`)])
+  const comparable = (stderr: string) => stderr.replace(/"(time|pid)":\d+|:\d+:\d+/g, '')
+  assert.equal(comparable(without.stderr), comparable(usual.stderr))
+})
+
+test('loses no line if the process is killed right afterwards', async () => {
+  const program = `
+    for (let n = 0; n < 2_000; n++) logger.warn({ n, text: 'x'.repeat(1_000) }, 'many')
+    process.kill(process.pid, 'SIGKILL')`
+  const { stderr } = await run(program).catch(killed => killed)
+  assert.equal(linesOf(stderr).length, 2_000)
+})
+
+test('writes through a replaced process.stderr.write', async () => {
+  const { stdout, stderr } = await run(`process.stderr.write = line => process.stdout.write(line);${LOG}`)
+  assert.deepEqual([linesOf(stdout).length, stderr], [2, ''])
+})

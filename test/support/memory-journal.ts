@@ -1,0 +1,339 @@
+/**
+ * The in-memory journal, and the reference model against which the SQLite journal is tested. Deliberately simple: it
+ * keeps every commit and searches linearly.
+ *
+ * Invariant: it shares no objects with its callers.
+ */
+
+import { encodedLength, normalise } from '../../actors/codec/codec.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import { limits } from '../../actors/limits/limits.js'
+import { type Address, idOf, parentOf, rootOf } from '../../actors/model/address.js'
+import type { Command } from '../../actors/model/command.js'
+import type {
+  Commit,
+  InboxPosition,
+  JournalEntry,
+  Loss,
+  RecordChange,
+  Removals,
+  StateAt,
+} from '../../actors/model/commit.js'
+import { AttributeOrder } from '../../actors/model/list.js'
+import type { ActorRecord } from '../../actors/model/record.js'
+import type {
+  ActorCount,
+  AttributesEntered,
+  AttributesEntry,
+  CommitEvents,
+  Compacted,
+  DueActor,
+  EndedActor,
+  Journal,
+  JournalBacklog,
+  KeptLetter,
+  ListedActor,
+  ListFilter,
+  ListQuery,
+  LogPosition,
+  Shares,
+  StoredCommit,
+  StoredRecord,
+  WorkCursor,
+} from '../../actors/ports/journal.js'
+import { checkCommit } from '../../journal/common/commit-check.js'
+import { emptyMetadata, type JournalMetadata, metadataAfter } from '../../journal/common/journal-metadata.js'
+import { byAddress, byKind, EntryPage, letterId, listedActor, matches } from '../../journal/common/query.js'
+import { keptSnapshots } from '../../journal/common/snapshots.js'
+
+interface StoredActor {
+  readonly change: RecordChange
+  readonly snapshots: readonly ActorRecord[]
+}
+
+export class MemoryJournal implements Journal {
+  #commits: (StoredCommit & { readonly last: number })[] = []
+  #count = 0
+  #pending: readonly Command[] = []
+  #actors = new Map<Address, StoredActor>()
+  #bases = new Map<Address, ActorRecord>()
+  #letters: KeptLetter[] = []
+  #fingerprints = new Map<string, string>()
+  #attributes = new Map<string, AttributesEntered>()
+  #position = 0
+  #metadata: JournalMetadata = emptyMetadata
+
+  readonly wasKilled = false
+  readonly historyFrom = 1
+  readonly hasErasure = false
+  readonly removedSince = Number.POSITIVE_INFINITY
+
+  get position(): number {
+    return this.#position
+  }
+
+  async append(commit: Commit, at?: LogPosition): Promise<void> {
+    checkCommit(commit, this.#position, id => this.deadLetter(id) !== undefined)
+    const kept = normalise(commit)
+    const { records, pending, removals, ...rest } = kept
+    this.#count++
+    this.#pending = pending
+    this.#position += kept.entries.length
+    this.#commits.push({ ...rest, records: records.map(change => change.record), last: this.#position })
+    this.#metadata = metadataAfter(this.#metadata, kept, at)
+    const settled = new Set(kept.settledLetters.map(letter => letter.id))
+    this.#letters = this.#letters.filter(letter => !settled.has(letter.id))
+    kept.deadLetters.forEach((letter, ordinal) => {
+      this.#letters.push({ ...letter, id: letterId({ commit: this.#count, ordinal }) })
+    })
+    for (const change of kept.records) {
+      const before = this.#actors.get(change.record.address)?.snapshots ?? []
+      const snapshots = change.persistSnapshot ? keptSnapshots([...before, change.record]) : before
+      this.#actors.set(change.record.address, { change, snapshots })
+    }
+    if (removals !== undefined) this.#remove(removals)
+  }
+
+  pending(): readonly Command[] {
+    return normalise(this.#pending)
+  }
+
+  taken(): readonly InboxPosition[] {
+    return this.#metadata.taken
+  }
+
+  losses(): readonly Loss[] {
+    return this.#metadata.losses
+  }
+
+  get logPosition(): LogPosition | undefined {
+    return this.#metadata.log
+  }
+
+  read(address: Address): StoredRecord | undefined {
+    const actor = this.#actors.get(address)
+    return actor && { record: normalise(actor.change.record) }
+  }
+
+  stateOf(address: Address): StateAt | undefined {
+    const record = this.read(address)?.record
+    return record && { seq: record.seq, state: record.state }
+  }
+
+  due(kind: 'timer' | 'retry', until: number, limit: number): readonly DueActor[] {
+    return this.#waiting(kind)
+      .filter(actor => actor.dueAt <= until)
+      .sort((a, b) => a.dueAt - b.dueAt || byAddress(a, b))
+      .slice(0, limit)
+  }
+
+  nextDueAt(kind: 'timer' | 'retry'): number | undefined {
+    const earliest = this.#waiting(kind).reduce(
+      (least, { dueAt }) => Math.min(least, dueAt),
+      Number.POSITIVE_INFINITY,
+    )
+    return earliest === Number.POSITIVE_INFINITY ? undefined : earliest
+  }
+
+  pendingWork(from: Address = ''): WorkCursor {
+    let after = from
+    const next = (limit: number) => {
+      const page = [...this.#actors.values()]
+        .filter(({ change: { index, record } }) => index.owes && record.address > after)
+        .map(({ change: { record } }) => record)
+        .sort(byAddress)
+        .slice(0, limit)
+      after = page.at(-1)?.address ?? after
+      return normalise(page).map(record => ({ record }))
+    }
+    return { next }
+  }
+
+  entries(
+    address: Address,
+    after: number,
+    limit: number,
+    bytesMax = limits.pageBytesMax,
+  ): readonly JournalEntry[] {
+    const found = this.#commits
+      .flatMap(commit => commit.entries)
+      .filter(entry => entry.address === address && entry.seq > after)
+    const page = new EntryPage(limit, bytesMax)
+    for (const entry of found) {
+      if (page.isFull) break
+      page.add(normalise(entry), encodedLength(entry))
+    }
+    return page.entries
+  }
+
+  recordAt(address: Address, seq: number): ActorRecord | undefined {
+    const actor = this.#actors.get(address)
+    if (actor === undefined) return undefined
+    const base = this.#bases.get(address)
+    const later = [...actor.snapshots, actor.change.record].filter(record => record.seq > (base?.seq ?? 0))
+    return normalise([base, ...later].findLast(record => record !== undefined && record.seq <= seq))
+  }
+
+  list(query: ListQuery): readonly ListedActor[] {
+    const { after, orderBy, limit } = query
+    if (orderBy !== undefined)
+      return normalise(new AttributeOrder(orderBy, after).page(this.#listed(query), limit))
+    return normalise(
+      this.#listed(query)
+        .filter(actor => after === undefined || actor.address > after)
+        .sort(byAddress)
+        .slice(0, query.limit),
+    )
+  }
+
+  count(query: ListFilter): number {
+    return this.#listed(query).length
+  }
+
+  listing(query: ListQuery): Shares<readonly ListedActor[]> {
+    return inOneShare(() => this.list(query))
+  }
+
+  counting(query: ListFilter): Shares<number> {
+    return inOneShare(() => this.count(query))
+  }
+
+  counts(): readonly ActorCount[] {
+    const counts = new Map<string, ActorCount>()
+    for (const { change } of this.#actors.values()) {
+      const { address, version, status } = change.record
+      if (parentOf(address) !== undefined) continue
+      const { type } = idOf(address)
+      const key = JSON.stringify([type, version, status])
+      counts.set(key, { type, version, status, count: (counts.get(key)?.count ?? 0) + 1 })
+    }
+    return [...counts.values()].sort(byKind)
+  }
+
+  attributesEntered(type: string, version: string): AttributesEntered | undefined {
+    return this.#attributes.get(JSON.stringify([type, version]))
+  }
+
+  enterAttributes({ type, version, from, entered, actors }: AttributesEntry): void {
+    const found = this.attributesEntered(type, version)
+    if (found?.by !== from?.by || found?.to !== from?.to) return
+    this.#attributes.set(JSON.stringify([type, version]), entered)
+    for (const { address, seq, attributes } of normalise(actors)) {
+      const actor = this.#actors.get(address)
+      if (actor?.change.record.seq !== seq) continue
+      const change = { ...actor.change, index: { ...actor.change.index, attributes } }
+      this.#actors.set(address, { ...actor, change })
+    }
+  }
+
+  deadLetters(after: string | undefined, limit: number): readonly KeptLetter[] {
+    const letters = this.#letters.filter(one => after === undefined || one.id > after)
+    return normalise(letters.slice(0, limit))
+  }
+
+  deadLetter(id: string): KeptLetter | undefined {
+    return normalise(this.#letters.find(letter => letter.id === id))
+  }
+
+  countDeadLetters(): number {
+    return this.#letters.length
+  }
+
+  *commits(after: number): IterableIterator<StoredCommit> {
+    for (const { last, ...commit } of this.#commits)
+      if (commit.first > after || last > after) yield normalise(commit)
+  }
+
+  *published(after: number): IterableIterator<CommitEvents> {
+    for (const { first, last, published } of this.#commits)
+      if (first > after || last > after) yield normalise({ last, published })
+  }
+
+  fingerprint(type: string, version: string, found: string): string {
+    const key = JSON.stringify([type, version])
+    const recorded = this.#fingerprints.get(key) ?? found
+    this.#fingerprints.set(key, recorded)
+    return recorded
+  }
+
+  ended(type: string, until: number, limit: number, from = Number.NEGATIVE_INFINITY): readonly EndedActor[] {
+    const records = [...this.#actors.values()].map(({ change }) => change.record)
+    const busy = new Set(records.filter(one => one.status === 'active').map(one => rootOf(one.address)))
+    return records
+      .filter(
+        ({ address, status, at }) =>
+          status !== 'active' && at >= from && at <= until && isRootOf(type, address),
+      )
+      .sort((a, b) => a.at - b.at || byAddress(a, b))
+      .slice(0, limit)
+      .map(({ address, at, position }) => ({ address, at, position, hasActiveChild: busy.has(address) }))
+  }
+
+  #remove({ roots, bases }: Removals): void {
+    const removed = new Set(roots)
+    const stays = (address: Address) => !removed.has(rootOf(address))
+    for (const base of bases) this.#bases.set(base.address, base)
+    for (const map of [this.#actors, this.#bases])
+      for (const address of map.keys()) if (!stays(address)) map.delete(address)
+    this.#letters = this.#letters.filter(letter => stays(letter.command.target))
+    const isKept = ({ address, seq }: Pick<JournalEntry, 'address' | 'seq'>) =>
+      stays(address) && seq > (this.#bases.get(address)?.seq ?? 0)
+    this.#commits = this.#commits
+      .map(commit => ({
+        ...commit,
+        entries: commit.entries.filter(isKept),
+        records: commit.records.filter(isKept),
+        published: commit.published.filter(isKept),
+        deadLetters: commit.deadLetters.filter(letter => stays(letter.command.target)),
+      }))
+      .filter((commit, index, all) => commit.entries.length > 0 || index === all.length - 1)
+  }
+
+  async compact(): Promise<Compacted> {
+    return { bytesBefore: 0, bytesAfter: 0 }
+  }
+
+  bytes(): number {
+    return 0
+  }
+
+  backlog(): JournalBacklog {
+    return { segments: 0, bytes: 0, since: undefined, removed: 0 }
+  }
+
+  async backup(directory: string): Promise<never> {
+    throw new SetupError('JournalMissing', `a journal in memory has no files to copy to ${directory}`, {
+      directory,
+    })
+  }
+
+  materialize(): void {}
+
+  flush(): void {}
+
+  close(): void {}
+
+  #waiting(kind: 'timer' | 'retry'): DueActor[] {
+    return [...this.#actors.values()].flatMap(({ change: { record, index } }) => {
+      const dueAt = kind === 'timer' ? index.timerDueAt : index.retryDueAt
+      return dueAt === undefined || dueAt === Number.POSITIVE_INFINITY
+        ? []
+        : [{ address: record.address, dueAt }]
+    })
+  }
+
+  #listed(query: ListFilter): ListedActor[] {
+    return [...this.#actors.values()]
+      .map(({ change: { record, index } }) => listedActor(record, index))
+      .filter(actor => matches(query, actor))
+  }
+}
+
+function isRootOf(type: string, address: Address): boolean {
+  return parentOf(address) === undefined && idOf(address).type === type
+}
+
+function* inOneShare<Result>(answer: () => Result): Shares<Result> {
+  yield
+  return answer()
+}
