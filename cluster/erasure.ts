@@ -53,7 +53,7 @@ export class StreamErasure {
   /** Requires that every shard has read past the marks and has an image after them, and that events are copied. */
   async purge({ commands, journal, images }: StreamMarks): Promise<void> {
     const { streams } = this.#connection.slow.jsm
-    await streams.purge(this.#names.imagesStream, { seq: images + 1 })
+    await streams.purge(this.#names.checkpointsStream, { seq: images + 1 })
     await streams.purge(this.#names.journalStream, { seq: journal + 1 })
     await streams.purge(this.#names.commandsStream, { seq: commands + 1 })
   }
@@ -62,7 +62,7 @@ export class StreamErasure {
   async removePadding(): Promise<void> {
     const { streams } = this.#connection.slow.jsm
     await streams.purge(this.#names.journalStream, { filter: this.#padding('j') })
-    await streams.purge(this.#names.imagesStream, { filter: this.#padding('image') })
+    await streams.purge(this.#names.checkpointsStream, { filter: this.#padding('image') })
   }
 
   /** Has the servers overwrite the events that a root and its children have published up to a position of their shard. */

@@ -1,7 +1,7 @@
 /** Everything that `runtime/` may import from `cluster/`. */
 
-export type { StoredImage } from './checkpoints/checkpoint-store.js'
-export { ImageDamagedError, ImageStore } from './checkpoints/checkpoint-store.js'
+export type { StoredCheckpoint } from './checkpoints/checkpoint-store.js'
+export { CheckpointStore, ImageDamagedError } from './checkpoints/checkpoint-store.js'
 export { type LogFloor, LogFloors } from './checkpoints/log-floor.js'
 export { SentRetention } from './checkpoints/sent-retention.js'
 export { ClusterClient, type CommandOptions } from './client/cluster-client.js'
@@ -35,11 +35,11 @@ export {
 export type { MemberView } from './members/membership.js'
 export { Membership } from './members/membership.js'
 export type { LastRelease } from './members/shard-table.js'
-export { type Answerer, type PublicAnswer, PublicService } from './service/public-service.js'
+export { type Answerer, type PublicReply, PublicService } from './service/public-service.js'
 export { type PublicMessage, type PublicRequest, readRequest } from './service/read-request.js'
 export {
-  type ImageRow,
-  readImages,
+  type CheckpointRow,
+  readCheckpoints,
   readServer,
   readStreams,
   readTail,

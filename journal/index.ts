@@ -1,7 +1,7 @@
 /** Everything that the runtime may import from `journal/`. */
 export { restoreJournal } from './backup/backup.js'
 export { checkIntegrity, type JournalIntegrity } from './backup/integrity.js'
-export { ImageFiles } from './checkpoint/checkpoint-files.js'
+export { CheckpointFiles } from './checkpoint/checkpoint-files.js'
 export { atOnce, listedActor, matches, statePaths } from './common/query.js'
 export type { Durability } from './files/database.js'
 export { syncDirectory } from './files/directory.js'

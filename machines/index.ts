@@ -1,5 +1,5 @@
 /**
- * Exports of this folder: behaviours for the runtime, and the functions that machine files use.
+ * Exports of this folder: behaviors for the runtime, and the functions that machine files use.
  */
 
 export type { ActorDefinition, AnyDefinition, Searchable, Selectors } from './common/definition-types.js'

@@ -176,12 +176,12 @@ export function decode(bytes: Uint8Array): unknown {
  * A deep copy as decoding would give it, which is what a replay sees.
  * @throws UnserialisableError as `encode` does.
  */
-export function normalise<Value>(value: Value): Value {
+export function normalize<Value>(value: Value): Value {
   if (plainLength(value, LEVELS_MAX) === undefined) rewriteWhole(value, stored)
   return copy(value) as Value
 }
 
-/** `normalise` for a value that was decoded or checked before. */
+/** `normalize` for a value that was decoded or checked before. */
 export function copyKnown<Value>(value: Value): Value {
   return copy(value) as Value
 }

@@ -104,7 +104,7 @@ let bytes = Buffer.allocUnsafeSlow(FIRST_BYTES)
 let end = 0
 
 function put(text: string): void {
-  makeRoom(text.length)
+  makeSpace(text.length)
   const start = end
   for (let index = 0, length = text.length; index < length; index++) {
     const code = codeAt(text, index)
@@ -119,7 +119,7 @@ function put(text: string): void {
 /** A text as JSON. Most need no escapes. */
 function putQuoted(text: string): void {
   if (text.length > SHORT_CHARS) return putLong(JSON.stringify(text))
-  makeRoom(text.length)
+  makeSpace(text.length)
   const start = end
   bytes[end++] = QUOTE
   for (let index = 0, length = text.length; index < length; index++) {
@@ -134,11 +134,11 @@ function putQuoted(text: string): void {
 }
 
 function putLong(text: string): void {
-  makeRoom(text.length)
+  makeSpace(text.length)
   end += bytes.write(text, end, 'utf8')
 }
 
-function makeRoom(chars: number): void {
+function makeSpace(chars: number): void {
   const needed = end + chars * UTF8_BYTES_A_CHAR + QUOTES
   if (needed <= bytes.length) return
   const larger = Buffer.allocUnsafeSlow(Math.max(needed, bytes.length * 2))

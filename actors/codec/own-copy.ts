@@ -1,5 +1,5 @@
 /** Copies of an actor's values for code that may keep or change them, and deeply frozen values. */
-import { normalise } from './codec.js'
+import { normalize } from './codec.js'
 
 const frozen = new WeakSet<object>()
 
@@ -34,7 +34,7 @@ function refuse(message: string): never {
 export function ownCopy<Value>(value: Value): Value {
   if (typeof value !== 'object' || value === null || frozen.has(value)) return value
   try {
-    return normalise(value)
+    return normalize(value)
   } catch {
     return value
   }

@@ -18,7 +18,7 @@
  */
 
 import type { Where } from '../model/attributes.js'
-import type { BatchOrder } from '../model/command.js'
+import type { BatchOperation } from '../model/command.js'
 import type { ListFilter } from '../model/list.js'
 import type { RestorePoint } from '../model/revision.js'
 import { EventPage } from '../ports/event-log.js'
@@ -268,7 +268,7 @@ export const contract = {
       {
         address,
         id: text,
-        order: typed<BatchOrder>({ type: 'object' }),
+        order: typed<BatchOperation>({ type: 'object' }),
         onlyIf: typed<ListFilter>({ type: 'object' }),
       },
       { version: described(text, 'For an upgrade: a version that the runtime must have.') },
@@ -491,11 +491,13 @@ export type Input<Name extends VerbName> = Described<Contract[Name]['input']> &
       ? Waiting
       : object)
 
-type Answer<Name extends VerbName> = Described<Contract[Name]['answer']>
+type CommandOutcome<Name extends VerbName> = Described<Contract[Name]['answer']>
 
 type Result<Name extends VerbName> = Contract[Name] extends { readonly stream: unknown }
-  ? AsyncIterable<Answer<Name>>
-  : Promise<Answer<Name> | (Contract[Name] extends { readonly mayBeMissing: true } ? undefined : never)>
+  ? AsyncIterable<CommandOutcome<Name>>
+  : Promise<
+      CommandOutcome<Name> | (Contract[Name] extends { readonly mayBeMissing: true } ? undefined : never)
+    >
 
 /**
  * The contract as functions, implemented for a runtime in this process (live-api.ts), for a journal without a runtime (offline-api.ts), and by

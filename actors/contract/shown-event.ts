@@ -4,7 +4,7 @@ import type { ActorEvent, Command } from '../model/command.js'
 import { requestOf } from '../model/revision.js'
 
 /** Commands that are not events of the actor get a type that begins with `$`. */
-export function shownEvent(command: Command): ActorEvent {
+export function commandAsEvent(command: Command): ActorEvent {
   switch (command.kind) {
     case 'message':
       return command.event

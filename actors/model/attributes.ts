@@ -26,7 +26,7 @@ export type Condition = AttributeValue | Comparison
 export type Where = Readonly<Record<string, Condition>>
 
 /** What a definition's `attributes` function returns. Undefined and null values are omitted. */
-export type AttributesSaid = Readonly<Record<string, AttributeValue | undefined | null>>
+export type DeclaredAttributes = Readonly<Record<string, AttributeValue | undefined | null>>
 
 /** Conditions typed for the given attributes. */
 export type WhereOf<Found> = {
@@ -53,7 +53,7 @@ export function storedAttributes(
   if (typeof given !== 'object' || given === null)
     throw new Error(`attributes: expected an object, found ${String(given)}`)
   const stored: Record<string, AttributeValue> = {}
-  for (const [name, value] of Object.entries(given as AttributesSaid)) {
+  for (const [name, value] of Object.entries(given as DeclaredAttributes)) {
     if (value === undefined || value === null) continue
     if (!isAttributeValue(value))
       throw new Error(

@@ -6,7 +6,7 @@
 import type { ErrorValue } from '../errors/errors.js'
 import type { Address, InstanceId } from './address.js'
 import type { ListFilter } from './list.js'
-import type { Place } from './sort-key.js'
+import type { TimerSortKey } from './sort-key.js'
 
 /** An event as in XState: an object with a `type`. */
 export interface ActorEvent {
@@ -55,7 +55,7 @@ export interface MessageCommand extends Envelope {
   /** The one among successive actors at the target that it is for (record.ts). Absent: whichever is there. */
   readonly instance?: InstanceId
   /** See sort-key.ts. Set where the parent sets timers later in the same step. */
-  readonly place?: Place
+  readonly place?: TimerSortKey
   /** Set by another actor's ask: the answer of `selector` after the event is sent to `replyTo`. */
   readonly ask?: { readonly selector: string; readonly replyTo: InvocationToken }
 }
@@ -76,10 +76,10 @@ export interface TimerCommand extends Envelope {
 /** An order to the engine, from an operator, a parent or the engine itself. */
 export interface OperatorCommand extends Envelope {
   readonly kind: 'operator'
-  readonly order: OperatorOrder
+  readonly order: Operation
 }
 
-export type OperatorOrder =
+export type Operation =
   /** End the actor in its present state, with its invocations, timers and children. */
   | { readonly type: 'terminate'; readonly reason: string }
   /**
@@ -100,7 +100,7 @@ export type OperatorOrder =
       readonly token: InvocationToken
       readonly syncSnapshot: boolean
       /** See sort-key.ts. Set where the parent sets timers later in the same step. */
-      readonly place?: Place
+      readonly place?: TimerSortKey
     }
   /** From a parent: end, if this is still the child of that epoch. `cleansUp`: like `cancel`; otherwise at once. */
   | { readonly type: 'stop'; readonly epoch: number; readonly cleansUp?: true }
@@ -120,7 +120,7 @@ export type OperatorOrder =
   | { readonly type: 'away'; readonly at: MemberSession; readonly running: readonly InvocationToken[] }
   /** The session of the member is over on which attempts had continued. They count as lost and are repeated; after an orderly stop, as the same attempts. */
   | { readonly type: 'gone'; readonly at: MemberSession; readonly isInOrder?: true }
-  | RecoverOrder
+  | RecoverOperation
   /** An offered attempt begins: on the shard's owner, or with `leaseMs` on a worker. */
   | { readonly type: 'claim'; readonly token: InvocationToken; readonly leaseMs?: number }
   /** An attempt returns to its queue and is not counted: from the worker with that lease, or without one from the shard's owner. */
@@ -129,11 +129,11 @@ export type OperatorOrder =
   | { readonly type: 'handOff'; readonly token: InvocationToken }
   /** A heartbeat of an attempt that is worked on outside, with details for the next attempt. */
   | { readonly type: 'beat'; readonly token: InvocationToken; readonly details?: unknown }
-  | LetterOrder
-  | RevisionOrder
+  | DeadLetterOperation
+  | RevisionOperation
 
 /** The operation that a batch applies to each actor. */
-export type BatchOrder =
+export type BatchOperation =
   | { readonly send: ActorEvent }
   | { readonly terminate: string }
   /** Retries the actor's failed activities now. */
@@ -148,7 +148,7 @@ export interface MemberSession {
 }
 
 /** The process that ran the attempts begun at or before position `until` is gone: they count as lost and are repeated. */
-export interface RecoverOrder {
+export interface RecoverOperation {
   readonly type: 'recover'
   readonly until: number
   /** Positions of earlier such losses that were not counted for this actor yet. */
@@ -156,7 +156,7 @@ export interface RecoverOrder {
 }
 
 /** An order about a dead letter of this actor, which need not exist. The letter is removed with the commit. */
-export type LetterOrder =
+export type DeadLetterOperation =
   /**
    * Step its command again. If nothing waits for it any more (an ask whose asker got an error, an old timer) it does nothing. If it fails again
    * there is a new letter; if it is refused the letter stays.
@@ -165,7 +165,7 @@ export type LetterOrder =
   | { readonly type: 'drop'; readonly letter: string; readonly reason?: string }
 
 /** See revision.ts. */
-export type RevisionOrder = ResetOrder | ForkOrder | UpgradeOrder
+export type RevisionOperation = ResetOperation | ForkOperation | UpgradeOperation
 
 interface Restoring {
   /** The encoded `RestorePoint`, and its version. */
@@ -175,7 +175,7 @@ interface Restoring {
   readonly rerun: boolean
 }
 
-interface ResetOrder extends Restoring {
+interface ResetOperation extends Restoring {
   readonly type: 'reset'
   readonly toSeq: number
   readonly reason: string
@@ -183,14 +183,14 @@ interface ResetOrder extends Restoring {
   readonly incarnation: number
 }
 
-interface ForkOrder extends Restoring {
+interface ForkOperation extends Restoring {
   readonly type: 'fork'
   readonly of: Address
   /** As requested; absent: the last entry. */
   readonly atSeq?: number
 }
 
-export interface UpgradeOrder {
+export interface UpgradeOperation {
   readonly type: 'upgrade'
   readonly version: string
   /** What the actor was started with, for `migrate`; not in entries. */

@@ -8,10 +8,10 @@ import type { ActorLogic, ActorSnapshot, Effect, StepContext } from './logic.js'
 import type { ActorRecord } from './record.js'
 import type { StartInput } from './revision.js'
 
-/** The property of a public definition that holds its behaviour. */
-export const behaviour: unique symbol = Symbol.for('perdure.behaviour')
+/** The property of a public definition that holds its behavior. */
+export const behavior: unique symbol = Symbol.for('perdure.behaviour')
 
-export interface Behaviour {
+export interface Behavior {
   readonly type: string
   readonly kind: 'machine' | 'store' | 'workflow'
   /** The given version, or the fingerprint. */
@@ -34,7 +34,7 @@ export interface Behaviour {
   /** Computes the search attributes of an actor. */
   readonly attributes?: SearchedBy
   /** Older versions, for actors that were started on them. */
-  readonly previous: readonly Behaviour[]
+  readonly previous: readonly Behavior[]
   readonly migration: Migration
   /** Which ended actors a start replaces; absent: none. */
   readonly reopen?: 'ended' | 'failed'
@@ -64,7 +64,7 @@ export interface Migration {
 }
 
 export interface OldActor {
-  readonly behaviour: Behaviour
+  readonly behavior: Behavior
   readonly record: ActorRecord
 }
 
@@ -87,5 +87,5 @@ export type Executor = { readonly kind: 'compiled' } | { readonly kind: 'referen
 export interface Definition {
   readonly type: string
   readonly version: string
-  readonly [behaviour]: Behaviour
+  readonly [behavior]: Behavior
 }

@@ -1,5 +1,5 @@
 /**
- * The interface between the engine and an actor's behaviour: an XState machine, an `@xstate/store`, a workflow, or any other pure function of state and
+ * The interface between the engine and an actor's behavior: an XState machine, an `@xstate/store`, a workflow, or any other pure function of state and
  * stimulus.
  */
 

@@ -8,7 +8,7 @@ import type { Address, InstanceId } from './address.js'
 import type { Attributes } from './attributes.js'
 import type { ActorEvent, Command, InvocationToken, MemberSession } from './command.js'
 import type { ActorStatus } from './logic.js'
-import type { Place } from './sort-key.js'
+import type { TimerSortKey } from './sort-key.js'
 
 export interface ActorRecord {
   readonly address: Address
@@ -26,7 +26,7 @@ export interface ActorRecord {
   /** State of its logic, encoded. */
   readonly state: Uint8Array
   /** For a child: its logic, and whom to tell when it ends. */
-  readonly child?: ChildBond
+  readonly child?: ParentLink
   readonly timers: readonly Timer[]
   readonly invocations: readonly Invocation[]
   readonly children: readonly Child[]
@@ -63,7 +63,7 @@ export interface Quarantine {
 }
 
 /** A child's link to its parent. */
-export interface ChildBond {
+export interface ParentLink {
   /** Names of its logic among the sources, from the root down. */
   readonly srcs: readonly string[]
   readonly token: InvocationToken
@@ -93,7 +93,7 @@ export interface Timer {
   /** Position of the entry that has set it. Among timers due at the same moment, the one set first fires first. */
   readonly position?: number
   /** Orders the timer instead of `position` where that would give the wrong order (sort-key.ts). */
-  readonly place?: Place
+  readonly place?: TimerSortKey
 }
 
 /** An activity, ask or `each` in progress. */

@@ -5,7 +5,7 @@
 
 import { PerdureError } from '../errors/errors.js'
 import type { Address } from './address.js'
-import type { Command, OperatorCommand, OperatorOrder, RevisionOrder } from './command.js'
+import type { Command, Operation, OperatorCommand, RevisionOperation } from './command.js'
 import type { ActorRecord, Child, Timer } from './record.js'
 
 /** The input that an actor was started with. A wrapper, since the input itself may be undefined. */
@@ -27,7 +27,7 @@ export interface RestorePoint
   readonly start?: StartInput
 }
 
-export type RevisionCommand = OperatorCommand & { readonly order: RevisionOrder }
+export type RevisionCommand = OperatorCommand & { readonly order: RevisionOperation }
 
 export function isRevision(command: Command): command is RevisionCommand {
   if (command.kind !== 'operator') return false
@@ -36,7 +36,7 @@ export function isRevision(command: Command): command is RevisionCommand {
 }
 
 /** An order as it was requested, without the state that a revision carries. Equal for each repetition of the request. */
-export function requestOf(order: OperatorOrder): {
+export function requestOf(order: Operation): {
   readonly type: string
   readonly [field: string]: unknown
 } {

@@ -6,10 +6,10 @@
  * A place is the position of the parent's entry, then the index of the effect that started the child or was sent to it, and so
  * on for children of children. The last number is the index of the timer's own effect.
  */
-export type Place = readonly number[]
+export type TimerSortKey = readonly number[]
 
 /** Negative when `a` comes first. A place comes before those that begin with it. */
-export function comparePlaces(a: Place, b: Place): number {
+export function compareSortKeys(a: TimerSortKey, b: TimerSortKey): number {
   for (let level = 0; level < a.length && level < b.length; level++)
     if (a[level] !== b[level]) return a[level]! - b[level]!
   return a.length - b.length

@@ -10,7 +10,7 @@
 import type { LogPosition } from './journal.js'
 
 /** The description of an image, by which it is checked on arrival. */
-export interface ImageFacts {
+export interface CheckpointMetadata {
   /** Position of the last entry whose effect is in its state; number and hash of that commit in the chain. */
   readonly position: number
   readonly commits: number

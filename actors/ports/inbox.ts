@@ -24,10 +24,10 @@ export interface Delivery {
   /**
    * Called once, after the command's commit is durable or when it was refused. Before that it may be called with `JournalFull` while there is no space.
    */
-  readonly settle: (answer: Answer) => void
+  readonly settle: (answer: CommandOutcome) => void
 }
 
-export type Answer =
+export type CommandOutcome =
   | { readonly ok: true; readonly applied: AppliedCommand }
   | { readonly ok: true; readonly letter: LetterReceipt }
   | { readonly ok: false; readonly error: PerdureError }

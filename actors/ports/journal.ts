@@ -82,9 +82,9 @@ export interface Journal extends CommitLog {
   list(query: ListQuery): readonly ListedActor[]
   count(query: ListFilter): number
   /** `list` in shares. An actor that changes meanwhile is judged by its state when it is read. */
-  listing(query: ListQuery): Shares<readonly ListedActor[]>
+  listing(query: ListQuery): TimeSliced<readonly ListedActor[]>
   /** `count` in shares. */
-  counting(query: ListFilter): Shares<number>
+  counting(query: ListFilter): TimeSliced<number>
   /** Number of roots by type, version and status. */
   counts(): readonly ActorCount[]
   /** How far idle actors of a version are in the attribute index; undefined: none of them. */
@@ -95,9 +95,9 @@ export interface Journal extends CommitLog {
    */
   enterAttributes(entry: AttributesEntry): void
   /** Dead letters after the one with that id, oldest first. */
-  deadLetters(after: string | undefined, limit: number): readonly KeptLetter[]
+  deadLetters(after: string | undefined, limit: number): readonly StoredDeadLetter[]
   /** Undefined when there is no such letter, or not any more. */
-  deadLetter(id: string): KeptLetter | undefined
+  deadLetter(id: string): StoredDeadLetter | undefined
   countDeadLetters(): number
   /** All commits after a position, in order, as far as they are kept. For `verify`. */
   commits(after: number): IterableIterator<StoredCommit>
@@ -187,7 +187,7 @@ export interface DueActor {
 }
 
 /** Work divided into shares of about half a millisecond. The caller lets other work run between them. */
-export type Shares<Result> = Generator<undefined, Result, undefined>
+export type TimeSliced<Result> = Generator<undefined, Result, undefined>
 
 export interface ListQuery extends ListFilter {
   /** An attribute of `type`; then `after` is a position in that order (actors/model/list.ts). */
@@ -221,7 +221,7 @@ export interface ActorCount {
 }
 
 /** A dead letter with its id. */
-export interface KeptLetter extends DeadLetter {
+export interface StoredDeadLetter extends DeadLetter {
   /** Sorts by age: the number of its commit and its number within that. */
   readonly id: string
 }

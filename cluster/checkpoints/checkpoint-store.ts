@@ -10,13 +10,13 @@ import { AckPolicy, type Consumer, DeliverPolicy, type JsMsg } from '@nats-io/je
 import { headers, nanos, nuid } from '@nats-io/transport-node'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
-import type { ImageFacts } from '../../actors/ports/checkpoint.js'
+import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { type ClusterConnection, messagesAtOnce } from '../connection/connection.js'
 import { isRevisionConflict } from '../members/buckets.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 
-export interface ImageStoreDeps {
+export interface CheckpointStoreDeps {
   readonly connection: ClusterConnection
   readonly layout: Pick<ClusterLayout, 'names' | 'maxPayload'>
   readonly clock: Clock
@@ -34,19 +34,19 @@ export class ImageDamagedError extends Error {
 const HASH = 'Perdure-Sha256'
 const CHUNK = 'Perdure-Chunk'
 
-export class ImageStore {
-  readonly #deps: ImageStoreDeps
+export class CheckpointStore {
+  readonly #deps: CheckpointStoreDeps
 
-  constructor(deps: ImageStoreDeps) {
+  constructor(deps: CheckpointStoreDeps) {
     this.#deps = deps
   }
 
   /** The images of a shard, newest first, as many as are kept. */
-  async kept(shard: number): Promise<readonly StoredImage[]> {
+  async kept(shard: number): Promise<readonly StoredCheckpoint[]> {
     const { connection, layout, limits } = this.#deps
-    const { imagesStream: stream } = layout.names
-    const subject = layout.names.imageManifest(shard)
-    const images: StoredImage[] = []
+    const { checkpointsStream: stream } = layout.names
+    const subject = layout.names.checkpointManifest(shard)
+    const images: StoredCheckpoint[] = []
     let query: { seq: number } | { last_by_subj: string } = { last_by_subj: subject }
     while (images.length < limits.imagesKept) {
       const found = await connection.jsm.streams.getMessage(stream, query)
@@ -60,7 +60,7 @@ export class ImageStore {
   }
 
   /** Those of the images whose chunks are all there. */
-  async whole(shard: number, images: readonly StoredImage[]): Promise<readonly StoredImage[]> {
+  async whole(shard: number, images: readonly StoredCheckpoint[]): Promise<readonly StoredCheckpoint[]> {
     if (images.length === 0) return images
     const counts = await this.#chunkCounts(shard)
     return images.filter(image => counts.get(image.id) === image.chunks)
@@ -85,21 +85,21 @@ export class ImageStore {
       facts,
       member,
       before,
-    }: { readonly facts: ImageFacts; readonly member: string; readonly before: number },
+    }: { readonly facts: CheckpointMetadata; readonly member: string; readonly before: number },
     read: (offset: number, bytes: number) => Promise<Uint8Array>,
   ): Promise<boolean> {
     const { connection, layout, clock } = this.#deps
     if (((await this.kept(shard))[0]?.sequence ?? 0) !== before) return false
     const id = imageId(before, nuid.next())
     const chunks = await this.#sendChunks(shard, id, facts.bytes, read)
-    const manifest: ImageManifest = { ...facts, id, member, at: clock.now(), chunks, before }
+    const manifest: CheckpointManifest = { ...facts, id, member, at: clock.now(), chunks, before }
     try {
-      await connection.js.publish(layout.names.imageManifest(shard), JSON.stringify(manifest), {
+      await connection.js.publish(layout.names.checkpointManifest(shard), JSON.stringify(manifest), {
         expect: { lastSubjectSequence: before },
       })
     } catch (error) {
       if (!isRevisionConflict(error)) throw error
-      await this.#purge({ filter: layout.names.imageChunks(shard, id) })
+      await this.#purge({ filter: layout.names.checkpointChunks(shard, id) })
       return false
     }
     await this.#dropOlder(shard)
@@ -113,7 +113,7 @@ export class ImageStore {
     read: (offset: number, bytes: number) => Promise<Uint8Array>,
   ): Promise<number> {
     const { connection, layout, limits, clock } = this.#deps
-    const subject = layout.names.imageChunks(shard, id)
+    const subject = layout.names.checkpointChunks(shard, id)
     const since = clock.elapsed()
     let chunk = 0
     for (let offset = 0; offset < bytes; chunk++) {
@@ -133,19 +133,23 @@ export class ImageStore {
    * Passes the chunks of an image to `take`, in order.
    * @throws ImageDamagedError when chunks are missing or differ; UnavailableError when they exist but do not arrive.
    */
-  async read(shard: number, image: StoredImage, take: (chunk: Uint8Array) => Promise<void>): Promise<void> {
+  async read(
+    shard: number,
+    image: StoredCheckpoint,
+    take: (chunk: Uint8Array) => Promise<void>,
+  ): Promise<void> {
     const { connection, layout, limits } = this.#deps
-    const { imagesStream } = layout.names
+    const { checkpointsStream } = layout.names
     await this.#assertWhole(shard, image)
-    const { name } = await connection.jsm.consumers.add(imagesStream, {
+    const { name } = await connection.jsm.consumers.add(checkpointsStream, {
       ack_policy: AckPolicy.None,
       deliver_policy: DeliverPolicy.All,
-      filter_subject: layout.names.imageChunks(shard, image.id),
+      filter_subject: layout.names.checkpointChunks(shard, image.id),
       inactive_threshold: nanos(4 * limits.imageSilenceMs),
       mem_storage: true,
       num_replicas: 1,
     })
-    const consumer = await connection.js.consumers.get(imagesStream, name)
+    const consumer = await connection.js.consumers.get(checkpointsStream, name)
     try {
       for (let next = 0; next < image.chunks; )
         next = await this.#readSome(shard, image, consumer, next, take)
@@ -154,7 +158,7 @@ export class ImageStore {
     }
   }
 
-  async #assertWhole(shard: number, image: StoredImage): Promise<void> {
+  async #assertWhole(shard: number, image: StoredCheckpoint): Promise<void> {
     if ((await this.whole(shard, [image])).length === 0)
       throw new ImageDamagedError(shard, image.id, `${image.chunks} chunks`, 'another number of them')
   }
@@ -162,7 +166,7 @@ export class ImageStore {
   /** Reads some chunks. Returns the number of the next one. */
   async #readSome(
     shard: number,
-    image: StoredImage,
+    image: StoredCheckpoint,
     consumer: Consumer,
     from: number,
     take: (chunk: Uint8Array) => Promise<void>,
@@ -183,7 +187,7 @@ export class ImageStore {
     if (next > from) return next
     await this.#assertWhole(shard, image)
     throw new UnavailableError(
-      `stream ${layout.names.imagesStream}: expected chunk ${from} of image ${id}, found ${limits.imageSilenceMs} ms of silence`,
+      `stream ${layout.names.checkpointsStream}: expected chunk ${from} of image ${id}, found ${limits.imageSilenceMs} ms of silence`,
     )
   }
 
@@ -199,20 +203,20 @@ export class ImageStore {
   async #dropOlder(shard: number): Promise<void> {
     const { layout, limits } = this.#deps
     const kept = await this.kept(shard)
-    await this.#purge({ filter: layout.names.imageManifest(shard), keep: limits.imagesKept })
+    await this.#purge({ filter: layout.names.checkpointManifest(shard), keep: limits.imagesKept })
     const newest = kept[0]?.sequence ?? 0
     for (const id of (await this.#chunkCounts(shard)).keys()) {
       // Chunks that follow the newest manifest belong to an image in the making.
       if (followedBy(id) >= newest || kept.some(one => one.id === id)) continue
-      await this.#purge({ filter: layout.names.imageChunks(shard, id) })
+      await this.#purge({ filter: layout.names.checkpointChunks(shard, id) })
     }
   }
 
   /** Number of chunks by id of the image. */
   async #chunkCounts(shard: number): Promise<ReadonlyMap<string, number>> {
     const { connection, layout } = this.#deps
-    const prefix = layout.names.imageChunks(shard, '')
-    const { state } = await connection.jsm.streams.info(layout.names.imagesStream, {
+    const prefix = layout.names.checkpointChunks(shard, '')
+    const { state } = await connection.jsm.streams.info(layout.names.checkpointsStream, {
       subjects_filter: `${prefix}*`,
     })
     return new Map(
@@ -222,13 +226,13 @@ export class ImageStore {
 
   async #purge(what: { readonly filter: string; readonly keep?: number }): Promise<void> {
     const { connection, layout } = this.#deps
-    await connection.jsm.streams.purge(layout.names.imagesStream, what)
+    await connection.jsm.streams.purge(layout.names.checkpointsStream, what)
   }
 }
 
 // The description of an image in its stream. It is written after all chunks, so an image with a manifest is complete.
 
-export interface ImageManifest extends ImageFacts {
+export interface CheckpointManifest extends CheckpointMetadata {
   /** Id of the image: the sequence of the manifest before it, and something unique. */
   readonly id: string
   /** The member that made it, and when, in ms since 1970 by its clock. */
@@ -240,7 +244,7 @@ export interface ImageManifest extends ImageFacts {
 }
 
 /** An image that is in the stream. */
-export interface StoredImage extends ImageManifest {
+export interface StoredCheckpoint extends CheckpointManifest {
   /** Sequence of its manifest. */
   readonly sequence: number
 }
@@ -269,9 +273,9 @@ const NUMBERS = [
 ] as const
 
 /** Undefined for what no member wrote. */
-export function readManifest(bytes: Uint8Array, sequence: number): StoredImage | undefined {
+export function readManifest(bytes: Uint8Array, sequence: number): StoredCheckpoint | undefined {
   try {
-    const manifest = JSON.parse(Buffer.from(bytes).toString()) as ImageManifest
+    const manifest = JSON.parse(Buffer.from(bytes).toString()) as CheckpointManifest
     const { id, member, chain, journalSha256, log } = manifest
     if (!NUMBERS.every(name => Number.isSafeInteger(manifest[name]))) return undefined
     if (![id, member, chain, journalSha256, log.hash].every(one => typeof one === 'string')) return undefined

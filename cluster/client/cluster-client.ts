@@ -31,8 +31,8 @@ import { Requests } from '../requests/requests.js'
 import { isFull, streamGone, streamInfo } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { type WrittenCommand, writtenCommand } from '../wire/command-message.js'
-import { readAnswer } from '../wire/reply.js'
-import { CommandAnswer, type CommandAnswerDeps } from './command-reply.js'
+import { readReply } from '../wire/reply.js'
+import { CommandReply, type CommandReplyDeps } from './command-reply.js'
 import { LiveEvents, PublishedEvents } from './events.js'
 import { type Outgoing, OutgoingCommands, type StoreError, type Unstored } from './outgoing-commands.js'
 import { assertConnected, Owners, OwnershipNotices } from './owners.js'
@@ -46,7 +46,7 @@ export interface ClusterClientDeps {
   readonly clock: Clock
   readonly limits: Limits
   /** Why the servers cannot store anything at present; undefined when they can or when that is not known. */
-  readonly noRoom?: () => string | undefined
+  readonly noSpace?: () => string | undefined
 }
 
 /** How the answer to a command is waited for. */
@@ -72,7 +72,7 @@ export class ClusterClient {
   readonly owners: Owners
   readonly #deps: ClusterClientDeps
   readonly #outgoing: OutgoingCommands
-  readonly #answerDeps: CommandAnswerDeps
+  readonly #answerDeps: CommandReplyDeps
   /** Number of the last command sent. Part of the message id, so that the stream stores a repeated command again. */
   #sent: number
   readonly #stalledServer: StalledServer
@@ -124,7 +124,7 @@ export class ClusterClient {
     const began = clock.elapsed()
     let waitMs = limits.clusterAnswerMs
     let bytes = 0
-    const answer = new CommandAnswer(this.#answerDeps, command.target, this.shardOf(command.target))
+    const answer = new CommandReply(this.#answerDeps, command.target, this.shardOf(command.target))
     const removeAbortListener = signal && onAbort(signal, () => answer.end())
     try {
       for (let tries = 0; ; tries++) {
@@ -138,7 +138,7 @@ export class ClusterClient {
           if (error instanceof UnavailableError) this.#assertRoom(command)
           throw error
         })
-        const said = came && readAnswer(came)
+        const said = came && readReply(came)
         if (said === undefined) this.#assertRoom(command)
         if (said?.ok === false) {
           if (!isPassing(said.error)) throw said.error
@@ -156,11 +156,11 @@ export class ClusterClient {
 
   /** For a command without an answer, which the stream may hold nevertheless. @throws JournalFullError */
   #assertRoom({ target, commandId }: Command): void {
-    const noRoom = this.#deps.noRoom?.()
-    if (noRoom !== undefined) throw new JournalFullError(target, noRoom, commandId)
+    const noSpace = this.#deps.noSpace?.()
+    if (noSpace !== undefined) throw new JournalFullError(target, noSpace, commandId)
   }
 
-  #written(command: Command, { until, isBare }: CommandOptions, answer: CommandAnswer): WrittenCommand {
+  #written(command: Command, { until, isBare }: CommandOptions, answer: CommandReply): WrittenCommand {
     return writtenCommand(command, { replyTo: answer.subject(), repeat: ++this.#sent, until, isBare })
   }
 
@@ -185,7 +185,7 @@ export class ClusterClient {
   /** Undefined when no answer came. `isStored`: the stream has the command already; it is sent again only for the answer. */
   #once(
     written: WrittenCommand,
-    answer: CommandAnswer,
+    answer: CommandReply,
     waitMs: number,
     isStored: boolean,
   ): Promise<Uint8Array | undefined> {

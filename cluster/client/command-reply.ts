@@ -8,13 +8,13 @@
  * One object implements all the listeners, since there is one for each command in progress.
  */
 import type { Clock } from '../../actors/ports/clock.js'
-import type { Place } from '../../actors/util/listener-list.js'
+import type { TimerSortKey } from '../../actors/util/listener-list.js'
 import type { Feed, FeedListener } from '../requests/pending-request.js'
 import type { Requests } from '../requests/requests.js'
 import type { StoreListener, Unstored } from './outgoing-commands.js'
 import type { OwnershipListener, OwnershipNotices } from './owners.js'
 
-export interface CommandAnswerDeps {
+export interface CommandReplyDeps {
   readonly requests: Requests
   readonly ownershipNotices: OwnershipNotices
   readonly clock: Clock
@@ -25,11 +25,11 @@ type Came = Uint8Array | undefined | Promise<Uint8Array | undefined>
 const nothing = () => {}
 const nothingMore: (why: Unstored) => Came = () => undefined
 
-export class CommandAnswer implements FeedListener, StoreListener, OwnershipListener {
-  readonly #deps: CommandAnswerDeps
+export class CommandReply implements FeedListener, StoreListener, OwnershipListener {
+  readonly #deps: CommandReplyDeps
   readonly #what: string
   readonly #shard: number
-  readonly #place: Place<OwnershipListener>
+  readonly #place: TimerSortKey<OwnershipListener>
   #feed: Feed | undefined
   #came: Uint8Array | undefined
   /** Sequence of the copy in the stream once it is stored; `#readTo`: how far the owners before the present one have read. */
@@ -41,7 +41,7 @@ export class CommandAnswer implements FeedListener, StoreListener, OwnershipList
   #resolve: ((came: Came) => void) | undefined
 
   /** @param what whose answer this is, for error messages. */
-  constructor(deps: CommandAnswerDeps, what: string, shard: number) {
+  constructor(deps: CommandReplyDeps, what: string, shard: number) {
     this.#deps = deps
     this.#what = what
     this.#shard = shard

@@ -1,6 +1,6 @@
 /**
  * Reads published events from the stream `EVENTS`, which the servers copy from the log. After a change of its leader some
- * may be copied again; they are recognised by their position in the log and left out.
+ * may be copied again; they are recognized by their position in the log and left out.
  */
 import type { MsgHdrs, NatsConnection } from '@nats-io/transport-node'
 import { decode, encode } from '../../actors/codec/codec.js'

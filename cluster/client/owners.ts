@@ -7,7 +7,7 @@ import type { NatsConnection, Subscription } from '@nats-io/transport-node'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import { ListenerList, type Place } from '../../actors/util/listener-list.js'
+import { ListenerList, type TimerSortKey } from '../../actors/util/listener-list.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import type { Feed } from '../requests/pending-request.js'
@@ -206,14 +206,14 @@ export class OwnershipNotices {
   }
 
   /** Ends when the returned place is passed to `forget`. */
-  on(shard: number, listener: OwnershipListener): Place<OwnershipListener> {
+  on(shard: number, listener: OwnershipListener): TimerSortKey<OwnershipListener> {
     const known = this.#listeners.get(shard)
     const listeners = known ?? new ListenerList()
     if (known === undefined) this.#listeners.set(shard, listeners)
     return listeners.enter(listener)
   }
 
-  forget(shard: number, place: Place<OwnershipListener>): void {
+  forget(shard: number, place: TimerSortKey<OwnershipListener>): void {
     this.#listeners.get(shard)?.leave(place)
   }
 

@@ -14,7 +14,7 @@ export interface Names {
   readonly commandsStream: string
   readonly journalStream: string
   readonly eventsStream: string
-  readonly imagesStream: string
+  readonly checkpointsStream: string
   readonly membersBucket: string
   readonly shardsBucket: string
   /** Subject for commands to an actor, by the type and key of its root. */
@@ -36,8 +36,8 @@ export interface Names {
   event(address: Address, eventType: string): string
   /** All images of a shard; the manifests; the chunks of one image. */
   images(shard: number): string
-  imageManifest(shard: number): string
-  imageChunks(shard: number, image: string): string
+  checkpointManifest(shard: number): string
+  checkpointChunks(shard: number, image: string): string
   reply(client: string, token: string): string
   /** A request that the owner of a shard answers. */
   owner(shard: number, verb: string): string
@@ -82,7 +82,7 @@ export function namesOf(name = 'perdure'): Names {
     commandsStream: `${stream}_COMMANDS`,
     journalStream: `${stream}_JOURNAL`,
     eventsStream: `${stream}_EVENTS`,
-    imagesStream: `${stream}_IMAGES`,
+    checkpointsStream: `${stream}_IMAGES`,
     membersBucket: `${name}_members`,
     shardsBucket: `${name}_shards`,
     command: address => `${name}.cmd.${rootTokens(address)}`,
@@ -96,8 +96,8 @@ export function namesOf(name = 'perdure'): Names {
     publishedOfAll: `${name}.j.*.*.event.>`,
     event: (address, eventType) => `${name}.event.${rootTokens(address)}.${eventToken(eventType)}`,
     images: shard => `${name}.image.${shard}.>`,
-    imageManifest: shard => `${name}.image.${shard}.manifest`,
-    imageChunks: (shard, image) => `${name}.image.${shard}.chunks.${image}`,
+    checkpointManifest: shard => `${name}.image.${shard}.manifest`,
+    checkpointChunks: (shard, image) => `${name}.image.${shard}.chunks.${image}`,
     reply: (client, token) => `${name}.r.${client}.${token}`,
     owner: (shard, verb) => `${name}.o.${shard}.${verb}`,
     begins: shard => `${name}.b.${shard}`,

@@ -4,7 +4,7 @@ import { type KV, Kvm } from '@nats-io/kv'
 import type { NatsConnection } from '@nats-io/transport-node'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
-import { accountRoom, bucketSize } from '../streams/account-limits.js'
+import { accountCapacity, bucketSize } from '../streams/account-limits.js'
 import { bucketPlan } from '../streams/stream-plans.js'
 
 /** How long the marker of a removed member stays in the bucket, so that every watcher sees it. */
@@ -14,7 +14,7 @@ export const REMOVED_FOR = '600s'
 export async function openBucket(nc: NatsConnection, bucket: string, replicas: number): Promise<KV> {
   const jsm = await jetstreamManager(nc, { checkAPI: false })
   if ((await bucketInfo(nc, bucket)) === undefined) {
-    const size = bucketSize(await accountRoom(jsm, replicas))
+    const size = bucketSize(await accountCapacity(jsm, replicas))
     await jsm.streams.add(bucketPlan(bucket, { replicas, ...size }).config)
   }
   return await new Kvm(nc).open(bucket, { allow_direct: true })

@@ -38,7 +38,7 @@ export async function readStoredCluster(
     return found === 'gone' ? undefined : found
   }
   const shardsBucket = `KV_${names.shardsBucket}`
-  const others = [names.eventsStream, names.imagesStream, `KV_${names.membersBucket}`, shardsBucket]
+  const others = [names.eventsStream, names.checkpointsStream, `KV_${names.membersBucket}`, shardsBucket]
   // These are created after the log and read before it, so a cluster that is being created does not look like one that lost its log.
   const [commands, ...later] = await Promise.all([names.commandsStream, ...others].map(info))
   const log = await info(names.journalStream)

@@ -24,7 +24,9 @@ export interface HeartbeatTask {
 }
 
 /** Orders to the thread. `say` sends a heartbeat with new contents at once; `end` removes the member's key and ends the thread. */
-export type HeartbeatOrder = { readonly kind: 'say'; readonly about: MemberAbout } | { readonly kind: 'end' }
+export type HeartbeatOperation =
+  | { readonly kind: 'say'; readonly about: MemberAbout }
+  | { readonly kind: 'end' }
 
 export type HeartbeatNews =
   | { readonly kind: 'session'; readonly session: MemberSession }
@@ -48,7 +50,7 @@ let renewal: LeaseRenewal | undefined
 /** When a heartbeat was last acknowledged. */
 let heardMs = Number.NEGATIVE_INFINITY
 
-port.on('message', (order: HeartbeatOrder) => {
+port.on('message', (order: HeartbeatOperation) => {
   if (order.kind === 'end') isEnding = true
   else about = order.about
   wake?.()

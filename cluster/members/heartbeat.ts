@@ -7,7 +7,7 @@ import { Worker } from 'node:worker_threads'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { program } from './heartbeat-program.js'
-import type { HeartbeatNews, HeartbeatOrder, HeartbeatTask } from './heartbeat-worker.js'
+import type { HeartbeatNews, HeartbeatOperation, HeartbeatTask } from './heartbeat-worker.js'
 import { LeaseCell } from './lease-cell.js'
 import type { MemberSession } from './lease-renewal.js'
 import type { MemberAbout } from './member-record.js'
@@ -138,7 +138,7 @@ export class Heartbeat {
     this.#deps.onLost(reason)
   }
 
-  #order(order: HeartbeatOrder): void {
+  #order(order: HeartbeatOperation): void {
     this.#worker?.postMessage(order)
   }
 }

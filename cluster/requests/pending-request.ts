@@ -81,7 +81,7 @@ export class Question implements Feed {
   }
 }
 
-export class ExpectedAnswer implements Expected, FeedListener {
+export class ExpectedReply implements Expected, FeedListener {
   readonly answer: Promise<Uint8Array>
   isOver = false
   hasNoResponder = false

@@ -14,7 +14,7 @@ import { messageOf } from '../connection/message-of.js'
 import {
   type BatchedReply,
   type Expected,
-  ExpectedAnswer,
+  ExpectedReply,
   type Feed,
   type FeedListener,
   packReplies,
@@ -50,7 +50,7 @@ export class Requests {
   readonly #waiting: (Question | undefined)[] = []
   readonly #freePlaces: number[] = []
   readonly #subscription: Subscription
-  readonly #outgoing: OutgoingAnswers
+  readonly #outgoing: OutgoingReplies
   #token = 0
   #answering = 0
   #isClosed = false
@@ -58,7 +58,7 @@ export class Requests {
   constructor(deps: RequestsDeps) {
     this.#deps = deps
     const { nc, answers, clock } = deps
-    this.#outgoing = new OutgoingAnswers(nc, clock)
+    this.#outgoing = new OutgoingReplies(nc, clock)
     this.#subscription = nc.subscribe(`${answers}.*`, {
       callback: (error, message) => {
         if (error === null) this.#receive(message)
@@ -86,8 +86,8 @@ export class Requests {
     return expected
   }
 
-  #begun(what: string, timeoutMs: number): ExpectedAnswer {
-    const expected = new ExpectedAnswer(what)
+  #begun(what: string, timeoutMs: number): ExpectedReply {
+    const expected = new ExpectedReply(what)
     expected.feed = this.#wait(what, timeoutMs, expected)
     return expected
   }
@@ -243,17 +243,17 @@ const HEADROOM_BYTES = 4_096
 /** Larger answers gain nothing from being sent together. */
 const SMALL_BYTES_MAX = 16 * 1024
 
-interface AnswerBatch {
+interface ReplyBatch {
   readonly answers: BatchedReply[]
   bytes: number
 }
 
-class OutgoingAnswers {
+class OutgoingReplies {
   readonly #nc: NatsConnection
   readonly #clock: Clock
   readonly #partBytes: number
   /** By subject without the token. */
-  readonly #batches = new Map<string, AnswerBatch>()
+  readonly #batches = new Map<string, ReplyBatch>()
   #isDue = false
 
   constructor(nc: NatsConnection, clock: Clock) {

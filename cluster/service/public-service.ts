@@ -15,7 +15,7 @@ import type { Names } from '../connection/names.js'
 import { HEADER } from '../wire/header.js'
 import { isAboutAttempt, PUBLIC_VERBS, type PublicMessage, type PublicVerb } from './read-request.js'
 
-export interface PublicAnswer {
+export interface PublicReply {
   readonly body: Uint8Array
   readonly contentType: string
   /** Failure as reported to NATS tools; `status` as in HTTP. */
@@ -24,8 +24,8 @@ export interface PublicAnswer {
 
 /** Makes the answers, also for failures. Neither function throws. */
 export interface Answerer {
-  answer(message: PublicMessage): Promise<PublicAnswer>
-  refuse(message: PublicMessage, error: PerdureError): PublicAnswer
+  answer(message: PublicMessage): Promise<PublicReply>
+  refuse(message: PublicMessage, error: PerdureError): PublicReply
 }
 
 export interface PublicServiceDeps {
@@ -136,7 +136,7 @@ function subjectOf(verb: PublicVerb, names: Names): string {
 }
 
 /** Without effect when the client is gone. */
-function respond(message: Msg, { body, contentType, error }: PublicAnswer): void {
+function respond(message: Msg, { body, contentType, error }: PublicReply): void {
   const head: MsgHdrs = headers()
   head.set(HEADER.contentType, contentType)
   if (error !== undefined) {

@@ -2,7 +2,7 @@
 import type { StreamInfo } from '@nats-io/jetstream'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import { ImageStore, type StoredImage } from '../checkpoints/checkpoint-store.js'
+import { CheckpointStore, type StoredCheckpoint } from '../checkpoints/checkpoint-store.js'
 import { type LogFloor, LogFloors } from '../checkpoints/log-floor.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
@@ -43,7 +43,7 @@ export async function readStreams({ jsm }: ClusterConnection, names: Names): Pro
     names.commandsStream,
     names.journalStream,
     names.eventsStream,
-    names.imagesStream,
+    names.checkpointsStream,
     `KV_${names.membersBucket}`,
     `KV_${names.shardsBucket}`,
   ]
@@ -85,10 +85,10 @@ export async function readTail(
 
 // Images and log floors of all shards, for the command line.
 
-export interface ImageRow {
+export interface CheckpointRow {
   readonly shard: number
   /** Newest first. */
-  readonly images: readonly StoredImage[]
+  readonly images: readonly StoredCheckpoint[]
   /** Whether all chunks of these images exist. */
   readonly areWhole: boolean
   /** Absent: nothing of the shard's log was purged. */
@@ -96,16 +96,16 @@ export interface ImageRow {
 }
 
 /** One row for each shard, in their order. */
-export async function readImages(deps: {
+export async function readCheckpoints(deps: {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
   readonly clock: Clock
   readonly limits: Limits
-}): Promise<readonly ImageRow[]> {
-  const store = new ImageStore(deps)
+}): Promise<readonly CheckpointRow[]> {
+  const store = new CheckpointStore(deps)
   const floors = new LogFloors(deps.connection, deps.layout)
   return Promise.all(
-    Array.from({ length: deps.layout.shards }, async (_, shard): Promise<ImageRow> => {
+    Array.from({ length: deps.layout.shards }, async (_, shard): Promise<CheckpointRow> => {
       const [images, floor] = await Promise.all([store.kept(shard), floors.get(shard)])
       const whole = await store.whole(shard, images)
       return {

@@ -8,7 +8,7 @@ import type { JetStreamManager } from '@nats-io/jetstream'
 import { SetupError } from '../../actors/errors/errors.js'
 import type { StreamShape } from './stream-plans.js'
 
-export interface AccountRoom {
+export interface AccountCapacity {
   /** Bytes for new streams in all, for each replica; Infinity without a limit. */
   readonly bytes: number
   readonly streamBytesMax: number
@@ -31,7 +31,7 @@ const BUCKET_BYTES_MAX = 64 * 1024 ** 2
  */
 const CONSUMERS_PER_SHARD = 4
 
-export async function accountRoom(jsm: JetStreamManager, replicas: number): Promise<AccountRoom> {
+export async function accountCapacity(jsm: JetStreamManager, replicas: number): Promise<AccountCapacity> {
   const account = await jsm.getAccountInfo()
   const tier = account.tiers?.[`R${replicas}`]
   const { limits, reserved_storage: reserved = 0 } = tier ?? account
@@ -49,13 +49,13 @@ export async function accountRoom(jsm: JetStreamManager, replicas: number): Prom
 }
 
 /** @throws SetupError `ServerUnfit` when there is too little space for a cluster. */
-export function assertRoom(room: AccountRoom): void {
+export function assertSpace(room: AccountCapacity): void {
   if (room.bytes < BYTES_MIN)
     throw unfit('room for streams (max_storage)', `at least ${BYTES_MIN} bytes`, `${Math.floor(room.bytes)}`)
 }
 
 /** Sizes for new streams, which leave space for streams without a bound. */
-export function sizesWithin(room: AccountRoom, shape: StreamShape): StreamShape {
+export function sizesWithin(room: AccountCapacity, shape: StreamShape): StreamShape {
   const share = (part: number, most: number) => shareOf(room, part, most)
   const sizes = {
     ...shape,
@@ -73,16 +73,16 @@ export function sizesWithin(room: AccountRoom, shape: StreamShape): StreamShape 
 }
 
 /** Also for a bucket that is recreated. */
-export function bucketSize(room: AccountRoom): Pick<StreamShape, 'bucketBytesMax'> {
+export function bucketSize(room: AccountCapacity): Pick<StreamShape, 'bucketBytesMax'> {
   return room.mustBound ? { bucketBytesMax: shareOf(room, 1 / 32, BUCKET_BYTES_MAX) } : {}
 }
 
-function shareOf({ bytes, streamBytesMax }: AccountRoom, part: number, most: number): number {
+function shareOf({ bytes, streamBytesMax }: AccountCapacity, part: number, most: number): number {
   return Math.min(most, Math.max(STREAM_BYTES_MIN, Math.floor(Math.min(bytes * part, streamBytesMax))))
 }
 
 /** As many shards as the account has consumers for, up to a limit. */
-export function shardsWithin({ consumersMax }: AccountRoom, shardsMax: number): number {
+export function shardsWithin({ consumersMax }: AccountCapacity, shardsMax: number): number {
   return Math.max(1, Math.min(shardsMax, Math.floor(consumersMax / CONSUMERS_PER_SHARD)))
 }
 
@@ -90,7 +90,7 @@ export function shardsWithin({ consumersMax }: AccountRoom, shardsMax: number): 
  * Warnings for a cluster whose shards may need more consumers than the account allows.
  * @throws SetupError `ServerUnfit` when not even one member could own all shards.
  */
-export function consumerWarnings({ consumersMax }: AccountRoom, shards: number): string[] {
+export function consumerWarnings({ consumersMax }: AccountCapacity, shards: number): string[] {
   const wanted = CONSUMERS_PER_SHARD * shards
   if (consumersMax >= wanted) return []
   const advice = `raise max_consumers, or make a cluster of at most ${Math.floor(consumersMax / CONSUMERS_PER_SHARD)} shards`

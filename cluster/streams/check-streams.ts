@@ -35,7 +35,7 @@ export async function streamsTrouble(
   connection: ClusterConnection,
   { names }: Pick<ClusterLayout, 'names'>,
 ): Promise<string | undefined> {
-  const streams = [names.commandsStream, names.journalStream, names.eventsStream, names.imagesStream]
+  const streams = [names.commandsStream, names.journalStream, names.eventsStream, names.checkpointsStream]
   const infos = await Promise.all(streams.map(stream => streamInfo(connection, stream)))
   const gone = streams.filter((_, index) => infos[index] === 'gone')
   return gone.length === 0 ? undefined : gone.map(streamGone).join('; ')
@@ -57,7 +57,7 @@ export async function accountUse(connection: ClusterConnection, replicas: number
   return { bytes, bytesMax: max, isFull: max - bytes < ROOM_BYTES_MIN }
 }
 
-// Recognises the errors for a message that has no space: in the account, on the servers' disks, or in the stream.
+// Recognizes the errors for a message that has no space: in the account, on the servers' disks, or in the stream.
 
 const FULL_CODES: readonly number[] = [10002, 10023, 10028, 10047]
 /** Code of any failure to store; the description tells the reason. */

@@ -18,9 +18,9 @@ import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
 import { journalSubject, type Names, namesOf } from '../connection/names.js'
 import {
-  type AccountRoom,
-  accountRoom,
-  assertRoom,
+  type AccountCapacity,
+  accountCapacity,
+  assertSpace,
   consumerWarnings,
   STREAM_BYTES_MIN,
   shardsWithin,
@@ -84,7 +84,7 @@ export async function prepareStreams(
   const jsm = await jetstreamManager(connection.nc, { timeout: limits.clusterConnectMs, checkAPI: false })
   const [existing, room] = await Promise.all([
     infoOf(jsm, names.commandsStream),
-    accountRoom(jsm, shape.replicas ?? DEFAULTS.replicas).catch(error => {
+    accountCapacity(jsm, shape.replicas ?? DEFAULTS.replicas).catch(error => {
       throw unanswered(names.commandsStream, error)
     }),
   ])
@@ -116,7 +116,11 @@ export async function prepareStreams(
   }
 }
 
-function wantedShape(shape: ClusterShape, existing: StreamInfo | undefined, room: AccountRoom): StreamShape {
+function wantedShape(
+  shape: ClusterShape,
+  existing: StreamInfo | undefined,
+  room: AccountCapacity,
+): StreamShape {
   const { mustExist, recreatedAbove, ...asked } = shape
   const given = defined(asked)
   const made = existing === undefined ? undefined : shardsOf(existing)
@@ -127,7 +131,7 @@ function wantedShape(shape: ClusterShape, existing: StreamInfo | undefined, room
   if (shards > SHARDS_MAX)
     throw new SetupError('InvalidDefinition', `shards: expected at most ${SHARDS_MAX}, found ${shards}`)
   const wanted = { ...DEFAULTS, ...given, shards }
-  if (existing === undefined) assertRoom(room)
+  if (existing === undefined) assertSpace(room)
   return sizesWithin(room, wanted)
 }
 

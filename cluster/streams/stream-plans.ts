@@ -139,7 +139,7 @@ export function streamPlans(names: Names, shape: StreamShape): readonly StreamPl
     {
       config: {
         ...common,
-        name: names.imagesStream,
+        name: names.checkpointsStream,
         subjects: [`${names.name}.image.>`],
         discard: 'new',
         max_bytes: shape.imageBytesMax ?? -1,

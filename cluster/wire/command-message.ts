@@ -92,7 +92,7 @@ function bodyOf(command: Command): unknown {
   return start === undefined ? event : { type: '$start', input: start.input, event }
 }
 
-/** The id by which JetStream recognises duplicates. It contains the actor, since two actors may get commands with the same id. */
+/** The id by which JetStream recognizes duplicates. It contains the actor, since two actors may get commands with the same id. */
 function messageId(target: Address, commandId: string, repeat: number): string {
   const root = rootOf(target)
   const id = `${root}/${encodeToken(commandId)}${target.slice(root.length)}`

@@ -6,7 +6,7 @@ import { decode, encode, toErrorValue } from '../../actors/codec/codec.js'
 import { OutcomeUnknownError, PerdureError, UnavailableError } from '../../actors/errors/errors.js'
 import { fromWireError, toWireError, type WireError } from '../../actors/errors/wire-error.js'
 import type { ActorSnapshot } from '../../actors/model/logic.js'
-import type { Answer, AppliedCommand, LetterReceipt } from '../../actors/ports/inbox.js'
+import type { AppliedCommand, CommandOutcome, LetterReceipt } from '../../actors/ports/inbox.js'
 
 /** First item of an answer: its kind. */
 const APPLIED = 1
@@ -24,7 +24,7 @@ type Shown = Partial<Pick<ActorSnapshot, 'value' | 'context' | 'output' | 'error
  * Never throws: if the answer cannot be encoded, the result is an error that says so.
  * @param isBare whether only value, tags and status of the state are included besides its encoded form.
  */
-export function answerBytes(answer: Answer, isBare = false): Uint8Array {
+export function answerBytes(answer: CommandOutcome, isBare = false): Uint8Array {
   try {
     if (!answer.ok) return packFrame([ERROR, passingOf(answer.error)])
     return 'letter' in answer ? packFrame([LETTER, answer.letter]) : appliedBytes(answer.applied, isBare)
@@ -42,7 +42,7 @@ function passingOf(error: PerdureError): WireError {
 }
 
 /** Never throws: malformed bytes give an error. The snapshot is plain data, without methods. */
-export function readAnswer(bytes: Uint8Array): Answer {
+export function readReply(bytes: Uint8Array): CommandOutcome {
   try {
     const { head, state } = readFrame(bytes)
     const [kind, ...facts] = head as [number, ...unknown[]]

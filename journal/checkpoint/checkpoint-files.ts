@@ -4,22 +4,22 @@
  */
 
 import type { Worker } from 'node:worker_threads'
-import type { ImageFacts } from '../../actors/ports/checkpoint.js'
+import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
 import { readByThread } from '../threads/reading-threads.js'
-import { type Answer, outcomeOf } from '../threads/result.js'
+import { type CommandOutcome, outcomeOf } from '../threads/result.js'
 import { startThread } from '../threads/start-thread.js'
 import type { MakeTask } from './make-checkpoint.js'
 import type { OpenTask } from './open-checkpoint.js'
 
-export type ImageTask = { readonly number: number } & (MakeTask | OpenTask)
-export type ImageAnswer = Answer<ImageFacts | undefined> & { readonly number: number }
+export type CheckpointTask = { readonly number: number } & (MakeTask | OpenTask)
+export type CheckpointResult = CommandOutcome<CheckpointMetadata | undefined> & { readonly number: number }
 
 interface Waiting {
   readonly what: string
-  readonly settle: (answer: Answer<ImageFacts | undefined>) => void
+  readonly settle: (answer: CommandOutcome<CheckpointMetadata | undefined>) => void
 }
 
-export class ImageFiles {
+export class CheckpointFiles {
   #worker: Worker | undefined
   #numbers = 0
   readonly #waiting = new Map<number, Waiting>()
@@ -29,7 +29,7 @@ export class ImageFiles {
    * @throws SetupError `JournalCorrupt`, `JournalFull`, `DirectoryUnwritable`; no file is left.
    * @throws Error if `close` was called meanwhile; a partial file and `<file>.db` may be left.
    */
-  async pack(directory: string, file: string): Promise<ImageFacts> {
+  async pack(directory: string, file: string): Promise<CheckpointMetadata> {
     return (await readByThread(
       directory,
       this.#do({ kind: 'make', from: directory, file }, 'the making of an image'),
@@ -41,7 +41,7 @@ export class ImageFiles {
    * @throws SetupError `JournalCorrupt` if the image does not match `facts`, `JournalTooNew` if a later release made
    *   it, `JournalFull`.
    */
-  async unpack(file: string, facts: ImageFacts, directory: string): Promise<void> {
+  async unpack(file: string, facts: CheckpointMetadata, directory: string): Promise<void> {
     await this.#do({ kind: 'open', file, to: directory, facts }, 'the opening of an image')
   }
 
@@ -57,7 +57,7 @@ export class ImageFiles {
     await this.#worker?.terminate()
   }
 
-  #do(task: MakeTask | OpenTask, what: string): Promise<ImageFacts | undefined> {
+  #do(task: MakeTask | OpenTask, what: string): Promise<CheckpointMetadata | undefined> {
     this.#worker ??= this.#start()
     const worker = this.#worker
     worker.ref()
@@ -71,14 +71,14 @@ export class ImageFiles {
           else resolve(outcome.done)
         },
       })
-      const order: ImageTask = { number, ...task }
+      const order: CheckpointTask = { number, ...task }
       worker.postMessage(order)
     })
   }
 
   #start(): Worker {
     const worker = startThread({ job: 'image' })
-    worker.on('message', ({ number, ...answer }: ImageAnswer) => {
+    worker.on('message', ({ number, ...answer }: CheckpointResult) => {
       const waiting = this.#waiting.get(number)
       this.#waiting.delete(number)
       // An idle thread must not keep the process alive.

@@ -11,11 +11,11 @@ import { PassThrough } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { crc32, createDeflateRaw } from 'node:zlib'
 import { SetupError } from '../../actors/errors/errors.js'
-import type { ImageFacts } from '../../actors/ports/checkpoint.js'
+import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
 import { type Connection, connect } from '../files/database.js'
 import { fileBytes, journalFiles } from '../files/directory.js'
 import { endOf, materializedFact } from '../sqlite/memtable/load.js'
-import { MetadataRow, writeImageBase } from '../sqlite/tables/facts.js'
+import { MetadataRow, writeCheckpointBase } from '../sqlite/tables/facts.js'
 import { migrate, schemaVersion } from '../sqlite/tables/schema.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 
@@ -51,12 +51,12 @@ const LEFT = ['page', 'snapshot', 'history_base', 'removed_entry', 'segment_to_c
 /** Higher compression levels cost more than they save: records are short and similar. */
 const LEVEL = 1
 
-export async function makeImage({ from, file }: MakeTask): Promise<ImageFacts> {
+export async function makeCheckpoint({ from, file }: MakeTask): Promise<CheckpointMetadata> {
   const copy = unpackedName(file)
   removeDatabase(copy)
   try {
     const db = connect(copy, { readOnly: false, durability: 'normal', bytesMax: undefined })
-    let facts: Omit<ImageFacts, 'bytes' | 'journalBytes' | 'journalSha256'>
+    let facts: Omit<CheckpointMetadata, 'bytes' | 'journalBytes' | 'journalSha256'>
     try {
       // The file is private until it is complete, so it needs neither rollback nor syncs.
       db.pragma('journal_mode = OFF')
@@ -89,7 +89,7 @@ function removeDatabase(file: string): void {
 function copyState(
   db: Connection,
   file: string,
-): Omit<ImageFacts, 'bytes' | 'journalBytes' | 'journalSha256'> {
+): Omit<CheckpointMetadata, 'bytes' | 'journalBytes' | 'journalSha256'> {
   assertTablesKnown(db)
   db.function('checksum_of', { deterministic: true }, bytes => crc32(bytes as Buffer))
   const damaged = db
@@ -109,7 +109,7 @@ function copyState(
   })
   for (const [table, rows] of Object.entries(COPIED_IN_PART))
     db.prepare(`INSERT INTO main.${table} SELECT * FROM live.${table} WHERE ${rows}`).run({ settled })
-  writeImageBase(db, settled)
+  writeCheckpointBase(db, settled)
   const segments = new SegmentTable(db, file)
   const end = endOf(segments.newest())
   const { log } = new MetadataRow(db).read()

@@ -10,7 +10,7 @@ import { Transform } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createInflateRaw } from 'node:zlib'
 import { SetupError } from '../../actors/errors/errors.js'
-import type { ImageFacts } from '../../actors/ports/checkpoint.js'
+import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
 import { type Connection, connect } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
 import { HighWaterFile } from '../files/high-water.js'
@@ -26,11 +26,11 @@ export interface OpenTask {
   readonly file: string
   /** A directory for the journal. */
   readonly to: string
-  readonly facts: ImageFacts
+  readonly facts: CheckpointMetadata
 }
 
 /** @throws SetupError `JournalCorrupt`, `JournalTooNew`, `JournalFull`. */
-export async function openImage({ file, to, facts }: OpenTask): Promise<void> {
+export async function openCheckpoint({ file, to, facts }: OpenTask): Promise<void> {
   const files = journalFiles(to)
   assertReadable(facts.schema, files)
   await unpack(file, files, facts)
@@ -74,7 +74,7 @@ function keepBases(db: Connection): void {
   )
 }
 
-async function unpack(file: string, files: JournalFiles, facts: ImageFacts): Promise<void> {
+async function unpack(file: string, files: JournalFiles, facts: CheckpointMetadata): Promise<void> {
   const hash = createHash('sha256')
   let bytes = 0
   const measured = new Transform({

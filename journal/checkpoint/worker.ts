@@ -2,17 +2,17 @@
 import { parentPort } from 'node:worker_threads'
 import { journalFiles } from '../files/directory.js'
 import { answerOf } from '../threads/result.js'
-import type { ImageAnswer, ImageTask } from './checkpoint-files.js'
-import { makeImage } from './make-checkpoint.js'
-import { openImage } from './open-checkpoint.js'
+import type { CheckpointResult, CheckpointTask } from './checkpoint-files.js'
+import { makeCheckpoint } from './make-checkpoint.js'
+import { openCheckpoint } from './open-checkpoint.js'
 
-parentPort?.on('message', async ({ number, ...task }: ImageTask) => {
+parentPort?.on('message', async ({ number, ...task }: CheckpointTask) => {
   const answer =
     task.kind === 'make'
-      ? await answerOf(task.file, () => makeImage(task))
+      ? await answerOf(task.file, () => makeCheckpoint(task))
       : await answerOf(journalFiles(task.to).journal, async () => {
-          await openImage(task)
+          await openCheckpoint(task)
           return undefined
         })
-  parentPort?.postMessage({ number, ...answer } satisfies ImageAnswer)
+  parentPort?.postMessage({ number, ...answer } satisfies CheckpointResult)
 })

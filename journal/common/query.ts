@@ -3,7 +3,7 @@ import { encodeToken, parentOf } from '../../actors/model/address.js'
 import { matchesWhere } from '../../actors/model/attributes.js'
 import type { JournalEntry, RecordIndex } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
-import type { ActorCount, ListedActor, ListFilter, Shares } from '../../actors/ports/journal.js'
+import type { ActorCount, ListedActor, ListFilter, TimeSliced } from '../../actors/ports/journal.js'
 
 export function matches(query: ListFilter, actor: ListedActor): boolean {
   if (query.type !== undefined && !actor.address.startsWith(`${encodeToken(query.type)}/`)) return false
@@ -33,7 +33,7 @@ export function listedActor(
 }
 
 /** Runs an incremental query to completion, synchronously. */
-export function atOnce<Result>(shares: Shares<Result>): Result {
+export function atOnce<Result>(shares: TimeSliced<Result>): Result {
   for (;;) {
     const share = shares.next()
     if (share.done === true) return share.value
@@ -97,18 +97,18 @@ export class EntryPage {
 const COMMIT_DIGITS = 12
 const ORDINAL_DIGITS = 4
 
-export interface LetterPlace {
+export interface DeadLetterLocation {
   /** Commit number, from 1; 0 for letters that were materialized before ids existed. */
   readonly commit: number
   readonly ordinal: number
 }
 
-export function letterId({ commit, ordinal }: LetterPlace): string {
+export function letterId({ commit, ordinal }: DeadLetterLocation): string {
   return `${String(commit).padStart(COMMIT_DIGITS, '0')}-${String(ordinal).padStart(ORDINAL_DIGITS, '0')}`
 }
 
 /** Undefined for a malformed id. */
-export function letterPlace(id: string): LetterPlace | undefined {
+export function deadLetterLocation(id: string): DeadLetterLocation | undefined {
   const [, commit, ordinal] = /^(\d+)-(\d+)$/.exec(id) ?? []
   if (commit === undefined || ordinal === undefined) return undefined
   const place = { commit: Number(commit), ordinal: Number(ordinal) }

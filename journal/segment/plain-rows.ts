@@ -114,12 +114,12 @@ function goneSince({ commands: known }: Window, commands: readonly RecentCommand
 /** Caches the bytes written since `start`. */
 function append(window: Window, to: PlainWriter, start: number): void {
   const length = to.length - start
-  if (window.end + length > window.bytes.length) makeRoom(window, length)
+  if (window.end + length > window.bytes.length) makeSpace(window, length)
   to.copySince(start, window.bytes, window.end)
   window.end += length
 }
 
-function makeRoom(window: Window, length: number): void {
+function makeSpace(window: Window, length: number): void {
   const first = window.starts[0]!
   const held = window.end - first
   const needed = (held + length) * ROOM_FACTOR

@@ -25,14 +25,14 @@ import type {
   DueActor,
   EndedActor,
   Journal,
-  KeptLetter,
   ListedActor,
   ListFilter,
   ListQuery,
   LogPosition,
-  Shares,
   StoredCommit,
+  StoredDeadLetter,
   StoredRecord,
+  TimeSliced,
   WorkCursor,
 } from '../../actors/ports/journal.js'
 import { backupJournal, type CopyOptions } from '../backup/backup.js'
@@ -261,11 +261,11 @@ export class SqliteJournal implements Journal {
     return this.#readInTransaction(() => atOnce(this.#tables.lists.counting(query)))
   }
 
-  listing(query: ListQuery): Shares<readonly ListedActor[]> {
+  listing(query: ListQuery): TimeSliced<readonly ListedActor[]> {
     return this.#inShares(() => this.#tables.lists.listing(query))
   }
 
-  counting(query: ListFilter): Shares<number> {
+  counting(query: ListFilter): TimeSliced<number> {
     return this.#inShares(() => this.#tables.lists.counting(query))
   }
 
@@ -282,11 +282,11 @@ export class SqliteJournal implements Journal {
     this.#compaction?.noteAttributes(entry)
   }
 
-  deadLetters(after: string | undefined, limit: number): readonly KeptLetter[] {
+  deadLetters(after: string | undefined, limit: number): readonly StoredDeadLetter[] {
     return this.#read(() => this.#tables.letters.page(after, limit))
   }
 
-  deadLetter(id: string): KeptLetter | undefined {
+  deadLetter(id: string): StoredDeadLetter | undefined {
     return this.#read(() => this.#tables.letters.find(id))
   }
 
@@ -512,7 +512,7 @@ export class SqliteJournal implements Journal {
   }
 
   /** Begins again when the file was replaced meanwhile. */
-  *#inShares<Result>(begin: () => Shares<Result>): Shares<Result> {
+  *#inShares<Result>(begin: () => TimeSliced<Result>): TimeSliced<Result> {
     for (let tables = this.#tables, shares = begin(); ; ) {
       if (tables !== this.#tables) [tables, shares] = [this.#tables, begin()]
       const share = this.#readInTransaction(() => shares.next())

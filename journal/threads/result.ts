@@ -2,7 +2,7 @@
 import { SetupError } from '../../actors/errors/errors.js'
 import { translated } from '../files/database.js'
 
-export type Answer<Done> =
+export type CommandOutcome<Done> =
   | { readonly done: Done }
   | { readonly refused: Pick<SetupError, 'code' | 'message' | 'details'> }
   | { readonly failed: string }
@@ -12,7 +12,7 @@ export type Answer<Done> =
  * @param what names the task in error messages.
  */
 export function outcomeOf<Done>(
-  answer: Answer<Done>,
+  answer: CommandOutcome<Done>,
   what: string,
 ): { readonly done: Done } | { readonly error: Error } {
   if ('done' in answer) return answer
@@ -25,7 +25,10 @@ export function outcomeOf<Done>(
  * Runs `work` and returns the answer to post.
  * @param place the file to which disk errors are attributed.
  */
-export async function answerOf<Done>(place: string, work: () => Promise<Done>): Promise<Answer<Done>> {
+export async function answerOf<Done>(
+  place: string,
+  work: () => Promise<Done>,
+): Promise<CommandOutcome<Done>> {
   try {
     return { done: await work() }
   } catch (error) {

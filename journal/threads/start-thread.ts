@@ -4,7 +4,7 @@ import { Worker } from 'node:worker_threads'
 import { SetupError } from '../../actors/errors/errors.js'
 import { here } from '../../actors/util/here.js'
 import { program } from './program.js'
-import { type Answer, outcomeOf } from './result.js'
+import { type CommandOutcome, outcomeOf } from './result.js'
 
 /** A thread's `workerData`. */
 export interface ThreadData {
@@ -67,7 +67,7 @@ export async function inWorker<Done>(
     return await new Promise<Done>((resolve, reject) => {
       stop = () => reject(signal?.reason)
       signal?.addEventListener('abort', stop)
-      worker.once('message', (answer: Answer<Done>) => {
+      worker.once('message', (answer: CommandOutcome<Done>) => {
         const outcome = outcomeOf(answer, what)
         if ('error' in outcome) reject(outcome.error)
         else resolve(outcome.done)

@@ -3,7 +3,7 @@ import { getStepTimeoutMs, type InferGenerateOutput, type OutputInterface, type 
 import { createMachine } from 'xstate'
 import { InvalidEventError } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { type Behaviour, behaviour, type Migration } from '../../actors/model/definition.js'
+import { type Behavior, behavior, type Migration } from '../../actors/model/definition.js'
 import { mayUse } from '../../actors/model/formats.js'
 import type {
   ActivityCall,
@@ -62,12 +62,12 @@ export function agent<
   const { type, actors = {}, messageBytesMax } = checked
   const base = asWorkflow(checked)
   const subAgents = new Set(
-    Object.keys(actors).filter(name => actors[name]![behaviour].logic instanceof AgentActorLogic),
+    Object.keys(actors).filter(name => actors[name]![behavior].logic instanceof AgentActorLogic),
   )
-  const logic = new AgentActorLogic({ ...checked, subAgents }, base[behaviour].logic) as ActorLogic
+  const logic = new AgentActorLogic({ ...checked, subAgents }, base[behavior].logic) as ActorLogic
   rememberMachine(logic, createMachine({ id: type, initial: 'idle', states: STATES }))
-  const own: Behaviour = {
-    ...base[behaviour],
+  const own: Behavior = {
+    ...base[behavior],
     logic,
     migration: agentMigration,
     create: () => undefined,
@@ -75,7 +75,7 @@ export function agent<
     checkEvent: event => eventProblem(event, messageBytesMax),
   }
   const machine = tagged({ ...base.machine }, { kind: 'child', logic }, sourceStructure(base.machine)!)
-  return { ...base, machine, [behaviour]: own } as never
+  return { ...base, machine, [behavior]: own } as never
 }
 
 /** Provides the options, the sources and the fingerprint, which must stay the same for the same settings: journals hold it. */
@@ -122,7 +122,7 @@ function format3ToolOptions({ timeout }: Settings): ActivityOptions {
 
 const SOURCES = new Map<string, Source>([
   ['stopping', { kind: 'activity', run: async call => streamedParts(call), policy: activityPolicy() }],
-  ['messages', { kind: 'child', logic: pageDefinition[behaviour].logic }],
+  ['messages', { kind: 'child', logic: pageDefinition[behavior].logic }],
 ])
 
 type Logic = ActorLogic<WorkflowState>

@@ -16,7 +16,7 @@ import {
   recentPage,
   type ToolPart,
 } from './messages.js'
-import type { AgentData, Answer, EndedAnswer } from './state.js'
+import type { AgentData, CommandOutcome, FinalReply } from './state.js'
 
 interface Snapshot<Message = unknown> {
   readonly seq: number
@@ -76,7 +76,7 @@ export async function chatMessages<Message>(
  */
 export function chatStream(chat: Chat, options: ChatStreamOptions = {}): ReadableStream<UIMessageChunk> {
   STREAM_OPTIONS.assertForSetup(options)
-  const reader = new AnswerReader(chat, options)
+  const reader = new ReplyReader(chat, options)
   const chunks = reader.read()
   let isCancelled = false
   return new ReadableStream({
@@ -95,7 +95,7 @@ export function chatStream(chat: Chat, options: ChatStreamOptions = {}): Readabl
 }
 
 /** Chunks are made when they are read, so nothing accumulates for a slow reader. */
-class AnswerReader {
+class ReplyReader {
   readonly #chat: Chat
   readonly #options: ChatStreamOptions
   readonly #ending = new AbortController()
@@ -165,7 +165,7 @@ class AnswerReader {
 
   async #recorded(
     data: AgentData,
-    { question, steps }: Answer,
+    { question, steps }: CommandOutcome,
     chunks: AnswerChunks,
   ): Promise<UIMessageChunk[]> {
     // The last step that was sent may have got tool results since.
@@ -193,7 +193,7 @@ class AnswerReader {
     }
   }
 
-  #lastChunk({ end, error }: Partial<EndedAnswer>): UIMessageChunk {
+  #lastChunk({ end, error }: Partial<FinalReply>): UIMessageChunk {
     if (error !== undefined) return this.#errorChunk(error)
     if (end === undefined || end === 'stopped' || end === 'failed') return { type: 'abort' }
     return { type: 'finish', finishReason: end }

@@ -16,7 +16,7 @@ import {
 import type { PromiseActorLogic } from 'xstate'
 import type { ActivityCall } from '../../actors/model/logic.js'
 import type { NoEvent, Step, WorkflowSteps } from '../workflow/types.js'
-import { generateStep, misfitOf } from './generate-step.js'
+import { generateStep, mismatchOf } from './generate-step.js'
 import { modelMessages } from './history.js'
 import { asJson, toolPart } from './messages.js'
 import { ModelCallError } from './model-error.js'
@@ -299,7 +299,7 @@ export async function callModel(settings: Settings, call: ActivityCall): Promise
   } catch (error) {
     if (!NoObjectGeneratedError.isInstance(error)) throw new ModelCallError(error)
     const empty = { text: '', messages: [], calls: [], refused: [] }
-    return { ...empty, usage: error.usage ?? noUsage(), finishReason: 'stop', misfit: misfitOf(error) }
+    return { ...empty, usage: error.usage ?? noUsage(), finishReason: 'stop', misfit: mismatchOf(error) }
   }
 }
 

@@ -84,6 +84,6 @@ async function generated(
   return { step, isLast: true, ...(hasOutput && { output: await result.output }) }
 }
 
-export function misfitOf({ message, cause }: NoObjectGeneratedError): string {
+export function mismatchOf({ message, cause }: NoObjectGeneratedError): string {
   return cause instanceof Error ? `${message} ${cause.message}` : message
 }

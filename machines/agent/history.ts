@@ -2,13 +2,13 @@
 import { convertToModelMessages, isToolUIPart, type ModelMessage, type ToolSet, type UIMessage } from 'ai'
 import { encodedLength } from '../../actors/codec/codec.js'
 import { childAddress } from '../../actors/model/address.js'
-import { behaviour } from '../../actors/model/definition.js'
+import { behavior } from '../../actors/model/definition.js'
 import type { ActivityCall } from '../../actors/model/logic.js'
 import { readWorkflowState } from '../workflow/stored-workflow.js'
 import { isOwnId } from './call-ids.js'
 import { PROMPT_PART } from './inputs.js'
 import { type Page, type Part, pageDefinition, recentPage } from './messages.js'
-import { type AgentData, type Answer, actorOf } from './state.js'
+import { type AgentData, actorOf, type CommandOutcome } from './state.js'
 
 /** Roughly, for English and for JSON. */
 const BYTES_PER_TOKEN = 4
@@ -16,7 +16,7 @@ const BYTES_PER_TOKEN = 4
 const IMAGE_TOKENS = 1_500
 
 export interface History {
-  readonly answer: Answer
+  readonly answer: CommandOutcome
   readonly isConversation: boolean
   /** Earlier messages, and then the question. */
   readonly initial: readonly UIMessage[]
@@ -28,7 +28,7 @@ export interface History {
 export function readHistory(call: ActivityCall, tokensMax: number): History {
   const actor = actorOf(call)
   const data = readWorkflowState(call.storedState!(actor)!).seen.context as AgentData
-  const { logic } = pageDefinition[behaviour]
+  const { logic } = pageDefinition[behavior]
   const readPage = (id: string | undefined) => {
     const bytes = id === undefined ? undefined : call.storedState!(childAddress(actor, id))
     return bytes && (logic.snapshot(logic.decode(bytes)).context as Page)

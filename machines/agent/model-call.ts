@@ -13,7 +13,7 @@ import {
 import type { ActivityCall } from '../../actors/model/logic.js'
 import { withOwnIds } from './call-ids.js'
 import { offeredTools } from './event-tools.js'
-import { generateStep, misfitOf } from './generate-step.js'
+import { generateStep, mismatchOf } from './generate-step.js'
 import { type History, modelMessages, readHistory } from './history.js'
 import { sizeProblem } from './inputs.js'
 import { LiveText } from './live-text.js'
@@ -184,7 +184,7 @@ class ModelCall {
   /** @throws ModelCallError except for a final failure that has used tokens: only a result can report them */
   #failed(thrown: unknown): ModelResult {
     const usage = this.#usage
-    if (NoObjectGeneratedError.isInstance(thrown)) return { usage, misfit: misfitOf(thrown) }
+    if (NoObjectGeneratedError.isInstance(thrown)) return { usage, misfit: mismatchOf(thrown) }
     const error = new ModelCallError(thrown)
     if (usage.totalTokens === 0) throw error
     const { name, message, code } = error

@@ -1,7 +1,7 @@
 /** Checks an agent's settings. The compiler requires an entry here for every setting of `ToolLoopAgent`. */
 
 import type { OutputInterface, ToolSet } from 'ai'
-import { behaviour } from '../../actors/model/definition.js'
+import { behavior } from '../../actors/model/definition.js'
 import { peerNamesFor } from '../../actors/options/option-names.js'
 import { nearestFirst } from '../../actors/util/similar-names.js'
 import { checkOptions } from '../define/check-options.js'
@@ -113,7 +113,7 @@ export function checkedSettings(given: Settings): Settings {
     if (ms !== undefined && !isCount(ms))
       problems.add(`timeout.${name}`, `expected milliseconds above 0, found ${ms}`)
   for (const [name, actor] of Object.entries(actors)) {
-    if (actor?.[behaviour] === undefined)
+    if (actor?.[behavior] === undefined)
       problems.add(`actors.${name}`, 'expected what agent, workflow or defineActor returns')
     if (!Object.hasOwn(tools, name) || tools[name]?.execute !== undefined)
       problems.add(`actors.${name}`, 'expected a tool of that name without execute')

@@ -1,6 +1,6 @@
 /** One tool call as an activity. It is repeated only after a crash: as in the SDK, the model is told of errors and time-outs. */
 import { asSchema, getToolTimeoutMs, type ModelMessage, type ToolSet } from 'ai'
-import { normalise, toErrorValue } from '../../actors/codec/codec.js'
+import { normalize, toErrorValue } from '../../actors/codec/codec.js'
 import type { ActivityCall, ActivitySource } from '../../actors/model/logic.js'
 import { activityPolicy } from '../invoke/activity-policy.js'
 import { modelMessages, readHistory } from './history.js'
@@ -57,7 +57,7 @@ async function callTool(given: Settings, call: ActivityCall): Promise<unknown> {
 /** Keeps bytes and dates if the codec can store the whole value. */
 function storable(output: unknown): unknown {
   try {
-    return normalise(output) ?? null
+    return normalize(output) ?? null
   } catch {
     return asJson(output)
   }

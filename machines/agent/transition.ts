@@ -8,7 +8,7 @@ import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { Effect, StepContext, Stimulus } from '../../actors/model/logic.js'
-import type { SeenWorkflow } from '../workflow/stored-workflow.js'
+import type { WorkflowData } from '../workflow/stored-workflow.js'
 import { callerOf } from './call-ids.js'
 import { eventProblem, inputProblem, promptParts, sizeProblem, userParts } from './inputs.js'
 import { joinPieces, type Part, piecesOf, takePages, textOf } from './messages.js'
@@ -16,7 +16,7 @@ import { OpenCalls, type Rules } from './open-calls.js'
 import {
   type AgentData,
   addUsage,
-  type EndedAnswer,
+  type FinalReply,
   type ModelResult,
   noUsage,
   type RecordedStep,
@@ -56,7 +56,7 @@ export class Transition {
   readonly #calls: OpenCalls
   #used = noUsage()
   /** Set when the actor ends. */
-  #result: Pick<SeenWorkflow, 'status' | 'output' | 'error'> | undefined
+  #result: Pick<WorkflowData, 'status' | 'output' | 'error'> | undefined
 
   constructor(rules: Rules, before: AgentData, context: StepContext) {
     this.#rules = rules
@@ -83,7 +83,7 @@ export class Transition {
   }
 
   /** Starts what is due, and returns the next state. */
-  finish(): SeenWorkflow {
+  finish(): WorkflowData {
     const data = this.#data
     if (this.#result === undefined) this.#proceed()
     data.waiting = this.#calls.waiting
@@ -218,7 +218,7 @@ export class Transition {
       this.#failActor(failure('BudgetSpent', `${used} tokens are used, of ${tokenBudget}`))
   }
 
-  #end(end: EndedAnswer['end'], output?: unknown): void {
+  #end(end: FinalReply['end'], output?: unknown): void {
     this.#closeAnswer({ end })
     if (this.#data.isConversation) return
     if (output !== undefined) this.#succeed(output)
@@ -247,7 +247,7 @@ export class Transition {
     return last?.role === 'assistant' ? textOf(last.parts) : ''
   }
 
-  #closeAnswer(ending: Pick<EndedAnswer, 'end' | 'error'>): void {
+  #closeAnswer(ending: Pick<FinalReply, 'end' | 'error'>): void {
     const { answer } = this.#data
     if (answer === undefined) return
     if (answer.phase !== 'tool') this.effects.push({ type: 'stop', id: answer.phase })

@@ -4,7 +4,7 @@
 
 import { createRequire } from 'node:module'
 import { addressOf } from '../../actors/model/address.js'
-import { behaviour, type Definition } from '../../actors/model/definition.js'
+import { behavior, type Definition } from '../../actors/model/definition.js'
 import { suggestion } from '../../actors/options/option-names.js'
 import { here } from '../../actors/util/here.js'
 import { isMachine } from '../invoke/logic-kind.js'
@@ -107,7 +107,7 @@ function checkPrevious(type: string, { previous, version }: Options, problems: P
     problems.add('previous', 'expected a version beside it, to tell this one from older ones')
   const versions = new Set([version])
   for (const older of previous as readonly (Definition | undefined)[]) {
-    const found = older?.[behaviour]
+    const found = older?.[behavior]
     if (found === undefined)
       problems.add('previous', `expected what defineActor returns, found ${shown(older)}`)
     else if (found.type !== type)
@@ -148,7 +148,7 @@ function shown(value: unknown): string {
 }
 
 // Detects two copies of xstate in one program, for example from a linked folder with its own packages. One copy does not
-// recognise the machines of the other.
+// recognize the machines of the other.
 
 /**
  * The file that made a machine with another copy of xstate, and the folder of that copy; undefined if the value is no such

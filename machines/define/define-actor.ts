@@ -22,12 +22,12 @@ import type {
   SnapshotFrom,
 } from 'xstate'
 import * as codec from '../../actors/codec/codec.js'
-import { normalise, toErrorValue } from '../../actors/codec/codec.js'
+import { normalize, toErrorValue } from '../../actors/codec/codec.js'
 import { digest } from '../../actors/codec/digest.js'
 import { limits } from '../../actors/limits/limits.js'
-import type { AttributesSaid } from '../../actors/model/attributes.js'
+import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { type Behaviour, behaviour, type SearchedBy } from '../../actors/model/definition.js'
+import { type Behavior, behavior, type SearchedBy } from '../../actors/model/definition.js'
 import type { ActorLogic } from '../../actors/model/logic.js'
 import { type Names, OptionNames } from '../../actors/options/option-names.js'
 import type { ActorDefinition, AnyDefinition, Selectors } from '../common/definition-types.js'
@@ -82,7 +82,7 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
    * The part of an actor's history that is kept: the newest `entries`, and all entries younger than `ms` milliseconds.
    * Its state is not affected. Default: all of it.
    */
-  readonly keep?: Behaviour['keep']
+  readonly keep?: Behavior['keep']
 }
 
 export const DEFINITION_NAMES: Names<DefinitionOptions<never, EventObject>> = {
@@ -187,7 +187,7 @@ const STORE_OPTIONS = new OptionNames<AnyStoreConfig>(
 export function defineActor<
   Machine extends AnyStateMachine,
   const Named extends Selectors<Machine> = None,
-  Found extends AttributesSaid = None,
+  Found extends DeclaredAttributes = None,
   const Previous extends Versions = Versions,
   const Value extends string | object = string,
 >(
@@ -199,7 +199,7 @@ export function defineActor<
   EmittedSchemas extends StandardSchemaMap | undefined = undefined,
   Input = undefined,
   const Named extends Selectors<StoreActorLogic<Context, Events, EmittedBy<EmittedSchemas>, Input>> = None,
-  Found extends AttributesSaid = None,
+  Found extends DeclaredAttributes = None,
   const Previous extends Versions = Versions,
 >(
   definition: StoreDefinition<Context, Events, EmittedBy<EmittedSchemas>, Input, Named, Found, Previous> & {
@@ -211,7 +211,7 @@ export function defineActor<
   Events extends EventPayloadMap,
   Emitted extends EventObject,
   const Named extends Selectors<StoreActorLogic<Context, Events, Emitted, undefined>> = None,
-  Found extends AttributesSaid = None,
+  Found extends DeclaredAttributes = None,
   const Previous extends Versions = Versions,
 >(
   definition: StoreDefinition<Context, Events, Emitted, undefined, Named, Found, Previous> & {
@@ -251,8 +251,8 @@ export function defineActor(given: object): unknown {
 }
 
 /** The logic of a machine and its executor, or the logic of a store and its event types. */
-type Executed = Pick<Behaviour, 'logic' | 'executor' | 'storeEvents' | 'readsInput'> &
-  Partial<Pick<Behaviour, 'migration'>>
+type Executed = Pick<Behavior, 'logic' | 'executor' | 'storeEvents' | 'readsInput'> &
+  Partial<Pick<Behavior, 'migration'>>
 
 function takesArgument(context: unknown): boolean {
   return typeof context === 'function' && context.length > 0
@@ -276,7 +276,7 @@ interface Loose extends DefinitionOptions<never, EventObject> {
 
 /** A definition whose parts are already checked. @param structure the value that is hashed into its fingerprint */
 export function assembled(
-  kind: Behaviour['kind'],
+  kind: Behavior['kind'],
   type: string,
   definition: DefinitionOptions<never, EventObject> & Pick<Loose, 'selectors' | 'attributes' | 'migrate'>,
   machine: AnyDefinition['machine'],
@@ -287,7 +287,7 @@ export function assembled(
   const selectors = definition.selectors ?? {}
   const hash = fingerprint(structure)
   const version = definition.version ?? hash
-  const carried: Behaviour = {
+  const carried: Behavior = {
     type,
     kind,
     version,
@@ -297,16 +297,16 @@ export function assembled(
     ...executed,
     ...(schemas?.input !== undefined && { readsInput: true }),
     ...(create !== undefined && { create }),
-    selectors: selectors as Behaviour['selectors'],
+    selectors: selectors as Behavior['selectors'],
     ...(attributes !== undefined && {
       attributes: { of: attributes as SearchedBy['of'], fingerprint: sourcesFingerprint(attributes) },
     }),
-    previous: previous.map(older => older[behaviour]),
+    previous: previous.map(older => older[behavior]),
     migration: executed.migration ?? migrationOf(kind, executed.logic, definition.migrate),
     ...(definition.reopen !== undefined && { reopen: definition.reopen }),
     unhandled,
     ...(definition.cancelEvent !== undefined && {
-      cancelEvent: normalise(definition.cancelEvent as ActorEvent),
+      cancelEvent: normalize(definition.cancelEvent as ActorEvent),
     }),
     snapshotEvery: definition.snapshotEvery ?? limits.snapshotEvery,
     ...(retainMs !== undefined && { retainMs }),
@@ -317,7 +317,7 @@ export function assembled(
       return Object.hasOwn(events, event.type) ? checkAgainst(events[event.type], event) : undefined
     },
   }
-  return { type, version, machine, selectors, ...(attributes && { attributes }), [behaviour]: carried }
+  return { type, version, machine, selectors, ...(attributes && { attributes }), [behavior]: carried }
 }
 
 /** Not what `createStore` or `createStoreLogic` returns. */
@@ -407,7 +407,7 @@ function structure(value: unknown, within: ReadonlySet<unknown>, show: ShowFunct
   return fields.length === 0 ? shown : [shown, Object.fromEntries(fields)]
 }
 
-// Checks that a store's actors can be restored: its initial context must be serialisable, and its event types must not be
+// Checks that a store's actors can be restored: its initial context must be serializable, and its event types must not be
 // reserved.
 
 interface Parts {

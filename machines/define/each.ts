@@ -19,7 +19,7 @@ import {
 import { toErrorValue } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
-import { behaviour } from '../../actors/model/definition.js'
+import { behavior } from '../../actors/model/definition.js'
 import {
   type ActorLogic,
   type Effect,
@@ -74,7 +74,7 @@ export function each(given: AnyActorLogic | AnyDefinition, options: EachOptions 
 /** The machine or workflow to run as a child; undefined for other logic. */
 function childIn(given: AnyActorLogic | AnyDefinition): AnyActorLogic | undefined {
   if (isMachine(given)) return given
-  const defined = (given as Partial<AnyDefinition> | undefined)?.[behaviour]
+  const defined = (given as Partial<AnyDefinition> | undefined)?.[behavior]
   if (defined === undefined) return undefined
   if (defined.kind !== 'store') return (given as AnyDefinition).machine
   throw new SetupError(

@@ -2,7 +2,7 @@
 import type { InputFrom, SnapshotFrom } from 'xstate'
 import { decode, encode } from '../../actors/codec/codec.js'
 import { InvalidEventError } from '../../actors/errors/errors.js'
-import type { Behaviour, Migration, OldActor, Resumed } from '../../actors/model/definition.js'
+import type { Behavior, Migration, OldActor, Resumed } from '../../actors/model/definition.js'
 import type { ActorLogic, StepContext } from '../../actors/model/logic.js'
 import type { Timer } from '../../actors/model/record.js'
 import { type StartInput, WorkInProgressError } from '../../actors/model/revision.js'
@@ -26,7 +26,7 @@ export type OldSnapshot<Previous extends readonly AnyDefinition[]> = {
 }[number]
 
 export function migrationOf(
-  kind: Behaviour['kind'],
+  kind: Behavior['kind'],
   logic: ActorLogic,
   migrate: ((old: never) => unknown) | undefined,
 ): Migration {
@@ -36,7 +36,7 @@ export function migrationOf(
       const { address, invocations, children } = old.record
       if (migrate === undefined)
         throw new InvalidEventError(address, "a 'migrate' in the definition of the new version", 'none')
-      if (kind !== 'machine' || old.behaviour.kind !== 'machine')
+      if (kind !== 'machine' || old.behavior.kind !== 'machine')
         assertNotRunning(address, [...invocations, ...children])
       assertNoCleanUp(old)
       const migrated = migrate(oldSnapshot(old, start) as never)
@@ -54,7 +54,7 @@ export function migrationOf(
       if (kind === 'machine')
         return resumeMachine(logic, state, { ...old, timers: delayedEvents(old) }, context)
       const snapshot =
-        old.behaviour.kind === 'store' ? (decode(old.record.state) as object) : { status: 'active' }
+        old.behavior.kind === 'store' ? (decode(old.record.state) as object) : { status: 'active' }
       const bytes = encode({ ...snapshot, context: state.context })
       return { state: bytes, invocations: [], timers: delayedEvents(old), effects: [] }
     },
@@ -63,7 +63,7 @@ export function migrationOf(
 
 /** A workflow that began again would skip the rest of its `finally` blocks, and forget that it was cancelled. */
 function assertNoCleanUp(old: OldActor): void {
-  const { logic } = old.behaviour
+  const { logic } = old.behavior
   const { address, state } = old.record
   if (logic.isCleaningUp?.(logic.decode(state), address) !== true) return
   throw new WorkInProgressError(
@@ -73,13 +73,13 @@ function assertNoCleanUp(old: OldActor): void {
   )
 }
 
-function workflowIn({ behaviour, record }: OldActor): ReturnType<typeof readWorkflowState> | undefined {
-  return behaviour.kind === 'workflow' ? readWorkflowState(record.state) : undefined
+function workflowIn({ behavior, record }: OldActor): ReturnType<typeof readWorkflowState> | undefined {
+  return behavior.kind === 'workflow' ? readWorkflowState(record.state) : undefined
 }
 
 /** Decoded for this call, so `migrate` may change it. */
 function oldSnapshot(old: OldActor, start: StartInput | undefined): object {
-  const { logic, version } = old.behaviour
+  const { logic, version } = old.behavior
   const input = (): unknown => {
     const recorded = workflowIn(old)?.recorded
     // The first outcome of a workflow is its input, also after `continueAsNew`.

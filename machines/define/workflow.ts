@@ -3,9 +3,9 @@
 import { types } from 'node:util'
 import { type AnyActorLogic, createMachine, type EventObject, type MachineContext } from 'xstate'
 import { SetupError } from '../../actors/errors/errors.js'
-import type { AttributesSaid } from '../../actors/model/attributes.js'
+import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { behaviour } from '../../actors/model/definition.js'
+import { behavior } from '../../actors/model/definition.js'
 import type { ActorLogic, ChildSource, Source } from '../../actors/model/logic.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import type { ActorDefinition, AnyDefinition } from '../common/definition-types.js'
@@ -121,7 +121,7 @@ export function workflow<
   Context extends MachineContext = None,
   Emitted extends EventObject = NoEvent,
   const Named = None,
-  Found extends AttributesSaid = None,
+  Found extends DeclaredAttributes = None,
   const Previous extends readonly AnyDefinition[] = readonly AnyDefinition[],
 >(
   options: WorkflowOptions<Actors, Input, Output, Event, Context, Emitted, Named, Found, Previous>,
@@ -184,7 +184,7 @@ type Loose = DefinitionOptions<never, EventObject> & {
 }
 
 function sourceIn(type: string, name: string, actor: AnyActorLogic | AnyDefinition): Source {
-  const defined = (actor as Partial<AnyDefinition> | undefined)?.[behaviour]
+  const defined = (actor as Partial<AnyDefinition> | undefined)?.[behavior]
   if (defined !== undefined) return { kind: 'child', logic: defined.logic, cancelEvent: defined.cancelEvent }
   if (typeof actor !== 'object' || actor === null)
     throw new SetupError(

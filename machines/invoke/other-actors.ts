@@ -45,11 +45,11 @@ export function asks<Asked extends AnyDefinition, Selector extends keyof Asked['
   selector: Selector,
   options?: AskOptions,
 ): PromiseActorLogic<ReturnType<Asked['selectors'][Selector]>, Question<EventFromLogic<Asked['machine']>>>
-export function asks<Event extends EventObject, Answer>(
+export function asks<Event extends EventObject, CommandOutcome>(
   type: string,
   selector: string,
   options?: AskOptions,
-): PromiseActorLogic<Answer, Question<Event>>
+): PromiseActorLogic<CommandOutcome, Question<Event>>
 export function asks(
   asked: AnyDefinition | string,
   selector: string,

@@ -76,7 +76,7 @@ export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState>
 
 function opened(store: AnyStore | StoreShape): { instance: AnyStore; contextOf(input: unknown): unknown } {
   if (isStore(store))
-    return { instance: store, contextOf: () => codec.normalise(store.getInitialSnapshot().context) }
+    return { instance: store, contextOf: () => codec.normalize(store.getInitialSnapshot().context) }
   if (typeof store !== 'object' || store === null || typeof store.on !== 'object')
     throw new SetupError(
       'InvalidDefinition',
@@ -86,7 +86,7 @@ function opened(store: AnyStore | StoreShape): { instance: AnyStore; contextOf(i
   // Only the store's transitions are used: each actor computes its own initial context.
   const instance = createStore({ ...store, context: {} } as never) as AnyStore
   if (typeof context === 'function') return { instance, contextOf: input => context(input) }
-  return { instance, contextOf: () => codec.normalise(context) }
+  return { instance, contextOf: () => codec.normalize(context) }
 }
 
 function isStore(store: AnyStore | StoreShape): store is AnyStore {

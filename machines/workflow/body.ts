@@ -5,7 +5,7 @@
  * event that has a receiver delivered, and so on. So the same outcomes in the same order lead to the same state. Does not
  * store anything: it receives outcomes and provides its effects, its pending waits and its mailbox.
  */
-import { copyKnown, normalise } from '../../actors/codec/codec.js'
+import { copyKnown, normalize } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
@@ -541,7 +541,7 @@ function recipient(actor: unknown): Pick<Extract<Effect, { type: 'send' }>, 'to'
 /** A copy, since the body may change the value afterwards. @throws WorkflowMistake for a value that cannot be stored */
 function stored<Value>(what: string, value: Value): Value {
   try {
-    return normalise(value)
+    return normalize(value)
   } catch (cause) {
     throw new WorkflowMistake(`${what} cannot be stored: ${(cause as Error).message}`, { cause })
   }

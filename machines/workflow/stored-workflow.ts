@@ -10,7 +10,7 @@ import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
 import type { HeldEvent } from './mailbox.js'
 
 /** The data of a workflow that can be read without its code. */
-export interface SeenWorkflow {
+export interface WorkflowData {
   readonly status: ActorStatus
   /** Ids of the pending steps. */
   readonly waits: readonly string[]
@@ -43,7 +43,7 @@ type Row = [
 const MARK = Buffer.from([0xd4, 0x77])
 const LENGTH_BYTES = 4
 
-export function writeWorkflowState(recorded: Uint8Array, seen: SeenWorkflow): Uint8Array {
+export function writeWorkflowState(recorded: Uint8Array, seen: WorkflowData): Uint8Array {
   const { status, waits, receives, context, events, held, ending, output, error } = seen
   const row: Row = [status, waits, receives, context, events]
   if (output !== undefined || error !== undefined) row.push(output)
@@ -66,7 +66,7 @@ export function isWorkflowState(bytes: Uint8Array): boolean {
 
 export function readWorkflowState(bytes: Uint8Array): {
   readonly recorded: Uint8Array
-  readonly seen: SeenWorkflow
+  readonly seen: WorkflowData
 } {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const end = bytes.length - LENGTH_BYTES
@@ -107,9 +107,9 @@ function nameOf(id: string): string {
  */
 export class WorkflowSnapshot implements ActorSnapshot {
   // Not a private field, since a terminated actor is shown by an object that inherits from this one.
-  declare private readonly seen: SeenWorkflow
+  declare private readonly seen: WorkflowData
 
-  constructor(seen: SeenWorkflow) {
+  constructor(seen: WorkflowData) {
     Object.defineProperty(this, 'seen', { value: seen })
   }
 

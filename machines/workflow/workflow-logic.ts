@@ -32,7 +32,7 @@ import { type Outcome, RecordedSteps, type Rules } from './recorded-steps.js'
 import { WorkflowMistake } from './steps.js'
 import {
   readWorkflowState,
-  type SeenWorkflow,
+  type WorkflowData,
   WorkflowSnapshot,
   writeWorkflowState,
 } from './stored-workflow.js'
@@ -40,7 +40,7 @@ import { STOPPED } from './unwinding.js'
 
 export interface WorkflowState {
   readonly recorded: RecordedSteps
-  readonly seen: SeenWorkflow
+  readonly seen: WorkflowData
 }
 
 export interface WorkflowDefinition extends Pick<BodyDefinition, 'run'> {
@@ -257,10 +257,10 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       return isSo
     }
     const start = {
-      input: codec.normalise(input),
+      input: codec.normalize(input),
       mailbox,
       key: decodeToken(self.slice(self.lastIndexOf('/') + 1)),
-      context: codec.normalise(this.#definition.context),
+      context: codec.normalize(this.#definition.context),
       patched,
     }
     const running: Running = { body: new Body(this.#body, start), patches: [], adoptsChange }
@@ -317,7 +317,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 }
 
 /** The external event of a stimulus, sent directly or after a delay. Undefined for results of the workflow's own steps. */
-function eventIn(stimulus: Stimulus, { waits }: SeenWorkflow): ActorEvent | undefined {
+function eventIn(stimulus: Stimulus, { waits }: WorkflowData): ActorEvent | undefined {
   if (stimulus.type === 'event') return stimulus.event
   const isDelayed = stimulus.type === 'timer' && stimulus.id !== RESUME && !waits.includes(stimulus.id)
   return isDelayed ? stimulus.event : undefined
@@ -352,7 +352,7 @@ function kindOf(source: Source): ActorKind {
   return source.kind === 'start' ? 'start' : 'task'
 }
 
-function seenOf(body: Body): SeenWorkflow {
+function seenOf(body: Body): WorkflowData {
   const { waiting, ending, mailbox, result } = body
   const held = result === undefined ? mailbox.held : []
   const isStopped = result?.ok === true && result.value === STOPPED
@@ -360,11 +360,11 @@ function seenOf(body: Body): SeenWorkflow {
     status: result === undefined ? 'active' : isStopped ? 'stopped' : result.ok ? 'done' : 'error',
     waits: waiting.map(one => one.id),
     receives: [...new Set(waiting.flatMap(one => one.types ?? []))],
-    context: codec.normalise(body.context),
+    context: codec.normalize(body.context),
     events: result === undefined ? mailbox.events : [],
     ...(held.length > 0 && { held }),
     ...(result === undefined && ending.length > 0 && { ending }),
-    ...(result?.ok === true && !isStopped && { output: codec.normalise(result.value) }),
+    ...(result?.ok === true && !isStopped && { output: codec.normalize(result.value) }),
     ...(result?.ok === false && { error: codec.toErrorValue(result.error) }),
   }
 }

@@ -9,7 +9,7 @@ import type { Limits } from '../../actors/limits/limits.js'
 import { whereProblem } from '../../actors/model/attributes.js'
 import { AttributeOrder } from '../../actors/model/list.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import type { Journal, ListFilter, Shares } from '../../actors/ports/journal.js'
+import type { Journal, ListFilter, TimeSliced } from '../../actors/ports/journal.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { listedView } from './common/views.js'
 
@@ -22,7 +22,7 @@ export interface ListingDeps {
   /** Undefined without definitions. */
   readonly bindings: Bindings | undefined
   /** Does all shares of it; others may have their turn between them. */
-  lookThrough<Result>(shares: Shares<Result>): Promise<Result>
+  scan<Result>(shares: TimeSliced<Result>): Promise<Result>
 }
 
 /** A page, in address order. @throws UnknownTypeError, NoneOfTypeError, InvalidEventError for conditions that cannot be meant */
@@ -42,7 +42,7 @@ export async function listed(
     after,
     limit: Math.min(limit ?? pageRowsMax, pageRowsMax),
   }
-  const found = await deps.lookThrough(journal.listing({ ...rootsOf(asked, clock), ...page }))
+  const found = await deps.scan(journal.listing({ ...rootsOf(asked, clock), ...page }))
   return found.map(listedView)
 }
 
@@ -55,7 +55,7 @@ export async function counted(asked: Filter, deps: ListingDeps): Promise<number>
   const { journal, clock } = deps
   const { type, status, version, ...rest } = asked
   if (Object.values(rest).some(one => one !== undefined))
-    return deps.lookThrough(journal.counting(rootsOf(asked, clock)))
+    return deps.scan(journal.counting(rootsOf(asked, clock)))
   return journal
     .counts()
     .filter(

@@ -2,7 +2,7 @@
  * The verbs of the contract on a runtime in this process. Commands are checked and sent like those of handles (runtime/client/).
  */
 
-import { encode, normalise, toErrorValue } from '../../actors/codec/codec.js'
+import { encode, normalize, toErrorValue } from '../../actors/codec/codec.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import type { LeasedTask, ReportResult } from '../../actors/contract/queues.js'
 import type {
@@ -27,7 +27,7 @@ import { type Address, addressOf, idOf, parentOf } from '../../actors/model/addr
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import type { ActorEvent, MessageCommand, StartCommand } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
-import type { Behaviour } from '../../actors/model/definition.js'
+import type { Behavior } from '../../actors/model/definition.js'
 import type { RestorePoint } from '../../actors/model/revision.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
@@ -45,7 +45,7 @@ import {
   submitWithin,
   terminateCommand,
 } from '../client/handle/sending.js'
-import type { SeenActor } from '../client/handle/service.js'
+import type { CommittedState } from '../client/handle/service.js'
 import { changesOf } from '../client/handle/states.js'
 import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Bindings } from '../engine/step/bindings.js'
@@ -137,7 +137,7 @@ export class LiveApi implements Api {
     to: Recipient,
     command: StartCommand | MessageCommand | Promise<StartCommand | MessageCommand>,
     { until, ...patience }: Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>,
-  ): Promise<{ readonly applied: AppliedCommand; readonly seen: SeenActor }> {
+  ): Promise<{ readonly applied: AppliedCommand; readonly seen: CommittedState }> {
     const began = to.service.clock.elapsed()
     const admitted = await command
     const fits = until === undefined ? undefined : matchesUntil(to.address, until)
@@ -146,16 +146,16 @@ export class LiveApi implements Api {
     const applied = await submitWithin(to, admitted, patience)
     if (fits === undefined || fits(applied.snapshot)) return { applied, seen: applied }
     const sought = {
-      show: (seen: SeenActor) => seen,
-      fits: (seen: SeenActor) => fits(seen.snapshot),
+      show: (seen: CommittedState) => seen,
+      fits: (seen: CommittedState) => fits(seen.snapshot),
       never: neverFor(to.address, until, of),
     }
     return { applied, seen: await firstLater(to, applied, sought, { ...patience, began }) }
   }
 
   /** The definition that knows the actor's states; undefined for a child that does not exist. */
-  #versioned({ address, behaviour }: Recipient): Versioned | undefined {
-    if (parentOf(address) === undefined) return behaviour
+  #versioned({ address, behavior }: Recipient): Versioned | undefined {
+    if (parentOf(address) === undefined) return behavior
     const instance = this.#deps.shard().host.read(address)
     return instance && versionedChild(instance)
   }
@@ -230,7 +230,7 @@ export class LiveApi implements Api {
   async select({ address, selector }: { address: Address; selector: string }): Promise<unknown> {
     const answer = await selected(this.#root(address), selector)
     try {
-      return normalise(answer)
+      return normalize(answer)
     } catch (error) {
       const found = `'${selector}', of whose answer ${toErrorValue(error).message}`
       throw new InvalidEventError(address, 'a selector whose answer can be encoded', found)
@@ -291,7 +291,7 @@ export class LiveApi implements Api {
   get #listing(): ListingDeps {
     const { service, bindings } = this.#deps
     const { journal, clock, limits } = service
-    return { journal, clock, limits, bindings, lookThrough: shares => service.lookThrough(shares) }
+    return { journal, clock, limits, bindings, scan: shares => service.scan(shares) }
   }
 
   async deadLetters({ after, limit }: Input<'deadLetters'> = {}): Promise<DeadLetterView[]> {
@@ -348,7 +348,7 @@ export class LiveApi implements Api {
   }
 
   /** @throws UnknownTypeError */
-  #assertKnown(address: Address): Behaviour {
+  #assertKnown(address: Address): Behavior {
     return this.#deps.bindings.current(idOf(address).type)
   }
 
@@ -356,16 +356,16 @@ export class LiveApi implements Api {
     if (parentOf(address) === undefined) return this.#root(address)
     if (start !== undefined) throw notRoot(address)
     // The type's schema is for roots; events to children are checked by the child's machine.
-    const behaviour: Behaviour = { ...this.#assertKnown(address), checkEvent: () => undefined }
-    return { address, behaviour, service: this.#deps.service }
+    const behavior: Behavior = { ...this.#assertKnown(address), checkEvent: () => undefined }
+    return { address, behavior, service: this.#deps.service }
   }
 
   #root(address: Address, why?: string): Recipient {
     if (parentOf(address) !== undefined) throw notRoot(address, why)
-    return { address, behaviour: this.#assertKnown(address), service: this.#deps.service }
+    return { address, behavior: this.#assertKnown(address), service: this.#deps.service }
   }
 
-  #askReply(address: Address, applied: AppliedCommand, seen: SeenActor): AskReply {
+  #askReply(address: Address, applied: AppliedCommand, seen: CommittedState): AskReply {
     return { ...this.#tellReply(applied), snapshot: actorView(address, seen), created: applied.created }
   }
 
@@ -383,7 +383,7 @@ export class LiveApi implements Api {
   }
 }
 
-async function* views(address: Address, states: AsyncIterable<SeenActor>): AsyncGenerator<ActorView> {
+async function* views(address: Address, states: AsyncIterable<CommittedState>): AsyncGenerator<ActorView> {
   for await (const seen of states) yield actorView(address, seen)
 }
 

@@ -38,7 +38,7 @@ export function offlineApi(deps: OfflineDeps): Api {
   const { journal, path, limits, bindings } = deps
   const rows = (limit = limits.pageRowsMax) => Math.min(limit, limits.pageRowsMax)
   // Nobody else has anything to do here.
-  const listing: ListingDeps = { ...deps, lookThrough: async shares => atOnce(shares) }
+  const listing: ListingDeps = { ...deps, scan: async shares => atOnce(shares) }
   const reads: Partial<Api> = {
     describe: async () => ({
       perdure: deps.perdure,

@@ -4,14 +4,14 @@ import type { AnyActorLogic } from 'xstate'
 import { InvalidEventError, UnknownTypeError } from '../../actors/errors/errors.js'
 import { type Address, addressOf, idOf } from '../../actors/model/address.js'
 import type { Where } from '../../actors/model/attributes.js'
-import { behaviour, type Definition } from '../../actors/model/definition.js'
+import { behavior, type Definition } from '../../actors/model/definition.js'
 import { positionOf } from '../../actors/model/list.js'
 import { filterFields, hasFields, isText } from '../../actors/options/field-checks.js'
 import type { ListFilter } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
-import type { BatchOrder, BatchQuery } from '../features/batches/batch-workflow.js'
-import { type BatchHandle, type BatchOrderFor, batchOf } from '../features/batches/client.js'
+import type { BatchOperation, BatchQuery } from '../features/batches/batch-workflow.js'
+import { type BatchHandle, type BatchOperationFor, batchOf } from '../features/batches/client.js'
 import { ConsumerGroups } from '../features/consumer-groups/client.js'
 import type { ConsumerGroup, ConsumerGroupOptions } from '../features/consumer-groups/types.js'
 import {
@@ -38,7 +38,7 @@ export class LocalClient {
 
   actor<L extends AnyActorLogic, S>(definition: ActorDefinition<L, S>, key: string): ActorHandle<L, S> {
     this.#assertKnown(definition)
-    return new LocalActorHandle<L, S>(addressOf(definition.type, key), definition[behaviour], this.#service)
+    return new LocalActorHandle<L, S>(addressOf(definition.type, key), definition[behavior], this.#service)
   }
 
   schedule<L extends AnyActorLogic>(id: string, options?: ScheduleOptions<L>): Promise<Schedule> {
@@ -53,10 +53,10 @@ export class LocalClient {
     id: string,
     definition: ActorDefinition<L, unknown> & Searchable<Found>,
     query: Omit<Query<NoInfer<Found>>, 'limit'>,
-    order: BatchOrderFor<L>,
+    order: BatchOperationFor<L>,
   ): Promise<BatchHandle> {
     this.#assertKnown(definition)
-    return batchOf(this.#service, id, definition, query as Omit<BatchQuery, 'type'>, order as BatchOrder)
+    return batchOf(this.#service, id, definition, query as Omit<BatchQuery, 'type'>, order as BatchOperation)
   }
 
   async consumerGroup<Event>(

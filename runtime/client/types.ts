@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AnyActorLogic, EmittedFrom, EventFromLogic } from 'xstate'
 import type { CompactReply } from '../../actors/contract/views.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
-import type { BatchHandle, BatchOrderFor } from '../features/batches/client.js'
+import type { BatchHandle, BatchOperationFor } from '../features/batches/client.js'
 import type { ConsumerGroup, ConsumerGroupOptions } from '../features/consumer-groups/types.js'
 import type { ListedSchedule, Schedule, ScheduleOptions } from '../features/schedules/client.js'
 import type { ActorHandle, Listed, Query, Receipt, Sendable } from './handle/types.js'
@@ -39,7 +39,7 @@ export interface Client extends AsyncDisposable {
     id: string,
     definition: ActorDefinition<L, unknown> & Searchable<Found>,
     query: Omit<Query<NoInfer<Found>>, 'limit' | 'orderBy'>,
-    order: BatchOrderFor<L>,
+    order: BatchOperationFor<L>,
   ): Promise<BatchHandle>
   /**
    * The consumer group of that name on the events that actors of a type publish; it is created if necessary. Each event goes to one of its

@@ -27,7 +27,7 @@ import { Followers } from '../engine/shared/followers.js'
 import type { VerifyOptions } from '../engine/shared/shard-host-options.js'
 import { StorageHealth } from '../engine/shared/storage-health.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
-import type { AttemptOrder } from '../engine/step/attempt-commands.js'
+import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import { Bindings } from '../engine/step/bindings.js'
 import { assertFingerprints, assertVersioned } from '../engine/verify/versions.js'
 import type { OwnClient } from '../features/batches/client.js'
@@ -54,7 +54,7 @@ export interface EmbeddedOptions {
   readonly isFrozen?: boolean
   readonly time?: 'wall' | 'event'
   readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
-  readonly onAttempt?: (order: AttemptOrder) => void
+  readonly onAttempt?: (order: AttemptRequest) => void
   readonly onFailed?: (error: Error) => void
   readonly metrics?: EngineMetrics
   readonly tracing?: Tracing

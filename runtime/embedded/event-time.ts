@@ -12,7 +12,7 @@ import { InvalidEventError, type PerdureError } from '../../actors/errors/errors
 import type { Limits } from '../../actors/limits/limits.js'
 import { type Address, addressOf, childAddress, rootOf } from '../../actors/model/address.js'
 import type { Command, InvocationToken, ResultCommand } from '../../actors/model/command.js'
-import { behaviour } from '../../actors/model/definition.js'
+import { behavior } from '../../actors/model/definition.js'
 import type { Invocation, Task } from '../../actors/model/record.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -95,7 +95,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     const { at, id } = options
     if (!Number.isSafeInteger(at) || at < 0)
       throw new InvalidEventError(address, "milliseconds since 1970 as 'at'", String(at))
-    const to = { address, behaviour: definition[behaviour], service }
+    const to = { address, behavior: definition[behavior], service }
     const message = messageCommand(to, event, { id })
     const applied = await mapMaybePromise(message, given => this.#queued({ ...given, at }))
     return { handled: applied.handled, ...receipt(applied) }

@@ -51,7 +51,7 @@ import { AttributeBackfill } from './maintenance/attribute-backfill.js'
 import { LetterBounds } from './maintenance/dead-letter-limits.js'
 import { Retention } from './maintenance/retention.js'
 import { LostAttempts } from './recovery/lost-attempts.js'
-import { abandon, abandonSent, assertOurs, rollBack } from './recovery/lost-batches.js'
+import { abandon, abandonSent, assertOwned, rollBack } from './recovery/lost-batches.js'
 import type { PendingWorkScan } from './recovery/pending-work-scan.js'
 import { PoisonDetector } from './recovery/poison-detector.js'
 import type { CommitSlot } from './shared/commit-scheduler.js'
@@ -156,8 +156,8 @@ export class ShardHost {
   }
 
   /** False once the shard may have another owner, so that what is read here may be out of date. */
-  get isOurs(): boolean {
-    return this.#options.isOurs?.() !== false
+  get isStillOwned(): boolean {
+    return this.#options.isStillOwned?.() !== false
   }
 
   get isOver(): boolean {
@@ -374,7 +374,7 @@ export class ShardHost {
     // The host may have been killed while the commit was being written.
     if (this.isOver) return abandonSent(inFlightCommit, ENDED)
     try {
-      assertOurs(inFlightCommit, this.#options)
+      assertOwned(inFlightCommit, this.#options)
       this.#applyCommitted(inFlightCommit)
       // Start the next commit before dispatching this one, to keep the disk busy.
       this.#sendCommit()
@@ -396,7 +396,7 @@ export class ShardHost {
     if (holdsDue) this.#sources.committed()
     for (const instance of batch.instances.values()) {
       this.cache.committed(instance, now)
-      if (instance.binding.behaviour.keep !== undefined) this.retention.pruner.noteGrowth()
+      if (instance.binding.behavior.keep !== undefined) this.retention.pruner.noteGrowth()
     }
     if (commit.removals !== undefined) {
       this.retention.committed(commit.removals)

@@ -36,7 +36,7 @@ export interface ShownEntry {
 export function messagesOf(shown: ShownEntry, redactor: Redactor): Message[] {
   const { before, entry, instance, past } = shown
   const event = eventOf(entry, before, instance)
-  const visible = event && shownEvent(event, entry.address, redactor)
+  const visible = event && commandAsEvent(event, entry.address, redactor)
   const heard =
     visible === undefined
       ? []
@@ -62,8 +62,8 @@ export function messagesOf(shown: ShownEntry, redactor: Redactor): Message[] {
   ]
 }
 
-/** The event inside a delayed one is redacted separately, so that sanitisers recognise it by its own type. */
-function shownEvent(event: ActorEvent, address: Address, redactor: Redactor): ActorEvent {
+/** The event inside a delayed one is redacted separately, so that sanitisers recognize it by its own type. */
+function commandAsEvent(event: ActorEvent, address: Address, redactor: Redactor): ActorEvent {
   if (event.type !== '$delayed') return redactor.event(event, address)
   return { ...event, event: redactor.event(event.event as ActorEvent, address) }
 }
@@ -256,11 +256,11 @@ export function childrenOf({ record }: ActorInstance): Address[] {
 const definitions = new WeakMap<object, string>()
 
 /** The definition as text; for other logic than machines, only its name. */
-function definitionOf({ binding: { logic, behaviour } }: ActorInstance): string {
+function definitionOf({ binding: { logic, behavior } }: ActorInstance): string {
   const known = definitions.get(logic)
   if (known !== undefined) return known
   const machine = machineOf(logic)
-  const text = JSON.stringify(machine === undefined ? { id: behaviour.type } : configView(machine))
+  const text = JSON.stringify(machine === undefined ? { id: behavior.type } : configView(machine))
   definitions.set(logic, text)
   return text
 }
@@ -337,13 +337,13 @@ function invocationSnapshot(
     tasks.length === 1
       ? redactor.event({ type: 'xstate.init', input: task?.input }, address).input
       : undefined
-  const shownError =
+  const formatError =
     lastError === undefined
       ? undefined
       : redactor.event({ type: `xstate.error.actor.${id}`, error: lastError }, address).error
   const context =
     tasks.length === 1
-      ? { input, attempt, state, lastError: shownError }
+      ? { input, attempt, state, lastError: formatError }
       : { tasks: tasks.length, ended: tasks.filter(one => ['done', 'failed'].includes(one.state)).length }
   return {
     status: end?.status ?? 'active',

@@ -90,7 +90,7 @@ export interface InspectSource {
   /** The journal with an actor's history; undefined when another member has it. */
   journalOf(address: Address): Journal | undefined
   onEveryStep(listener: (step: FollowedStep) => void): () => void
-  /** Called with a function that recognises the actors whose shard moves to another member: their steps are no longer reported here. */
+  /** Called with a function that recognizes the actors whose shard moves to another member: their steps are no longer reported here. */
   onLeave(listener: (hasLeft: (address: Address) => boolean) => void): () => void
 }
 

@@ -204,7 +204,7 @@ function drawState(actor, config, key, path, here) {
   if (kind === 'parallel' || kind === 'history') name.append(element('span', 'kind', kind))
   for (const tag of listOf(config.tags)) name.append(element('span', 'tag', tag))
   const box = element('div', classes.join(' '), name)
-  const does = behaviourOf(config)
+  const does = behaviorOf(config)
   if (does.length) box.append(element('ul', 'does', ...does))
   if (children.length)
     box.append(element('div', 'inner', ...children.map(([child, below]) =>
@@ -213,7 +213,7 @@ function drawState(actor, config, key, path, here) {
 }
 
 /** What a state reacts to and runs, one line each. */
-function behaviourOf(config) {
+function behaviorOf(config) {
   const lines = []
   const stays = []
   const add = (trigger, given) => {

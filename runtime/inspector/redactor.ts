@@ -66,8 +66,8 @@ export class Redactor {
   #redacted(message: Message): object {
     const { perdure } = message
     const { error } = perdure
-    const shownError = error && this.event({ type: 'xstate.error', error }, perdure.address).error
-    const origin = { ...perdure, error: this.#hidden(shownError) }
+    const formatError = error && this.event({ type: 'xstate.error', error }, perdure.address).error
+    const origin = { ...perdure, error: this.#hidden(formatError) }
     const event = 'event' in message ? { event: this.#hidden(message.event) } : {}
     if (message.type === '@xstate.event') return { ...message, ...event, perdure: origin }
     const { context, output, error: failure } = message.snapshot

@@ -31,8 +31,8 @@ import { MemberCounts, memberHealth } from './member-health.js'
 import type { MemberMetrics } from './member-metrics.js'
 import type { ColdStart } from './repair/cold-start.js'
 import type { EmptyShards } from './repair/empty-shards.js'
-import { type RecreatedLog, ShardFailures, type ShardHealing } from './repair/shard-repair.js'
-import type { ImageKeeper } from './shards/checkpoint-keeper.js'
+import { type RecreatedLog, ShardFailures, type ShardRepair } from './repair/shard-repair.js'
+import type { CheckpointKeeper } from './shards/checkpoint-keeper.js'
 import { DetachedAttempts } from './shards/detached-attempts.js'
 import { type LogEnd, MemberShard, type MemberShardDeps } from './shards/member-shard.js'
 import { OpeningOrder } from './shards/opening-order.js'
@@ -57,9 +57,9 @@ export interface ClusterMemberDeps
   readonly membership: Membership
   readonly log: ClusterCommitLog
   readonly retention: CommandsRetention
-  readonly healing: ShardHealing
+  readonly healing: ShardRepair
   readonly coldStart: ColdStart
-  readonly keeper: ImageKeeper
+  readonly keeper: CheckpointKeeper
   readonly service: RemoteService
   readonly api: Api
   readonly metrics?: MemberMetrics

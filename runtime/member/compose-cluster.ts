@@ -8,6 +8,7 @@ import { assertForMember, type Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
 import {
+  CheckpointStore,
   ClusterClient,
   ClusterCommitLog,
   type ClusterConnection,
@@ -18,7 +19,6 @@ import {
   commandsFromStart,
   connectCluster,
   followCommits,
-  ImageStore,
   LogFloors,
   LostTails,
   Membership,
@@ -32,7 +32,7 @@ import {
   verifyPosition,
   watchDisconnect,
 } from '../../cluster/index.js'
-import { commitForm, type Holder, holdJournals, ImageFiles, JournalThread } from '../../journal/index.js'
+import { CheckpointFiles, commitForm, type Holder, holdJournals, JournalThread } from '../../journal/index.js'
 import type { About } from '../api/live-api.js'
 import { clientOf } from '../client/cluster/cluster-api.js'
 import { waitForServers } from '../client/cluster/connect-cluster.js'
@@ -55,8 +55,8 @@ import { openMemberEndpoints } from './member-endpoints.js'
 import { MemberMetrics } from './member-metrics.js'
 import { ColdStart } from './repair/cold-start.js'
 import { EmptyShards } from './repair/empty-shards.js'
-import { RecreatedLog, ShardHealing } from './repair/shard-repair.js'
-import { ImageKeeper } from './shards/checkpoint-keeper.js'
+import { RecreatedLog, ShardRepair } from './repair/shard-repair.js'
+import { CheckpointKeeper } from './shards/checkpoint-keeper.js'
 import { checkCommand } from './shards/inbox.js'
 import type { ShardStreams } from './shards/member-shard.js'
 import { openShard, setAside } from './shards/shard-directory.js'
@@ -68,7 +68,7 @@ export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'sha
   /**
    * Confirms, for one start, that data may be lost. If the log was recreated it continues from the journals, for each shard from the
    * longest. If the log lost its end it continues without it, and longer journals are set aside. If the stream of commands was lost or
-   * recreated it is read from its beginning; commands that were applied before are recognised as long as actors remember their ids.
+   * recreated it is read from its beginning; commands that were applied before are recognized as long as actors remember their ids.
    */
   readonly acceptLogLoss?: boolean
   /**
@@ -164,7 +164,7 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
     id: `${id}-${parts.mintId()}`,
     clock,
     limits,
-    noRoom: () => storage.troubleWith('cluster'),
+    noSpace: () => storage.troubleWith('cluster'),
   })
   const { api, service } = clientOf(client, parts)
   parts.own.client = { service, api, format: () => membership.format }
@@ -318,11 +318,11 @@ function imagingOf(
   } & Pick<ClusterErasureDeps, 'client' | 'shards'>,
 ): Pick<ClusterMemberDeps, 'coldStart' | 'keeper' | 'eraseCopies'> & { readonly erasure: ClusterErasure } {
   const { connection, layout, clock, limits, logger, path, membership } = parts
-  const images = new ImageStore({ connection, layout, clock, limits })
+  const images = new CheckpointStore({ connection, layout, clock, limits })
   const deps = {
     path,
     images,
-    files: new ImageFiles(),
+    files: new CheckpointFiles(),
     limits,
     logger,
     incarnation: layout.incarnation,
@@ -330,7 +330,7 @@ function imagingOf(
       verifyPosition({ connection, layout, clock, limits }, shard, at),
   }
   const floors = new LogFloors(connection, layout)
-  const keeper = new ImageKeeper({
+  const keeper = new CheckpointKeeper({
     ...deps,
     floors,
     sent: new SentRetention(connection, layout),
@@ -361,10 +361,10 @@ function healingOf(
   },
   coldStart: ColdStart,
   emptyShards: EmptyShards,
-): ShardHealing {
+): ShardRepair {
   const { connection, layout, clock, limits, logger, member, cluster } = parts
   const deps = { connection, layout, clock, limits, form: commitForm }
-  return new ShardHealing({
+  return new ShardRepair({
     member,
     stream: layout.names.journalStream,
     incarnation: layout.incarnation,
@@ -374,7 +374,7 @@ function healingOf(
     wasStartedEmpty: shard => emptyShards.wasStartedEmpty(shard),
     openJournal: shard => openShard(shard, parts),
     survey: (shard, own) => surveyLog(deps, shard, own),
-    beginWithImage: (shard, found, makeRoom) => coldStart.begin(shard, found, makeRoom),
+    beginWithCheckpoint: (shard, found, makeSpace) => coldStart.begin(shard, found, makeSpace),
     setAside: (shard, position) => setAside(shard, position, parts),
   })
 }

@@ -15,7 +15,7 @@ import {
 import type { Endpoint } from '../embedded/embedded-runtime.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { type ClusterErasure, ERASURE_VERB } from './api/cluster-erasure.js'
-import { answerMemberVerb, type MemberViews } from './api/member-views.js'
+import { handleMemberVerb, type MemberViews } from './api/member-views.js'
 import { WireService } from './api/wire-service.js'
 
 export interface MemberEndpointsDeps {
@@ -53,7 +53,7 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
   })
   const service = await PublicService.open({ connection, names, clock, limits, version, member, answerer })
   const stopServing = client.requests.serve(names.member(member, '*'), (verb, body) =>
-    verb === ERASURE_VERB ? deps.erasure.answer(body) : answerMemberVerb(views, verb, body),
+    verb === ERASURE_VERB ? deps.erasure.answer(body) : handleMemberVerb(views, verb, body),
   )
   return {
     // Other members answer from now on. Errors do not matter: without a connection no request arrives.

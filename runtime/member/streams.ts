@@ -14,7 +14,7 @@ import {
   NOTHING_STORED,
   streamsTrouble,
 } from '../../cluster/index.js'
-import type { StorageHealth, StoragePlace } from '../engine/shared/storage-health.js'
+import type { StorageHealth, StorageLocation } from '../engine/shared/storage-health.js'
 import type { HostLogger } from '../util/default-logger.js'
 import type { MemberShard } from './shards/member-shard.js'
 
@@ -33,7 +33,7 @@ export function watchStreams(deps: WatchDeps): () => void {
   let isOver = false
   let cancel = () => {}
   // Without an answer nothing changes: a lost connection is reported separately.
-  const look = async (place: StoragePlace, ask: Promise<string | undefined>) => {
+  const look = async (place: StorageLocation, ask: Promise<string | undefined>) => {
     const trouble = await ask.catch(() => 'unknown' as const)
     if (isOver || trouble === 'unknown') return
     if (trouble === undefined) storage.works(place)

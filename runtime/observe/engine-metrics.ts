@@ -13,8 +13,8 @@ import type { Address } from '../../actors/model/address.js'
 import type { Outcome } from '../../actors/model/command.js'
 import type { Commit } from '../../actors/model/commit.js'
 import type { Backlog, QueuedActivity } from '../engine/shared/queues.js'
-import { type StorageHealth, storagePlaces } from '../engine/shared/storage-health.js'
-import type { AttemptOrder } from '../engine/step/attempt-commands.js'
+import { type StorageHealth, storageLocations } from '../engine/shared/storage-health.js'
+import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import type { Load } from './load.js'
 import { type StepCounts, typeOf } from './step-counts.js'
 
@@ -71,7 +71,7 @@ export class EngineMetrics {
     }
   }
 
-  attemptEnded({ token, src }: AttemptOrder, outcome: Outcome | 'cancelled', ms: number): void {
+  attemptEnded({ token, src }: AttemptRequest, outcome: Outcome | 'cancelled', ms: number): void {
     const type = this.#label(typeOf(token.actor))
     this.#counters.attempts.inc({ type, src, outcome: nameOf(outcome) })
     this.#histograms.attemptNumber.observe({ type, src }, token.attempt)
@@ -86,7 +86,7 @@ export class EngineMetrics {
 
   /** All metrics in Prometheus' text format, including those of the process. */
   async text(load: Load, storage: StorageHealth): Promise<string> {
-    for (const place of storagePlaces) this.#storageFailing.set({ place }, Number(storage.has(place)))
+    for (const place of storageLocations) this.#storageFailing.set({ place }, Number(storage.has(place)))
     for (const [name, value] of Object.entries(levelsOf(load))) this.#gauges[name as Level].set(value)
     const { cacheHits, cacheMisses, inboxRefused } = this.#counters
     for (const [counter, value] of [

@@ -8,7 +8,7 @@ import type { AttemptObserver, BatchObserver, Difference, Observer } from '../en
 import type { QueuedActivity } from '../engine/shared/queues.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
-import type { AttemptOrder } from '../engine/step/attempt-commands.js'
+import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import { carrying } from '../engine/step/carried-trace.js'
 import type { EngineMetrics } from './engine-metrics.js'
 import { StepCounts } from './step-counts.js'
@@ -31,7 +31,7 @@ export class EngineObserver implements Observer {
     return new ObservedBatch(this.#deps)
   }
 
-  attempt(order: AttemptOrder): AttemptObserver {
+  attempt(order: AttemptRequest): AttemptObserver {
     return new ObservedAttempt(order, this.#deps)
   }
 
@@ -107,12 +107,12 @@ class ObservedBatch implements BatchObserver {
 }
 
 class ObservedAttempt implements AttemptObserver {
-  readonly #order: AttemptOrder
+  readonly #order: AttemptRequest
   readonly #deps: ObserverDeps
   readonly #traced: Traced | undefined
   readonly #beganAt: number
 
-  constructor(order: AttemptOrder, deps: ObserverDeps) {
+  constructor(order: AttemptRequest, deps: ObserverDeps) {
     this.#order = order
     this.#deps = deps
     this.#traced = deps.tracing?.attempt(order)

@@ -28,7 +28,7 @@ import type { Command, Outcome } from '../../actors/model/command.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
-import { type AttemptOrder, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
+import { type AttemptRequest, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
 import { carrying } from '../engine/step/carried-trace.js'
 
 /** A span that has begun, and the context for whatever it causes. */
@@ -105,7 +105,7 @@ export class Tracing {
   }
 
   /** The span of an attempt; undefined when the command that started it had no context. */
-  attempt({ token, src, trace }: AttemptOrder): Traced | undefined {
+  attempt({ token, src, trace }: AttemptRequest): Traced | undefined {
     const parent = contextOf(trace)
     if (parent === undefined) return undefined
     const { type } = idOf(token.actor)
@@ -203,7 +203,7 @@ function eventOf(command: Command): string {
 function note(span: Span, application: Application): void {
   if (application.kind !== 'applied') {
     span.setAttribute('perdure.outcome', application.kind)
-    if (application.kind === 'refused' || application.kind === 'stillborn')
+    if (application.kind === 'refused' || application.kind === 'startFailed')
       fail(span, application.error.message)
     return
   }

@@ -32,7 +32,7 @@ interface AtRestDeps {
  * Quarantines or releases an actor with its children. Commands that a release frees become pending, for the next runtime.
  * @throws NotBornError
  */
-export async function commitOrder(order: OperatorCommand, deps: AtRestDeps): Promise<ReceiptReply> {
+export async function commitOperation(order: OperatorCommand, deps: AtRestDeps): Promise<ReceiptReply> {
   const { journal } = deps
   const entries: JournalEntry[] = []
   const records: RecordChange[] = []
@@ -127,6 +127,6 @@ function withoutCode(address: Address, journal: Journal): ActorInstance {
   const { record } = stored
   const { value, tags } = listedActor(journal, address)!
   const logic = { decode: (bytes: Uint8Array) => bytes, snapshot: () => ({ value, tags: new Set(tags) }) }
-  const behaviour = { attributes: record.attributes && { of: () => record.attributes } }
-  return revive(record, { behaviour, logic } as unknown as Binding)
+  const behavior = { attributes: record.attributes && { of: () => record.attributes } }
+  return revive(record, { behavior, logic } as unknown as Binding)
 }

@@ -11,7 +11,7 @@ import {
 } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { type Address, addressOf, childAddress, parentOf, typeOf } from '../../actors/model/address.js'
-import type { Command, InvocationToken, RevisionOrder } from '../../actors/model/command.js'
+import type { Command, InvocationToken, RevisionOperation } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { ActorRecord, Child } from '../../actors/model/record.js'
 import { isWorkInProgress, type RestorePoint, WorkInProgressError } from '../../actors/model/revision.js'
@@ -187,7 +187,7 @@ export class OwnerRevisions implements Revisions {
 
   #submit(
     target: Address,
-    order: RevisionOrder,
+    order: RevisionOperation,
     { id, trace }: Pick<Input<'upgrade'>, 'id' | 'trace'>,
     onlyIf?: ListFilter,
   ): Promise<AppliedCommand> {

@@ -6,12 +6,12 @@ import type { CompactReply, EraseReply, PublishedPage } from '../../actors/contr
 import { LaterEntryError, LetterNotFoundError, type PerdureError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
-import type { ActorEvent, Command, LetterOrder } from '../../actors/model/command.js'
+import type { ActorEvent, Command, DeadLetterOperation } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
-import type { Answer, AppliedCommand, Delivery, LetterReceipt } from '../../actors/ports/inbox.js'
-import type { Journal, ListedActor, ListFilter, ListQuery, Shares } from '../../actors/ports/journal.js'
+import type { AppliedCommand, CommandOutcome, Delivery, LetterReceipt } from '../../actors/ports/inbox.js'
+import type { Journal, ListedActor, ListFilter, ListQuery, TimeSliced } from '../../actors/ports/journal.js'
 import { isWorkflowMistake } from '../../machines/index.js'
 import { type EventSource, queuedEvents } from '../api/common/event-queue.js'
 import { publishedPage } from '../api/common/published-page.js'
@@ -23,7 +23,7 @@ import {
   waitingView,
 } from '../api/common/views.js'
 import { resumedEvents } from '../client/handle/resumed-events.js'
-import type { ActorService, SeenActor, Watch } from '../client/handle/service.js'
+import type { ActorService, CommittedState, Watch } from '../client/handle/service.js'
 import type { ShardHost } from '../engine/shard-host.js'
 import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-instance.js'
 import type { Bindings } from '../engine/step/bindings.js'
@@ -119,7 +119,7 @@ export class EmbeddedService implements ActorService {
    * @throws LetterNotFoundError when there is no such letter any more; StepFailedError when the command failed again, which made a new
    * letter; any other PerdureError when the order was refused and the letter is still there.
    */
-  async settleLetter(order: LetterOrder): Promise<LetterReceipt> {
+  async settleLetter(order: DeadLetterOperation): Promise<LetterReceipt> {
     const letter = this.journal.deadLetter(order.letter)
     if (letter === undefined) throw new LetterNotFoundError(order.letter)
     const { target } = letter.command
@@ -130,7 +130,7 @@ export class EmbeddedService implements ActorService {
   /** @param pick takes the result out of the answer; false when it is an answer to something else. */
   #offer<Receipt>(
     command: Command,
-    pick: (answer: Extract<Answer, { ok: true }>) => Receipt | false,
+    pick: (answer: Extract<CommandOutcome, { ok: true }>) => Receipt | false,
   ): Promise<Receipt> {
     const { host, inbox } = this.#deps.shard()
     return new Promise((resolve, reject) => {
@@ -157,7 +157,7 @@ export class EmbeddedService implements ActorService {
     return this.journal.compact()
   }
 
-  async see(address: Address, atSeq?: number): Promise<SeenActor | undefined> {
+  async see(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
     const now = this.seeNow(address)
     if (now === undefined || atSeq === undefined || isLast(address, now.seq, atSeq)) return now
     const then = await this.#instanceAt(address, atSeq)
@@ -165,7 +165,7 @@ export class EmbeddedService implements ActorService {
   }
 
   /** Like `see`, in this turn: the caller waits for the fold, and so does everybody else. */
-  seeNow(address: Address, atSeq?: number): SeenActor | undefined {
+  seeNow(address: Address, atSeq?: number): CommittedState | undefined {
     const { host, journal } = this.#open()
     const { bindings, limits, clock } = this.#deps
     const instance = host.cache.get(address, clock.now())
@@ -187,13 +187,13 @@ export class EmbeddedService implements ActorService {
     return fold.instance
   }
 
-  follow(address: Address, listener: (seen: SeenActor) => void): () => void {
+  follow(address: Address, listener: (seen: CommittedState) => void): () => void {
     return this.#deps.shard().host.followers.onStep(address, ({ entry, instance }) => {
       if (!isHeartbeat(entry.command)) listener(seenAfter(entry, instance))
     })
   }
 
-  watch(address: Address, listener: (seen: SeenActor) => void): Watch {
+  watch(address: Address, listener: (seen: CommittedState) => void): Watch {
     const stop = this.follow(address, listener)
     return { now: this.see(address), stop }
   }
@@ -233,7 +233,7 @@ export class EmbeddedService implements ActorService {
     return this.#deps.shard().host.followers.onEnd(listener)
   }
 
-  async *states(address: Address, after: number): AsyncGenerator<SeenActor> {
+  async *states(address: Address, after: number): AsyncGenerator<CommittedState> {
     const { journal } = this.#open()
     const { bindings, limits } = this.#deps
     if (journal.historyFrom === 1) {
@@ -299,15 +299,15 @@ export class EmbeddedService implements ActorService {
   async list(query: ListQuery): Promise<readonly ListedActor[]> {
     // Otherwise a reader of many pages would block all other work.
     if (query.after !== undefined) await this.#turn()
-    return this.lookThrough(this.#open().journal.listing(query))
+    return this.scan(this.#open().journal.listing(query))
   }
 
   async count(query: ListFilter): Promise<number> {
-    return this.lookThrough(this.#open().journal.counting(query))
+    return this.scan(this.#open().journal.counting(query))
   }
 
   /** Looks through the journal, all who do so one share in a round of the event loop. @throws UnavailableError once it has ended */
-  async lookThrough<Result>(shares: Shares<Result>): Promise<Result> {
+  async scan<Result>(shares: TimeSliced<Result>): Promise<Result> {
     for (;;) {
       this.#open()
       const share = shares.next()
@@ -362,13 +362,13 @@ function isLast(address: Address, lastSeq: number, atSeq: number): boolean {
 }
 
 /** With details for `get` that followers of states do not need. */
-function seenWithDetails(instance: ActorInstance): SeenActor {
+function seenWithDetails(instance: ActorInstance): CommittedState {
   const { record, binding } = instance
   return { ...seen(instance), ...heartbeatsIn(record), waiting: () => waitingView(record, binding.logic) }
 }
 
 /** The error in a workflow's code that made its last step fail, so that a wait which begins afterwards fails too. */
-function mistakeOf(instance: ActorInstance, journal: Journal): SeenActor['failure'] {
+function mistakeOf(instance: ActorInstance, journal: Journal): CommittedState['failure'] {
   const { address, seq, invocations, timers } = instance.record
   const isParked =
     invocations.some(({ tasks }) => tasks.some(task => task.state === 'parked')) ||
@@ -379,7 +379,7 @@ function mistakeOf(instance: ActorInstance, journal: Journal): SeenActor['failur
     : undefined
 }
 
-function seenAfter({ command, outcome, error }: JournalEntry, instance: ActorInstance): SeenActor {
+function seenAfter({ command, outcome, error }: JournalEntry, instance: ActorInstance): CommittedState {
   if (outcome !== 'failed' || error === undefined) return seen(instance)
   // After these the actor cannot continue by itself, and no sender gets the error.
   const isStuck = command.kind === 'timer' || (command.kind === 'result' && isWorkflowMistake(error))
@@ -389,7 +389,7 @@ function seenAfter({ command, outcome, error }: JournalEntry, instance: ActorIns
   return { ...seen(instance), failure }
 }
 
-function seen(instance: ActorInstance): SeenActor {
+function seen(instance: ActorInstance): CommittedState {
   return {
     snapshot: snapshotOf(instance),
     seq: instance.record.seq,

@@ -3,10 +3,10 @@
 import type { AnyActorLogic, InputFrom } from 'xstate'
 import { refuseOption } from '../../actors/contract/queues.js'
 import { SetupError } from '../../actors/errors/errors.js'
-import { type Behaviour, behaviour, type Definition } from '../../actors/model/definition.js'
+import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
 import type { ActivityCall, ActorLogic, Source } from '../../actors/model/logic.js'
 import { machineOf, rememberMachine } from '../../machines/statechart/machine-of.js'
-import { activitiesOf, behavioursOf, expectedOneOf } from '../engine/step/activity-names.js'
+import { activitiesOf, behaviorsOf, expectedOneOf } from '../engine/step/activity-names.js'
 
 /** Keyed by the activity's name in its machine or workflow. */
 export type ActivityReplacements = Readonly<
@@ -17,7 +17,7 @@ export type ActivityReplacements = Readonly<
 >
 
 export function activityNames(definitions: readonly Definition[]): ReadonlySet<string> {
-  return new Set(activitiesOf(behavioursOf(definitions)).map(([name]) => name))
+  return new Set(activitiesOf(behaviorsOf(definitions)).map(([name]) => name))
 }
 
 /** A replacement that replaces nothing would let the real activity run. @throws SetupError `InvalidDefinition` */
@@ -40,11 +40,11 @@ export function withActivities<Of extends Definition>(
 ): readonly Of[] {
   return definitions.map(definition => ({
     ...definition,
-    [behaviour]: replacedIn(definition[behaviour], activities),
+    [behavior]: replacedIn(definition[behavior], activities),
   }))
 }
 
-function replacedIn(original: Behaviour, activities: ActivityReplacements): Behaviour {
+function replacedIn(original: Behavior, activities: ActivityReplacements): Behavior {
   return {
     ...original,
     logic: logicWith(original.logic, activities),

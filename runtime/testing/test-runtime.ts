@@ -19,7 +19,7 @@ import type { Runtime } from '../client/types.js'
 import { sequentialIds, thisProcess } from '../compose.js'
 import { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
 import { expectedOneOf, warnOfUnusedQueues } from '../engine/step/activity-names.js'
-import { type AttemptOrder, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
+import { type AttemptRequest, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
 import { BATCH_TYPE } from '../features/batches/batch-workflow.js'
 import { SCHEDULE_TYPE } from '../features/schedules/schedule-actor.js'
 import { openDataDirectory } from '../shard/data-directory.js'
@@ -202,7 +202,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     warnOnce(lacks, `${lacks}: ${expectedOneOf(activity, this.#activityNames)}`, { activity }, this.#logger)
   }
 
-  #noteCall({ token, task, src }: AttemptOrder): void {
+  #noteCall({ token, task, src }: AttemptRequest): void {
     // Activities of built-in actors are not recorded.
     if ([SCHEDULE_TYPE, BATCH_TYPE].includes(typeOf(token.actor))) return
     const input = decode(encode(task.input))

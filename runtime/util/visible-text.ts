@@ -1,5 +1,5 @@
 /**
- * Escapes untrusted text for terminals: characters that move the cursor, change colour or direction, or are invisible.
+ * Escapes untrusted text for terminals: characters that move the cursor, change color or direction, or are invisible.
  * It uses JSON escapes, so JSON text keeps its meaning.
  *
  * Invariant: escaping is idempotent.

@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { mkdtempSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { shownEvent } from '../../actors/contract/shown-event.js'
+import { commandAsEvent } from '../../actors/contract/shown-event.js'
 import { startHttpServer } from '../../runtime/cli/commands/run.js'
 import { createRuntime, type Runtime } from '../../runtime/index.js'
 import type { ClusterMember } from '../../runtime/member/cluster-member.js'
@@ -142,7 +142,10 @@ async function audit(runtime: Runtime, count: number, log: string): Promise<Line
     50,
     async n => {
       const handle = runtime.actor(job, String(n))
-      const history = (await historyOf(handle)).map(({ at, command }) => ({ at, event: shownEvent(command) }))
+      const history = (await historyOf(handle)).map(({ at, command }) => ({
+        at,
+        event: commandAsEvent(command),
+      }))
       const claims = history.filter(({ event }) => event.type === '$claim')
       const results = history.map(({ event }) => event).filter(({ type }) => type === '$result')
       claimedAt.push(...claims.map(({ at }) => at))

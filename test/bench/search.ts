@@ -5,7 +5,7 @@
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
-import { behaviour } from '../../actors/model/definition.js'
+import { behavior } from '../../actors/model/definition.js'
 import { openJournal } from '../../journal/index.js'
 import { thisProcess } from '../../runtime/compose.js'
 import { createRuntime, defineActor, type Query, type Runtime } from '../../runtime/index.js'
@@ -106,7 +106,7 @@ async function fill(path: string, actors: number, told: (share: string) => void)
     )
   }
   // Mark the attributes as indexed: the commits above already contain them.
-  const { fingerprint: by } = order[behaviour].attributes!
+  const { fingerprint: by } = order[behavior].attributes!
   const { type, version } = order
   journal.enterAttributes({ type, version, from: undefined, entered: { by, to: undefined }, actors: [] })
   journal.materialize()

@@ -3,7 +3,7 @@
  * thousand steps, which happens when the workflow is not in memory. Targets: at most 1.5 times the cost, and 5 ms.
  */
 import { join } from 'node:path'
-import { behaviour } from '../../actors/model/definition.js'
+import { behavior } from '../../actors/model/definition.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { commitForm } from '../../journal/segment/commit-bytes.js'
@@ -122,7 +122,7 @@ export function countLog(journal: Journal): { readonly bytes: number; stop(): vo
  * runs, which other load disturbs least.
  */
 function rerun({ address: self, state, seq, at }: ActorRecord): number {
-  const { logic } = stepping[behaviour]
+  const { logic } = stepping[behavior]
   const context = { self, parent: undefined, seq: seq + 1, at, seed: 1 }
   let fastestMs = Number.POSITIVE_INFINITY
   for (let time = 0; time < RERUNS; time++) {

@@ -198,7 +198,7 @@ function startsContract(world: WorldMaker): void {
 }
 
 function readsContract(world: WorldMaker): void {
-  test('a snapshot has seq, version and query methods, and serialises to JSON', async () => {
+  test('a snapshot has seq, version and query methods, and serializes to JSON', async () => {
     await using w = await world([counter])
     const c = w.client.actor(counter, 'c')
     assert.equal(await c.getSnapshot(), undefined)

@@ -56,7 +56,7 @@ test('a failed sync gives an unknown outcome, and the resent command is applied 
     code: 'Timeout',
     retryable: true,
     details: { commandId: 'second', outcome: 'unknown' },
-    isOurs: true,
+    isStillOwned: true,
   })
   assert.match(message, /^counter\/a: the commit failed: .*ask again with id 'second'/)
 

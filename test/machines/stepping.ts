@@ -1,6 +1,6 @@
 /**
  * Steps a machine manually as the actor `thing/one`, child of `boss/b`, with one second between entries. Works under both
- * executors, since a machine's behaviour must not depend on the executor.
+ * executors, since a machine's behavior must not depend on the executor.
  */
 import { after, before, suite } from 'node:test'
 import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate'

@@ -26,7 +26,7 @@ describe('perdure demo', () => {
     assert.equal(demo.status, 0, demo.stdout + demo.stderr)
     assert.match(demo.stdout, /acknowledged commands lost +│ +0 │/)
     assert.match(demo.stdout, /runtime killed \(kill -9\) +│ +2 times │/)
-    assert.ok(!demo.stdout.includes('\u001b'), 'colours in a log file')
+    assert.ok(!demo.stdout.includes('\u001b'), 'colors in a log file')
     const json = JSON.parse(demo.lastLine)
     assert.deepEqual([json.orders, json.lost, json.duplicateCharges], [40, 0, 0])
     // The throughput is measured and shown before the first kill.

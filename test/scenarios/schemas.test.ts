@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { createStore } from '@xstate/store'
 import { z } from 'zod'
-import { behaviour } from '../../actors/model/definition.js'
+import { behavior } from '../../actors/model/definition.js'
 import { defineActor } from '../../runtime/index.js'
 import { createTestRuntime } from '../../runtime/testing/index.js'
 
@@ -77,7 +77,7 @@ test('an event without a schema keeps the type that its handler gives it', async
 })
 
 test('an entry from before format 5, whose event had no schema, is folded as unhandled', () => {
-  const { logic } = inConfig[behaviour]
+  const { logic } = inConfig[behavior]
   const formats = { mayUse: (format: number) => format < 5, adoptsChange: () => false }
   const step = { self: 'inConfig/c', parent: undefined, seq: 1, at: 0, seed: 0, formats }
   const { state } = logic.initial(undefined, step)

@@ -13,7 +13,7 @@ import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
 
 /** The answer to one submission of an order. */
-export interface Answer {
+export interface CommandOutcome {
   readonly sentStep: number
   readonly step: number
   readonly process: object
@@ -34,7 +34,7 @@ export interface Seen {
 export interface Given {
   readonly order: Order
   readonly address: string
-  readonly answers: Answer[]
+  readonly answers: CommandOutcome[]
   /** The error code of its final refusal. */
   refused?: string
   /** The client has given up and will not retry. */
@@ -55,7 +55,7 @@ export interface ClientDeps {
   readonly definitions: Definitions
   process(): ClientProcess | undefined
   /** Called for each answer. The entry that it refers to must be durable. */
-  answered(given: Given, answer: Answer): void
+  answered(given: Given, answer: CommandOutcome): void
   trace(what: string): void
   fail(what: string): void
 }
@@ -127,7 +127,7 @@ export class Clients {
     )
   }
 
-  #answered(one: Given, answer: Answer): void {
+  #answered(one: Given, answer: CommandOutcome): void {
     const { random, scheduler, trace } = this.#deps
     trace(`client: ${one.order.id} at ${answer.position}${answer.duplicate ? ' again' : ''}`)
     one.answers.push(answer)
@@ -169,7 +169,7 @@ export class Clients {
   }
 }
 
-type Result = Pick<Answer, 'position' | 'duplicate' | 'created' | 'seen'>
+type Result = Pick<CommandOutcome, 'position' | 'duplicate' | 'created' | 'seen'>
 
 async function give(runtime: Runtime, definitions: Definitions, order: Order): Promise<Result> {
   const { id, wish, asks } = order

@@ -8,11 +8,11 @@
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
-import type { AttemptOrder } from '../../runtime/engine/step/attempt-commands.js'
+import type { AttemptRequest } from '../../runtime/engine/step/attempt-commands.js'
 import { checkAll } from './checks/all.js'
 import { happenings } from './checks/happenings.js'
 import { checkMaintenance } from './checks/maintenance.js'
-import { type Answer, Clients, type Given } from './clients.js'
+import { Clients, type CommandOutcome, type Given } from './clients.js'
 import { type Definitions, definitionsFor } from './definitions.js'
 import { type Disk, FileDisk, MemoryDisk } from './disk.js'
 import { MAILING_QUEUES } from './machines/mailing.js'
@@ -333,7 +333,7 @@ class Simulation {
     )
   }
 
-  #began(process: { alive: boolean; number: number }, { token, source }: AttemptOrder): void {
+  #began(process: { alive: boolean; number: number }, { token, source }: AttemptRequest): void {
     const name = attemptName(token)
     this.#watch.began(String(process.number), name, token.attempt, source.policy)
     if (process.alive && this.#mayDie && this.#faults.chance(this.#plan.deathAtAttempt))
@@ -345,7 +345,7 @@ class Simulation {
       this.#record.fail(`${what} fired ${at - dueAt} ms late`)
   }
 
-  #answered(given: Given, answer: Answer): void {
+  #answered(given: Given, answer: CommandOutcome): void {
     this.#record.count(answer.duplicate ? 'answered again' : 'answered')
     this.#watch.answered(given, answer)
   }

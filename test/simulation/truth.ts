@@ -5,7 +5,7 @@
  * It checks only the structure of commits; checks/ examines their meaning.
  */
 
-import { normalise } from '../../actors/codec/codec.js'
+import { normalize } from '../../actors/codec/codec.js'
 import { digest } from '../../actors/codec/digest.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Command, InvocationToken } from '../../actors/model/command.js'
@@ -57,7 +57,7 @@ export class Truth {
 
   /** Records a commit that became durable. */
   add(given: Commit): void {
-    const commit = normalise(given)
+    const commit = normalize(given)
     if (commit.first !== this.position + 1)
       this.#fail(`a commit begins at ${commit.first}, after position ${this.position}`)
     for (const entry of commit.entries) this.#addEntry(entry, commit)
@@ -116,7 +116,7 @@ export class Truth {
 
   /** Records a commit whose write a crash interrupts: a recovery may or may not find it. */
   perhaps(commit: Commit): void {
-    this.#perhaps = normalise(commit)
+    this.#perhaps = normalize(commit)
   }
 
   /** A recovery must find all that was durable, and nothing else. */

@@ -4,7 +4,7 @@
  */
 import type { ActivityPolicy } from '../../actors/model/logic.js'
 import type { Runtime } from '../../runtime/client/types.js'
-import type { Answer, Given } from './clients.js'
+import type { CommandOutcome, Given } from './clients.js'
 import type { Definitions } from './definitions.js'
 import type { Owner } from './scheduler.js'
 import type { Truth } from './truth.js'
@@ -67,7 +67,7 @@ export class Watch {
     this.#began.set(name, process)
   }
 
-  answered({ order, address }: Given, { position, seen, duplicate }: Answer): void {
+  answered({ order, address }: Given, { position, seen, duplicate }: CommandOutcome): void {
     const { truth, fail } = this.#deps
     const entry = truth.entries[position - 1]
     if (entry === undefined)

@@ -33,7 +33,7 @@ export interface Effect {
   asked: number
 }
 
-type Behaviour =
+type Behavior =
   | 'ok'
   | 'refuse'
   | 'breakBefore'
@@ -44,7 +44,7 @@ type Behaviour =
   | 'quick'
   | 'elsewhere'
 
-const MOODS: Readonly<Record<Behaviour, number>> = {
+const MOODS: Readonly<Record<Behavior, number>> = {
   ok: 10,
   quick: 4,
   refuse: 1,
@@ -189,7 +189,7 @@ export class World {
     const { scheduler, random, trace } = this.#deps
     const caller = this.#deps.caller()
     if (caller === undefined) return new Promise(() => {})
-    const mood: Behaviour = this.books.kind ? random.pick(['ok', 'quick']) : random.weighted(MOODS)
+    const mood: Behavior = this.books.kind ? random.pick(['ok', 'quick']) : random.weighted(MOODS)
     const travelMs = mood === 'quick' ? 0 : random.between(1, 120)
     const answerMs = mood === 'late' ? random.between(1_500, 4_000) : travelMs + random.between(0, 120)
     trace(`world: ${what} ${request.idempotencyKey} attempt ${request.attempt} (${mood})`)

@@ -1,6 +1,6 @@
 /** Any command that may come from outside, for property tests of the wire. */
 import fc from 'fast-check'
-import { encodePayload, normalise } from '../../actors/codec/codec.js'
+import { encodePayload, normalize } from '../../actors/codec/codec.js'
 import { addressOf, childAddress } from '../../actors/model/address.js'
 import type { Command } from '../../actors/model/command.js'
 import { anyCharacter, anyValue } from './any-value.js'
@@ -26,7 +26,7 @@ export const anyAddress = fc
   .tuple(token, token, fc.array(token, { maxLength: 2 }))
   .map(([type, key, children]) => children.reduce(childAddress, addressOf(type, key)))
 
-const storable = anyValue.filter(isStorable).map(value => normalise(value))
+const storable = anyValue.filter(isStorable).map(value => normalize(value))
 
 function isStorable(value: unknown): boolean {
   try {

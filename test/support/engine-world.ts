@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Limits } from '../../actors/limits/limits.js'
-import type { KeptLetter } from '../../actors/ports/journal.js'
+import type { StoredDeadLetter } from '../../actors/ports/journal.js'
 import { verifyJournal } from '../../runtime/engine/verify/verify.js'
 import type { AnyDefinition, HistoryEntry } from '../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
@@ -57,7 +57,7 @@ export function listeningLogger(): HostLogger & { readonly said: string[] } {
   return { said, warn: hear, error: hear }
 }
 
-export function deadLetters(rt: VirtualTimeRuntime): readonly KeptLetter[] {
+export function deadLetters(rt: VirtualTimeRuntime): readonly StoredDeadLetter[] {
   return rt.engine.shard.journal.deadLetters(undefined, 1_000)
 }
 

@@ -16,7 +16,7 @@ const told = await handle.ask({ type: 'ADD', n: 10 }, { id: 'second' }).then(
   () => ({ code: 'applied' }),
   error => {
     const { code, message, retryable, details } = error as PerdureError
-    return { code, message, retryable, details, isOurs: error instanceof PerdureError }
+    return { code, message, retryable, details, isStillOwned: error instanceof PerdureError }
   },
 )
 writeSync(1, JSON.stringify(told))

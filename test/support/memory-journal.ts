@@ -5,7 +5,7 @@
  * Invariant: it shares no objects with its callers.
  */
 
-import { encodedLength, normalise } from '../../actors/codec/codec.js'
+import { encodedLength, normalize } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import { type Address, idOf, parentOf, rootOf } from '../../actors/model/address.js'
@@ -31,14 +31,14 @@ import type {
   EndedActor,
   Journal,
   JournalBacklog,
-  KeptLetter,
   ListedActor,
   ListFilter,
   ListQuery,
   LogPosition,
-  Shares,
   StoredCommit,
+  StoredDeadLetter,
   StoredRecord,
+  TimeSliced,
   WorkCursor,
 } from '../../actors/ports/journal.js'
 import { checkCommit } from '../../journal/common/commit-check.js'
@@ -57,7 +57,7 @@ export class MemoryJournal implements Journal {
   #pending: readonly Command[] = []
   #actors = new Map<Address, StoredActor>()
   #bases = new Map<Address, ActorRecord>()
-  #letters: KeptLetter[] = []
+  #letters: StoredDeadLetter[] = []
   #fingerprints = new Map<string, string>()
   #attributes = new Map<string, AttributesEntered>()
   #position = 0
@@ -74,7 +74,7 @@ export class MemoryJournal implements Journal {
 
   async append(commit: Commit, at?: LogPosition): Promise<void> {
     checkCommit(commit, this.#position, id => this.deadLetter(id) !== undefined)
-    const kept = normalise(commit)
+    const kept = normalize(commit)
     const { records, pending, removals, ...rest } = kept
     this.#count++
     this.#pending = pending
@@ -95,7 +95,7 @@ export class MemoryJournal implements Journal {
   }
 
   pending(): readonly Command[] {
-    return normalise(this.#pending)
+    return normalize(this.#pending)
   }
 
   taken(): readonly InboxPosition[] {
@@ -112,7 +112,7 @@ export class MemoryJournal implements Journal {
 
   read(address: Address): StoredRecord | undefined {
     const actor = this.#actors.get(address)
-    return actor && { record: normalise(actor.change.record) }
+    return actor && { record: normalize(actor.change.record) }
   }
 
   stateOf(address: Address): StateAt | undefined {
@@ -144,7 +144,7 @@ export class MemoryJournal implements Journal {
         .sort(byAddress)
         .slice(0, limit)
       after = page.at(-1)?.address ?? after
-      return normalise(page).map(record => ({ record }))
+      return normalize(page).map(record => ({ record }))
     }
     return { next }
   }
@@ -161,7 +161,7 @@ export class MemoryJournal implements Journal {
     const page = new EntryPage(limit, bytesMax)
     for (const entry of found) {
       if (page.isFull) break
-      page.add(normalise(entry), encodedLength(entry))
+      page.add(normalize(entry), encodedLength(entry))
     }
     return page.entries
   }
@@ -171,14 +171,14 @@ export class MemoryJournal implements Journal {
     if (actor === undefined) return undefined
     const base = this.#bases.get(address)
     const later = [...actor.snapshots, actor.change.record].filter(record => record.seq > (base?.seq ?? 0))
-    return normalise([base, ...later].findLast(record => record !== undefined && record.seq <= seq))
+    return normalize([base, ...later].findLast(record => record !== undefined && record.seq <= seq))
   }
 
   list(query: ListQuery): readonly ListedActor[] {
     const { after, orderBy, limit } = query
     if (orderBy !== undefined)
-      return normalise(new AttributeOrder(orderBy, after).page(this.#listed(query), limit))
-    return normalise(
+      return normalize(new AttributeOrder(orderBy, after).page(this.#listed(query), limit))
+    return normalize(
       this.#listed(query)
         .filter(actor => after === undefined || actor.address > after)
         .sort(byAddress)
@@ -190,11 +190,11 @@ export class MemoryJournal implements Journal {
     return this.#listed(query).length
   }
 
-  listing(query: ListQuery): Shares<readonly ListedActor[]> {
+  listing(query: ListQuery): TimeSliced<readonly ListedActor[]> {
     return inOneShare(() => this.list(query))
   }
 
-  counting(query: ListFilter): Shares<number> {
+  counting(query: ListFilter): TimeSliced<number> {
     return inOneShare(() => this.count(query))
   }
 
@@ -218,7 +218,7 @@ export class MemoryJournal implements Journal {
     const found = this.attributesEntered(type, version)
     if (found?.by !== from?.by || found?.to !== from?.to) return
     this.#attributes.set(JSON.stringify([type, version]), entered)
-    for (const { address, seq, attributes } of normalise(actors)) {
+    for (const { address, seq, attributes } of normalize(actors)) {
       const actor = this.#actors.get(address)
       if (actor?.change.record.seq !== seq) continue
       const change = { ...actor.change, index: { ...actor.change.index, attributes } }
@@ -226,13 +226,13 @@ export class MemoryJournal implements Journal {
     }
   }
 
-  deadLetters(after: string | undefined, limit: number): readonly KeptLetter[] {
+  deadLetters(after: string | undefined, limit: number): readonly StoredDeadLetter[] {
     const letters = this.#letters.filter(one => after === undefined || one.id > after)
-    return normalise(letters.slice(0, limit))
+    return normalize(letters.slice(0, limit))
   }
 
-  deadLetter(id: string): KeptLetter | undefined {
-    return normalise(this.#letters.find(letter => letter.id === id))
+  deadLetter(id: string): StoredDeadLetter | undefined {
+    return normalize(this.#letters.find(letter => letter.id === id))
   }
 
   countDeadLetters(): number {
@@ -241,12 +241,12 @@ export class MemoryJournal implements Journal {
 
   *commits(after: number): IterableIterator<StoredCommit> {
     for (const { last, ...commit } of this.#commits)
-      if (commit.first > after || last > after) yield normalise(commit)
+      if (commit.first > after || last > after) yield normalize(commit)
   }
 
   *published(after: number): IterableIterator<CommitEvents> {
     for (const { first, last, published } of this.#commits)
-      if (first > after || last > after) yield normalise({ last, published })
+      if (first > after || last > after) yield normalize({ last, published })
   }
 
   fingerprint(type: string, version: string, found: string): string {
@@ -333,7 +333,7 @@ function isRootOf(type: string, address: Address): boolean {
   return parentOf(address) === undefined && idOf(address).type === type
 }
 
-function* inOneShare<Result>(answer: () => Result): Shares<Result> {
+function* inOneShare<Result>(answer: () => Result): TimeSliced<Result> {
   yield
   return answer()
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type Limits, limitsWith } from '../../actors/limits/limits.js'
 import { apiOf, type ClusterApi } from '../../runtime/client/cluster/cluster-api.js'
-import { type ClusterReach, reachCluster } from '../../runtime/client/cluster/connect-cluster.js'
+import { type ClusterAccess, reachCluster } from '../../runtime/client/cluster/connect-cluster.js'
 import { type Client, connect } from '../../runtime/index.js'
 import {
   type NatsServer,
@@ -116,7 +116,7 @@ export class TroubledMembers {
     return client
   }
 
-  async reach(): Promise<{ api: ClusterApi; reach: ClusterReach }> {
+  async reach(): Promise<{ api: ClusterApi; reach: ClusterAccess }> {
     const limits = limitsWith(patient)
     const reach = await reachCluster({
       cluster: { servers: this.server.url, name: this.#fleet.name },

@@ -10,7 +10,7 @@
 import TinyQueue from 'tinyqueue'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { RecordIndex, Removals, StateAt } from '../../../actors/model/commit.js'
-import type { DueActor, KeptLetter } from '../../../actors/ports/journal.js'
+import type { DueActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { letterId } from '../../common/query.js'
 import { keptSnapshots } from '../../common/snapshots.js'
 import { isPatched, type RecordHead, stateIn, statePatched, wholeRecord } from '../../segment/rows.js'
@@ -22,7 +22,7 @@ import {
   type SegmentContents,
 } from '../../segment/segment.js'
 
-export interface EntryPlace {
+export interface EntryLocation {
   readonly segment: PackedSegment
   readonly index: number
   readonly seq: number
@@ -45,7 +45,7 @@ export class MemTable {
   /** Includes removed actors; `get` leaves those out. */
   readonly actors = new Map<Address, MemTableActor>()
   /** By id, in creation order. */
-  readonly deadLetters = new Map<string, KeptLetter>()
+  readonly deadLetters = new Map<string, StoredDeadLetter>()
   /** Ids of redriven or dropped letters, from this memtable or earlier. */
   readonly settledLetters = new Set<string>()
   /** Roots that were removed with their children, each with the last position at that time. */
@@ -120,7 +120,7 @@ export class MemTable {
   }
 
   /** Marks the letters for these roots and their children as removed. */
-  settleLettersOf(roots: readonly Address[], letters: Iterable<KeptLetter>): void {
+  settleLettersOf(roots: readonly Address[], letters: Iterable<StoredDeadLetter>): void {
     const removed = new Set(roots)
     for (const { id, command } of letters)
       if (removed.has(rootOf(command.target))) this.settledLetters.add(id)
@@ -267,8 +267,8 @@ export class MemTableActor implements RecordHead {
   }
 
   /** The entries with indexes in `[from, to)`, oldest first. */
-  entries(from = 0, to = this.entryCount): EntryPlace[] {
-    const places: EntryPlace[] = []
+  entries(from = 0, to = this.entryCount): EntryLocation[] {
+    const places: EntryLocation[] = []
     const end = Math.min(to, this.entryCount) * NUMBERS_PER_ENTRY
     for (let at = from * NUMBERS_PER_ENTRY; at < end; at += NUMBERS_PER_ENTRY) {
       const segment = this.#segments[this.#places[at + 1]!]!

@@ -7,13 +7,13 @@
  */
 
 import type { Address } from '../../../actors/model/address.js'
-import type { DueActor, JournalBacklog, KeptLetter } from '../../../actors/ports/journal.js'
+import type { DueActor, JournalBacklog, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { keptSnapshots } from '../../common/snapshots.js'
 import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
 import type { ActorTable, MaterializedStates } from '../tables/actor-table.js'
 import {
   DueHeap,
-  type EntryPlace,
+  type EntryLocation,
   type KeptRecord,
   MemTable,
   type MemTableActor,
@@ -146,7 +146,7 @@ export class MemTables {
       for (const actor of memTable.actors.values()) if (this.find(actor.address) === actor) yield actor
   }
 
-  entriesOf(address: Address): readonly EntryPlace[] {
+  entriesOf(address: Address): readonly EntryLocation[] {
     return this.#sinceRemoval(address).flatMap(memTable => memTable.get(address)?.entries() ?? [])
   }
 
@@ -158,12 +158,12 @@ export class MemTables {
   }
 
   /** Oldest first, including letters that were since redriven or dropped. */
-  deadLetters(): readonly KeptLetter[] {
+  deadLetters(): readonly StoredDeadLetter[] {
     return this.#memTables.flatMap(memTable => [...memTable.deadLetters.values()])
   }
 
   /** Also finds a letter that was since redriven or dropped. */
-  deadLetter(id: string): KeptLetter | undefined {
+  deadLetter(id: string): StoredDeadLetter | undefined {
     for (const { deadLetters } of this.#memTables) {
       const letter = deadLetters.get(id)
       if (letter !== undefined) return letter

@@ -2,7 +2,7 @@
 
 import type { Address } from '../../../actors/model/address.js'
 import type { SortKey } from '../../../actors/model/list.js'
-import type { Shares } from '../../../actors/ports/journal.js'
+import type { TimeSliced } from '../../../actors/ports/journal.js'
 import type { Connection, Statement } from '../../files/database.js'
 
 export interface Stretch {
@@ -12,7 +12,7 @@ export interface Stretch {
 }
 
 /** Returns the next `length` addresses after one; fewer at the end. */
-export type AddressSource = (after: Address, length: number) => Shares<Stretch>
+export type AddressSource = (after: Address, length: number) => TimeSliced<Stretch>
 
 /** Rows of an index that are read in one share. */
 const SHARE_ROWS = 512
@@ -102,7 +102,7 @@ export class SecondaryIndex {
     }
   }
 
-  *#first(ranges: readonly IndexRange[], after: Address, length: number): Shares<Stretch> {
+  *#first(ranges: readonly IndexRange[], after: Address, length: number): TimeSliced<Stretch> {
     let first: Address[] = []
     for (const range of ranges)
       for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined; ) {

@@ -1,8 +1,8 @@
 /** Dead letters as of the last commit: those in the table, then those in the memtables, without removed ones. */
 
 import { decode } from '../../../actors/codec/codec.js'
-import type { KeptLetter } from '../../../actors/ports/journal.js'
-import { type LetterPlace, letterId, letterPlace } from '../../common/query.js'
+import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
+import { type DeadLetterLocation, deadLetterLocation, letterId } from '../../common/query.js'
 import type { Connection, Statement } from '../../files/database.js'
 import { deadLetterRow } from '../../segment/rows.js'
 import type { MemTables } from '../memtable/memtables.js'
@@ -20,8 +20,8 @@ export class Letters {
     this.#memTables = memTables
   }
 
-  page(after: string | undefined, limit: number): KeptLetter[] {
-    const page: KeptLetter[] = []
+  page(after: string | undefined, limit: number): StoredDeadLetter[] {
+    const page: StoredDeadLetter[] = []
     for (const letter of this.#after(after)) {
       if (page.length >= limit) break
       page.push(letter)
@@ -29,7 +29,7 @@ export class Letters {
     return page
   }
 
-  *#after(after: string | undefined): IterableIterator<KeptLetter> {
+  *#after(after: string | undefined): IterableIterator<StoredDeadLetter> {
     const memTables = this.#memTables()
     for (const letter of this.#table.between(after, memTables.firstNumber))
       if (!memTables.isLetterRemoved(letter.id)) yield letter
@@ -37,8 +37,8 @@ export class Letters {
       if (!memTables.isLetterRemoved(letter.id) && (after === undefined || letter.id > after)) yield letter
   }
 
-  find(id: string): KeptLetter | undefined {
-    const place = letterPlace(id)
+  find(id: string): StoredDeadLetter | undefined {
+    const place = deadLetterLocation(id)
     const memTables = this.#memTables()
     if (place === undefined || memTables.isLetterRemoved(id)) return undefined
     if (place.commit >= memTables.firstNumber) return memTables.deadLetter(id)
@@ -50,7 +50,7 @@ export class Letters {
     const memTables = this.#memTables()
     const before = memTables.firstNumber
     const gone = [...memTables.settledLetters()].filter(id => {
-      const place = letterPlace(id)
+      const place = deadLetterLocation(id)
       return place !== undefined && place.commit < before && this.#table.find(place) !== undefined
     })
     const kept = memTables.deadLetters().filter(letter => !memTables.isLetterRemoved(letter.id))
@@ -58,12 +58,12 @@ export class Letters {
   }
 }
 
-interface LetterRow extends LetterPlace {
+interface LetterRow extends DeadLetterLocation {
   readonly bytes: Buffer
 }
 
 /** Sorts before every letter. */
-const START: LetterPlace = { commit: -1, ordinal: 0 }
+const START: DeadLetterLocation = { commit: -1, ordinal: 0 }
 const COLUMNS = 'segment AS "commit", ordinal, bytes'
 
 /**
@@ -87,14 +87,14 @@ export class LetterTable {
   }
 
   /** Iterates over the letters after an id whose commit number is below `before`, oldest first. */
-  *between(after: string | undefined, before: number): IterableIterator<KeptLetter> {
-    const place = after === undefined ? START : letterPlace(after)
+  *between(after: string | undefined, before: number): IterableIterator<StoredDeadLetter> {
+    const place = after === undefined ? START : deadLetterLocation(after)
     if (place === undefined) return
     for (const row of this.#page.iterate({ ...place, before }) as IterableIterator<LetterRow>)
       yield letterOf(row)
   }
 
-  find(place: LetterPlace): KeptLetter | undefined {
+  find(place: DeadLetterLocation): StoredDeadLetter | undefined {
     const row = this.#find.get(place) as LetterRow | undefined
     return row && letterOf(row)
   }
@@ -105,6 +105,6 @@ export class LetterTable {
   }
 }
 
-function letterOf({ bytes, commit, ordinal }: LetterRow): KeptLetter {
+function letterOf({ bytes, commit, ordinal }: LetterRow): StoredDeadLetter {
   return { ...deadLetterRow.unpack(decode(bytes) as unknown[]), id: letterId({ commit, ordinal }) }
 }

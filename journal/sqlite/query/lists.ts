@@ -12,7 +12,7 @@ import type {
   ListedActor,
   ListFilter,
   ListQuery,
-  Shares,
+  TimeSliced,
 } from '../../../actors/ports/journal.js'
 import { byAddress, byKind, listedActor, matches } from '../../common/query.js'
 import type { MemTableActor } from '../memtable/memtable.js'
@@ -40,7 +40,7 @@ export class Lists {
     this.#memTables = memTables
   }
 
-  *listing({ after = '', limit, orderBy, ...filter }: ListQuery): Shares<ListedActor[]> {
+  *listing({ after = '', limit, orderBy, ...filter }: ListQuery): TimeSliced<ListedActor[]> {
     if (orderBy !== undefined && limit > 0)
       return yield* this.#ordered(filter, new AttributeOrder(orderBy, after || undefined), limit)
     const page: ListedActor[] = []
@@ -48,7 +48,7 @@ export class Lists {
     return page
   }
 
-  *#ordered(filter: ListFilter, order: AttributeOrder, limit: number): Shares<ListedActor[]> {
+  *#ordered(filter: ListFilter, order: AttributeOrder, limit: number): TimeSliced<ListedActor[]> {
     return yield* orderedPage(order, limit, {
       inMemory: yield* this.#matchesInMemTables(filter, ''),
       indexed: this.#index.inOrder(filter, order),
@@ -64,7 +64,7 @@ export class Lists {
     })
   }
 
-  *counting(filter: ListFilter): Shares<number> {
+  *counting(filter: ListFilter): TimeSliced<number> {
     const counted = this.#index.count(filter)
     if (counted !== undefined) return this.#corrected(counted, filter)
     let count = 0
@@ -106,7 +106,7 @@ export class Lists {
     filter: ListFilter,
     { after, limit }: { readonly after: Address; readonly limit: number },
     take: (actor: ListedActor) => boolean,
-  ): Shares<void> {
+  ): TimeSliced<void> {
     const inMemory = yield* this.#matchesInMemTables(filter, after)
     const rows = this.#index.source(filter, limit)
     const length = Math.min(STRETCH_MAX, Math.max(STRETCH_MIN, 2 * limit))
@@ -125,7 +125,7 @@ export class Lists {
     }
   }
 
-  *#matchesInMemTables(filter: ListFilter, after: Address): Shares<Address[]> {
+  *#matchesInMemTables(filter: ListFilter, after: Address): TimeSliced<Address[]> {
     const found: Address[] = []
     let looked = 0
     for (const actor of this.#memTables().actors()) {
@@ -194,13 +194,17 @@ export interface OrderedSources {
   readonly inMemory: readonly Address[]
   /** The actor as it is now, if it matches. */
   matching(address: Address): ListedActor | undefined
-  eachMatching(take: (actor: ListedActor) => void): Shares<void>
+  eachMatching(take: (actor: ListedActor) => void): TimeSliced<void>
 }
 
 /** Actors that one share reads. */
 const SHARE_ACTORS = 48
 
-function* orderedPage(order: AttributeOrder, limit: number, sources: OrderedSources): Shares<ListedActor[]> {
+function* orderedPage(
+  order: AttributeOrder,
+  limit: number,
+  sources: OrderedSources,
+): TimeSliced<ListedActor[]> {
   const page = new Page(order, limit)
   const byIndex = readIndex(order, page, sources)
   const byFilter = sources.eachMatching(actor => page.add(actor))
@@ -217,7 +221,7 @@ function* readIndex(
   order: AttributeOrder,
   page: Page,
   { indexed, inMemory, matching }: OrderedSources,
-): Shares<void> {
+): TimeSliced<void> {
   let read = 0
   for (const address of inMemory) {
     page.add(matching(address))

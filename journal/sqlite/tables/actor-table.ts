@@ -11,7 +11,7 @@ import { type Address, decodeToken, encodeToken, idOf } from '../../../actors/mo
 import type { StateAt } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ActorCount, EndedActor, ListedActor, StoredRecord } from '../../../actors/ports/journal.js'
-import { type LetterPlace, letterId, listedActor } from '../../common/query.js'
+import { type DeadLetterLocation, letterId, listedActor } from '../../common/query.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
 import { type Connection, type Statement, statementCache } from '../../files/database.js'
 import { stateIn, unpackRecord } from '../../segment/rows.js'
@@ -194,7 +194,7 @@ export class ActorTable {
   /** Ids of the materialized dead letters of these roots and their children. */
   lettersOf(roots: readonly Address[]): string[] {
     const sql = `SELECT segment AS "commit", ordinal FROM ${inFamilies('dead_letter')}`
-    return (this.#prepare(sql).all(JSON.stringify(roots)) as LetterPlace[]).map(letterId)
+    return (this.#prepare(sql).all(JSON.stringify(roots)) as DeadLetterLocation[]).map(letterId)
   }
 
   listed(address: Address): ListedActor | undefined {

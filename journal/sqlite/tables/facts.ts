@@ -32,7 +32,7 @@ export class MetadataRow {
 const CHECKPOINT_FACT = 'image'
 
 /** The number of that commit; 0 if the chain is complete. */
-export function readImageBase(db: Connection): number {
+export function readCheckpointBase(db: Connection): number {
   return (
     (db.prepare('SELECT value FROM fact WHERE name = ?').pluck().get(CHECKPOINT_FACT) as
       | number
@@ -40,7 +40,7 @@ export function readImageBase(db: Connection): number {
   )
 }
 
-export function writeImageBase(db: Connection, number: number): void {
+export function writeCheckpointBase(db: Connection, number: number): void {
   db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)').run(CHECKPOINT_FACT, number)
 }
 

@@ -10,7 +10,7 @@
 import { SetupError } from '../../../actors/errors/errors.js'
 import { type Connection, type Statement, statementCache } from '../../files/database.js'
 import { chainHash, chainStart, type Segment, type SegmentStub, sha256 } from '../../segment/segment.js'
-import { readImageBase } from './facts.js'
+import { readCheckpointBase } from './facts.js'
 
 /** Segments whose entries are cached. Reading a history visits the same few segments repeatedly. */
 const ENTRIES_CACHED_MAX = 8
@@ -51,7 +51,7 @@ export class SegmentTable {
 
   constructor(db: Connection, file: string) {
     this.#file = file
-    this.#base = readImageBase(db)
+    this.#base = readCheckpointBase(db)
     this.#insert = db.prepare(
       'INSERT INTO segment (number, first, last, at, live, entries_hash, records_hash, hash) VALUES (?, ?, ?, ?, ?, ?, ?, ?)',
     )

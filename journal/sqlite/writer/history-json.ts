@@ -3,7 +3,7 @@
  * decoded first.
  */
 import { toJson } from '../../../actors/codec/codec.js'
-import { shownEvent } from '../../../actors/contract/shown-event.js'
+import { commandAsEvent } from '../../../actors/contract/shown-event.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { commandFields, entryFields, TARGET_AT, tokenFields } from '../../segment/fields.js'
@@ -69,7 +69,7 @@ export class HistoryJson {
       this.#fieldOrNull(length > OUTCOME_AT + 1) && this.#fieldOrNull(length > ERROR_AT) && this.#put(']')
     )
   }
-  /** Writes the command as `shownEvent` would. The read position must be at its body. */
+  /** Writes the command as `commandAsEvent` would. The read position must be at its body. */
   #event(initial: number): boolean {
     const to = this.#to
     switch (initial) {
@@ -122,9 +122,9 @@ const KINDS = Object.fromEntries(
 
 function entryJson(entry: JournalEntry): string {
   const { seq, position, at, command, outcome, value, error } = entry
-  const shownValue = value === undefined ? 'null' : toJson(value)
-  const shownError = error === undefined ? 'null' : toJson(error)
-  return `[${seq},${position},${at},"${command.kind}","${outcome}",${toJson(shownEvent(command))},${shownValue},${shownError}]`
+  const formatValue = value === undefined ? 'null' : toJson(value)
+  const formatError = error === undefined ? 'null' : toJson(error)
+  return `[${seq},${position},${at},"${command.kind}","${outcome}",${toJson(commandAsEvent(command))},${formatValue},${formatError}]`
 }
 
 const FIRST_BYTES = 16 * 1024

@@ -58,7 +58,7 @@ export class KindRows {
    * Deletes unused kinds once there are too many. Call it before building rows, not in between: a kind that they are
    * about to use may still have a count of 0.
    */
-  makeRoom(): void {
+  makeSpace(): void {
     if (this.#ids === undefined || this.#ids.size < KINDS_MAX || this.#skips-- > 0) return
     if (this.#dropUnused.run().changes > 0) this.#ids = undefined
     this.#skips = SKIPS
@@ -149,7 +149,7 @@ export class KindBackfill {
 
   /** Processes one batch within the caller's transaction. Returns true if it was the last. */
   next(): boolean {
-    this.#kinds.makeRoom()
+    this.#kinds.makeSpace()
     const from = this.#from.get() as Address
     const rows = this.#rows.all(from) as OldRow[]
     for (const row of rows) {

@@ -95,7 +95,7 @@ export class Materializer {
 
   /** Keyed by address, because the order of RETURNING is unspecified. */
   #upsert(actors: readonly MemTableActor[]): ReadonlyMap<Address, number> {
-    this.#kinds.makeRoom()
+    this.#kinds.makeSpace()
     const written =
       actors.length === ACTORS_AT_ONCE
         ? this.#upsertActors.all(...actors.map(actor => this.#rowOf(actor)))

@@ -7,8 +7,8 @@
 import { crc32 } from 'node:zlib'
 import { encode, toJson } from '../../../actors/codec/codec.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { KeptLetter } from '../../../actors/ports/journal.js'
-import { letterPlace } from '../../common/query.js'
+import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
+import { deadLetterLocation } from '../../common/query.js'
 import type { Connection, Statement } from '../../files/database.js'
 import { deadLetterRow } from '../../segment/rows.js'
 import type { KeptRecord, MemTable, MemTableActor } from '../memtable/memtable.js'
@@ -154,10 +154,10 @@ export class LetterRows {
     )
   }
 
-  insert({ id, ...letter }: KeptLetter): void {
+  insert({ id, ...letter }: StoredDeadLetter): void {
     const { position, at, command, error } = letter
     this.#insert.run({
-      ...letterPlace(id)!,
+      ...deadLetterLocation(id)!,
       position,
       address: command.target,
       at,
@@ -168,7 +168,7 @@ export class LetterRows {
   }
 
   delete(id: string): void {
-    this.#delete.run(letterPlace(id)!)
+    this.#delete.run(deadLetterLocation(id)!)
   }
 
   /** Deletes the letters of an actor and its descendants. */

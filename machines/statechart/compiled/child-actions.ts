@@ -3,7 +3,7 @@
  */
 
 import type { AnyStateMachine } from '../interpreter/types.js'
-import type { ActionArgs, Newborn, NewbornOptions, Op, RunningStep } from './running-step.js'
+import type { ActionArgs, Op, RunningStep, SpawnedChild, SpawnedChildOptions } from './running-step.js'
 
 export interface SpawnChild {
   readonly id?: string | ((args: ActionArgs) => string) | undefined
@@ -19,7 +19,7 @@ export function spawnChildOp(machine: AnyStateMachine, action: SpawnChild): Op {
   return step => {
     if (typeof src === 'string') logic ??= namedLogic(machine, src)
     const resolvedId = typeof id === 'function' ? id(step.args()) : id
-    let actorRef: Newborn | undefined
+    let actorRef: SpawnedChild | undefined
     let given: unknown
     if (logic) {
       given = typeof input === 'function' ? input(step.data()) : input
@@ -53,8 +53,8 @@ interface AssignArgs {
   readonly system: unknown
 }
 
-type Spawn = (src: unknown, options?: SpawnOptions) => Newborn
-type SpawnOptions = NewbornOptions & { readonly input?: unknown }
+type Spawn = (src: unknown, options?: SpawnOptions) => SpawnedChild
+type SpawnOptions = SpawnedChildOptions & { readonly input?: unknown }
 
 /**
  * `assign`, including the `spawn` function that it passes to user code.
@@ -67,7 +67,7 @@ export function assignOp(machine: AnyStateMachine, assignment: Assignment): Op {
         'Cannot assign to undefined `context`. Ensure that `context` is defined in the machine config.',
       )
     const { context, event, self, system } = step
-    let spawned: Record<string, Newborn> | undefined
+    let spawned: Record<string, SpawnedChild> | undefined
     const spawn: Spawn = (src, options) => {
       const child = bear(machine, step, context, src, options)
       spawned ??= {}
@@ -102,7 +102,7 @@ function bear(
   context: unknown,
   src: unknown,
   options: SpawnOptions = {},
-): Newborn {
+): SpawnedChild {
   const { id, systemId, syncSnapshot } = options
   if (typeof src !== 'string')
     return step.bear(src as object, src, { id, systemId, syncSnapshot, input: options.input })

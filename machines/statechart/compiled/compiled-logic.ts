@@ -20,7 +20,12 @@ import { effectsOf } from '../interpreter/effects.js'
 import { inertMachine } from '../interpreter/inert-machine.js'
 import { SelfReference } from '../interpreter/references.js'
 import { sourcesOf } from '../interpreter/sources.js'
-import { newbornEpochs, type Release, releaseNewborns, unchanged } from '../interpreter/spawned-children.js'
+import {
+  type Release,
+  resolveSpawnedChildren,
+  spawnEpochs,
+  unchanged,
+} from '../interpreter/spawned-children.js'
 import { stimulusEvent } from '../interpreter/stimulus-event.js'
 import { noteAdded } from '../interpreter/stored-children.js'
 import {
@@ -146,13 +151,13 @@ export class CompiledLogic implements ActorLogic<MachineState> {
   #settled(before: MachineState | undefined, taken: Macrostep, context: StepContext): Step<MachineState> {
     const system = this.#system
     const { self } = context
-    const epochs = newbornEpochs(system.noted, context, this.#isTask)
+    const epochs = spawnEpochs(system.noted, context, this.#isTask)
     let state = before
     let release: Release = unchanged
     if (before === undefined || taken.changed) {
       const configuration = this.#compiled.configurations.settled(taken.configuration)
       state = new MachineState(this.#compiled, configuration, taken.step)
-      release = releaseNewborns(system.noted, before, state, self, epochs?.instanceOf)
+      release = resolveSpawnedChildren(system.noted, before, state, self, epochs?.instanceOf)
       const { added } = taken.step
       if (before !== undefined && added !== undefined && added.length > 0)
         noteAdded(state.children, before.children, added)

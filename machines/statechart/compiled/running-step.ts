@@ -8,7 +8,7 @@ import { setOwn } from '../../../actors/codec/special.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { SelfReference } from '../interpreter/references.js'
 import type { StepSystem } from '../interpreter/system.js'
-import type { BornActor, OpenSnapshot } from '../interpreter/types.js'
+import type { OpenSnapshot, SpawnedActor } from '../interpreter/types.js'
 import type { ActiveStates, HistoryValue } from './state-tree.js'
 
 /** One operation of a plan. `params` are those that the machine gives to an action at this place. */
@@ -84,10 +84,10 @@ export class RunningStep {
   }
 
   /** Creates a child without running any of its logic. */
-  bear(logic: object, src: unknown, options: NewbornOptions): Newborn {
+  bear(logic: object, src: unknown, options: SpawnedChildOptions): SpawnedChild {
     const minted = this.system.mint()
-    const child = new Newborn(options.id ?? minted, src, logic, options)
-    this.system.noteBirth(child)
+    const child = new SpawnedChild(options.id ?? minted, src, logic, options)
+    this.system.noteSpawn(child)
     return child
   }
 
@@ -142,7 +142,7 @@ function copied<Value>(record: Entries<Value>): Record<string, Value> {
 // A child that was created in the current step. User code may store it or send it; after the step it is replaced by a
 // reference.
 
-export interface NewbornOptions {
+export interface SpawnedChildOptions {
   readonly id?: string | undefined
   readonly input?: unknown
   readonly systemId?: string | undefined
@@ -151,14 +151,14 @@ export interface NewbornOptions {
 
 const asBorn = Object.freeze({ status: 'active', output: undefined, error: undefined })
 
-export class Newborn implements BornActor {
+export class SpawnedChild implements SpawnedActor {
   readonly id: string
   readonly src: unknown
   readonly logic: object
-  readonly options: NewbornOptions
+  readonly options: SpawnedChildOptions
   readonly _syncSnapshot: boolean
 
-  constructor(id: string, src: unknown, logic: object, options: NewbornOptions) {
+  constructor(id: string, src: unknown, logic: object, options: SpawnedChildOptions) {
     this.id = id
     this.src = src
     this.logic = logic

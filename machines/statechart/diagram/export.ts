@@ -8,7 +8,7 @@
 
 import type { AnyStateMachine } from 'xstate'
 import { SetupError } from '../../../actors/errors/errors.js'
-import { behaviour, type Definition } from '../../../actors/model/definition.js'
+import { behavior, type Definition } from '../../../actors/model/definition.js'
 import { machineOf } from '../machine-of.js'
 import { configView } from './config-view.js'
 import { type GraphState, type GraphTransition, graphView } from './graph-view.js'
@@ -137,7 +137,7 @@ function identifier(type: string): string {
 
 /** @throws SetupError `InvalidDefinition` for a store, which has no states. */
 export function machineToShow(definition: Definition): AnyStateMachine {
-  const machine = machineOf(definition[behaviour].logic)
+  const machine = machineOf(definition[behavior].logic)
   if (machine !== undefined) return machine
   throw new SetupError(
     'InvalidDefinition',

@@ -19,9 +19,9 @@ import {
   replaceReferences,
   SelfReference,
 } from './references.js'
-import type { NewbornEpochs, Release } from './spawned-children.js'
+import type { Release, SpawnEpochs } from './spawned-children.js'
 import type { StepSystem } from './system.js'
-import type { BornActor, ListedAction } from './types.js'
+import type { ListedAction, SpawnedActor } from './types.js'
 
 /** The data of the machine and the step that is needed to convert actions. */
 export interface Workshop {
@@ -31,7 +31,7 @@ export interface Workshop {
   /** The children before the step, by id. */
   readonly children: Readonly<Record<string, unknown>>
   /** Epochs of the children that the step starts, when references name a specific instance. */
-  readonly epochs: NewbornEpochs | undefined
+  readonly epochs: SpawnEpochs | undefined
   /** Whether `src` is an activity, ask or `each` rather than a child. */
   isTask(src: string): boolean
   /** Replaces new children, which user code may hold, by references. */
@@ -41,15 +41,15 @@ export interface Workshop {
 interface Draft {
   readonly effect: Effect
   /** The new child that the effect starts. */
-  readonly birth?: BornActor
+  readonly birth?: SpawnedActor
   /** The new child that the effect sends to. */
-  readonly towards?: BornActor
+  readonly towards?: SpawnedActor
 }
 
 /** The effects of the step, from the actions that `workshop.system` recorded. */
 export function effectsOf(workshop: Workshop): Effect[] {
   const { noted } = workshop.system
-  const stoppedBeforeStart: BornActor[] = []
+  const stoppedBeforeStart: SpawnedActor[] = []
   const drafts: Draft[] = []
   let births = 0
   for (const each of noted) {
@@ -70,7 +70,7 @@ export function effectsOf(workshop: Workshop): Effect[] {
  */
 function isArranged(
   drafts: readonly Draft[],
-  stoppedBeforeStart: readonly BornActor[],
+  stoppedBeforeStart: readonly SpawnedActor[],
   children: Children,
 ): boolean {
   if (stoppedBeforeStart.length > 0 || drafts.length > SEARCHED_MAX) return false
@@ -106,14 +106,14 @@ function speaksOf(id: string, drafts: readonly Draft[], end: number): boolean {
  */
 function arranged(
   drafts: readonly Draft[],
-  stoppedBeforeStart: readonly BornActor[],
+  stoppedBeforeStart: readonly SpawnedActor[],
   children: Children,
-  epochs: NewbornEpochs | undefined,
+  epochs: SpawnEpochs | undefined,
 ): Effect[] {
   const areNumbered = epochs !== undefined
-  const areSorted = epochs?.areSentAfterBirths() === true
+  const areSorted = epochs?.areSentAfterSpawns() === true
   const dead = new Set(stoppedBeforeStart)
-  const unborn = new Map<BornActor, Draft>()
+  const unborn = new Map<SpawnedActor, Draft>()
   for (const draft of drafts) if (draft.birth !== undefined) unborn.set(draft.birth, draft)
   const living = new LivingIds(children)
   /** Ids taken over by a new child in this step. An existing reference still means the previous child. */
@@ -166,7 +166,7 @@ class LivingIds {
 
 /** Moves sends to a new child after its start, as XState does, instead of moving the start forwards. */
 function sentAfterBirths(drafts: readonly Draft[]): readonly Draft[] {
-  const waiting = new Map<BornActor, Draft[]>()
+  const waiting = new Map<SpawnedActor, Draft[]>()
   for (const { birth } of drafts) if (birth !== undefined) waiting.set(birth, [])
   const ordered: Draft[] = []
   for (const draft of drafts) {
@@ -181,7 +181,7 @@ function sentAfterBirths(drafts: readonly Draft[]): readonly Draft[] {
   return ordered
 }
 
-function birth(workshop: Workshop, actor: BornActor): Draft {
+function birth(workshop: Workshop, actor: SpawnedActor): Draft {
   const { id } = actor
   const src = actor.src as string
   const input = workshop.release(actor.options.input)
@@ -195,13 +195,13 @@ function birth(workshop: Workshop, actor: BornActor): Draft {
 function drafted(
   workshop: Workshop,
   action: ListedAction,
-  stoppedBeforeStart: BornActor[],
+  stoppedBeforeStart: SpawnedActor[],
 ): Draft | undefined {
   switch (action.type) {
     case 'xstate.spawnChild':
       return checkSpawn(workshop, action.params as SpawnParams)
     case 'xstate.stopChild':
-      return stop(workshop, action.params as BornActor | Reference | undefined, stoppedBeforeStart)
+      return stop(workshop, action.params as SpawnedActor | Reference | undefined, stoppedBeforeStart)
     case 'xstate.raise':
       return raised(workshop, action.params as RaiseParams)
     case 'xstate.sendTo':
@@ -224,7 +224,7 @@ function drafted(
 interface SpawnParams {
   readonly id: unknown
   readonly src: unknown
-  readonly actorRef: BornActor | undefined
+  readonly actorRef: SpawnedActor | undefined
 }
 
 /** The start was recorded when XState created the child; this action only shows its source. */
@@ -241,8 +241,8 @@ function checkSpawn({ machineId }: Workshop, { id, src, actorRef }: SpawnParams)
 
 function stop(
   workshop: Workshop,
-  child: BornActor | Reference | undefined,
-  stoppedBeforeStart: BornActor[],
+  child: SpawnedActor | Reference | undefined,
+  stoppedBeforeStart: SpawnedActor[],
 ): Draft | undefined {
   if (child === undefined) return undefined
   if (!(child instanceof Reference)) {
@@ -313,7 +313,7 @@ function addressed(effect: Addressed, instance: InstanceId | undefined): Effect 
 interface Target {
   readonly address: Address
   readonly instance: InstanceId | undefined
-  readonly towards?: BornActor
+  readonly towards?: SpawnedActor
 }
 
 /** The target of a send; undefined for a running activity, which receives no events. */

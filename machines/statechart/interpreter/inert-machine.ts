@@ -4,7 +4,7 @@
  * implementations is unchanged.
  */
 import { type AnyActorLogic, StateMachine } from 'xstate'
-import { normalise } from '../../../actors/codec/codec.js'
+import { normalize } from '../../../actors/codec/codec.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { type AnyStateMachine, type AnyStateNode, type SelectingNode, statesById } from './types.js'
 
@@ -67,7 +67,7 @@ function invokesOf(node: AnyStateNode): readonly InvokeConfig[] {
 /** A static context would be shared by all actors of the machine. */
 function ownContext(context: unknown): object {
   if (context === undefined || typeof context === 'function') return {}
-  return { context: () => normalise(context) }
+  return { context: () => normalize(context) }
 }
 
 function microstepsMax(machine: AnyStateMachine): number {

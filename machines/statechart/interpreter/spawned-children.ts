@@ -9,29 +9,29 @@ import { mayUse } from '../../../actors/model/formats.js'
 import type { StepContext } from '../../../actors/model/logic.js'
 import { childInstance } from '../../../actors/model/record.js'
 import { ChildReference, replaceReferences } from './references.js'
-import { Births, type Noted } from './system.js'
-import { type BornActor, home, type OpenSnapshot } from './types.js'
+import { type Noted, SpawnList } from './system.js'
+import { home, type OpenSnapshot, type SpawnedActor } from './types.js'
 
 /** The instance id of a child started in this step; undefined where references contain only an address. */
-export type InstanceOf = (actor: BornActor) => InstanceId | undefined
+export type InstanceOf = (actor: SpawnedActor) => InstanceId | undefined
 
-export class NewbornEpochs {
-  readonly #births: Births
+export class SpawnEpochs {
+  readonly #births: SpawnList
   readonly #incarnation: number
   /** The last epoch assigned before the step. */
   readonly #before: number
 
   /** Whether sends to a new child come after its start, as in XState. Before format 3, the start was moved forwards. */
-  readonly areSentAfterBirths: () => boolean
+  readonly areSentAfterSpawns: () => boolean
 
-  constructor(births: Births, incarnation: number, before: number, areSentAfterBirths: () => boolean) {
-    this.areSentAfterBirths = areSentAfterBirths
+  constructor(births: SpawnList, incarnation: number, before: number, areSentAfterSpawns: () => boolean) {
+    this.areSentAfterSpawns = areSentAfterSpawns
     this.#births = births
     this.#incarnation = incarnation
     this.#before = before
   }
 
-  of(actor: BornActor): number {
+  of(actor: SpawnedActor): number {
     return this.#before + this.#births.indexOf(actor) + 1
   }
 
@@ -42,18 +42,18 @@ export class NewbornEpochs {
  * Undefined when the engine assigns the epochs. That is enough as long as user code got no reference to the new children,
  * and activities receive no events.
  */
-export function newbornEpochs(
+export function spawnEpochs(
   noted: readonly Noted[],
   context: StepContext,
   isTask: (src: string) => boolean,
-): NewbornEpochs | undefined {
+): SpawnEpochs | undefined {
   const { incarnation, epoch } = context
   if (incarnation === undefined || epoch === undefined) return undefined
   if (!noted.some(each => each.kind === 'birth')) return undefined
   if (!hasChild(noted, isTask) && isKnownByName(noted)) return undefined
   if (!mayUse(context, 2)) return undefined
   const actors = noted.flatMap(each => (each.kind === 'birth' ? [each.actor] : []))
-  return new NewbornEpochs(new Births(actors), incarnation, epoch, () => mayUse(context, 3))
+  return new SpawnEpochs(new SpawnList(actors), incarnation, epoch, () => mayUse(context, 3))
 }
 
 const unnumbered: InstanceOf = () => undefined
@@ -86,7 +86,7 @@ export const unchanged: Release = value => value
  * Replaces the new children in a fresh snapshot, which is not shared yet. Returns a function that does the same for the
  * values in effects.
  */
-export function releaseNewborns(
+export function resolveSpawnedChildren(
   noted: readonly Noted[],
   before: OpenSnapshot | undefined,
   next: OpenSnapshot,
@@ -105,14 +105,18 @@ export function releaseNewborns(
 }
 
 /** The children started by the step, each with its reference. */
-interface Newborns {
-  readonly births: Births
+interface SpawnedChildren {
+  readonly births: SpawnList
   readonly references: readonly ChildReference[]
 }
 
 /** Undefined when there are none. */
-function newbornsOf(noted: readonly Noted[], self: Address, instanceOf: InstanceOf): Newborns | undefined {
-  let actors: BornActor[] | undefined
+function newbornsOf(
+  noted: readonly Noted[],
+  self: Address,
+  instanceOf: InstanceOf,
+): SpawnedChildren | undefined {
+  let actors: SpawnedActor[] | undefined
   for (const each of noted) {
     if (each.kind !== 'birth') continue
     if (actors === undefined) actors = [each.actor]
@@ -122,16 +126,16 @@ function newbornsOf(noted: readonly Noted[], self: Address, instanceOf: Instance
   const references = actors.map(
     actor => new ChildReference(self, actor.id, String(actor.src), instanceOf(actor)),
   )
-  return { births: new Births(actors), references }
+  return { births: new SpawnList(actors), references }
 }
 
-function referenceTo({ births, references }: Newborns, found: unknown): ChildReference | undefined {
+function referenceTo({ births, references }: SpawnedChildren, found: unknown): ChildReference | undefined {
   const at = births.indexOf(found)
   return at === -1 ? undefined : references[at]
 }
 
 /** Changes the object in place: it was made in this step and is not shared yet. */
-function nameChildren(children: Record<string, unknown>, newborns: Newborns): void {
+function nameChildren(children: Record<string, unknown>, newborns: SpawnedChildren): void {
   const { births, references } = newborns
   let isComplete = true
   for (const [index, actor] of births.actors.entries())

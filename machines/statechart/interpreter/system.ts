@@ -4,18 +4,18 @@
  */
 import type { StepContext } from '../../../actors/model/logic.js'
 import { isStandIn } from './inert-machine.js'
-import type { BornActor, InspectionEvent, ListedAction } from './types.js'
+import type { InspectionEvent, ListedAction, SpawnedActor } from './types.js'
 
 /** The children and actions of a step, in XState's order. */
 export type Noted =
-  | { readonly kind: 'birth'; readonly actor: BornActor }
+  | { readonly kind: 'birth'; readonly actor: SpawnedActor }
   | { readonly kind: 'action'; readonly action: ListedAction }
 
 export class StepSystem {
   noted: Noted[] = []
   /** Whether a transition with a target or actions was taken. */
   handled = false
-  #births: Births | undefined
+  #births: SpawnList | undefined
   #seq = 0
   #minted = 0
   #self: unknown
@@ -43,8 +43,8 @@ export class StepSystem {
   }
 
   /** Whether the step started that child. Valid after all its actions have run. */
-  isBorn(actor: unknown): actor is BornActor {
-    this.#births ??= new Births(this.noted.flatMap(each => (each.kind === 'birth' ? [each.actor] : [])))
+  isBorn(actor: unknown): actor is SpawnedActor {
+    this.#births ??= new SpawnList(this.noted.flatMap(each => (each.kind === 'birth' ? [each.actor] : [])))
     return this.#births.indexOf(actor) !== -1
   }
 
@@ -66,14 +66,14 @@ export class StepSystem {
       this.handled ||= event._transitions.some(
         taken => taken.target !== undefined || taken.actions.length > 0,
       )
-    else if (event.type === '@xstate.actor') this.noteBirth(event.actorRef)
+    else if (event.type === '@xstate.actor') this.noteSpawn(event.actorRef)
   }
 
   /**
    * Called before XState asks the child's logic for its initial state, so that no code of the child runs in its parent's
    * step.
    */
-  noteBirth(actor: BornActor): void {
+  noteSpawn(actor: SpawnedActor): void {
     if (!isStandIn(actor.logic))
       throw new Error(
         `machine '${this.#machineId}' spawned logic given inline (child '${actor.id}'): name it in setup({ actors }) and spawn it by that name, so that it can be found again after a restart`,
@@ -103,17 +103,17 @@ const SEARCHED_MAX = 16
 /**
  * The children that one step starts, in order. There is nearly always only one, so a list is faster than a Map.
  */
-export class Births {
-  readonly actors: readonly BornActor[]
+export class SpawnList {
+  readonly actors: readonly SpawnedActor[]
   #indexes: ReadonlyMap<unknown, number> | undefined
 
-  constructor(actors: readonly BornActor[]) {
+  constructor(actors: readonly SpawnedActor[]) {
     this.actors = actors
   }
 
   /** -1 when the value is not such a child. */
   indexOf(actor: unknown): number {
-    if (this.actors.length <= SEARCHED_MAX) return this.actors.indexOf(actor as BornActor)
+    if (this.actors.length <= SEARCHED_MAX) return this.actors.indexOf(actor as SpawnedActor)
     this.#indexes ??= new Map(this.actors.map((one, index) => [one, index]))
     return this.#indexes.get(actor) ?? -1
   }

@@ -4,7 +4,7 @@
  */
 
 import * as codec from '../../../actors/codec/codec.js'
-import { normalise } from '../../../actors/codec/codec.js'
+import { normalize } from '../../../actors/codec/codec.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { ActorLogic, ActorSnapshot, Effect, StepContext } from '../../../actors/model/logic.js'
 import { Reference } from '../../../actors/model/reference.js'
@@ -35,7 +35,7 @@ export function transitionLogic(logic: LogicShape): ActorLogic<ReducerState> {
         context.self,
       ) as ReducerState
       // A static initial context would be shared by all actors.
-      return { state: { context: normalise(first.context) }, effects, handled: true }
+      return { state: { context: normalize(first.context) }, effects, handled: true }
     },
 
     step(state, stimulus, context) {

@@ -18,7 +18,7 @@ export interface SelectingNode {
 }
 
 /** A child that XState created during a step. It is never started, and its logic is a stand-in. */
-export interface BornActor {
+export interface SpawnedActor {
   readonly id: string
   readonly src: unknown
   readonly logic: object
@@ -41,7 +41,7 @@ interface SelectedTransition {
 }
 
 export type InspectionEvent =
-  | { readonly type: '@xstate.actor'; readonly actorRef: BornActor }
+  | { readonly type: '@xstate.actor'; readonly actorRef: SpawnedActor }
   | { readonly type: '@xstate.microstep'; readonly _transitions: readonly SelectedTransition[] }
 
 /** A snapshot made here, with the fields that a step completes before it is shared. */

@@ -23,7 +23,7 @@ import { effectsOf } from './effects.js'
 import { inertMachine } from './inert-machine.js'
 import { SelfReference } from './references.js'
 import { sourcesOf } from './sources.js'
-import { newbornEpochs, type Release, releaseNewborns, unchanged } from './spawned-children.js'
+import { type Release, resolveSpawnedChildren, spawnEpochs, unchanged } from './spawned-children.js'
 import { stimulusEvent } from './stimulus-event.js'
 import { canonicalSnapshot, decodeSnapshot, encodeSnapshot } from './stored-state.js'
 import { StepSystem } from './system.js'
@@ -116,12 +116,12 @@ export class ReferenceLogic implements ActorLogic<OpenSnapshot> {
     const system = this.#system
     const { self } = context
     const isTask = (src: string) => (this.#sources.get(src)?.kind ?? 'child') !== 'child'
-    const epochs = newbornEpochs(system.noted, context, isTask)
+    const epochs = spawnEpochs(system.noted, context, isTask)
     const handled = system.handled || (next !== before && next.status === 'error')
     let release: Release = unchanged
     if (next !== before) {
       if (next._nodes !== before?._nodes) settleConfiguration(next)
-      release = releaseNewborns(system.noted, before, next, self, epochs?.instanceOf)
+      release = resolveSpawnedChildren(system.noted, before, next, self, epochs?.instanceOf)
     }
     const children = before?.children ?? {}
     const effects = effectsOf({

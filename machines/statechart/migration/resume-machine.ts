@@ -64,15 +64,15 @@ export function resumeMachine(
   old: OldActor & { readonly timers: readonly Timer[] },
   step: StepContext,
 ): Resumed {
-  const { behaviour, record } = old
+  const { behavior, record } = old
   const machine = machineOf(logic)!
-  const stored = behaviour.kind === 'machine' ? readStored(record.state) : undefined
+  const stored = behavior.kind === 'machine' ? readStored(record.state) : undefined
   const value = given ?? stored?.value ?? {}
   const args = () => ({ context: copyKnown(context), event: UPGRADE, self: new Reference(step.self) })
   const change: Change = {
     from: {
-      logic: behaviour.logic,
-      nodes: stored ? storedNodes(machineOf(behaviour.logic)!, stored.value) : [],
+      logic: behavior.logic,
+      nodes: stored ? storedNodes(machineOf(behavior.logic)!, stored.value) : [],
     },
     to: { logic, nodes: storedNodes(machine, value) },
     record,

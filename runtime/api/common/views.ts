@@ -1,6 +1,6 @@
 /** Turns actors, dead letters and definitions into the answers of `Api`. */
 
-import { shownEvent } from '../../../actors/contract/shown-event.js'
+import { commandAsEvent } from '../../../actors/contract/shown-event.js'
 import type {
   ActorView,
   DeadLetterView,
@@ -13,19 +13,19 @@ import type {
 } from '../../../actors/contract/views.js'
 import { HistoryElsewhereError, HistoryPrunedError } from '../../../actors/errors/errors.js'
 import { type Address, childAddress, idOf } from '../../../actors/model/address.js'
-import type { Behaviour } from '../../../actors/model/definition.js'
+import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task, TaskState } from '../../../actors/model/record.js'
-import type { Journal, KeptLetter, ListedActor } from '../../../actors/ports/journal.js'
+import type { Journal, ListedActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { stateNames } from '../../../machines/index.js'
-import type { SeenActor } from '../../client/handle/service.js'
+import type { CommittedState } from '../../client/handle/service.js'
 import { queuesOf } from '../../engine/step/activity-names.js'
 import { taskSource } from '../../engine/step/apply-effects.js'
 
 /** Copies nothing, since callers encode the view at once. */
-export function actorView(id: string, seen: SeenActor): ActorView {
+export function actorView(id: string, seen: CommittedState): ActorView {
   const { snapshot, seq, version, at, state, failure, quarantine, heartbeats, waiting } = seen
-  const view = { id, ...shownState(snapshot), seq, version, at, state, ...(failure && { failure }) }
+  const view = { id, ...formatState(snapshot), seq, version, at, state, ...(failure && { failure }) }
   if (quarantine === undefined && waiting === undefined) return view
   return { ...view, ...(quarantine && { quarantine }), ...(heartbeats && { heartbeats }), ...waiting?.() }
 }
@@ -48,7 +48,7 @@ export function heartbeatsIn({ invocations }: ActorRecord): { readonly heartbeat
   return heartbeats.length === 0 ? {} : { heartbeats }
 }
 
-function shownState({ value, context, status, output, error, tags }: ActorSnapshot) {
+function formatState({ value, context, status, output, error, tags }: ActorSnapshot) {
   return {
     value,
     context,
@@ -63,12 +63,12 @@ export function listedView({ address, ...rest }: ListedActor): ListedView {
   return { id: address, key: idOf(address).key, ...rest }
 }
 
-export function letterView({ id, command, at, position, error }: KeptLetter): DeadLetterView {
+export function letterView({ id, command, at, position, error }: StoredDeadLetter): DeadLetterView {
   const { target, kind } = command
-  return { id, address: target, at, position, kind, event: shownEvent(command).type, command, error }
+  return { id, address: target, at, position, kind, event: commandAsEvent(command).type, command, error }
 }
 
-export function typeView(current: Behaviour): TypeView {
+export function typeView(current: Behavior): TypeView {
   const { type, version, previous, selectors, kind } = current
   const queues = queuesOf(current)
   return {
@@ -84,7 +84,7 @@ export function typeView(current: Behaviour): TypeView {
 }
 
 /** States and events of a machine or a store, to suggest when an unknown one is requested. */
-function namesIn(versions: readonly Behaviour[]): Pick<TypeView, 'states' | 'events'> {
+function namesIn(versions: readonly Behavior[]): Pick<TypeView, 'states' | 'events'> {
   if (versions.some(({ kind }) => kind === 'workflow')) return {}
   const states = new Set<string>()
   const events = new Map<string, Set<string>>()

@@ -53,8 +53,8 @@ export function makeOutpost(directory: string): string {
   } catch (error) {
     if ((error as { code?: unknown }).code !== 'EEXIST') throw error
     const { uid, mode } = lstatSync(outpost)
-    const isOurs = lstatSync(outpost).isDirectory() && uid === userInfo().uid && (mode & 0o077) === 0
-    if (!isOurs)
+    const isStillOwned = lstatSync(outpost).isDirectory() && uid === userInfo().uid && (mode & 0o077) === 0
+    if (!isStillOwned)
       throw new Error(
         `${outpost}: expected a directory of this user's alone, found another's or one open to others`,
       )

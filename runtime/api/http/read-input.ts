@@ -56,7 +56,7 @@ function readText(what: string, given: string, schema: Schema): unknown {
     minimum,
     enum: known,
   } = schema as { type?: string; minimum?: number; enum?: readonly string[] }
-  if (type === 'integer') return wholeNumber(what, given, minimum ?? 0)
+  if (type === 'integer') return parseInteger(what, given, minimum ?? 0)
   if (type === 'object') return jsonIn(what, given)
   if (type === 'boolean') return oneOf(what, given, ['true', 'false']) === 'true'
   return known === undefined ? given : oneOf(what, given, known)
@@ -70,7 +70,7 @@ function jsonIn(what: string, given: string): unknown {
   }
 }
 
-function wholeNumber(what: string, given: string, least: number): number {
+function parseInteger(what: string, given: string, least: number): number {
   const number = Number(given)
   if (!/^\d+$/.test(given) || !Number.isSafeInteger(number) || number < least)
     throw badRequest(what, `a whole number from ${least}`, `'${given}'`)

@@ -9,7 +9,7 @@ import {
   BATCH_TYPE,
   type BatchContext,
   type BatchInput,
-  type BatchOrder,
+  type BatchOperation,
 } from '../../features/batches/batch-workflow.js'
 import { BATCH_START_ID } from '../../features/batches/client.js'
 import { mintCommandId } from '../../util/command-id.js'
@@ -90,7 +90,7 @@ function named(command: Command): Command {
   return command.option('--id <id>', 'name of the batch; repeat it to see the progress', someText)
 }
 
-async function run(type: string, order: BatchOrder, flags: Flags): Promise<void> {
+async function run(type: string, order: BatchOperation, flags: Flags): Promise<void> {
   const id = flags.id ?? mintCommandId()
   const address = addressOf(BATCH_TYPE, id)
   const input: BatchInput = { query: { ...defined(filterOf(flags)), type }, order }

@@ -7,11 +7,11 @@ import type { DeadLetterView, ReceiptReply, TellReply } from '../../../actors/co
 import { LetterNotFoundError, PerdureError } from '../../../actors/errors/errors.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import { idOf } from '../../../actors/model/address.js'
-import { pastTime, someText, wholeNumber } from '../input/arguments.js'
+import { parseInteger, pastTime, someText } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { factsOf, printJson, printLine, printTable, printText } from '../output/output.js'
-import { receiptText, shownTime, shownValue } from '../output/text.js'
+import { formatTime, formatValue, receiptText } from '../output/text.js'
 import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
@@ -107,7 +107,7 @@ async function* lettersOf(
 function listing(): Command {
   const command = new Command('list')
     .description('List the letters, oldest first. Works on a stopped runtime too.')
-    .option('--limit <n>', 'at most that many', wholeNumber)
+    .option('--limit <n>', 'at most that many', parseInteger)
     .action(list)
   return withHelp(withFilter(command), ['dead list', 'dead list --type order --since 2h'])
 }
@@ -121,7 +121,7 @@ async function list(flags: Flags & Filter & { readonly limit?: number }): Promis
     }
     const rows: string[][] = []
     for await (const one of letters)
-      rows.push([one.id, shownTime(one.at), one.address, one.event, errorText(one)])
+      rows.push([one.id, formatTime(one.at), one.address, one.event, errorText(one)])
     if (rows.length === 0) printLine('no dead letters')
     else printTable(['id', 'time', 'actor', 'event', 'error'], rows)
   })
@@ -170,12 +170,12 @@ async function show(id: string, flags: Flags): Promise<void> {
     factsOf([
       ['letter', id],
       ['actor', address],
-      ['time', shownTime(at)],
+      ['time', formatTime(at)],
       ['position', position],
       ['event', event],
       ['error', errorText(letter)],
-      ['details', error.details === undefined ? undefined : shownValue(error.details)],
-      ['command', shownValue(command)],
+      ['details', error.details === undefined ? undefined : formatValue(error.details)],
+      ['command', formatValue(command)],
     ]),
   )
 }

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { Command, Option } from 'commander'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { fromWireError } from '../../../actors/errors/wire-error.js'
-import { wholeNumber, wholeNumberFrom1 } from '../input/arguments.js'
+import { parseInteger, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { InterruptedError } from '../output/interruption.js'
@@ -41,9 +41,9 @@ export function demoCommand(): Command {
     .option(
       '--orders <n>',
       `how many orders to generate (${defaultOrders}; on a cluster ${onCluster.orders})`,
-      wholeNumber,
+      parseInteger,
     )
-    .option('--seed <n>', 'the same seed gives the same orders and kills', wholeNumber, 1)
+    .option('--seed <n>', 'the same seed gives the same orders and kills', parseInteger, 1)
     .option(
       '--input <file>',
       'orders from a file instead (JSON Lines, a JSON array, CSV or TSV, also gzipped); - is standard input',
@@ -51,14 +51,14 @@ export function demoCommand(): Command {
     .option(
       '--kill <n>',
       'kill -9 the runtime process that often (not at all; on a cluster once)',
-      wholeNumber,
+      parseInteger,
     )
     .addOption(
       new Option('--latency', 'also measure the time from purchase to fraud verdict').conflicts('cluster'),
     )
-    .option('--cluster <members>', 'run on a cluster of so many members, in real time', wholeNumberFrom1)
+    .option('--cluster <members>', 'run on a cluster of so many members, in real time', parsePositiveInteger)
     .option('--nats <url>', 'the NATS server of the cluster; one is found or fetched when absent')
-    .option('--gateway-ms <ms>', 'how long the payment gateway takes to answer', wholeNumber, 0)
+    .option('--gateway-ms <ms>', 'how long the payment gateway takes to answer', parseInteger, 0)
     .option(
       '--gateway-faults <list>',
       'failure rates of the gateway, as in timeout=0.3,5xx=0.1,hang=0.01,drop=0.01,decline=0.02,latency=20',

@@ -2,7 +2,7 @@
 import { Command } from 'commander'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
-import { address, wholeNumber } from '../input/arguments.js'
+import { address, parseInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printText, printView } from '../output/output.js'
 import { viewText } from '../output/text.js'
@@ -18,7 +18,7 @@ export function getCommand(): Command {
     .summary("an actor's state, now or after an entry")
     .description('Show the state of an actor, without waking it. Works on a stopped runtime too.')
     .argument('<actor>', 'TYPE/KEY, or that of a child: TYPE/KEY/CHILD', address)
-    .option('--at <seq>', 'as it was after that entry of its history', wholeNumber)
+    .option('--at <seq>', 'as it was after that entry of its history', parseInteger)
     .addOption(actorsOption())
     .action(get)
   return withHelp(withSourceOptions(command), ['get order/o-1', 'get order/o-1 --at 3 --json'])

@@ -6,7 +6,7 @@ import type { Api } from '../../../actors/contract/contract.js'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
-import { address, wholeNumber } from '../input/arguments.js'
+import { address, parseInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { entryLine, entryLineHead } from '../output/history.js'
 import { interruptible } from '../output/interruption.js'
@@ -25,8 +25,8 @@ export function historyCommand(): Command {
     .summary('what happened to an actor')
     .description('Show every command of an actor and its result. Works on a stopped runtime too.')
     .argument('<actor>', 'TYPE/KEY, or that of a child: TYPE/KEY/CHILD', address)
-    .option('--after <seq>', 'only entries after that one', wholeNumber, 0)
-    .option('--limit <n>', 'at most that many', wholeNumber)
+    .option('--after <seq>', 'only entries after that one', parseInteger, 0)
+    .option('--limit <n>', 'at most that many', parseInteger)
     .addOption(new Option('-f, --follow', 'also show new entries, until interrupted').conflicts('limit'))
     .action(history)
   return withHelp(withSourceOptions(command), [

@@ -5,13 +5,13 @@ import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { ListedView } from '../../../actors/contract/views.js'
 import type { Attributes } from '../../../actors/model/attributes.js'
 import { positionOf } from '../../../actors/model/list.js'
-import { wholeNumber } from '../input/arguments.js'
+import { parseInteger } from '../input/arguments.js'
 import { type FilterFlags, filtering, filterOf } from '../input/filter-flags.js'
 import { unknownState } from '../input/known-names.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { printError, printJson, printLine, printTable } from '../output/output.js'
-import { shownState, shownTime } from '../output/text.js'
+import { formatState, formatTime } from '../output/text.js'
 import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 /** Default number of rows. */
@@ -32,7 +32,7 @@ export function listCommand(): Command {
       .argument('[type]', 'of that type only'),
   )
     .option('--order-by <attribute>', "in the order of that attribute; '-total' for descending")
-    .option('--limit <n>', `at most that many (${defaultRows}; with --json all)`, wholeNumber)
+    .option('--limit <n>', `at most that many (${defaultRows}; with --json all)`, parseInteger)
     .option('--count', 'only say how many')
     .action(list)
   return withHelp(withSourceOptions(command), [
@@ -90,12 +90,12 @@ async function printRows(api: Api, asked: Input<'list'>, limit: number): Promise
     ],
     shown.map(one => [
       one.id,
-      shownState(one.value),
+      formatState(one.value),
       [one.status, one.quarantined && 'quarantined', one.retrying && 'retrying'].filter(Boolean).join(', '),
       one.tags.join(' '),
       one.version,
       one.seq,
-      shownTime(one.at),
+      formatTime(one.at),
       ...(hasAttributes ? [shownAttributes(one.attributes)] : []),
     ]),
     [5],

@@ -6,7 +6,7 @@ import type { MemberRow } from '../../../cluster/index.js'
 import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine, printTable } from '../output/output.js'
-import { shownTime } from '../output/text.js'
+import { formatTime } from '../output/text.js'
 
 interface Flags extends ClusterFlags {
   readonly json?: boolean
@@ -39,7 +39,7 @@ async function members(flags: Flags): Promise<void> {
       one.owns.length,
       one.standsBy.length,
       one.silentMs,
-      shownTime(one.since),
+      formatTime(one.since),
       one.host,
       String(one.pid),
       Object.entries(one.versions)

@@ -5,9 +5,9 @@ import type { Api } from '../../../actors/contract/contract.js'
 import type { AskReply } from '../../../actors/contract/views.js'
 import type { Address } from '../../../actors/model/address.js'
 import { defined } from '../../../actors/util/defined.js'
-import { address, someText, wholeNumberFrom1 } from '../input/arguments.js'
+import { address, parsePositiveInteger, someText } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
-import { printAnswer, printLine, printText } from '../output/output.js'
+import { printLine, printReply, printText } from '../output/output.js'
 import { viewText } from '../output/text.js'
 import { type SourceFlags, withApi, withCommandId, withSourceOptions } from '../sources/source.js'
 
@@ -27,7 +27,7 @@ export function resetCommand(): Command {
     .summary('take an actor back to an entry')
     .description('Let an actor continue from its state after an earlier entry. Its history stays.')
     .argument('<actor>', 'TYPE/KEY', address)
-    .argument('<seq>', "the number of the entry, as 'history' shows it", wholeNumberFrom1)
+    .argument('<seq>', "the number of the entry, as 'history' shows it", parsePositiveInteger)
     .argument('<reason>', 'kept in its history', someText)
     .option(...RERUN)
     .option('--new-keys', 'reset although it has started actors since: it will start other keys, or none')
@@ -53,7 +53,7 @@ export function forkCommand(): Command {
     .description('Start another actor of the same type with the state of this one.')
     .argument('<actor>', 'TYPE/KEY', address)
     .argument('<key>', 'of the new actor', someText)
-    .option('--at <seq>', 'with the state after that entry', wholeNumberFrom1)
+    .option('--at <seq>', 'with the state after that entry', parsePositiveInteger)
     .option(...RERUN)
     .option(...ID)
     .action((actor: Address, key: string, { at, ...flags }: Flags) =>
@@ -90,7 +90,7 @@ async function run(
   ask: (api: Api, id: string) => Promise<AskReply>,
 ): Promise<void> {
   const reply = await withCommandId(flags.id, id => withApi(flags, api => ask(api, id)))
-  if (flags.json) return printAnswer(reply)
+  if (flags.json) return printReply(reply)
   printLine(`${reply.snapshot.id} ${outcome}`)
   printText(viewText(reply.snapshot))
 }

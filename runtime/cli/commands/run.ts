@@ -11,15 +11,15 @@ import { Command, Option } from 'commander'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { QueueSettings } from '../../../actors/contract/queues.js'
 import { SetupError } from '../../../actors/errors/errors.js'
-import { behaviour, type Definition } from '../../../actors/model/definition.js'
+import { behavior, type Definition } from '../../../actors/model/definition.js'
 import type { AnyDefinition } from '../../../machines/index.js'
 import { HttpRefusal, replyError } from '../../api/http/replies.js'
 import type { Runtime } from '../../client/types.js'
 import type { InspectOptions } from '../../inspector/options.js'
 import { http } from '../../util/node-http.js'
 import { packageVersion } from '../../util/package-version.js'
-import { each, json, port, shownActors, someText, wholeNumber } from '../input/arguments.js'
-import { type ClusterFlags, clusterNameOption, natsOption, shownServers } from '../input/cluster-flags.js'
+import { each, json, parseInteger, port, shownActors, someText } from '../input/arguments.js'
+import { type ClusterFlags, clusterNameOption, formatServers, natsOption } from '../input/cluster-flags.js'
 import { definitionsOf } from '../input/definitions.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
@@ -59,12 +59,12 @@ export function runCommand(): Command {
       .option(
         '--shards <n>',
         'for a new cluster: number of shards, which cannot be changed later (64)',
-        wholeNumber,
+        parseInteger,
       )
       .option(
         '--replicas <n>',
         'for a new cluster: number of servers that store each message (1)',
-        wholeNumber,
+        parseInteger,
       )
       .option(
         '--accept-log-loss',
@@ -143,7 +143,7 @@ async function run(module: string, flags: Flags): Promise<void> {
   const held = setInterval(() => {}, 60_000)
   try {
     if (flags.http !== undefined) door = await startHttpServer(runtime, flags.http, flags.metrics === true)
-    const doors = { cluster: shownServers(flags), HTTP: door?.url, inspector: runtime.inspectUrl }
+    const doors = { cluster: formatServers(flags), HTTP: door?.url, inspector: runtime.inspectUrl }
     printLine(banner(actors, path, doors))
     const error = await Promise.race([stopping, failure])
     if (error !== undefined) {
@@ -167,7 +167,7 @@ function tellNewVersion(type: string, before: string, now: string): void {
 
 /** @throws SetupError for a directory of an embedded runtime, whose actors would be missing in the cluster. */
 async function memberClusterOptions(flags: Flags, path: string) {
-  const servers = shownServers(flags)
+  const servers = formatServers(flags)
   if (servers === undefined) return undefined
   if (existsSync(join(path, 'journal.db')))
     throw new SetupError(
@@ -211,7 +211,7 @@ function banner(
   doors: Readonly<Record<string, string | undefined>>,
 ): string {
   const actors = definitions.map(one => {
-    const { type, version: current, previous } = one[behaviour]
+    const { type, version: current, previous } = one[behavior]
     const older = previous.map(each => each.version)
     return older.length === 0 ? `${type}@${current}` : `${type}@${current} (and ${older.join(', ')})`
   })
@@ -256,10 +256,10 @@ async function withNewVersions<Result>(
   } catch (error) {
     const changed = definitions.find(one => isChanged(one, error))
     if (changed === undefined) throw error
-    const { type, version, fingerprint } = changed[behaviour]
+    const { type, version, fingerprint } = changed[behavior]
     const now = `${version}-${fingerprint.slice(0, 6)}`
     onReplaced(type, version, now)
-    const renamed = { ...changed, version: now, [behaviour]: { ...changed[behaviour], version: now } }
+    const renamed = { ...changed, version: now, [behavior]: { ...changed[behavior], version: now } }
     return withNewVersions(
       definitions.map(one => (one === changed ? renamed : one)),
       begin,
@@ -272,7 +272,7 @@ async function withNewVersions<Result>(
  * Whether the definition was refused because its structure has changed. A version that was assigned here contains the
  * fingerprint.
  */
-function isChanged({ [behaviour]: { type, version, fingerprint } }: Definition, error: unknown): boolean {
+function isChanged({ [behavior]: { type, version, fingerprint } }: Definition, error: unknown): boolean {
   if (!(error instanceof SetupError) || error.code !== 'InvalidDefinition') return false
   const { details } = error
   return details?.type === type && details.version === version && details.found === fingerprint

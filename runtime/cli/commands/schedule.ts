@@ -22,7 +22,7 @@ import { SystemClock } from '../../util/system-clock.js'
 import { payload, someText } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine, printTable } from '../output/output.js'
-import { shownTime, shownValue } from '../output/text.js'
+import { formatTime, formatValue } from '../output/text.js'
 import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
@@ -148,11 +148,11 @@ async function list(flags: Flags): Promise<void> {
       one.type,
       one.cron,
       one.timeZone,
-      one.paused === undefined ? shownTime(one.next) : `paused: ${one.paused}`,
+      one.paused === undefined ? formatTime(one.next) : `paused: ${one.paused}`,
       one.started,
       one.skipped,
       one.failed,
-      shownValue(one.failure),
+      formatValue(one.failure),
     ]),
     [5, 6, 7],
   )
@@ -213,7 +213,7 @@ function backfilling(): Command {
 
 async function backfill(id: string, from: number, to: number, flags: Flags): Promise<void> {
   if (from > to) {
-    const found = `${shownTime(from)} and ${shownTime(to)}`
+    const found = `${formatTime(from)} and ${formatTime(to)}`
     throw new InvalidEventError(addressOf(SCHEDULE_TYPE, id), 'two dates, the earlier first', found)
   }
   const period = `${from}/${to}`

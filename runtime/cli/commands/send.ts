@@ -10,7 +10,7 @@ import { unknownEvent, whyUnhandled } from '../input/known-names.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { interruptible } from '../output/interruption.js'
-import { factsOf, printAnswer, printError, printJson, printLine, printText } from '../output/output.js'
+import { factsOf, printError, printJson, printLine, printReply, printText } from '../output/output.js'
 import { receiptText, viewText } from '../output/text.js'
 import { type SourceFlags, withApi, withCommandId, withSourceOptions } from '../sources/source.js'
 
@@ -100,7 +100,7 @@ async function ask(
     return interruptible(signal => withApi(flags, work, signal))
   })
   if (!reply.handled) process.exitCode = exitCodes.no
-  if (flags.json) return printAnswer(reply)
+  if (flags.json) return printReply(reply)
   printText(factsOf([['handled', why === undefined ? 'yes' : `no: ${why}`]]))
   printText(viewText(reply.snapshot))
 }

@@ -5,7 +5,7 @@ import type { Address } from '../../../actors/model/address.js'
 import { address, duration, json } from '../input/arguments.js'
 import { isModulePath } from '../input/definitions.js'
 import { withHelp } from '../input/with-help.js'
-import { printAnswer, printLine, printText } from '../output/output.js'
+import { printLine, printReply, printText } from '../output/output.js'
 import { viewText } from '../output/text.js'
 import { type SourceFlags, withApi, withCommandId, withSourceOptions } from '../sources/source.js'
 import { runCommand } from './run.js'
@@ -68,7 +68,7 @@ async function create(actor: Address, input: unknown, flags: Flags): Promise<voi
   const reply = await withCommandId(flags.id, id =>
     withApi(flags, api => api.start({ address: actor, input, id, timeoutMs })),
   )
-  if (flags.json) return printAnswer(reply)
+  if (flags.json) return printReply(reply)
   printLine(reply.created ? `${actor} is started` : notStarted(actor, input))
   printText(viewText(reply.snapshot))
 }

@@ -5,7 +5,7 @@ import { Command } from 'commander'
 import type { Description, Stats } from '../../../actors/contract/views.js'
 import { withHelp } from '../input/with-help.js'
 import { factsOf, printJson, printLine, printTable, printText } from '../output/output.js'
-import { shownTime } from '../output/text.js'
+import { formatTime } from '../output/text.js'
 import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
@@ -48,7 +48,7 @@ function facts(
         ? `running, pid ${pid}, perdure ${perdure}`
         : `${unreached(pid)}; read from its journal`,
     ],
-    ['since', startedAt === undefined ? undefined : shownTime(startedAt)],
+    ['since', startedAt === undefined ? undefined : formatTime(startedAt)],
     ['position', position],
     ['bytes', bytes],
     ['dead letters', deadLetters],

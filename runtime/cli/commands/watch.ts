@@ -9,7 +9,7 @@ import { address, each } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { interruptible } from '../output/interruption.js'
 import { printLine, printView } from '../output/output.js'
-import { shownState, shownTime } from '../output/text.js'
+import { formatState, formatTime } from '../output/text.js'
 import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
 interface Flags extends SourceFlags {
@@ -51,5 +51,5 @@ async function follow(
 
 function printState({ id, seq, value, status, at }: ActorView): void {
   const end = status === 'active' ? '' : `  (${status})`
-  printLine(`${shownTime(at)}  ${id}  ${seq}  ${shownState(value)}${end}`)
+  printLine(`${formatTime(at)}  ${id}  ${seq}  ${formatState(value)}${end}`)
 }

@@ -18,7 +18,7 @@ import type { ClusterFlags } from '../input/cluster-flags.js'
 import { clusterOf, type ReachedCluster } from '../sources/cluster.js'
 import { copiesOf, type MemberCopies } from '../sources/member-replies.js'
 import type { Finding } from '../sources/shard-reports.js'
-import { copyFindings, imageFindings } from './copy-findings.js'
+import { checkpointFindings, copyFindings } from './copy-findings.js'
 
 /** Above this share of its limit, a bounded stream is reported. */
 const FILL_POOR = 0.8
@@ -49,7 +49,7 @@ export async function checkUp(cluster: ReachedCluster, flags: CheckUpFlags): Pro
     ...clockFindings(tables),
     ...memberFindings(tables, memberCopies),
     ...(await journalFindings(cluster, tables, memberCopies)),
-    ...(await imageFindings(cluster, memberCopies)),
+    ...(await checkpointFindings(cluster, memberCopies)),
     ...(await copyFindings(cluster, memberCopies)),
   ]
 }

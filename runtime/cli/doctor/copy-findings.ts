@@ -3,7 +3,7 @@
  */
 import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { limits } from '../../../actors/limits/limits.js'
-import { type ImageRow, readImages } from '../../../cluster/index.js'
+import { type CheckpointRow, readCheckpoints } from '../../../cluster/index.js'
 import type { CopyDigest, DigestRequest } from '../../member/shards/copy-digest.js'
 import type { ReachedCluster } from '../sources/cluster.js'
 import { askedMember, type MemberCopies } from '../sources/member-replies.js'
@@ -112,17 +112,17 @@ const OVERDUE = 2 * limits.imagePatience
 /**
  * Checks the images of shards, and how much of the log is kept because of them.
  */
-export async function imageFindings(
+export async function checkpointFindings(
   cluster: ReachedCluster,
   memberCopies: readonly MemberCopies[],
 ): Promise<Finding[]> {
-  const rows = await readImages({ ...cluster, limits })
+  const rows = await readCheckpoints({ ...cluster, limits })
   const now = cluster.clock.now()
   return [imagesFinding(rows, memberCopies, now), floorFinding(rows, now), ...historyFindings(memberCopies)]
 }
 
 function imagesFinding(
-  rows: readonly ImageRow[],
+  rows: readonly CheckpointRow[],
   memberCopies: readonly MemberCopies[],
   now: number,
 ): Finding {
@@ -153,7 +153,7 @@ function imagesFinding(
   return { about, verdict: 'good', found }
 }
 
-function isOverdue({ images }: ImageRow, position: number): boolean {
+function isOverdue({ images }: CheckpointRow, position: number): boolean {
   const [newest] = images
   const due = Math.max(limits.imageEntriesMin, limits.imageEntriesPerActor * (newest?.actors ?? 0))
   return position - (newest?.position ?? 0) > OVERDUE * due
@@ -164,7 +164,7 @@ function positionOf(shard: number, memberCopies: readonly MemberCopies[]): numbe
   return Math.max(0, ...copies.map(one => one.position))
 }
 
-function floorFinding(rows: readonly ImageRow[], now: number): Finding {
+function floorFinding(rows: readonly CheckpointRow[], now: number): Finding {
   const about = 'floor of the log'
   const floors = rows.flatMap(({ floor }) => floor ?? [])
   if (floors.length === 0) return { about, verdict: 'good', found: 'none: the log has every commit' }

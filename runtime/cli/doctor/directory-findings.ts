@@ -20,7 +20,7 @@ import { shardDirectory, shardsSetAside } from '../../member/shards/shard-direct
 import { MEMBER_FILE, readMemberFile, shardsIn } from '../../shard/directory-mode.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { definitionsOf } from '../input/definitions.js'
-import { shownTime } from '../output/text.js'
+import { formatTime } from '../output/text.js'
 import { openAtRest } from '../sources/offline.js'
 import type { Finding } from '../sources/shard-reports.js'
 import { findRuntime } from '../sources/source.js'
@@ -241,7 +241,7 @@ function deadLetterFinding(journal: Journal): Finding {
   return {
     about,
     verdict: 'poor',
-    found: `${journal.countDeadLetters()}, the oldest from ${shownTime(oldest.at)}`,
+    found: `${journal.countDeadLetters()}, the oldest from ${formatTime(oldest.at)}`,
     advice: "'perdure dead count' groups them by error; then 'perdure dead retry' or 'perdure dead drop'",
   }
 }

@@ -39,22 +39,22 @@ export function pastTime(text: string): number {
   return parsed
 }
 
-export function wholeNumber(text: string): number {
+export function parseInteger(text: string): number {
   const number = Number(text)
   if (text.trim() === '' || !Number.isSafeInteger(number) || number < 0)
     throw new InvalidArgumentError('expected a whole number, 0 or more.')
   return number
 }
 
-export function wholeNumberFrom1(text: string): number {
-  const number = wholeNumber(text)
+export function parsePositiveInteger(text: string): number {
+  const number = parseInteger(text)
   if (number < 1) throw new InvalidArgumentError('expected a whole number, 1 or more.')
   return number
 }
 
 /** A TCP port; 0 lets the system choose one. */
 export function port(text: string): number {
-  const number = wholeNumber(text)
+  const number = parseInteger(text)
   if (number > 65_535) throw new InvalidArgumentError('expected a port, 0 to 65535.')
   return number
 }

@@ -20,7 +20,7 @@ export function serversOf({ nats = '' }: ClusterFlags): string | undefined {
 }
 
 /** The servers without `user:password@` or `token@`, for output. */
-export function shownServers(flags: ClusterFlags): string | undefined {
+export function formatServers(flags: ClusterFlags): string | undefined {
   return serversOf(flags)?.replace(/(^|,)(\s*(?:[a-z]+:\/\/)?)[^,]*@/g, '$1$2')
 }
 

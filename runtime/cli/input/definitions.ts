@@ -2,14 +2,14 @@
  * Loads the definitions that a user's module exports: JavaScript, or TypeScript through tsx.
  *
  * The module resolves 'xstate' and 'perdure' from its own folder. So that it may use another copy of Perdure, definitions
- * are recognised by a symbol and not by their class.
+ * are recognized by a symbol and not by their class.
  */
 import { existsSync } from 'node:fs'
 import { extname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { SetupError } from '../../../actors/errors/errors.js'
-import { behaviour, type Definition } from '../../../actors/model/definition.js'
+import { behavior, type Definition } from '../../../actors/model/definition.js'
 
 const TYPESCRIPT = ['.ts', '.mts', '.cts', '.tsx']
 const JAVASCRIPT = ['.js', '.mjs', '.cjs']
@@ -29,8 +29,8 @@ export async function definitionsOf(module: string): Promise<readonly Definition
     throw new SetupError('InvalidDefinition', `${module} exports nothing that defineActor returned`, {
       module,
     })
-  const older = new Set([...found].flatMap(one => one[behaviour].previous))
-  return [...found].filter(one => !older.has(one[behaviour]))
+  const older = new Set([...found].flatMap(one => one[behavior].previous))
+  return [...found].filter(one => !older.has(one[behavior]))
 }
 
 async function load(module: string): Promise<Record<string, unknown>> {
@@ -64,5 +64,5 @@ function exportedValues(exported: Record<string, unknown>): unknown[] {
 }
 
 function isDefinition(value: unknown): value is Definition {
-  return typeof value === 'object' && value !== null && behaviour in value
+  return typeof value === 'object' && value !== null && behavior in value
 }

@@ -2,14 +2,14 @@
  * Formats an entry of an actor's history for people.
  */
 
-import { shownEvent } from '../../../actors/contract/shown-event.js'
+import { commandAsEvent } from '../../../actors/contract/shown-event.js'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { cut } from './output.js'
-import { shownState, shownTime, shownValue } from './text.js'
+import { formatState, formatTime, formatValue } from './text.js'
 
 /** Minimum width for an event's fields next to a long error. */
 const DETAIL_COLUMNS_MIN = 16
@@ -23,10 +23,10 @@ export function entryLineHead(columns: number): string {
 /** @param columns available width: the event's fields are shortened first, then the end of the line. */
 export function entryLine(entry: JournalEntry, columns: number): string {
   const { seq, at, command, value } = entry
-  const { type } = shownEvent(command)
+  const { type } = commandAsEvent(command)
   const ending = outcome(entry)
-  const state = value === undefined ? '' : shownState(value)
-  const start = line([String(seq), shownTime(at), state, type], columns)
+  const state = value === undefined ? '' : formatState(value)
+  const start = line([String(seq), formatTime(at), state, type], columns)
   const room = Math.max(DETAIL_COLUMNS_MIN, columns - start.length - ending.length)
   return cut(`${start}${cut(detail(command), room)}${ending}`, columns)
 }
@@ -49,10 +49,10 @@ function outcome({ outcome, error }: JournalEntry): string {
 function detail(command: Command): string {
   switch (command.kind) {
     case 'start':
-      return command.input === undefined ? '' : ` ${shownValue(command.input)}`
+      return command.input === undefined ? '' : ` ${formatValue(command.input)}`
     case 'message': {
       const { type: _, ...fields } = command.event
-      return Object.keys(fields).length === 0 ? '' : ` ${shownValue(fields)}`
+      return Object.keys(fields).length === 0 ? '' : ` ${formatValue(fields)}`
     }
     case 'result': {
       const { token, outcome } = command
@@ -62,14 +62,14 @@ function detail(command: Command): string {
     case 'timer':
       return ` ${command.timer}`
     case 'operator': {
-      const { type: _, ...rest } = shownEvent(command)
-      return Object.keys(rest).length === 0 ? '' : ` ${shownValue(rest)}`
+      const { type: _, ...rest } = commandAsEvent(command)
+      return Object.keys(rest).length === 0 ? '' : ` ${formatValue(rest)}`
     }
   }
 }
 
 function shownOutcome(outcome: (Command & { kind: 'result' })['outcome']): string {
-  if (outcome.status === 'done') return shownValue(outcome.output)
+  if (outcome.status === 'done') return formatValue(outcome.output)
   return outcome.status === 'error' ? `${outcome.error.name}: ${explained(outcome.error)}` : ''
 }
 
@@ -103,7 +103,7 @@ export function historyLine({
   value,
   error,
 }: JournalEntry): HistoryLine {
-  const { type, ...payload } = shownEvent(command)
+  const { type, ...payload } = commandAsEvent(command)
   return {
     id: address,
     seq,

@@ -67,7 +67,7 @@ export function printView(view: ActorView): void {
 }
 
 /** Prints a reply that contains an actor's state. */
-export function printAnswer(answer: AskReply): void {
+export function printReply(answer: AskReply): void {
   printJson({ ...answer, snapshot: readable(answer.snapshot) })
 }
 

@@ -43,7 +43,7 @@ export function viewText({
 }: ActorView): string {
   return factsOf([
     ['actor', id],
-    ['state', shownState(value)],
+    ['state', formatState(value)],
     ['status', status],
     ['quarantine', quarantine && quarantineText(quarantine)],
     ...heartbeats.map((one): [string, string] => ['heartbeat', heartbeatText(one)]),
@@ -52,7 +52,7 @@ export function viewText({
     ...shownFew('child', children, String),
     ['tags', tags.length === 0 ? undefined : tags.join(' ')],
     ['version', version],
-    ['entry', `${seq}, at ${shownTime(at)}`],
+    ['entry', `${seq}, at ${formatTime(at)}`],
     ['context', pretty(context)],
     ['output', pretty(output)],
     ['error', pretty(error)],
@@ -60,7 +60,7 @@ export function viewText({
 }
 
 function quarantineText({ reason, since, held }: QuarantineView): string {
-  return `${reason}, since ${shownTime(since)}; ${held} commands are kept for its release`
+  return `${reason}, since ${formatTime(since)}; ${held} commands are kept for its release`
 }
 
 /** Prints one line for each item, and the number of those left out. */
@@ -78,7 +78,7 @@ function pendingText({ id, src, task, state, attempt, attempts, dueAt, error }: 
   const name = src === id ? src : `${src} (${id})`
   const which = task === undefined ? name : `${name}[${task}]`
   const of = attempts === undefined ? '' : ` of ${attempts}`
-  const due = dueAt === undefined ? '' : ` ${state === 'elsewhere' ? 'until' : 'at'} ${shownTime(dueAt)}`
+  const due = dueAt === undefined ? '' : ` ${state === 'elsewhere' ? 'until' : 'at'} ${formatTime(dueAt)}`
   const after = error === undefined ? '' : `, after ${error.name}: ${explained(error)}`
   return `${which}, attempt ${attempt}${of} ${stateTexts[state]}${due}${after}`
 }
@@ -86,11 +86,11 @@ function pendingText({ id, src, task, state, attempt, attempts, dueAt, error }: 
 function timerText({ id, event, dueAt, to }: TimerView): string {
   const what = event === id ? event : `${event} (${id})`
   const whom = to === undefined ? '' : ` for ${to}`
-  return `${what}${whom} ${dueAt === undefined ? 'failed: see its dead letter' : `at ${shownTime(dueAt)}`}`
+  return `${what}${whom} ${dueAt === undefined ? 'failed: see its dead letter' : `at ${formatTime(dueAt)}`}`
 }
 
 function heartbeatText({ id, task, attempt, details }: HeartbeatView): string {
-  return `${task === undefined ? id : `${id}[${task}]`}, attempt ${attempt}: ${shownValue(details)}`
+  return `${task === undefined ? id : `${id}[${task}]`}, attempt ${attempt}: ${formatValue(details)}`
 }
 
 function pretty(value: unknown): readonly string[] | undefined {
@@ -100,18 +100,18 @@ function pretty(value: unknown): readonly string[] | undefined {
 // Formats states, times and values for table cells.
 
 /** A state value as the paths of its leaves: `charging`, `approval.waiting`, `payment.done shipping.open`. */
-export function shownState(value: unknown): string {
+export function formatState(value: unknown): string {
   return leaves(value).join(' ') || '-'
 }
 
 /** `2026-11-21 11:29:04Z`, or `-` without a time. */
-export function shownTime(at: number | undefined): string {
+export function formatTime(at: number | undefined): string {
   if (at === undefined || !Number.isFinite(at)) return '-'
   return `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')}Z`
 }
 
 /** A value as JSON in one line. */
-export function shownValue(value: unknown): string {
+export function formatValue(value: unknown): string {
   return value === undefined ? '' : toJson(value)
 }
 

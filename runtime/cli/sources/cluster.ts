@@ -8,12 +8,12 @@ import { limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { type ClusterTables, clusterOptionsOf, readTables } from '../../../cluster/index.js'
 import { apiOf } from '../../client/cluster/cluster-api.js'
-import { type ClusterReach, reachCluster } from '../../client/cluster/connect-cluster.js'
+import { type ClusterAccess, reachCluster } from '../../client/cluster/connect-cluster.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { type ClusterFlags, serversOf } from '../input/cluster-flags.js'
 
-export interface ReachedCluster extends ClusterReach {
+export interface ReachedCluster extends ClusterAccess {
   readonly api: Api
   readonly clock: Clock
   tables(): Promise<ClusterTables>

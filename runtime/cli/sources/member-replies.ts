@@ -4,7 +4,7 @@
 import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
-import { type MemberAnswer, readMemberAnswer, type ShardHere } from '../../member/api/member-views.js'
+import { type MemberReply, readMemberReply, type ShardHere } from '../../member/api/member-views.js'
 import type { ReachedCluster } from './cluster.js'
 
 /** The shard copies of one member, or the reason why it did not reply. */
@@ -60,7 +60,7 @@ export async function askedMember(
   member: string,
   verb: string,
   { body = encode({}), waitMs = memberMsMax }: { readonly body?: Uint8Array; readonly waitMs?: number } = {},
-): Promise<MemberAnswer> {
+): Promise<MemberReply> {
   const subject = layout.names.member(member, verb)
-  return readMemberAnswer(await client.requests.ask(subject, `member ${member}`, body, waitMs).answer)
+  return readMemberReply(await client.requests.ask(subject, `member ${member}`, body, waitMs).answer)
 }

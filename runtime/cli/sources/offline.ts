@@ -9,7 +9,7 @@ import type { Api } from '../../../actors/contract/contract.js'
 import { InvalidEventError, SetupError, UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
-import type { OperatorOrder } from '../../../actors/model/command.js'
+import type { Operation } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { openJournal } from '../../../journal/index.js'
@@ -19,7 +19,7 @@ import { admitReason } from '../../client/handle/admission.js'
 import { thisProcess } from '../../compose.js'
 import { Bindings } from '../../engine/step/bindings.js'
 import { builtInDefinitions } from '../../features/built-in.js'
-import { commitOrder, eraseAtRest } from '../../shard/offline-operations.js'
+import { commitOperation, eraseAtRest } from '../../shard/offline-operations.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { packageVersion } from '../../util/package-version.js'
 import { definitionsOf } from '../input/definitions.js'
@@ -53,11 +53,11 @@ function writesAtRest(path: string, clock: Clock, reader: Journal): Partial<Api>
     reader.close()
     return withHeldJournal(path, clock, use)
   }
-  const commit = async (target: Address, order: OperatorOrder) => {
+  const commit = async (target: Address, order: Operation) => {
     if (parentOf(target) !== undefined)
       throw new InvalidEventError(target, 'a root actor: its children are included', 'the address of a child')
     const command = { kind: 'operator', commandId: mintCommandId(), target, order } as const
-    return withHeldJournal(path, clock, journal => commitOrder(command, { journal, clock, limits }))
+    return withHeldJournal(path, clock, journal => commitOperation(command, { journal, clock, limits }))
   }
   return {
     quarantine: async ({ address, reason }) =>

@@ -3,7 +3,7 @@
  */
 
 import { limits } from '../../../actors/limits/limits.js'
-import { type ImageRow, readImages, readTail, type ShardRow } from '../../../cluster/index.js'
+import { type CheckpointRow, readCheckpoints, readTail, type ShardRow } from '../../../cluster/index.js'
 import type { ShardHere } from '../../member/api/member-views.js'
 import type { ReachedCluster } from './cluster.js'
 import { copiesOf } from './member-replies.js'
@@ -48,14 +48,14 @@ export async function shardReports(cluster: ReachedCluster): Promise<readonly Sh
     ),
   )
   const tails = await Promise.all(tables.shards.map(({ shard }) => readTail({ connection, layout }, shard)))
-  const images = await readImages({ ...cluster, limits })
+  const images = await readCheckpoints({ ...cluster, limits })
   return tables.shards.map((row, index) => ({
     ...reportOf(row, copies, tails[index]),
     ...imageReport(images[index]),
   }))
 }
 
-function imageReport(row: ImageRow | undefined): Pick<ShardReport, 'image' | 'floor'> {
+function imageReport(row: CheckpointRow | undefined): Pick<ShardReport, 'image' | 'floor'> {
   const image = row?.images[0]?.position
   const floor = row?.floor?.position
   return { image, floor }
@@ -71,9 +71,9 @@ function reportOf(row: ShardRow, copies: ReadonlyMap<string, ShardHere>, tail: T
   const lag = position === undefined || standby === undefined ? undefined : position - standby.position
   const trouble =
     own?.error ??
-    own?.noRoom ??
+    own?.noSpace ??
     standby?.error ??
-    standby?.noRoom ??
+    standby?.noSpace ??
     (row.owner === undefined ? 'it has no owner' : own?.role === 'standby' ? 'not taken up yet' : undefined)
   return {
     ...row,

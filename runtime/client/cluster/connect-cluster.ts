@@ -49,7 +49,7 @@ export interface ReachParts {
 }
 
 /** A connection to an existing cluster. */
-export interface ClusterReach {
+export interface ClusterAccess {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
   readonly client: ClusterClient
@@ -61,7 +61,7 @@ export interface ClusterReach {
  * Creates no streams.
  * @throws UnavailableError when no server answers; SetupError `ClusterRefused`, `ServerUnfit`, `StreamMismatch`.
  */
-export async function reachCluster({ cluster, clock, limits, mintId }: ReachParts): Promise<ClusterReach> {
+export async function reachCluster({ cluster, clock, limits, mintId }: ReachParts): Promise<ClusterAccess> {
   const id = mintId()
   const connection = await connectCluster(cluster, `perdure-client-${id}`, limits)
   try {

@@ -8,7 +8,7 @@ import type { ActorStatus } from '../../../actors/model/logic.js'
 import { packFrame, readFrame } from '../../../cluster/index.js'
 import { actorView } from '../../api/common/views.js'
 import { errorIn } from '../../api/control/wire-reply.js'
-import type { SeenActor } from '../handle/service.js'
+import type { CommittedState } from '../handle/service.js'
 import type { StateView } from '../remote/remote-snapshots.js'
 
 export type FeedMessage =
@@ -28,7 +28,7 @@ const ERROR = 4
 export const NO_ACTOR_MESSAGE = packFrame([NOBODY])
 export const END_MESSAGE = packFrame([END])
 
-export function stateMessage(address: string, seen: SeenActor, isBare: boolean): Uint8Array {
+export function stateMessage(address: string, seen: CommittedState, isBare: boolean): Uint8Array {
   const { seq, version, at, state, snapshot } = seen
   const { status, value, tags } = snapshot
   const head: unknown[] = [STATE, address, seq, version, at, status, value, [...tags]]

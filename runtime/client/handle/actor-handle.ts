@@ -14,7 +14,7 @@ import {
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import { type Address, childAddress, parentOf, rootOf } from '../../../actors/model/address.js'
 import type { ActorEvent, MessageCommand, StartCommand } from '../../../actors/model/command.js'
-import { type Behaviour, behaviour } from '../../../actors/model/definition.js'
+import { type Behavior, behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic } from '../../../actors/model/logic.js'
 import { isWorkInProgress } from '../../../actors/model/revision.js'
 import type { OptionNames } from '../../../actors/options/option-names.js'
@@ -38,7 +38,7 @@ import {
   terminateCommand,
   waitForState,
 } from './sending.js'
-import { type ActorService, isErased, type SeenActor } from './service.js'
+import { type ActorService, type CommittedState, isErased } from './service.js'
 import { changesOf } from './states.js'
 import type {
   ActorHandle,
@@ -51,7 +51,7 @@ import type {
   Wait,
 } from './types.js'
 
-type Show<L extends AnyActorLogic> = (seen: SeenActor) => DurableSnapshot<L>
+type Show<L extends AnyActorLogic> = (seen: CommittedState) => DurableSnapshot<L>
 type Predicate<L extends AnyActorLogic> = (snapshot: DurableSnapshot<L>) => boolean
 
 /** The state that a call waits for, and when the call began. */
@@ -70,20 +70,20 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   /** @param show turns the actor's states into what users get */
   constructor(
     address: Address,
-    behaviour: Behaviour,
+    behavior: Behavior,
     service: ActorService,
     show: Show<L> = durableSnapshot<L>,
   ) {
     this.id = address as `${string}/${string}`
     this.#service = service
-    this.#to = { address, behaviour, service }
+    this.#to = { address, behavior, service }
     this.#show = show
   }
 
   child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N> {
-    const { logic, ...rest } = definition[behaviour]
+    const { logic, ...rest } = definition[behavior]
     // Inputs and events of a child are checked by its own machine, not by a schema here.
-    const child = { ...rest, logic, checkEvent: () => undefined, retainMs: this.#to.behaviour.retainMs }
+    const child = { ...rest, logic, checkEvent: () => undefined, retainMs: this.#to.behavior.retainMs }
     const show: Show<C> = seen => durableSnapshot<C>(readBy(logic, seen))
     return new LocalActorHandle<C, N>(childAddress(this.id, id), child, this.#service, show)
   }
@@ -152,16 +152,16 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   /** @throws InvalidEventError for a text that fits no state. */
   #soughtOf(until: Until<L> | undefined): Begun<L> | undefined {
     if (until === undefined) return undefined
-    const { behaviour } = this.#to
+    const { behavior } = this.#to
     const text = typeof until === 'string' ? until : undefined
     const fits = text === undefined ? until : matchesUntil(this.id, text)
-    if (text !== undefined) assertKnownState(this.id, text, behaviour)
+    if (text !== undefined) assertKnownState(this.id, text, behavior)
     // A child's snapshot shows the version of its root.
     const isRoot = parentOf(this.id) === undefined
     return {
       show: this.#show,
       fits: fits as Predicate<L>,
-      never: neverFor(this.id, text, isRoot ? behaviour : undefined),
+      never: neverFor(this.id, text, isRoot ? behavior : undefined),
       began: this.#service.clock.elapsed(),
     }
   }
@@ -179,15 +179,15 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   async waitFor(until: Until<L>, options: Wait = {}): Promise<DurableSnapshot<L>> {
     this.#assertNames(callOptions.waitFor, options)
     const sought = this.#soughtOf(until)!
-    const isRetained = Number.isFinite(this.#to.behaviour.retainMs)
+    const isRetained = Number.isFinite(this.#to.behavior.retainMs)
     return firstFromNow(this.id, this.#service, sought, waitForState(this.#to, options), isRetained)
   }
 
   async output(options: Wait = {}): Promise<OutputFrom<L>> {
     this.#assertNames(callOptions.output, options)
     // A workflow may take years; for others the time-out is that of every wait.
-    const { behaviour, service } = this.#to
-    const { timeoutMs = behaviour.kind === 'workflow' ? service.limits.waitMsMax : undefined, signal } =
+    const { behavior, service } = this.#to
+    const { timeoutMs = behavior.kind === 'workflow' ? service.limits.waitMsMax : undefined, signal } =
       options
     const ended = await this.waitFor(snapshot => statusOf(snapshot) !== 'active', { timeoutMs, signal })
     const { status, output, error } = ended as unknown as {
@@ -270,7 +270,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   async upgrade(options: { timeoutMs?: number; id?: string } = {}): Promise<Applied<L>> {
     this.#assertNames(callOptions.upgrade, options)
     const { clock, revisions } = this.#service
-    const request = { ...options, address: this.#root, version: this.#to.behaviour.version }
+    const request = { ...options, address: this.#root, version: this.#to.behavior.version }
     const deadline = clock.elapsed() + waitForState(this.#to, options).timeoutMs
     // The owner waits only a few seconds for each request.
     for (;;) {
@@ -326,8 +326,8 @@ function withStart(
 }
 
 /** Whether `start: undefined` is the actor's input. For others it is an option that was left out. */
-function startsWithoutInput({ address, behaviour }: Recipient): boolean {
-  return behaviour.readsInput !== true && behaviour.create === undefined && parentOf(address) === undefined
+function startsWithoutInput({ address, behavior }: Recipient): boolean {
+  return behavior.readsInput !== true && behavior.create === undefined && parentOf(address) === undefined
 }
 
 function statusOf(snapshot: unknown): string {
@@ -335,7 +335,7 @@ function statusOf(snapshot: unknown): string {
 }
 
 /** A child's state, decoded with the child's own definition; the service may know only that of the root. */
-function readBy(logic: ActorLogic, seen: SeenActor): SeenActor {
+function readBy(logic: ActorLogic, seen: CommittedState): CommittedState {
   const { seq, version, at, state } = seen
   const snapshot = logic.snapshot(logic.decode(state))
   const { status } = seen.outline ?? seen.snapshot

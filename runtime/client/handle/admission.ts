@@ -13,14 +13,14 @@ import {
 import { DELAY_MS_MAX, type Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
-import type { Behaviour } from '../../../actors/model/definition.js'
+import type { Behavior } from '../../../actors/model/definition.js'
 import { isReservedType } from '../../../machines/index.js'
 
 /** @throws InvalidEventError, TooLargeError */
 export function admitEvent(
   actor: Address,
   event: unknown,
-  of: Behaviour,
+  of: Behavior,
   limits: Limits,
 ): ActorEvent | Promise<ActorEvent> {
   if (typeof event !== 'object' || event === null || Array.isArray(event))
@@ -39,7 +39,7 @@ export function admitEvent(
 }
 
 /** @throws InvalidEventError, TooLargeError */
-export function admitInput(actor: Address, input: unknown, of: Behaviour, limits: Limits): unknown {
+export function admitInput(actor: Address, input: unknown, of: Behavior, limits: Limits): unknown {
   const stored = admitPayload(actor, 'the input', input, limits)
   return checked(actor, stored, 'an input as its schema says', of.checkInput(stored))
 }

@@ -1,13 +1,13 @@
 /** The snapshot of an actor that users get: what its logic shows, with the number of the entry and the actor's version. */
 import { inspect } from 'node:util'
 import type { AnyActorLogic } from 'xstate'
-import { normalise, toErrorValue } from '../../../actors/codec/codec.js'
+import { normalize, toErrorValue } from '../../../actors/codec/codec.js'
 import { InvalidEventError, NotBornError, StepFailedError } from '../../../actors/errors/errors.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import { parentOf } from '../../../actors/model/address.js'
 import type { ActorSnapshot } from '../../../actors/model/logic.js'
 import type { Recipient } from './sending.js'
-import type { SeenActor } from './service.js'
+import type { CommittedState } from './service.js'
 import type { DurableSnapshot } from './types.js'
 
 /**
@@ -17,7 +17,7 @@ import type { DurableSnapshot } from './types.js'
 const OWN: ReadonlySet<string> = new Set(['value', 'context', 'output', 'error'])
 
 /** Can be written as JSON, which leaves out its methods. */
-export function durableSnapshot<L extends AnyActorLogic>(seen: SeenActor): DurableSnapshot<L> {
+export function durableSnapshot<L extends AnyActorLogic>(seen: CommittedState): DurableSnapshot<L> {
   return new ShownSnapshot(seen) as unknown as DurableSnapshot<L>
 }
 
@@ -28,11 +28,11 @@ export function durableSnapshot<L extends AnyActorLogic>(seen: SeenActor): Durab
 class ShownSnapshot {
   readonly seq: number
   readonly version: string
-  readonly #seen: SeenActor
+  readonly #seen: CommittedState
   #copies: Record<string, unknown> | undefined
   #read: ActorSnapshot | undefined
 
-  constructor(seen: SeenActor) {
+  constructor(seen: CommittedState) {
     this.#seen = seen
     this.seq = seen.seq
     this.version = seen.version
@@ -71,7 +71,7 @@ class ShownSnapshot {
     if (key !== 'value' && this.#seen.logic !== undefined)
       return this.#own[key as 'context' | 'output' | 'error']
     this.#copies ??= {}
-    this.#copies[key] ??= normalise(this.#from[key])
+    this.#copies[key] ??= normalize(this.#from[key])
     return this.#copies[key]
   }
 
@@ -122,11 +122,11 @@ function isObject(value: unknown): boolean {
 
 /** @throws PerdureError `InvalidEvent` for an unknown selector, `NotFound`, `StepFailed` when the selector throws. */
 export async function selected(
-  { address, behaviour, service }: Recipient,
+  { address, behavior, service }: Recipient,
   name: string,
-  show: (seen: SeenActor) => unknown = durableSnapshot,
+  show: (seen: CommittedState) => unknown = durableSnapshot,
 ): Promise<unknown> {
-  const { selectors, type } = behaviour
+  const { selectors, type } = behavior
   const selector = Object.hasOwn(selectors, name) ? selectors[name] : undefined
   if (selector === undefined)
     throw new InvalidEventError(

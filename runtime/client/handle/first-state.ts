@@ -16,14 +16,14 @@ import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 import { neverAfter, type Versioned } from '../../engine/step/until.js'
-import type { ActorService, SeenActor } from './service.js'
+import type { ActorService, CommittedState } from './service.js'
 
 /** A condition, and the form in which the caller gets the state. */
 export interface Sought<Found> {
-  show(seen: SeenActor): Found
+  show(seen: CommittedState): Found
   fits(found: Found): boolean
   /** Called for a state that does not fit: the error if no later state can fit; undefined if one may. */
-  never(seen: SeenActor, commandId: string | undefined): PerdureError | undefined
+  never(seen: CommittedState, commandId: string | undefined): PerdureError | undefined
 }
 
 /** `Sought.never` for a text; `until` is undefined for a predicate. @param of the actor's definition, if it is known */
@@ -73,7 +73,7 @@ export function firstFromNow<Found>(
           'the awaited actor does not exist: the wait goes on until it is started',
         )
     }
-    const next = (seen: SeenActor) => {
+    const next = (seen: CommittedState) => {
       presence = 'seen'
       cancelAlarm()
       listener(seen)
@@ -111,7 +111,7 @@ export function firstSince<Found>(
   service: ActorService,
   sought: Sought<Found>,
   waiting: WaitOptions,
-  applied: AppliedCommand & Pick<SeenActor, 'outline'>,
+  applied: AppliedCommand & Pick<CommittedState, 'outline'>,
 ): Promise<Found> {
   return firstOf(sought, waiting, (listener, isEnough, nothingAfter, fail) => {
     const stop = service.follow(address, listener, () => fail(new RemovedError(address)))
@@ -133,9 +133,9 @@ export function firstSince<Found>(
  * @param nothingAfter to be called with a state that does not fit if the history has none after it
  */
 type Begin = (
-  listener: (seen: SeenActor) => void,
-  isEnough: (seen: SeenActor) => boolean,
-  nothingAfter: (seen: SeenActor) => void,
+  listener: (seen: CommittedState) => void,
+  isEnough: (seen: CommittedState) => boolean,
+  nothingAfter: (seen: CommittedState) => void,
   fail: (error: unknown) => void,
 ) => { stop(): void; readonly judged: Promise<void> }
 
@@ -145,7 +145,7 @@ function firstOf<Found>(
   begin: Begin,
 ): Promise<Found> {
   return wait<Found>(waiting, (resolve, reject) => {
-    const endOf = (seen: SeenActor): (() => void) | undefined => {
+    const endOf = (seen: CommittedState): (() => void) | undefined => {
       const found = show(seen)
       if (fits(found)) return () => resolve(found)
       const error = never(seen, waiting.commandId)
@@ -155,7 +155,7 @@ function firstOf<Found>(
     let held: { readonly seq: number; readonly end: () => void } | undefined
     let isPastJudged = false
     let isOver = false
-    const listener = (seen: SeenActor) => {
+    const listener = (seen: CommittedState) => {
       if (held !== undefined) return
       try {
         const end = endOf(seen)
@@ -166,13 +166,13 @@ function firstOf<Found>(
         reject(error)
       }
     }
-    const isEnough = (seen: SeenActor): boolean => {
+    const isEnough = (seen: CommittedState): boolean => {
       if (isOver || (held !== undefined && seen.seq >= held.seq)) return true
       const end = endOf(seen)
       end?.()
       return end !== undefined
     }
-    const nothingAfter = (seen: SeenActor) => {
+    const nothingAfter = (seen: CommittedState) => {
       const error = never(seen, waiting.commandId)
       if (error !== undefined) reject(error)
     }

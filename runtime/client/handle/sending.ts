@@ -3,11 +3,11 @@ import type { Address } from '../../../actors/model/address.js'
 import type {
   ActorEvent,
   MessageCommand,
+  Operation,
   OperatorCommand,
-  OperatorOrder,
   StartCommand,
 } from '../../../actors/model/command.js'
-import type { Behaviour } from '../../../actors/model/definition.js'
+import type { Behavior } from '../../../actors/model/definition.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { mapMaybePromise } from '../../util/map-maybe-promise.js'
 import { admitCommandId, admitDelay, admitEvent, admitInput, admitReason, admitWait } from './admission.js'
@@ -18,11 +18,11 @@ import type { Receipt } from './types.js'
 /** The target of a command, with the definition that checks it. */
 export interface Recipient {
   readonly address: Address
-  readonly behaviour: Behaviour
+  readonly behavior: Behavior
   readonly service: ActorService
 }
 
-export interface Patience {
+export interface WaitLimits {
   /** Milliseconds; `limits.askTimeoutMs` when absent. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
@@ -34,7 +34,7 @@ export function startCommand(
   input: unknown,
   options: { id?: string; trace?: string },
 ): StartCommand | Promise<StartCommand> {
-  const { address: target, behaviour, service } = to
+  const { address: target, behavior, service } = to
   const commandId = commandIdOf(to, options.id)
   const commandOf = (admitted: unknown): StartCommand => ({
     kind: 'start',
@@ -43,7 +43,7 @@ export function startCommand(
     input: admitted,
     ...traceOf(options.trace),
   })
-  return mapMaybePromise(admitInput(target, input, behaviour, service.limits), commandOf)
+  return mapMaybePromise(admitInput(target, input, behavior, service.limits), commandOf)
 }
 
 export interface MessageOptions {
@@ -59,12 +59,12 @@ export function messageCommand(
   event: unknown,
   { id, start, delayMs, trace }: MessageOptions,
 ): MessageCommand | Promise<MessageCommand> {
-  const { address: target, behaviour, service } = to
+  const { address: target, behavior, service } = to
   const { limits } = service
   const commandId = commandIdOf(to, id)
   const delay = delayMs === undefined ? NONE : { delayMs: admitDelay(target, delayMs) }
   const more = { ...delay, ...traceOf(trace) }
-  const admitted = admitEvent(target, event, behaviour, limits)
+  const admitted = admitEvent(target, event, behavior, limits)
   const commandOf = (event: ActorEvent): MessageCommand => ({
     kind: 'message',
     commandId,
@@ -74,7 +74,7 @@ export function messageCommand(
   })
   if (start === undefined) return mapMaybePromise(admitted, commandOf)
   return mapMaybePromise(admitted, event =>
-    mapMaybePromise(admitInput(target, start.input, behaviour, limits), input => ({
+    mapMaybePromise(admitInput(target, start.input, behavior, limits), input => ({
       ...commandOf(event),
       start: { input },
     })),
@@ -103,7 +103,7 @@ export function releaseCommand(to: Recipient): OperatorCommand {
   return order(to, { type: 'release' })
 }
 
-function order({ address, service }: Recipient, order: OperatorOrder): OperatorCommand {
+function order({ address, service }: Recipient, order: Operation): OperatorCommand {
   return { kind: 'operator', commandId: service.mintId(), target: address, order }
 }
 
@@ -111,7 +111,7 @@ function order({ address, service }: Recipient, order: OperatorOrder): OperatorC
 export function submitWithin(
   to: Recipient,
   command: StartCommand | MessageCommand,
-  patience: Patience,
+  patience: WaitLimits,
   until?: string,
 ): Promise<AppliedCommand> {
   const timeoutMs = timeoutOf(to, patience)
@@ -128,7 +128,7 @@ export async function firstLater<Found>(
   to: Recipient,
   applied: AppliedCommand,
   sought: Sought<Found>,
-  patience: Patience & { readonly began: number },
+  patience: WaitLimits & { readonly began: number },
 ): Promise<Found> {
   const givenMs = timeoutOf(to, patience)
   const leftMs = Math.max(0, givenMs - (to.service.clock.elapsed() - patience.began))
@@ -147,7 +147,7 @@ export function receipt(applied: AppliedCommand): Receipt {
 }
 
 /** Options for waiting for a state without a command. */
-export function waitForState(to: Recipient, patience: Patience): WaitOptions {
+export function waitForState(to: Recipient, patience: WaitLimits): WaitOptions {
   return waitOptions(to, patience, STATE, timeoutOf(to, patience))
 }
 
@@ -158,7 +158,7 @@ const NONE = {}
 
 function waitOptions(
   { address, service }: Recipient,
-  { signal }: Patience,
+  { signal }: WaitLimits,
   what: string,
   timeoutMs: number,
   commandId?: string,
@@ -166,7 +166,7 @@ function waitOptions(
   return { service, leftMs: timeoutMs, signal, address, what, timeoutMs, commandId }
 }
 
-function timeoutOf({ address, service }: Recipient, { timeoutMs }: Patience): number {
+function timeoutOf({ address, service }: Recipient, { timeoutMs }: WaitLimits): number {
   return timeoutMs === undefined
     ? service.limits.askTimeoutMs
     : admitWait(address, 'a time-out', timeoutMs, service.limits)

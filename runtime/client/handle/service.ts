@@ -25,7 +25,7 @@ import type { ListedActor, ListFilter, ListQuery } from '../../../actors/ports/j
 /** Properties of a state that are known before it is decoded. */
 export type StateOutline = Pick<ActorSnapshot, 'value' | 'status' | 'tags'>
 
-export interface SeenActor {
+export interface CommittedState {
   readonly snapshot: ActorSnapshot
   /** Present for a state that was not decoded yet. */
   readonly outline?: StateOutline | undefined
@@ -49,7 +49,7 @@ export interface SeenActor {
 
 export interface Watch {
   /** Undefined if the actor does not exist. @throws PerdureError */
-  readonly now: Promise<SeenActor | undefined>
+  readonly now: Promise<CommittedState | undefined>
   stop(): void
 }
 
@@ -75,25 +75,25 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
    * the command that fits; the caller must check.
    * @throws PerdureError
    */
-  submit(command: Command, until?: string): Promise<AppliedCommand & Pick<SeenActor, 'outline'>>
+  submit(command: Command, until?: string): Promise<AppliedCommand & Pick<CommittedState, 'outline'>>
   /** Runs a selector where the actor is. Absent: the caller runs it on the result of `see`. @throws PerdureError */
   select?(address: Address, selector: string): Promise<unknown>
   /** The actor as last committed, or as it was after entry `atSeq`. @throws LaterEntryError */
-  see(address: Address, atSeq?: number): Promise<SeenActor | undefined>
+  see(address: Address, atSeq?: number): Promise<CommittedState | undefined>
   /**
    * Calls the listener for each state committed from now on, in order, none left out. Returns a function that ends it. A later call of `see`,
    * `states` or `submit` shows every state that the listener does not get. Heartbeats make no new state, here and in `states`.
    * @param onRemoved called when the actor was removed before its last states could be delivered, as during a lost connection
    */
-  follow(address: Address, listener: (seen: SeenActor) => void, onRemoved?: () => void): () => void
+  follow(address: Address, listener: (seen: CommittedState) => void, onRemoved?: () => void): () => void
   /** `follow`, together with the actor as last committed, after which the listener's states begin. */
-  watch(address: Address, listener: (seen: SeenActor) => void, onRemoved?: () => void): Watch
+  watch(address: Address, listener: (seen: CommittedState) => void, onRemoved?: () => void): Watch
   /** Calls the listener for each event that the actor publishes, and that its running activities emit. */
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void
   /** Calls the listener once when the runtime has ended or cannot be reached any more. Returns a function that removes it. */
   onEnd(listener: (error: PerdureError) => void): () => void
   /** The states after entry `after` up to the last committed, oldest first. Keeps one page in memory. */
-  states(address: Address, after: number): AsyncIterable<SeenActor>
+  states(address: Address, after: number): AsyncIterable<CommittedState>
   /** The entries after `after`, likewise. */
   entries(address: Address, after: number): AsyncIterable<JournalEntry>
   /** A page of actors, in address order. */

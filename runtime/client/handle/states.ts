@@ -10,11 +10,11 @@ import { LaterEntryError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 import { Wakeup } from '../../../actors/util/wakeup.js'
-import type { ActorService, SeenActor } from './service.js'
+import type { ActorService, CommittedState } from './service.js'
 
 interface StateListener {
   /** If it returns a promise, the next state is not read until that resolves. */
-  next(seen: SeenActor): Promise<void> | undefined
+  next(seen: CommittedState): Promise<void> | undefined
   /** The runtime has ended, or the history could not be read. */
   failed(error: unknown): void
 }
@@ -29,7 +29,7 @@ export class StateFollower {
   #cursor = 0
   #newest = 0
   /** The state after the cursor, if the subscription brought it. */
-  #buffered: SeenActor | undefined
+  #buffered: CommittedState | undefined
   #isIdle = false
   #isStopped = false
 
@@ -52,7 +52,7 @@ export class StateFollower {
     for (const stop of this.#stops) stop()
   }
 
-  #receive(seen: SeenActor): void {
+  #receive(seen: CommittedState): void {
     this.#newest = Math.max(this.#newest, seen.seq)
     if (seen.seq === this.#cursor + 1) this.#buffered = seen
     if (this.#isIdle) void this.#deliver(false)
@@ -85,7 +85,7 @@ export class StateFollower {
     this.#cursor = Math.max(this.#cursor, known)
   }
 
-  #next(seen: SeenActor): Promise<void> | undefined {
+  #next(seen: CommittedState): Promise<void> | undefined {
     this.#cursor = seen.seq
     return this.#listener.next(seen)
   }
@@ -105,7 +105,7 @@ export function changesOf(
   address: Address,
   service: ActorService,
   { afterSeq, signal }: ChangesOptions,
-): AsyncGenerator<SeenActor> {
+): AsyncGenerator<CommittedState> {
   // The starting point is the state at the call, even if the first item is requested later.
   const after =
     afterSeq === 0 ? 0 : service.see(address).then(seen => reached(address, afterSeq, seen?.seq ?? 0))
@@ -125,10 +125,10 @@ async function* read(
   service: ActorService,
   after: number | Promise<number>,
   signal: AbortSignal | undefined,
-): AsyncGenerator<SeenActor> {
+): AsyncGenerator<CommittedState> {
   const arrived = new Wakeup()
   const consumed = new Wakeup()
-  let next: SeenActor | undefined
+  let next: CommittedState | undefined
   let failure: { readonly error: unknown } | undefined
   const follower = new StateFollower(address, service, {
     next: seen => {

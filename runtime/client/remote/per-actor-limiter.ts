@@ -1,7 +1,7 @@
 /**
  * Limits how many commands of this client to one actor are unanswered, and keeps their order.
  *
- * An actor recognises a repeated command only by its last `recentCommandsMax` ids. So at most half as many are unanswered, and while one has
+ * An actor recognizes a repeated command only by its last `recentCommandsMax` ids. So at most half as many are unanswered, and while one has
  * to be repeated because its answer was lost, no newer one is sent. That way fewer commands than the actor remembers lie between a command
  * and its repetition.
  */
@@ -18,7 +18,7 @@ interface ActorQueue {
 }
 
 /** The place that one command occupies until it is answered. */
-export class Place {
+export class TimerSortKey {
   /** Whether no other command to the actor was unanswered when this one was sent. */
   readonly isAlone: boolean
   readonly #queue: ActorQueue
@@ -60,15 +60,15 @@ export class PerActorLimiter {
    * Gives the next command its place, in the order of the calls; synchronous when one is free. Rejects with OverloadedError when
    * `remoteRequestsMax` commands wait, to whichever actors.
    */
-  enter(address: Address): Place | Promise<Place> {
+  enter(address: Address): TimerSortKey | Promise<TimerSortKey> {
     const queue = this.#queues.get(address) ?? this.#begun(address)
-    if (queue.waiting.length === 0 && this.#hasRoom(queue)) return new Place(queue, this.#left)
+    if (queue.waiting.length === 0 && this.#hasRoom(queue)) return new TimerSortKey(queue, this.#left)
     if (this.#waiting >= this.#waitingMax)
       return Promise.reject(
         new OverloadedError('commands of this client that wait for those before them', this.#waitingMax),
       )
     this.#waiting++
-    return new Promise(resolve => queue.waiting.push(() => resolve(new Place(queue, this.#left))))
+    return new Promise(resolve => queue.waiting.push(() => resolve(new TimerSortKey(queue, this.#left))))
   }
 
   #begun(address: Address): ActorQueue {

@@ -29,8 +29,8 @@ import type { ListedActor, ListFilter, ListQuery } from '../../../actors/ports/j
 import { ListenerList } from '../../../actors/util/listener-list.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import type { ActorService, Revisions, SeenActor, Watch } from '../handle/service.js'
-import { PerActorLimiter, type Place } from './per-actor-limiter.js'
+import type { ActorService, CommittedState, Revisions, Watch } from '../handle/service.js'
+import { PerActorLimiter, type TimerSortKey } from './per-actor-limiter.js'
 import { isAway, Reconnecting } from './reconnecting.js'
 import { appliedIn, RemoteApplied, type StateView, seenIn } from './remote-snapshots.js'
 import {
@@ -109,7 +109,7 @@ export class RemoteService implements ActorService {
   }
 
   /** The first attempt usually succeeds, so nothing is prepared for a repetition. */
-  #submitFrom(place: Place, command: Command, until: string | undefined): Promise<RemoteApplied> {
+  #submitFrom(place: TimerSortKey, command: Command, until: string | undefined): Promise<RemoteApplied> {
     // If other commands to the actor are unanswered, the answer must not wait for a state that only they may bring about.
     const sought = place.isAlone ? until : undefined
     const first = this.#submitOnce(command, sought)
@@ -126,7 +126,11 @@ export class RemoteService implements ActorService {
   }
 
   /** Waits for no particular state: commands that bring it about may be waiting behind this one. @param first the first attempt. */
-  async #submitAgain(first: Promise<RemoteApplied>, place: Place, command: Command): Promise<RemoteApplied> {
+  async #submitAgain(
+    first: Promise<RemoteApplied>,
+    place: TimerSortKey,
+    command: Command,
+  ): Promise<RemoteApplied> {
     let tried: Promise<RemoteApplied> | undefined = first
     /** The runtime's own statement that the command may have been applied. A later failure to reach it does not change that. */
     let unknown: PerdureError | undefined
@@ -223,13 +227,13 @@ export class RemoteService implements ActorService {
     return this.#reconnecting.retry(() => this.#deps.api.select({ address, selector }))
   }
 
-  see(address: Address, atSeq?: number): Promise<SeenActor | undefined> {
+  see(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
     const read = this.#see(address, atSeq)
     this.#readBarrier.hold(address, read)
     return read
   }
 
-  async #see(address: Address, atSeq: number | undefined): Promise<SeenActor | undefined> {
+  async #see(address: Address, atSeq: number | undefined): Promise<CommittedState | undefined> {
     await this.#subscriptionBarrier.passed(address)
     const view = await this.#get(address, atSeq)
     return view && Object.assign(this.#seen(view), { heartbeats: view.heartbeats ?? [], waiting: () => view })
@@ -240,13 +244,13 @@ export class RemoteService implements ActorService {
   }
 
   /** @throws OverloadedError when this client follows too many actors. */
-  follow(address: Address, listener: (seen: SeenActor) => void, onRemoved?: () => void): () => void {
+  follow(address: Address, listener: (seen: CommittedState) => void, onRemoved?: () => void): () => void {
     const { stop } = this.watch(address, listener, onRemoved)
     return stop
   }
 
   /** @throws OverloadedError as `follow` does. */
-  watch(address: Address, listener: (seen: SeenActor) => void, onRemoved?: () => void): Watch {
+  watch(address: Address, listener: (seen: CommittedState) => void, onRemoved?: () => void): Watch {
     const subscription = this.#subscriptions.get(address) ?? this.#subscribe(address)
     const watch = subscription.add(listener, onRemoved)
     this.#subscriptionBarrier.hold(address, watch.now)
@@ -319,7 +323,7 @@ export class RemoteService implements ActorService {
     return this.#ends.add(listener)
   }
 
-  async *states(address: Address, after: number): AsyncGenerator<SeenActor> {
+  async *states(address: Address, after: number): AsyncGenerator<CommittedState> {
     await this.#subscriptionBarrier.passed(address)
     const now = await this.#get(address)
     if (now === undefined || now.seq <= after) return
@@ -405,11 +409,11 @@ export class RemoteService implements ActorService {
     for (const listener of this.#ends.all()) listener(error)
   }
 
-  #seenIn(view: ActorView | undefined): SeenActor | undefined {
+  #seenIn(view: ActorView | undefined): CommittedState | undefined {
     return view && this.#seen(view)
   }
 
-  #seen(view: StateView): SeenActor {
+  #seen(view: StateView): CommittedState {
     return seenIn(view, this.#deps.bindings)
   }
 }

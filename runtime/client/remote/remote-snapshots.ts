@@ -11,7 +11,7 @@ import { type Address, idOf } from '../../../actors/model/address.js'
 import type { ActorSnapshot } from '../../../actors/model/logic.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import type { SeenActor, StateOutline } from '../handle/service.js'
+import type { CommittedState, StateOutline } from '../handle/service.js'
 
 /** The parts of a view that are needed to decode its state. */
 export type StateView = Pick<
@@ -20,15 +20,15 @@ export type StateView = Pick<
 >
 
 /** An encoded state and its place in the actor's history. */
-type Stored = Pick<SeenActor, 'seq' | 'version' | 'at' | 'state' | 'failure'>
+type Stored = Pick<CommittedState, 'seq' | 'version' | 'at' | 'state' | 'failure'>
 
-class RemoteSeen implements SeenActor {
+class RemoteStates implements CommittedState {
   readonly address: Address
   readonly seq: number
   readonly version: string
   readonly at: number
   readonly state: Uint8Array
-  readonly failure: SeenActor['failure']
+  readonly failure: CommittedState['failure']
   readonly #outline: StateOutline
   readonly #bindings: Bindings
   #snapshot: ActorSnapshot | undefined
@@ -83,8 +83,8 @@ class RemoteSeen implements SeenActor {
 }
 
 /** @throws UnavailableError for a view without an encoded state, which no runtime of ours sends. */
-export function seenIn(view: StateView, bindings: Bindings): RemoteSeen {
-  return new RemoteSeen(view.id, storedIn(view), outlineOf(view), bindings)
+export function seenIn(view: StateView, bindings: Bindings): RemoteStates {
+  return new RemoteStates(view.id, storedIn(view), outlineOf(view), bindings)
 }
 
 function storedIn({ id, seq, version, at, state, failure }: StateView): Stored {
@@ -103,7 +103,7 @@ type Outcome = Pick<
   'commandId' | 'position' | 'durability' | 'duplicate' | 'handled' | 'created'
 >
 
-export class RemoteApplied extends RemoteSeen implements AppliedCommand {
+export class RemoteApplied extends RemoteStates implements AppliedCommand {
   readonly commandId: string
   readonly position: number
   readonly durability: 'disk' | 'replicated'

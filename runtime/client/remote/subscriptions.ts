@@ -10,18 +10,18 @@ import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import type { SeenActor, Watch } from '../handle/service.js'
+import type { CommittedState, Watch } from '../handle/service.js'
 import { type Reconnecting, streamEnded } from './reconnecting.js'
 
 export interface WatchListener {
   /** First the present state, undefined if the actor does not exist; then each state after it, or undefined if it was removed. */
-  next(seen: SeenActor | undefined): void
+  next(seen: CommittedState | undefined): void
   failed(error: unknown): void
 }
 
 export interface SubscriptionSource {
   /** The present state, undefined if the actor does not exist. */
-  now(): Promise<SeenActor | undefined>
+  now(): Promise<CommittedState | undefined>
   /** The present state and each one after it, over restarts of the runtime, until the returned function is called. */
   watch(listener: WatchListener): () => void
   /** Called with the reason when the subscription has to be given up. */
@@ -30,12 +30,12 @@ export interface SubscriptionSource {
 }
 
 interface Listener {
-  readonly notify: (seen: SeenActor) => void
+  readonly notify: (seen: CommittedState) => void
   readonly onRemoved: (() => void) | undefined
   /** The listener gets states after this entry; undefined while that is not known. */
   after: number | undefined
   /** States held back until then, in order. */
-  held: SeenActor[]
+  held: CommittedState[]
 }
 
 const nothing = () => {}
@@ -56,7 +56,7 @@ export class SharedSubscription {
   }
 
   /** The listener gets every state after the one that `now` resolves to. */
-  add(notify: (seen: SeenActor) => void, onRemoved?: () => void): Watch {
+  add(notify: (seen: CommittedState) => void, onRemoved?: () => void): Watch {
     const listener: Listener = { notify, onRemoved, after: undefined, held: [] }
     const isFirst = this.#listeners.size === 0
     this.#listeners.add(listener)
@@ -74,7 +74,7 @@ export class SharedSubscription {
     this.#giveUp = nothing
   }
 
-  #begin(listener: Listener): Promise<SeenActor | undefined> {
+  #begin(listener: Listener): Promise<CommittedState | undefined> {
     return new Promise((resolve, reject) => {
       let isBase = true
       this.#giveUp = () => resolve(undefined)
@@ -95,7 +95,7 @@ export class SharedSubscription {
     })
   }
 
-  async #join(listener: Listener): Promise<SeenActor | undefined> {
+  async #join(listener: Listener): Promise<CommittedState | undefined> {
     const seen = await this.#source.now()
     const after = seen?.seq ?? 0
     listener.after = after
@@ -105,7 +105,7 @@ export class SharedSubscription {
     return seen
   }
 
-  #receive(seen: SeenActor): void {
+  #receive(seen: CommittedState): void {
     for (const listener of [...this.#listeners]) {
       if (listener.after === undefined) listener.held.push(seen)
       else if (seen.seq > listener.after) this.#notify(listener, seen)
@@ -120,7 +120,7 @@ export class SharedSubscription {
     }
   }
 
-  #notify(listener: Listener, seen: SeenActor): void {
+  #notify(listener: Listener, seen: CommittedState): void {
     if (this.#isOver || !this.#listeners.has(listener)) return
     const { logger } = this.#source
     const failed = (error: unknown) => logger.warn({ error: toErrorValue(error) }, 'a listener threw')

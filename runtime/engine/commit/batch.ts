@@ -17,8 +17,8 @@ import type { Command } from '../../../actors/model/command.js'
 import type { Commit, InboxPosition, JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { isRevision } from '../../../actors/model/revision.js'
-import type { Answer, AppliedCommand, Delivery } from '../../../actors/ports/inbox.js'
-import type { KeptLetter } from '../../../actors/ports/journal.js'
+import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
+import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { BatchObserver } from '../shared/observer.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Application, Applied, StepDeps } from '../step/application.js'
@@ -33,12 +33,12 @@ import { awaitedAs, isAboutLetter, type LetterCommand, Letters, redrivenCommand 
 import { type FailureReport, failuresIn } from './failure-report.js'
 import {
   answerTo,
-  answerToDropped,
   holdIfQuarantined,
   isInRecord,
   isKept,
   refusal,
   refusedBy,
+  replyToDropped,
   unchangedResult,
   waitingToken,
   wantsNoReply,
@@ -48,9 +48,9 @@ import { PendingCommands } from './pending-commands.js'
 import { indexOf } from './record-index.js'
 
 /** A reply to send once the commit is durable. */
-export interface DueAnswer {
+export interface DueReply {
   readonly delivery: Delivery
-  readonly answer: Answer
+  readonly answer: CommandOutcome
   /** For a duplicate command: the entry whose state the original reply contained. */
   readonly repeatOf?: { readonly address: Address; readonly seq: number }
 }
@@ -75,7 +75,7 @@ export class Batch {
   readonly entries: JournalEntry[] = []
   readonly published: PublishedEvent[] = []
   readonly acts: Act[] = []
-  readonly answers: DueAnswer[] = []
+  readonly answers: DueReply[] = []
   readonly failures: FailureReport[] = []
   /** The instance after each entry, for subscribers. */
   readonly stepped: ActorInstance[] = []
@@ -223,7 +223,7 @@ export class Batch {
     const implicitStart = this.#startImplicitly(command)
     if (implicitStart === undefined) return { application }
     // The dead letter holds the original message, not the start derived from it.
-    if (implicitStart.kind === 'stillborn')
+    if (implicitStart.kind === 'startFailed')
       return { application: { ...implicitStart, deadLetter: { ...implicitStart.deadLetter, command } } }
     if (implicitStart.kind !== 'applied') return { application: implicitStart }
     const started = this.#tryApply(command, { started: implicitStart })
@@ -233,13 +233,13 @@ export class Batch {
 
   /** Drops or redrives a dead letter. If the redriven command is refused, the letter stays. */
   #settleLetter(order: LetterCommand, delivery: Delivery | undefined): void {
-    const answer = (answer: Answer) => {
+    const answer = (answer: CommandOutcome) => {
       if (delivery !== undefined) this.answers.push({ delivery, answer })
     }
     const letter = this.#letters.find(order)
     if (letter === undefined) return answer({ ok: false, error: new LetterNotFoundError(order.order.letter) })
     const { commandId } = order
-    const receipt = (handled: boolean): Answer => ({
+    const receipt = (handled: boolean): CommandOutcome => ({
       ok: true,
       letter: { commandId, position: this.#deps.position + this.entries.length, handled },
     })
@@ -258,7 +258,7 @@ export class Batch {
     this.#take(application, command, undefined)
     if (application.kind === 'applied' && application.entry.outcome === 'failed')
       return answer(answerTo(application))
-    if (application.kind === 'stillborn')
+    if (application.kind === 'startFailed')
       return answer({ ok: false, error: stepFailed(command.target, 1, application.error) })
     answer(receipt(application.kind === 'applied' && application.entry.outcome === 'applied'))
   }
@@ -377,7 +377,7 @@ export class Batch {
         const { seq, position, handled, error } = application.recent
         if (delivery === undefined) return
         const created = wasCreatedBy(application.recent, this.#before(command.target))
-        const answer: Answer =
+        const answer: CommandOutcome =
           error === undefined
             ? {
                 ok: true,
@@ -391,7 +391,7 @@ export class Batch {
         if (delivery !== undefined)
           this.answers.push({ delivery, answer: { ok: true, applied: this.#seen(command) } })
         return
-      case 'stillborn':
+      case 'startFailed':
         this.#letters.dead.push(application.deadLetter)
         for (const send of application.sends) this.#send(send)
         return this.#refuse(command, stepFailed(command.target, 1, application.error), delivery, false)
@@ -399,7 +399,7 @@ export class Batch {
         return this.#refuse(command, application.error, delivery, !isKept(command, application))
       case 'dropped':
         if (delivery !== undefined)
-          this.answers.push({ delivery, answer: answerToDropped(command, this.#before(command.target)) })
+          this.answers.push({ delivery, answer: replyToDropped(command, this.#before(command.target)) })
         return
     }
   }
@@ -421,7 +421,7 @@ export class Batch {
     for (const event of published) this.published.push(event)
     for (const act of acts) this.acts.push(act)
     if (deadLetter !== undefined) this.#letters.dead.push(deadLetter)
-    if (entry.seq % instance.binding.behaviour.snapshotEvery === 0) this.#snapshots.add(entry.address)
+    if (entry.seq % instance.binding.behavior.snapshotEvery === 0) this.#snapshots.add(entry.address)
   }
 
   /** Notifies the sender. If no client waits for the reply, the command becomes a dead letter. */
@@ -505,7 +505,7 @@ export interface BatchDeps {
   /** Commands left pending by earlier commits. */
   readonly pending: readonly Command[]
   /** A committed dead letter; undefined once it is redriven or dropped. */
-  letter(id: string): KeptLetter | undefined
+  letter(id: string): StoredDeadLetter | undefined
   /** The committed record of an actor that `cache` cannot load. */
   record?(address: Address): ActorRecord | undefined
   /** Whether an actor belongs to this shard. Default: all do. */

@@ -36,8 +36,8 @@ export function unmetCondition(
 
 /** As the definition computes them now. The record has those of its last step, which may have run under other code. */
 function attributesOf({ record, binding }: ActorInstance, limits: Limits): Attributes | undefined {
-  const { logic, behaviour } = binding
-  const { attributes } = behaviour
+  const { logic, behavior } = binding
+  const { attributes } = behavior
   if (attributes === undefined) return record.attributes
   try {
     const snapshot = logic.snapshot(logic.decode(record.state))

@@ -5,21 +5,26 @@
  */
 
 import type { ErrorValue } from '../../../actors/errors/errors.js'
-import type { Command, InvocationToken, LetterOrder, OperatorCommand } from '../../../actors/model/command.js'
+import type {
+  Command,
+  DeadLetterOperation,
+  InvocationToken,
+  OperatorCommand,
+} from '../../../actors/model/command.js'
 import type { DeadLetter, SettledLetter } from '../../../actors/model/commit.js'
-import type { KeptLetter } from '../../../actors/ports/journal.js'
-import { isLetterOrder } from '../step/apply-operation.js'
+import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
+import { isDeadLetterOperation } from '../step/apply-operation.js'
 
 export interface LetterCommand extends OperatorCommand {
-  readonly order: LetterOrder
+  readonly order: DeadLetterOperation
 }
 
 export function isAboutLetter(command: Command): command is LetterCommand {
-  return command.kind === 'operator' && isLetterOrder(command.order)
+  return command.kind === 'operator' && isDeadLetterOperation(command.order)
 }
 
 /** A dead letter's command, prepared for redrive. Its crash count is reset. */
-export function redrivenCommand({ id, command }: KeptLetter): Command {
+export function redrivenCommand({ id, command }: StoredDeadLetter): Command {
   const { attempts: _, unheard: __, ...meant } = command
   return { ...meant, redriven: id }
 }
@@ -40,22 +45,22 @@ export function poisonError({ attempts }: Command): ErrorValue {
   return { name: 'Poisonous', message, code: 'Poisonous' }
 }
 
-export function isPoisonous({ error }: Pick<KeptLetter, 'error'>): boolean {
+export function isPoisonous({ error }: Pick<StoredDeadLetter, 'error'>): boolean {
   return error.name === 'Poisonous'
 }
 
 export class Letters {
   readonly dead: DeadLetter[] = []
   readonly #settled = new Map<string, SettledLetter>()
-  readonly #committed: (id: string) => KeptLetter | undefined
+  readonly #committed: (id: string) => StoredDeadLetter | undefined
 
   /** @param committed looks up a letter in the journal. */
-  constructor(committed: (id: string) => KeptLetter | undefined) {
+  constructor(committed: (id: string) => StoredDeadLetter | undefined) {
     this.#committed = committed
   }
 
   /** The letter that an order refers to; undefined if it was removed or belongs to another actor. */
-  find({ order, target }: LetterCommand): KeptLetter | undefined {
+  find({ order, target }: LetterCommand): StoredDeadLetter | undefined {
     if (this.#settled.has(order.letter)) return undefined
     const letter = this.#committed(order.letter)
     return letter?.command.target === target ? letter : undefined

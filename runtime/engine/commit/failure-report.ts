@@ -1,6 +1,6 @@
 /** Log messages for failures in user code, with actor and entry. Each is logged once, when its entry is durable. */
 
-import { shownEvent } from '../../../actors/contract/shown-event.js'
+import { commandAsEvent } from '../../../actors/contract/shown-event.js'
 import type { Command } from '../../../actors/model/command.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { Application, Applied } from '../step/application.js'
@@ -14,8 +14,8 @@ const NONE: readonly never[] = []
 
 /** Empty unless user code has failed. */
 export function failuresIn(command: Command, application: Application): readonly FailureReport[] {
-  if (application.kind === 'stillborn') {
-    const facts = { actor: command.target, event: shownEvent(command).type, error: application.error }
+  if (application.kind === 'startFailed') {
+    const facts = { actor: command.target, event: commandAsEvent(command).type, error: application.error }
     return [{ facts, message: 'an actor could not be started: its code failed' }]
   }
   if (application.kind !== 'applied') return NONE
@@ -27,7 +27,7 @@ export function failuresIn(command: Command, application: Application): readonly
   if (error === undefined) return ofActivity === undefined ? NONE : [ofActivity]
   const { address: actor, seq } = entry
   const ofStep = {
-    facts: { actor, entry: seq, event: shownEvent(command).type, ...attemptIn(command), error },
+    facts: { actor, entry: seq, event: commandAsEvent(command).type, ...attemptIn(command), error },
     message:
       thrown === undefined
         ? 'an actor ended with an error'

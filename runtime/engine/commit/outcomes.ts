@@ -11,9 +11,9 @@ import {
 } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { Command, InvocationToken, OperatorOrder, ResultCommand } from '../../../actors/model/command.js'
+import type { Command, InvocationToken, Operation, ResultCommand } from '../../../actors/model/command.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
-import type { Answer, AppliedCommand, Delivery } from '../../../actors/ports/inbox.js'
+import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import { type ActorInstance, snapshotOf } from '../step/actor-instance.js'
 import type { Application, Applied, StepDeps } from '../step/application.js'
 import { holdCommand } from '../step/apply-command.js'
@@ -32,7 +32,7 @@ export function refusedBy(error: unknown, address: Address): Extract<Application
  * The reply to an applied command.
  * @param isCreated whether the command created the actor
  */
-export function answerTo(application: Applied, isCreated = false): Answer {
+export function answerTo(application: Applied, isCreated = false): CommandOutcome {
   const { entry, instance, thrown } = application
   if (thrown !== undefined) return { ok: false, error: stepFailed(entry.address, entry.seq, thrown) }
   return {
@@ -81,7 +81,7 @@ export function unchangedResult({ commandId }: Command, instance: ActorInstance)
   }
 }
 
-const OF_THE_ENGINE: ReadonlySet<OperatorOrder['type']> = new Set([
+const OF_THE_ENGINE: ReadonlySet<Operation['type']> = new Set([
   'attempt',
   'recover',
   'away',
@@ -109,7 +109,7 @@ export function wantsNoReply(command: Command, delivery: Delivery | undefined): 
 }
 
 /** The reply to a dropped command. An external result or heartbeat for an obsolete attempt gets an error. */
-export function answerToDropped(command: Command, instance: ActorInstance | undefined): Answer {
+export function replyToDropped(command: Command, instance: ActorInstance | undefined): CommandOutcome {
   if (instance === undefined) return { ok: false, error: new NotBornError(command.target) }
   const token = attemptOf(command)
   if (token !== undefined) return { ok: false, error: new AttemptOverError(command.target, token.attempt) }

@@ -24,8 +24,8 @@ import type { PoisonLock } from '../shared/poison-lock.js'
 import type { Queues } from '../shared/queues.js'
 import { taskSource } from '../step/apply-effects.js'
 import {
-  type AttemptOrder,
   type AttemptReport,
+  type AttemptRequest,
   awayAt,
   goneFrom,
   idempotencyKeyOf,
@@ -62,7 +62,7 @@ export interface RunnerDeps {
   /** Whether attempts may begin here now. Only the owner of a shard begins its attempts. */
   mayBegin(): boolean
   /** Called when an attempt begins, for metrics. */
-  began?(order: AttemptOrder): void
+  began?(order: AttemptRequest): void
   /** Decides which shard of the process may begin suspected attempts. */
   readonly suspectsLock: PoisonLock
   warn(facts: object, message: string): void
@@ -128,8 +128,8 @@ export class ActivityRunner {
   }
 
   /** Whether the runner accepts attempts of further actors. */
-  hasRoom(kind: PoolKind): boolean {
-    return this.#pools.hasRoom(kind, this.#suspects.size)
+  hasSpace(kind: PoolKind): boolean {
+    return this.#pools.hasSpace(kind, this.#suspects.size)
   }
 
   /** Whether a queue overflowed and is empty again, so that the records must be scanned. */
@@ -260,7 +260,7 @@ export class ActivityRunner {
   }
 
   /** The attempt as the record has it now. It may have been cancelled while it was queued. */
-  #findCurrent(token: InvocationToken): AttemptOrder | undefined {
+  #findCurrent(token: InvocationToken): AttemptRequest | undefined {
     const committed = this.#deps.read(token.actor)
     const instance = committed && this.#deps.counted(committed)
     if (instance === undefined || instance.record.incarnation !== token.incarnation) return undefined
@@ -272,13 +272,13 @@ export class ActivityRunner {
     return source?.kind === 'activity' ? this.#order(invocation, task, source, token) : undefined
   }
 
-  #order(invocation: Invocation, task: Task, source: ActivitySource, token: InvocationToken): AttemptOrder {
+  #order(invocation: Invocation, task: Task, source: ActivitySource, token: InvocationToken): AttemptRequest {
     const { src, trace } = invocation
     const deadlineAt = this.#deps.hasDeadlines ? invocation.deadlineAt : Number.POSITIVE_INFINITY
     return { token, task, source, src, deadlineAt, trace }
   }
 
-  #startUnlessLate(order: AttemptOrder, now: number): void {
+  #startUnlessLate(order: AttemptRequest, now: number): void {
     if (!this.#deps.mayBegin()) return
     if (now < order.deadlineAt) this.#start(order, now)
     else {
@@ -287,7 +287,7 @@ export class ActivityRunner {
     }
   }
 
-  #start(order: AttemptOrder, now: number): void {
+  #start(order: AttemptRequest, now: number): void {
     const { actor } = order.token
     const attempt = new Attempt(order, this.#attemptDeps, this.#deps.observer?.attempt(order))
     const attempts = this.#attempts.get(actor)

@@ -14,7 +14,7 @@ import type { ActorEvent, Outcome } from '../../../actors/model/command.js'
 import type { ActivityCall } from '../../../actors/model/logic.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { AttemptObserver } from '../shared/observer.js'
-import { type AttemptOrder, idempotencyKeyOf } from '../step/attempt-commands.js'
+import { type AttemptRequest, idempotencyKeyOf } from '../step/attempt-commands.js'
 import { OUTCOME_UNKNOWN } from '../step/lost-attempts.js'
 import { failureOf, isCutOff } from './thrown-failure.js'
 
@@ -38,7 +38,7 @@ const nothing = () => {}
 const UNKNOWN: Outcome = { status: 'error', error: OUTCOME_UNKNOWN, retry: false }
 
 export class Attempt {
-  readonly order: AttemptOrder
+  readonly order: AttemptRequest
   readonly idempotencyKey: string
   readonly observer: AttemptObserver | undefined
   readonly #deps: AttemptDeps
@@ -52,7 +52,7 @@ export class Attempt {
   #ended = false
   #isInterrupted = false
 
-  constructor(order: AttemptOrder, deps: AttemptDeps, observer: AttemptObserver | undefined) {
+  constructor(order: AttemptRequest, deps: AttemptDeps, observer: AttemptObserver | undefined) {
     this.order = order
     this.idempotencyKey = idempotencyKeyOf(order.token)
     this.observer = observer

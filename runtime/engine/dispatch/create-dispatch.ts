@@ -32,7 +32,7 @@ export function createDispatch(
     followers,
     logger,
     time,
-    isOurs,
+    isStillOwned,
     isGone,
     onGone,
     onAttempt,
@@ -51,7 +51,7 @@ export function createDispatch(
     limits,
     hasDeadlines: time !== 'event',
     live: (address, event) => followers.tellLive(address, event),
-    mayBegin: () => isOurs?.() !== false,
+    mayBegin: () => isStillOwned?.() !== false,
     // A shard without a cluster has no other members, so their sessions have ended.
     isGone: at => isGone?.(at) !== false,
     lose: onGone ?? submit,
@@ -67,7 +67,7 @@ export function createDispatch(
     limits,
     countsWaiting: time === 'event',
     // Results that wait to be stepped are bounded too.
-    hasRoom: kind => runner.hasRoom(kind) && sources.insideSize < limits.dispatchQueueMax,
+    hasSpace: kind => runner.hasSpace(kind) && sources.insideSize < limits.dispatchQueueMax,
     takeOverflow: kind => runner.takeOverflow(kind),
     wantsMore: kind => runner.wantsMore(kind),
     run: counted => runner.run(counted, clock.now()),

@@ -7,10 +7,10 @@ import { types } from 'node:util'
 import { toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import type { Answer, AppliedCommand, Delivery } from '../../../actors/ports/inbox.js'
+import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { ListenerList } from '../../../actors/util/listener-list.js'
-import type { Batch, DueAnswer } from '../commit/batch.js'
+import type { Batch, DueReply } from '../commit/batch.js'
 import type { FollowedStep, Followers } from '../shared/followers.js'
 import { snapshotOf } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
@@ -31,11 +31,11 @@ export interface DispatcherDeps {
 
 export class Dispatcher {
   readonly #deps: DispatcherDeps
-  readonly #held: HeldAnswers
+  readonly #held: HeldReplies
 
   constructor(deps: DispatcherDeps) {
     this.#deps = deps
-    this.#held = new HeldAnswers(deps)
+    this.#held = new HeldReplies(deps)
   }
 
   dispatch(batch: Batch, now: number): void {
@@ -48,7 +48,7 @@ export class Dispatcher {
     for (const instance of batch.instances.values()) runner.reconcile(instance, now)
   }
 
-  #answer({ delivery, answer, repeatOf }: DueAnswer): void {
+  #answer({ delivery, answer, repeatOf }: DueReply): void {
     if (!('applied' in answer)) return delivery.settle(answer)
     if (repeatOf === undefined) return this.#held.answer(delivery, answer.applied)
     try {
@@ -64,9 +64,9 @@ export class Dispatcher {
   }
 
   #asFirstAnswered(
-    answer: Extract<Answer, { applied: unknown }>,
-    repeatOf: NonNullable<DueAnswer['repeatOf']>,
-  ): Answer {
+    answer: Extract<CommandOutcome, { applied: unknown }>,
+    repeatOf: NonNullable<DueReply['repeatOf']>,
+  ): CommandOutcome {
     const { journal, bindings, limits } = this.#deps
     // Repeats the first reply if a snapshot near its entry still exists. Replaying the entries from it blocks the event
     // loop.
@@ -100,19 +100,19 @@ export class Dispatcher {
 // history, so no state is missed. Invariant: waits are bounded in number, bytes and time, and in the commands applied
 // meanwhile. So the actor still remembers the command's id if the reply is lost and the command is repeated.
 
-export interface HeldAnswersDeps {
+export interface HeldRepliesDeps {
   readonly followers: Pick<Followers, 'onStep' | 'onEnd'>
   readonly clock: Clock
   readonly limits: Limits
 }
 
-export class HeldAnswers {
-  readonly #deps: HeldAnswersDeps
+export class HeldReplies {
+  readonly #deps: HeldRepliesDeps
   readonly #waits = new ListenerList<() => void>()
   #held = 0
   #bytes = 0
 
-  constructor(deps: HeldAnswersDeps) {
+  constructor(deps: HeldRepliesDeps) {
     this.#deps = deps
     deps.followers.onEnd(() => {
       for (const giveUp of this.#waits.all()) giveUp()

@@ -88,7 +88,7 @@ export class SlotPools {
   }
 
   /** Whether further actors may be dispatched. Half of each queue is reserved for new commits. */
-  hasRoom(kind: PoolKind, suspects: number): boolean {
+  hasSpace(kind: PoolKind, suspects: number): boolean {
     const max = this.#limits.dispatchQueueMax / 2
     if (kind === 'users') return this.users.waiting + suspects < max
     for (const pool of this.#builtIn.values()) if (pool.waiting >= max) return false

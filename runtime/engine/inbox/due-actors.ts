@@ -9,7 +9,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { RecordIndex } from '../../../actors/model/commit.js'
 import type { Invocation, Timer } from '../../../actors/model/record.js'
-import { comparePlaces, type Place } from '../../../actors/model/sort-key.js'
+import { compareSortKeys, type TimerSortKey } from '../../../actors/model/sort-key.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import { idempotencyKeyOf, TOO_LATE } from '../step/attempt-commands.js'
@@ -97,11 +97,11 @@ export function dueTimers(instances: readonly ActorInstance[], until: number): r
     )
     .sort(
       ({ timer: a }, { timer: b }) =>
-        a.dueAt - b.dueAt || comparePlaces(placeOf(a), placeOf(b)) || a.number - b.number,
+        a.dueAt - b.dueAt || compareSortKeys(placeOf(a), placeOf(b)) || a.number - b.number,
     )
 }
 
-function placeOf({ place, position }: Timer): Place {
+function placeOf({ place, position }: Timer): TimerSortKey {
   return place ?? [position ?? 0]
 }
 

@@ -8,7 +8,7 @@
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Address } from '../../../actors/model/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
-import type { Behaviour } from '../../../actors/model/definition.js'
+import type { Behavior } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { AttributesEntered, ListedActor } from '../../../actors/ports/journal.js'
 import { runDeterministically } from '../../../machines/index.js'
@@ -33,7 +33,7 @@ export class AttributeBackfill {
   readonly #deps: BackfillDeps
   readonly #since: number
   /** Definitions still to backfill. */
-  #left: readonly Behaviour[]
+  #left: readonly Behavior[]
   #progress: AttributesEntered | undefined
   #failed = 0
   #waitMs = 0
@@ -56,9 +56,9 @@ export class AttributeBackfill {
   }
 
   #next(): void {
-    const [behaviour] = this.#left
-    if (behaviour === undefined) return
-    this.#progress = this.#deps.journal.attributesEntered(behaviour.type, behaviour.version)
+    const [behavior] = this.#left
+    if (behavior === undefined) return
+    this.#progress = this.#deps.journal.attributesEntered(behavior.type, behavior.version)
     this.#failed = 0
     this.#waitMs = this.#deps.limits.settleAfterMs
     this.#later(this.#waitMs)
@@ -69,25 +69,25 @@ export class AttributeBackfill {
   }
 
   #advance(): void {
-    const [behaviour] = this.#left
-    if (behaviour === undefined) return
+    const [behavior] = this.#left
+    if (behavior === undefined) return
     const { journal, format = () => CURRENT_FORMAT } = this.#deps
     const { since } = journal.backlog()
     if (format() < FORMAT || (since !== undefined && since <= this.#since)) {
       this.#waitMs = Math.min(WAIT_MS_MAX, 2 * this.#waitMs)
       return this.#later(this.#waitMs)
     }
-    if (this.#enter(behaviour)) {
+    if (this.#enter(behavior)) {
       this.#left = this.#left.slice(1)
       this.#next()
     } else this.#later(PAUSE_MS)
   }
 
   /** Indexes the next page. Returns true if it was the last. */
-  #enter(behaviour: Behaviour): boolean {
+  #enter(behavior: Behavior): boolean {
     const { journal } = this.#deps
-    const { type, version } = behaviour
-    const by = behaviour.attributes!.fingerprint
+    const { type, version } = behavior
+    const by = behavior.attributes!.fingerprint
     const after = this.#progress?.by === by ? this.#progress.to : undefined
     const page = journal.list({
       roots: true,
@@ -99,7 +99,7 @@ export class AttributeBackfill {
     const isEnd = page.length < ACTORS
     const entered = { by, to: isEnd ? undefined : page.at(-1)!.address }
     const actors = page.flatMap(({ address, seq }: ListedActor) => {
-      const attributes = this.#attributesOf(address, behaviour)
+      const attributes = this.#attributesOf(address, behavior)
       return attributes === undefined ? [] : [{ address, seq, attributes }]
     })
     journal.enterAttributes({ type, version, from: this.#progress, entered, actors })
@@ -107,7 +107,7 @@ export class AttributeBackfill {
     return isEnd
   }
 
-  #attributesOf(address: Address, behaviour: Behaviour): Attributes | undefined {
+  #attributesOf(address: Address, behavior: Behavior): Attributes | undefined {
     const { journal, bindings, limits, logger } = this.#deps
     try {
       const stored = journal.read(address)
@@ -115,7 +115,7 @@ export class AttributeBackfill {
       const { record } = stored
       const snapshot = snapshotOf(revive(record, bindings.of(record)))
       const computed = runDeterministically({ at: record.at, seed: 0 }, () =>
-        behaviour.attributes!.of(snapshot),
+        behavior.attributes!.of(snapshot),
       )
       return storedAttributes(computed, limits)
     } catch (error) {

@@ -12,7 +12,7 @@
 import { encodedLength, toErrorValue } from '../../../actors/codec/codec.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
-import type { KeptLetter } from '../../../actors/ports/journal.js'
+import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { awaits } from '../step/apply-result.js'
 
@@ -114,7 +114,7 @@ export class LetterBounds {
       )
   }
 
-  #track(letter: KeptLetter, now: number): void {
+  #track(letter: StoredDeadLetter, now: number): void {
     const { id, position, at, error } = letter
     const isOlder = position <= this.#since.position && at < this.#since.at
     // In event time `at` is the time of the event, which may be years ago.

@@ -9,9 +9,9 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, parentOf, typeOf } from '../../../actors/model/address.js'
-import type { Behaviour } from '../../../actors/model/definition.js'
+import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
-import type { ListedActor, Shares } from '../../../actors/ports/journal.js'
+import type { ListedActor, TimeSliced } from '../../../actors/ports/journal.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { revive } from '../step/actor-instance.js'
 import { entriesOf } from '../step/history.js'
@@ -74,7 +74,7 @@ export class HistoryPruner {
     )
   }
 
-  #slice(pass: Shares<void>, workedMs: number): void {
+  #slice(pass: TimeSliced<void>, workedMs: number): void {
     const { clock, limits, hosts } = this.#deps
     const began = clock.elapsed()
     let isDone = false
@@ -103,7 +103,7 @@ export class HistoryPruner {
     return this.#bases.length < retentionShareMax && bytes < readAheadBytesMax
   }
 
-  *#pass(): Shares<void> {
+  *#pass(): TimeSliced<void> {
     const { journal, bindings } = this.#deps
     this.#isDue = !this.#mayRemove()
     if (this.#isDue) return
@@ -132,7 +132,7 @@ export class HistoryPruner {
     }
   }
 
-  *#prune({ address, seq }: ListedActor, keep: Keep, unread = Number.POSITIVE_INFINITY): Shares<void> {
+  *#prune({ address, seq }: ListedActor, keep: Keep, unread = Number.POSITIVE_INFINITY): TimeSliced<void> {
     const { journal, bindings, limits } = this.#deps
     if (seq <= (keep.entries ?? 1)) return
     const present = journal.read(address)?.record
@@ -192,4 +192,4 @@ export class HistoryPruner {
   }
 }
 
-type Keep = NonNullable<Behaviour['keep']>
+type Keep = NonNullable<Behavior['keep']>

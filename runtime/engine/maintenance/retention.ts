@@ -60,8 +60,8 @@ export class Retention {
     this.#wake = wake
     this.pruner = new HistoryPruner(deps, wake, () => this.#mayRemove)
     const longest = new Map<string, number>()
-    const behaviours = deps.time === 'event' ? [] : deps.bindings.all
-    for (const { type, retainMs = Number.POSITIVE_INFINITY } of behaviours)
+    const behaviors = deps.time === 'event' ? [] : deps.bindings.all
+    for (const { type, retainMs = Number.POSITIVE_INFINITY } of behaviors)
       longest.set(type, Math.max(longest.get(type) ?? 0, retainMs))
     this.#retainMs = new Map([...longest].filter(([, retainMs]) => Number.isFinite(retainMs)))
     this.#nextAt = this.#retainMs.size === 0 ? Number.POSITIVE_INFINITY : deps.clock.now()

@@ -47,8 +47,11 @@ export function abandonSent(sent: FilledBatch, reason: string, next?: FilledBatc
  * The shard may have moved between commit and dispatch. The new owner then dispatches the commit.
  * @throws UnavailableError if it has moved.
  */
-export function assertOurs(durable: FilledBatch, { isOurs }: Pick<ShardHostOptions, 'isOurs'>): void {
-  if (isOurs?.() !== false) return
+export function assertOwned(
+  durable: FilledBatch,
+  { isStillOwned }: Pick<ShardHostOptions, 'isStillOwned'>,
+): void {
+  if (isStillOwned?.() !== false) return
   abandonSent(durable, ENDED)
   throw new UnavailableError('the shard may be another member’s by now')
 }

@@ -47,7 +47,7 @@ export class PendingWorkScan {
   get canAdvance(): boolean {
     if (this.#deps.wantsMore('users') || this.#builtIn.canAdvance) return true
     if (this.#isAtEnd) return this.#isRecovery || this.#isWantedAgain
-    return this.#canRead || (this.#mayBegin(this.#first) && this.#deps.hasRoom('users'))
+    return this.#canRead || (this.#mayBegin(this.#first) && this.#deps.hasSpace('users'))
   }
 
   /** Called after these actors were committed. */
@@ -90,7 +90,7 @@ export class PendingWorkScan {
     this.#read()
     let left = this.#share
     for (let first = this.#first; first !== undefined && this.#mayBegin(first); first = this.#first) {
-      if (left-- === 0 || !this.#deps.hasRoom('users')) return
+      if (left-- === 0 || !this.#deps.hasSpace('users')) return
       const stored = this.#ahead.get(first)!
       this.#ahead.delete(first)
       this.#begin(stored)
@@ -234,7 +234,7 @@ class BuiltInScan {
   get canAdvance(): boolean {
     if (this.#deps.wantsMore('builtIn')) return true
     if (this.#cursor === undefined && !this.#isWanted) return false
-    return this.#deps.hasRoom('builtIn') && (!this.#isArriving || this.#lostAttempts.arrive())
+    return this.#deps.hasSpace('builtIn') && (!this.#isArriving || this.#lostAttempts.arrive())
   }
 
   again(): void {
@@ -279,7 +279,7 @@ export interface ScanDeps {
   /** Whether waits start when a record is committed. Then an actor with waits must count its losses at once. */
   readonly countsWaiting: boolean
   /** Whether there is room for the work of more actors and for its results. */
-  hasRoom(kind: PoolKind): boolean
+  hasSpace(kind: PoolKind): boolean
   /** Whether the dispatch queue overflowed and has room again. */
   wantsMore(kind: PoolKind): boolean
   /** As `wantsMore`, but resets the overflow. */

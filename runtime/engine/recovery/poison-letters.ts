@@ -10,7 +10,7 @@ import type { StepFailedError } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
-import type { Journal, KeptLetter } from '../../../actors/ports/journal.js'
+import type { Journal, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { isPoisonous } from '../commit/dead-letters.js'
 import { commandHash } from '../step/recent-commands.js'
 
@@ -51,7 +51,7 @@ export class PoisonLetters {
   }
 
   *#poisonous(): IterableIterator<readonly [key: string, id: string]> {
-    let last: KeptLetter | undefined
+    let last: StoredDeadLetter | undefined
     do {
       const page = this.#journal.deadLetters(last?.id, this.#limits.pageRowsMax)
       for (const letter of page) if (isPoisonous(letter)) yield [keyOf(letter.command), letter.id]

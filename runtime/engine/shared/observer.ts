@@ -10,14 +10,14 @@ import type { Command, Outcome } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { ActorInstance } from '../step/actor-instance.js'
 import type { Application } from '../step/application.js'
-import type { AttemptOrder } from '../step/attempt-commands.js'
+import type { AttemptRequest } from '../step/attempt-commands.js'
 import type { QueuedActivity } from './queues.js'
 
 export interface Observer {
   /** A batch begins. If neither `committed` nor `lost` follows, the process has ended. */
   batch(): BatchObserver
   /** An attempt begins. */
-  attempt(order: AttemptOrder): AttemptObserver
+  attempt(order: AttemptRequest): AttemptObserver
   /** An attempt has left its queue after that long. */
   claimed?(activity: QueuedActivity, waitedMs: number): void
   /** An actor was folded again from that many entries. `difference`: the first one found. */

@@ -9,7 +9,7 @@ import type { Inbox } from '../../../actors/ports/inbox.js'
 import type { CommitLog, Journal } from '../../../actors/ports/journal.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { ActorInstance } from '../step/actor-instance.js'
-import type { AttemptOrder } from '../step/attempt-commands.js'
+import type { AttemptRequest } from '../step/attempt-commands.js'
 import type { Bindings } from '../step/bindings.js'
 import type { CommitScheduler } from './commit-scheduler.js'
 import type { Followers } from './followers.js'
@@ -36,7 +36,7 @@ export interface ShardHostOptions {
   /** Called last after each commit, with the new instances of the actors it changed. */
   readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
   /** Called when an attempt starts. */
-  readonly onAttempt?: (order: AttemptOrder) => void
+  readonly onAttempt?: (order: AttemptRequest) => void
   readonly queues?: QueueSettings
   /** Absent: this is the only shard. */
   readonly queueNetwork?: QueueNetwork
@@ -58,7 +58,7 @@ export interface ShardHostOptions {
   /** Whether an actor belongs to this shard. Default: all do. */
   readonly isHere?: (address: Address) => boolean
   /** Whether this member still owns the shard; checked before each dispatch. Default: true. */
-  readonly isOurs?: () => boolean
+  readonly isStillOwned?: () => boolean
   /** Whether the previous owner handed over cleanly, with its running attempts recorded as `away`. */
   readonly isLeftInOrder?: boolean
   /** Whether the member session that runs detached attempts is lost. Default: true. */

@@ -6,9 +6,9 @@
 import type { HostLogger } from '../../util/default-logger.js'
 
 /** Where commits are stored: the data directory, and the streams of a cluster, which may be full (`cluster`) or missing (`streams`). */
-export const storagePlaces = ['journal', 'cluster', 'streams'] as const
+export const storageLocations = ['journal', 'cluster', 'streams'] as const
 
-export type StoragePlace = (typeof storagePlaces)[number]
+export type StorageLocation = (typeof storageLocations)[number]
 
 /** @param reason undefined: commits can be stored again. */
 type ShardListener = (reason: string | undefined) => void
@@ -16,7 +16,7 @@ type ShardListener = (reason: string | undefined) => void
 export class StorageHealth {
   readonly #logger: HostLogger
   /** For each place, the shards that cannot store there, and why. */
-  readonly #troubles = new Map<StoragePlace, Map<number | undefined, string>>()
+  readonly #troubles = new Map<StorageLocation, Map<number | undefined, string>>()
   readonly #listeners = new Map<number, ShardListener>()
 
   constructor(logger: HostLogger) {
@@ -24,7 +24,7 @@ export class StorageHealth {
   }
 
   /** Reports that commits cannot be stored. @param shard whose commits they are, in a cluster. */
-  fails(place: StoragePlace, reason: string, shard?: number): void {
+  fails(place: StorageLocation, reason: string, shard?: number): void {
     const known = this.#troubles.get(place) ?? new Map<number | undefined, string>()
     const [isFirst, isNew] = [known.size === 0, !known.has(shard)]
     this.#troubles.set(place, known.set(shard, reason))
@@ -34,7 +34,7 @@ export class StorageHealth {
   }
 
   /** Reports that commits can be stored, or that the shard has no more to store. */
-  works(place: StoragePlace, shard?: number): void {
+  works(place: StorageLocation, shard?: number): void {
     const known = this.#troubles.get(place)
     if (known?.delete(shard) !== true) return
     if (shard !== undefined) this.#listeners.get(shard)?.(undefined)
@@ -63,11 +63,11 @@ export class StorageHealth {
     return [...this.#troubles.values()].flatMap(known => known.get(shard) ?? []).join('; ') || undefined
   }
 
-  troubleWith(place: StoragePlace): string | undefined {
+  troubleWith(place: StorageLocation): string | undefined {
     return this.#troubles.get(place)?.values().next().value
   }
 
-  has(place: StoragePlace): boolean {
+  has(place: StorageLocation): boolean {
     return this.#troubles.has(place)
   }
 }

@@ -2,7 +2,7 @@
 
 import type { QueueSettings } from '../../../actors/contract/queues.js'
 import { SetupError } from '../../../actors/errors/errors.js'
-import { type Behaviour, behaviour, type Definition } from '../../../actors/model/definition.js'
+import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
 import type { ActivitySource, ActorLogic } from '../../../actors/model/logic.js'
 import { suggestion, type WarningLogger } from '../../../actors/options/option-names.js'
 import { nearestFirst, nearMiss } from '../../../actors/util/similar-names.js'
@@ -11,7 +11,7 @@ import { taskSource } from './apply-effects.js'
 type Named = readonly [name: string, activity: ActivitySource]
 
 /** All activities of these types: of older versions, of children and under an `each` too. */
-export function activitiesOf(types: readonly Behaviour[]): Named[] {
+export function activitiesOf(types: readonly Behavior[]): Named[] {
   const logics = new Set<ActorLogic>(types.flatMap(logicsOf))
   const found: Named[] = []
   for (const logic of logics)
@@ -25,16 +25,16 @@ export function activitiesOf(types: readonly Behaviour[]): Named[] {
 }
 
 /** What is no definition is left out: the runtime refuses it with a message of its own. */
-export function behavioursOf(actors: readonly Definition[]): Behaviour[] {
-  return Array.isArray(actors) ? actors.flatMap(actor => actor?.[behaviour] ?? []) : []
+export function behaviorsOf(actors: readonly Definition[]): Behavior[] {
+  return Array.isArray(actors) ? actors.flatMap(actor => actor?.[behavior] ?? []) : []
 }
 
-function logicsOf({ logic, previous }: Behaviour): ActorLogic[] {
+function logicsOf({ logic, previous }: Behavior): ActorLogic[] {
   return [logic, ...previous.flatMap(logicsOf)]
 }
 
 /** The names of a type's activities by their queues. */
-export function queuesOf(type: Behaviour): Record<string, string[]> {
+export function queuesOf(type: Behavior): Record<string, string[]> {
   const queues = new Map<string, Set<string>>()
   for (const [name, { policy }] of activitiesOf([type]))
     if (policy.queue !== undefined)
@@ -55,7 +55,7 @@ export function warnOfUnusedQueues(
   logger: WarningLogger,
 ): void {
   if (typeof settings !== 'object') return
-  const used = behavioursOf(actors).flatMap(type => Object.keys(queuesOf(type)))
+  const used = behaviorsOf(actors).flatMap(type => Object.keys(queuesOf(type)))
   for (const queue of Object.keys(settings).filter(name => !used.includes(name)))
     logger.warn(
       { queue },

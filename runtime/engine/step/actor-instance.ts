@@ -7,7 +7,7 @@
  */
 import { encode } from '../../../actors/codec/codec.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
-import type { Behaviour } from '../../../actors/model/definition.js'
+import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 
@@ -24,7 +24,7 @@ export interface ActorInstance {
 
 /** The code that an actor runs: the definition of its root actor and, for a child, the logic of that child. */
 export interface Binding {
-  readonly behaviour: Behaviour
+  readonly behavior: Behavior
   readonly logic: ActorLogic
   /** The event by which this actor is cancelled. */
   readonly cancelEvent?: ActorEvent | undefined

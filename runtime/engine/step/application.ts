@@ -62,7 +62,7 @@ export type Application =
   | { readonly kind: 'repeated'; readonly recent: RecentCommand }
   /** The actor could not be created, so it has no entry. */
   | {
-      readonly kind: 'stillborn'
+      readonly kind: 'startFailed'
       readonly error: TracedErrorValue
       readonly deadLetter: DeadLetter
       /** The error result for the actor that started this one. */

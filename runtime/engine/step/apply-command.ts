@@ -27,7 +27,7 @@ import { isReservedType, runDeterministically } from '../../../machines/index.js
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, sendResult } from './apply-effects.js'
-import { applyOrder, concerns } from './apply-operation.js'
+import { applyOperation, concerns } from './apply-operation.js'
 import { applyResult, awaits } from './apply-result.js'
 import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
@@ -61,7 +61,7 @@ export function applyCommand(
   } catch (error) {
     return failed(of, command, at, deps, toTracedError(error))
   }
-  const { unhandled } = draft.binding.behaviour
+  const { unhandled } = draft.binding.behavior
   if (!draft.handled && command.kind === 'message' && unhandled === 'refuse' && deps.isReplay !== true)
     return {
       kind: 'refused',
@@ -121,7 +121,7 @@ export function failCommand(
   if (!('kind' in of)) return failed(of, command, stamp(of, command, deps), deps, error)
   if (before !== undefined || of.kind !== 'refused') return of
   const deadLetter = { position: deps.position, at: command.at ?? deps.now, command, error }
-  return { kind: 'stillborn', error, deadLetter, sends: [] }
+  return { kind: 'startFailed', error, deadLetter, sends: [] }
 }
 
 /** Holds a command until a quarantined actor is released, or a child has ended its clean-up. @throws TooLargeError */
@@ -260,7 +260,7 @@ function perform(draft: Draft, command: Command): void {
       return
     }
     case 'operator':
-      return applyOrder(draft, command.order)
+      return applyOperation(draft, command.order)
   }
 }
 
@@ -280,7 +280,7 @@ function performMessage(draft: Draft, command: MessageCommand): void {
 }
 
 function select(draft: Draft, name: string): unknown {
-  const { selectors } = draft.binding.behaviour
+  const { selectors } = draft.binding.behavior
   const selector = Object.hasOwn(selectors, name) ? selectors[name] : undefined
   if (selector === undefined)
     throw new Error(`no selector '${name}': expected one of ${Object.keys(selectors).join(', ') || 'none'}`)
@@ -356,7 +356,7 @@ function endingError(draft: Draft, command: Command): TracedErrorValue {
 
 /** Entries at which the record is stored always have a digest, the others by sampling. */
 function needsDigest({ address, seq, limits, binding }: Draft): boolean {
-  return seq % binding.behaviour.snapshotEvery === 0 || isSampled(address, seq, limits.digestEvery)
+  return seq % binding.behavior.snapshotEvery === 0 || isSampled(address, seq, limits.digestEvery)
 }
 
 function stepDigest(draft: Draft): string {

@@ -11,12 +11,12 @@ import type {
   ActorEvent,
   InvocationToken,
   MessageCommand,
-  OperatorOrder,
+  Operation,
   Outcome,
 } from '../../../actors/model/command.js'
 import type { Effect, Source, TaskSource } from '../../../actors/model/logic.js'
 import type { Child, Invocation, Task, Timer } from '../../../actors/model/record.js'
-import type { Place } from '../../../actors/model/sort-key.js'
+import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
 import type { Question } from '../../../machines/index.js'
 import { carried } from './carried-trace.js'
@@ -43,7 +43,7 @@ export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
  * The ordering key (actors/model/sort-key.ts) of the step. Undefined when its effects need none: neither this step nor the
  * parent's step that caused it starts a child, or sends to one, before it sets a timer.
  */
-function placeOfStep(draft: Draft, effects: readonly Effect[]): Place | undefined {
+function placeOfStep(draft: Draft, effects: readonly Effect[]): TimerSortKey | undefined {
   const { place, address } = draft
   if (place !== undefined || effects.length < 2) return place
   const sent = effects.findIndex(
@@ -56,7 +56,7 @@ function placeOfStep(draft: Draft, effects: readonly Effect[]): Place | undefine
 }
 
 /** @param place ordering key of the effect, if the position of the entry does not suffice */
-function applyEffect(draft: Draft, effect: Effect, place: Place | undefined): void {
+function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefined): void {
   switch (effect.type) {
     case 'invoke':
       return invoke(draft, effect)
@@ -90,7 +90,7 @@ export function sendEvent(
   target: Address,
   event: ActorEvent,
   instance?: InstanceId,
-  place?: Place,
+  place?: TimerSortKey,
 ): void {
   const message: Writable<MessageCommand> = {
     kind: 'message',
@@ -226,7 +226,11 @@ function question(input: unknown): { key: string; event: ActorEvent } {
   return { key, event: event as ActorEvent }
 }
 
-function spawn(draft: Draft, effect: Extract<Effect, { type: 'spawn' }>, place: Place | undefined): void {
+function spawn(
+  draft: Draft,
+  effect: Extract<Effect, { type: 'spawn' }>,
+  place: TimerSortKey | undefined,
+): void {
   const { id, src, input, syncSnapshot } = effect
   stop(draft, id)
   if (draft.children.size >= draft.limits.actorChildrenMax)
@@ -236,7 +240,7 @@ function spawn(draft: Draft, effect: Extract<Effect, { type: 'spawn' }>, place: 
     throw new Error(`children nest deeper than ${draft.limits.childDepthMax}`)
   const epoch = nextEpoch(draft, effect.epoch)
   draft.children.add({ id, src, epoch })
-  sendOrder(draft, id, {
+  sendOperation(draft, id, {
     type: 'spawn',
     srcs,
     input: draft.leaving(`the input of '${id}'`, input),
@@ -247,7 +251,7 @@ function spawn(draft: Draft, effect: Extract<Effect, { type: 'spawn' }>, place: 
   })
 }
 
-function sendOrder(draft: Draft, child: string, order: OperatorOrder): void {
+function sendOperation(draft: Draft, child: string, order: Operation): void {
   draft.send({
     kind: 'operator',
     commandId: draft.mintCommandId(),
@@ -271,7 +275,7 @@ export function stop(draft: Draft, id: string, cleansUp = true): void {
 }
 
 function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
-  sendOrder(
+  sendOperation(
     draft,
     id,
     cleansUp && draft.mayUse(5) ? { type: 'stop', epoch, cleansUp } : { type: 'stop', epoch },
@@ -296,7 +300,11 @@ function cancelStarted(draft: Draft, id: string): void {
   for (const invocation of draft.invocations) if (invocation.id === id) cancelLinked(draft, invocation)
 }
 
-function setTimer(draft: Draft, effect: Extract<Effect, { type: 'timer' }>, place: Place | undefined): void {
+function setTimer(
+  draft: Draft,
+  effect: Extract<Effect, { type: 'timer' }>,
+  place: TimerSortKey | undefined,
+): void {
   if (draft.timers.length >= draft.limits.actorTimersMax)
     throw new Error(`more than ${draft.limits.actorTimersMax} timers at once`)
   if (!Number.isFinite(effect.delayMs))

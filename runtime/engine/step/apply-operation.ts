@@ -6,11 +6,11 @@ import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { childAddress } from '../../../actors/model/address.js'
 import type {
   Command,
+  DeadLetterOperation,
   InvocationToken,
-  LetterOrder,
   MemberSession,
-  OperatorOrder,
-  RecoverOrder,
+  Operation,
+  RecoverOperation,
 } from '../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
@@ -25,15 +25,15 @@ import {
 } from './apply-effects.js'
 import { currentTask } from './apply-result.js'
 import { type Draft, replaceTask } from './draft.js'
-import { applyClaim, applyElsewhere, isClaimable } from './external-attempts.js'
+import { applyClaim, applyExternalAttempt, isClaimable } from './external-attempts.js'
 import { successorToken } from './held-commands.js'
 import { addWatcher, startLinked } from './linked-actors.js'
 import { afterLosses, isSuspect, lostTask, markTried, OUTCOME_UNKNOWN } from './lost-attempts.js'
 
-type AttemptOrder = Extract<OperatorOrder, { type: 'attempt' }>
+type AttemptRequest = Extract<Operation, { type: 'attempt' }>
 
 /** Whether the order would change the actor; if not, it is dropped. */
-export function concerns(instance: ActorInstance, order: OperatorOrder): boolean {
+export function concerns(instance: ActorInstance, order: Operation): boolean {
   if (instance.record.status !== 'active') return false
   if (order.type === 'stop')
     return [instance.record.child?.token, successorToken(instance.record)].some(
@@ -62,10 +62,10 @@ export function concerns(instance: ActorInstance, order: OperatorOrder): boolean
   if (order.type === 'quarantine') return instance.record.quarantine === undefined
   if (order.type === 'release') return instance.record.quarantine !== undefined
   // Orders about dead letters are executed by the batch: dead letters are not part of the actor.
-  return !isLetterOrder(order)
+  return !isDeadLetterOperation(order)
 }
 
-export function isLetterOrder(order: OperatorOrder): order is LetterOrder {
+export function isDeadLetterOperation(order: Operation): order is DeadLetterOperation {
   return order.type === 'redrive' || order.type === 'drop'
 }
 
@@ -88,7 +88,7 @@ function isSame(one: MemberSession | undefined, other: MemberSession): boolean {
   return one !== undefined && one.member === other.member && one.life === other.life
 }
 
-const FROM_OUTSIDE: ReadonlySet<OperatorOrder['type']> = new Set([
+const FROM_OUTSIDE: ReadonlySet<Operation['type']> = new Set([
   'reset',
   'fork',
   'upgrade',
@@ -99,18 +99,18 @@ const FROM_OUTSIDE: ReadonlySet<OperatorOrder['type']> = new Set([
 ])
 
 /** Whether the command is an order that an operator gives to an actor. */
-export function isOrderFromOutside(command: Command): boolean {
+export function isExternalOperation(command: Command): boolean {
   return command.kind === 'operator' && FROM_OUTSIDE.has(command.order.type)
 }
 
-function canBegin(task: Task | undefined, { begunWith }: AttemptOrder): boolean {
+function canBegin(task: Task | undefined, { begunWith }: AttemptRequest): boolean {
   if (task?.state === 'started') return isSuspect(task) && begunWith === undefined
   return task?.state === 'ready' || task?.state === 'waiting'
 }
 
 const IN_PROGRESS: ReadonlySet<string | undefined> = new Set(['ready', 'started', 'elsewhere'])
 
-export function applyOrder(draft: Draft, order: OperatorOrder): void {
+export function applyOperation(draft: Draft, order: Operation): void {
   switch (order.type) {
     case 'spawn':
       draft.place = order.place
@@ -149,7 +149,7 @@ export function applyOrder(draft: Draft, order: OperatorOrder): void {
       return
     case 'handOff':
     case 'beat':
-      return applyElsewhere(draft, order)
+      return applyExternalAttempt(draft, order)
     case 'recover':
       for (const invocation of draft.invocations)
         if (invocation.position <= order.until)
@@ -158,7 +158,7 @@ export function applyOrder(draft: Draft, order: OperatorOrder): void {
   }
 }
 
-function beginAttempt(draft: Draft, { token, begunWith }: AttemptOrder): void {
+function beginAttempt(draft: Draft, { token, begunWith }: AttemptRequest): void {
   const invocation = draft.invocations.find(one => one.epoch === token.epoch)!
   const of = taskSource(draft.binding.logic.source(invocation.src))
   if (of?.kind === 'start') return startLinked(draft, invocation, token.task, of)
@@ -186,7 +186,7 @@ function returnToOwner({ away: _, ...task }: Task): Task {
  * Sends the order to all children, since a tree of actors is quarantined and released as a whole. The order is queued
  * with the other commands to a child, so that it does not reach a child started later.
  */
-function sendToChildren(draft: Draft, order: OperatorOrder): void {
+function sendToChildren(draft: Draft, order: Operation): void {
   for (const { id } of draft.children.toArray())
     draft.send({
       kind: 'operator',
@@ -216,7 +216,7 @@ function terminate(draft: Draft, reason: string, cleansUp: boolean): void {
   end(draft, cleansUp)
 }
 
-function stopChild(draft: Draft, { epoch, cleansUp }: Extract<OperatorOrder, { type: 'stop' }>): void {
+function stopChild(draft: Draft, { epoch, cleansUp }: Extract<Operation, { type: 'stop' }>): void {
   const successor = successorToken(draft)
   if (successor?.epoch === epoch) {
     draft.successor = undefined
@@ -239,7 +239,7 @@ function cleanUp(draft: Draft): boolean {
  * Marks running attempts as detached. An attempt that is recorded as started but not running was never begun, and may
  * begin again.
  */
-function detachAttempts(draft: Draft, { at, running }: Extract<OperatorOrder, { type: 'away' }>): void {
+function detachAttempts(draft: Draft, { at, running }: Extract<Operation, { type: 'away' }>): void {
   for (const { epoch, tasks } of draft.invocations)
     for (const [index, task] of tasks.entries()) {
       if (!isHere(task)) continue
@@ -256,7 +256,7 @@ function detachAttempts(draft: Draft, { at, running }: Extract<OperatorOrder, { 
     }
 }
 
-function lossesOf({ until, earlier = [] }: RecoverOrder, { position }: Invocation): number {
+function lossesOf({ until, earlier = [] }: RecoverOperation, { position }: Invocation): number {
   return [...earlier, until].filter(one => position <= one).length
 }
 

@@ -1,6 +1,6 @@
 /** Applies the orders `reset`, `fork` and `upgrade` (actors/model/revision.ts). */
 
-import { copyKnown, decode, normalise, toErrorValue } from '../../../actors/codec/codec.js'
+import { copyKnown, decode, normalize, toErrorValue } from '../../../actors/codec/codec.js'
 import {
   AlreadyStartedError,
   NotBornError,
@@ -10,7 +10,7 @@ import {
   UnavailableError,
 } from '../../../actors/errors/errors.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
-import type { UpgradeOrder } from '../../../actors/model/command.js'
+import type { UpgradeOperation } from '../../../actors/model/command.js'
 import {
   type ActorRecord,
   childInstance,
@@ -97,23 +97,23 @@ function emptyRecord(address: Address, point: RestorePoint, { position, at }: Dr
 
 function upgrade(
   before: ActorInstance,
-  command: RevisionCommand & { readonly order: UpgradeOrder },
+  command: RevisionCommand & { readonly order: UpgradeOperation },
   binding: Binding,
   step: DraftStep,
 ): Revised {
   const { order, target: actorId } = command
   const { attributes: _, ...record } = before.record
-  const { migration, version } = binding.behaviour
+  const { migration, version } = binding.behavior
   const { status } = record
   if (status !== 'active')
     throw new PerdureError('NotHandled', `${actorId} is ${status}: only an active actor is upgraded`, {
       actorId,
       details: { status },
     })
-  const old = { behaviour: before.binding.behaviour, record }
+  const old = { behavior: before.binding.behavior, record }
   const draft = new Draft({ ...before, binding, record: { ...record, version } }, step)
   const { context } = draft
-  const run = (): unknown => normalise(migration.run(old, copyKnown(order.start)))
+  const run = (): unknown => normalize(migration.run(old, copyKnown(order.start)))
   const migrated = 'migrated' in order ? order.migrated : runDeterministically(context, run)
   const { state, invocations, timers, effects } = migration.resume(copyKnown(migrated), old, context)
   const { stateBytesMax } = step.limits
@@ -158,7 +158,7 @@ function restore(
     again.map(({ id }, index) => [id, childInstance(now.incarnation, epochOf(index))]),
   )
   const { state, relocate }: Relocated =
-    binding.behaviour.kind === 'machine'
+    binding.behavior.kind === 'machine'
       ? relocateMachine(point.state, { from: point.address, to: now.address, instances })
       : { state: point.state, relocate: value => value }
   const { attributes: _, ...rest } = now

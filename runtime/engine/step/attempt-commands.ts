@@ -5,8 +5,8 @@ import type { Address } from '../../../actors/model/address.js'
 import type {
   InvocationToken,
   MemberSession,
+  Operation,
   OperatorCommand,
-  OperatorOrder,
   Outcome,
   ResultCommand,
 } from '../../../actors/model/command.js'
@@ -21,7 +21,7 @@ export interface Suspect {
   readonly trace: string | undefined
 }
 
-export interface AttemptOrder {
+export interface AttemptRequest {
   readonly token: InvocationToken
   readonly task: Task
   readonly source: ActivitySource
@@ -32,10 +32,7 @@ export interface AttemptOrder {
 }
 
 /** The attempt begins, has a heartbeat, is handed off to an external worker, or leaves or rejoins its queue. */
-export type AttemptReport = Extract<
-  OperatorOrder,
-  { type: 'attempt' | 'beat' | 'handOff' | 'claim' | 'unclaim' }
->
+export type AttemptReport = Extract<Operation, { type: 'attempt' | 'beat' | 'handOff' | 'claim' | 'unclaim' }>
 
 export const TOO_LATE: Outcome = {
   status: 'error',

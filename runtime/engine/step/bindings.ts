@@ -4,15 +4,15 @@
 
 import { SetupError, UnavailableError, UnknownTypeError } from '../../../actors/errors/errors.js'
 import { idOf } from '../../../actors/model/address.js'
-import { type Behaviour, behaviour, type Definition } from '../../../actors/model/definition.js'
+import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
 import type { ActorLogic, ChildSource } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { frozenLogic } from '../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
 
 export class Bindings {
-  readonly #current = new Map<string, Behaviour>()
-  readonly #versions = new Map<string, Behaviour>()
+  readonly #current = new Map<string, Behavior>()
+  readonly #versions = new Map<string, Behavior>()
   /** Code of root actors by type and version. Nested maps avoid building a string key for each lookup. */
   readonly #roots = new Map<string, Map<string, Binding>>()
   readonly #children = new Map<string, Binding>()
@@ -37,7 +37,7 @@ export class Bindings {
     if (definitions.length === 0)
       throw new SetupError('InvalidDefinition', "expected at least one definition in 'actors', found none")
     for (const definition of [...definitions, ...builtIn]) {
-      const given = definition[behaviour]
+      const given = definition[behavior]
       if (given === undefined)
         throw new SetupError(
           'InvalidDefinition',
@@ -54,7 +54,7 @@ export class Bindings {
     this.types = definitions.map(({ type }) => type)
   }
 
-  #addVersion(type: string, one: Behaviour): void {
+  #addVersion(type: string, one: Behavior): void {
     if (one.type !== type)
       throw new SetupError(
         'InvalidDefinition',
@@ -73,17 +73,17 @@ export class Bindings {
   #bindRoot(type: string, version: string): Binding | undefined {
     const one = this.#versions.get(`${type}@${version}`)
     if (one?.type !== type) return undefined
-    const binding = { behaviour: one, logic: this.#guarded(one.logic), cancelEvent: one.cancelEvent }
+    const binding = { behavior: one, logic: this.#guarded(one.logic), cancelEvent: one.cancelEvent }
     this.#roots.set(type, (this.#roots.get(type) ?? new Map<string, Binding>()).set(version, binding))
     return binding
   }
 
-  get all(): readonly Behaviour[] {
+  get all(): readonly Behavior[] {
     return [...this.#versions.values()]
   }
 
   /** The definition for new actors of a type. @throws UnknownTypeError */
-  current(type: string): Behaviour {
+  current(type: string): Behavior {
     const found = this.#current.get(type)
     if (found === undefined) throw new UnknownTypeError(type, this.types)
     return found
@@ -112,12 +112,12 @@ export class Bindings {
         address,
         false,
       )
-    const root = binding.behaviour
+    const root = binding.behavior
     const path = `${name}/${srcs.join('/')}`
     const known = this.#children.get(path)
     if (known !== undefined) return known
     const { logic, cancelEvent } = childSource(root, srcs, address)
-    const found = { behaviour: root, logic: this.#guarded(logic), cancelEvent }
+    const found = { behavior: root, logic: this.#guarded(logic), cancelEvent }
     this.#children.set(path, found)
     return found
   }
@@ -127,7 +127,7 @@ export class Bindings {
   }
 }
 
-function childSource(root: Behaviour, srcs: readonly string[], address: string): ChildSource {
+function childSource(root: Behavior, srcs: readonly string[], address: string): ChildSource {
   let found: ChildSource = { kind: 'child', logic: root.logic }
   for (const src of srcs) {
     const source = found.logic.source(src)

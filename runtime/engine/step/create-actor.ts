@@ -9,7 +9,7 @@ import type { Command, OperatorCommand, StartCommand } from '../../../actors/mod
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, StepDeps } from './application.js'
-import { isOrderFromOutside } from './apply-operation.js'
+import { isExternalOperation } from './apply-operation.js'
 import type { Creation } from './draft.js'
 
 /** Id of the start command that is applied before a message to a new actor. */
@@ -64,7 +64,7 @@ export function rootCreation(
   }
   // The message was for an earlier instance, and no sender waits for it.
   if (command.kind === 'message' && command.instance !== undefined) return { kind: 'dropped' }
-  if (command.kind === 'message' || isOrderFromOutside(command))
+  if (command.kind === 'message' || isExternalOperation(command))
     return { kind: 'refused', error: notBorn(command.target) }
   return { kind: 'dropped' }
 }

@@ -15,14 +15,14 @@ import type { ActorStatus, Effect, Step, StepContext, Stimulus } from '../../../
 import type {
   ActorRecord,
   Child,
-  ChildBond,
   Invocation,
+  ParentLink,
   Quarantine,
   RecentCommand,
   Task,
   Timer,
 } from '../../../actors/model/record.js'
-import type { Place } from '../../../actors/model/sort-key.js'
+import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { defined } from '../../../actors/util/defined.js'
 import { runDeterministically, seedWithActor } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, keptState, weightOf } from './actor-instance.js'
@@ -59,7 +59,7 @@ export class Draft implements FormatGate {
   readonly seq: number
   readonly position: number
   readonly at: number
-  readonly child: ChildBond | undefined
+  readonly child: ParentLink | undefined
   /** For a root that another actor started: the token under which its end is reported. */
   readonly link: InvocationToken | undefined
   readonly limits: Limits
@@ -86,7 +86,7 @@ export class Draft implements FormatGate {
   published: readonly PublishedEvent[] = NONE
   acts: readonly Act[] = NONE
   /** Ordering key of the command, when the parent's step set timers after sending it (actors/model/sort-key.ts). */
-  place: Place | undefined
+  place: TimerSortKey | undefined
   handled = true
   /** What the logic reports as thrown when it ends in an error. */
   thrown: unknown
@@ -304,8 +304,8 @@ export class Draft implements FormatGate {
    * a live step, but not a replay.
    */
   describe(isReplay: boolean): void {
-    const { behaviour, logic } = this.binding
-    const { attributes } = behaviour
+    const { behavior, logic } = this.binding
+    const { attributes } = behavior
     if (attributes === undefined) this.#attributes = undefined
     if (attributes === undefined || this.child !== undefined) return
     const isSame = this.#before?.record.state === this.bytes
@@ -372,7 +372,7 @@ export interface Creation {
   readonly address: Address
   readonly binding: Binding
   readonly version: string
-  readonly child: ChildBond | undefined
+  readonly child: ParentLink | undefined
   readonly link?: InvocationToken | undefined
   /**
    * Sequence number of the last entry of an earlier actor at this address. Numbering continues from it, so that no

@@ -4,22 +4,22 @@
  */
 
 import type { ErrorValue } from '../../../actors/errors/errors.js'
-import type { Command, OperatorOrder } from '../../../actors/model/command.js'
+import type { Command, Operation } from '../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import { taskSource } from './apply-effects.js'
 import { type Draft, replaceTask } from './draft.js'
 import { OUTCOME_UNKNOWN, withoutDeaths } from './lost-attempts.js'
 
-type ElsewhereOrder = Extract<OperatorOrder, { type: 'handOff' | 'beat' }>
-type ClaimOrder = Extract<OperatorOrder, { type: 'claim' | 'unclaim' }>
+type ExternalAttemptOperation = Extract<Operation, { type: 'handOff' | 'beat' }>
+type ClaimOperation = Extract<Operation, { type: 'claim' | 'unclaim' }>
 
 /** Whether the command is a heartbeat, which changes an attempt but not the actor's state. */
 export function isHeartbeat(command: Command): boolean {
   return command.kind === 'operator' && command.order.type === 'beat'
 }
 
-export function applyElsewhere(draft: Draft, order: ElsewhereOrder): void {
+export function applyExternalAttempt(draft: Draft, order: ExternalAttemptOperation): void {
   const invocation = draft.invocations.find(one => one.epoch === order.token.epoch)!
   const of = taskSource(draft.binding.logic.source(invocation.src))
   if (of?.kind !== 'activity') return
@@ -39,13 +39,13 @@ function withoutLease({ lease: _, ...task }: Task): Task {
 }
 
 /** Whether the order applies to the task. A repeated `unclaim` must not end the lease of the next worker. */
-export function isClaimable(task: Task | undefined, order: ClaimOrder): boolean {
+export function isClaimable(task: Task | undefined, order: ClaimOperation): boolean {
   if (order.type === 'claim') return task?.state === 'offered'
   if (order.lease === undefined) return task?.state === 'ready' && task.away === undefined
   return task?.state === 'elsewhere' && task.lease?.id === order.lease
 }
 
-export function applyClaim(draft: Draft, order: ClaimOrder): void {
+export function applyClaim(draft: Draft, order: ClaimOperation): void {
   const invocation = draft.invocations.find(one => one.epoch === order.token.epoch)!
   const of = taskSource(draft.binding.logic.source(invocation.src))
   if (of?.kind !== 'activity') return

@@ -95,7 +95,7 @@ function failedStart(
       token,
       outcome: { status: 'error', error, retry: false },
     })
-  return { kind: 'stillborn', error: thrown, deadLetter, sends }
+  return { kind: 'startFailed', error: thrown, deadLetter, sends }
 }
 
 function park(draft: Draft, command: Command): void {

@@ -10,7 +10,7 @@
 
 import { QuarantinedError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import type { Command, InvocationToken, OperatorOrder } from '../../../actors/model/command.js'
+import type { Command, InvocationToken, Operation } from '../../../actors/model/command.js'
 import { isCancellable } from '../../../actors/model/logic.js'
 import { type ActorRecord, isInstance } from '../../../actors/model/record.js'
 import type { ActorInstance, Binding } from './actor-instance.js'
@@ -19,7 +19,7 @@ import { parkResult } from './apply-result.js'
 import { Draft } from './draft.js'
 
 /** Orders that are applied during quarantine: they end the actor, or only update its record. */
-const APPLIED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set([
+const APPLIED_ORDERS: ReadonlySet<Operation['type']> = new Set([
   'release',
   'terminate',
   'stop',
@@ -32,7 +32,7 @@ const APPLIED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set([
   'unclaim',
 ])
 /** Orders that are dropped, since they are issued again after the release. */
-const DROPPED_ORDERS: ReadonlySet<OperatorOrder['type']> = new Set(['attempt', 'claim', 'quarantine'])
+const DROPPED_ORDERS: ReadonlySet<Operation['type']> = new Set(['attempt', 'claim', 'quarantine'])
 
 /** The result of a command to a quarantined actor; undefined when the command is applied as usual. */
 export function duringQuarantine(
@@ -48,7 +48,7 @@ export function duringQuarantine(
   return { kind: 'refused', error: new QuarantinedError(record.address, record.quarantine.reason) }
 }
 
-function runsCleanUp(order: OperatorOrder, binding: Binding): boolean {
+function runsCleanUp(order: Operation, binding: Binding): boolean {
   return order.type === 'stop' && order.cleansUp === true && isCancellable(binding)
 }
 

@@ -13,7 +13,7 @@ import { requestOf } from '../../../actors/model/revision.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application } from './application.js'
-import { isOrderFromOutside } from './apply-operation.js'
+import { isExternalOperation } from './apply-operation.js'
 import type { Draft } from './draft.js'
 
 /** Remembers a command and forgets the oldest ones. */
@@ -44,7 +44,7 @@ function recentOf(draft: Draft, command: Command, error: ErrorValue | undefined)
 
 function isFromOutside(command: Command): boolean {
   const { kind } = command
-  return kind === 'start' || kind === 'message' || kind === 'result' || isOrderFromOutside(command)
+  return kind === 'start' || kind === 'message' || kind === 'result' || isExternalOperation(command)
 }
 
 /** Hash of the command's content, to detect that an id is reused for another command. */

@@ -9,7 +9,7 @@ import {
 } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { Behaviour } from '../../../actors/model/definition.js'
+import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorSnapshot } from '../../../actors/model/logic.js'
 import { nearestFirst } from '../../../actors/util/similar-names.js'
 import { statePaths } from '../../../journal/index.js'
@@ -20,7 +20,7 @@ import type { ActorInstance } from './actor-instance.js'
 type Judged = Partial<Pick<ActorSnapshot, 'value' | 'tags'>> & Pick<ActorSnapshot, 'status'>
 
 /** The source of valid state names. Actors on older versions may have other states. */
-export type Versioned = Pick<Behaviour, 'version' | 'kind' | 'logic'> & {
+export type Versioned = Pick<Behavior, 'version' | 'kind' | 'logic'> & {
   readonly previous: readonly Versioned[]
 }
 

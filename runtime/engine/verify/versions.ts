@@ -4,7 +4,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
-import type { Behaviour } from '../../../actors/model/definition.js'
+import type { Behavior } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import { isWorkInProgress } from '../../../actors/model/revision.js'
 import type { Journal } from '../../../actors/ports/journal.js'
@@ -31,8 +31,8 @@ export function assertFingerprints(bindings: Bindings, journal: Journal, logger:
  * @returns the versions with the same structure but different functions
  * @throws SetupError `InvalidDefinition` if a structure differs
  */
-export function editedVersions(bindings: Bindings, journal: Journal): readonly Behaviour[] {
-  const edited: Behaviour[] = []
+export function editedVersions(bindings: Bindings, journal: Journal): readonly Behavior[] {
+  const edited: Behavior[] = []
   for (const one of bindings.all) {
     const { type, version, fingerprint, sources } = one
     const recorded = journal.fingerprint(type, version, fingerprint)

@@ -7,7 +7,7 @@
 
 import type { Address } from '../../../actors/model/address.js'
 import type { Where } from '../../../actors/model/attributes.js'
-import type { BatchOrder } from '../../../actors/model/command.js'
+import type { BatchOperation } from '../../../actors/model/command.js'
 import type { ActorStatus } from '../../../actors/model/logic.js'
 import {
   asSchema,
@@ -45,7 +45,7 @@ const isBatch = hasFields({
   },
 })
 
-export function batchActor(reach: () => BatchReach) {
+export function batchActor(reach: () => BatchAccess) {
   return workflow({
     type: BATCH_TYPE,
     version: '1',
@@ -124,7 +124,7 @@ export interface BatchQuery {
   readonly where?: Where
 }
 
-export type { BatchOrder }
+export type { BatchOperation }
 
 export interface BatchCounts {
   /** Actors found so far. */
@@ -146,7 +146,7 @@ export type StoredCounts = Omit<BatchContext, 'skipped'> & { skipped?: number }
 
 export interface BatchInput {
   readonly query: BatchQuery
-  readonly order: BatchOrder
+  readonly order: BatchOperation
   /** Where to resume after `continueAsNew`. */
   readonly position?: {
     /** Start time of the batch, from which `idleMs` is measured. */
@@ -173,7 +173,7 @@ export interface ApplyRequest {
   /** Key of the batch. */
   readonly batch: string
   readonly actors: readonly Address[]
-  readonly order: BatchOrder
+  readonly order: BatchOperation
   /** What each actor must still match in the step that applies the order. */
   readonly onlyIf?: Pick<FindRequest, 'query' | 'now'>
 }
@@ -187,7 +187,7 @@ export interface ApplyReply {
 }
 
 /** The operations that a batch needs from the runtime. */
-export interface BatchReach {
+export interface BatchAccess {
   find(request: FindRequest): Promise<FindReply>
   /** Throws for a retry while actors are unreachable. In the last attempt they count as failed instead. */
   apply(

@@ -8,27 +8,27 @@ import type { Api } from '../../../actors/contract/contract.js'
 import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf } from '../../../actors/model/address.js'
-import { behaviour, type Definition } from '../../../actors/model/definition.js'
+import { behavior, type Definition } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
 import { LocalActorHandle } from '../../client/handle/actor-handle.js'
 import { admitEvent, admitInput, admitReason } from '../../client/handle/admission.js'
 import { durableSnapshot } from '../../client/handle/durable-snapshot.js'
-import { lazyBehaviour, noRuntime } from '../../client/handle/lazy-behaviour.js'
+import { lazyBehavior, noRuntime } from '../../client/handle/lazy-behavior.js'
 import { messageCommand, type Recipient, terminateCommand } from '../../client/handle/sending.js'
-import type { ActorService, SeenActor } from '../../client/handle/service.js'
+import type { ActorService, CommittedState } from '../../client/handle/service.js'
 import type { ActorHandle, DurableSnapshot, Sendable } from '../../client/handle/types.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import {
   type ApplyReply,
   type ApplyRequest,
   BATCH_TYPE,
+  type BatchAccess,
   type BatchActor,
   type BatchInput,
-  type BatchOrder,
+  type BatchOperation,
   type BatchQuery,
-  type BatchReach,
   batchActor,
   queryOf,
 } from './batch-workflow.js'
@@ -42,12 +42,12 @@ export async function batchOf(
   id: string,
   of: Definition,
   query: Omit<BatchQuery, 'type'>,
-  order: BatchOrder,
+  order: BatchOperation,
 ): Promise<BatchHandle> {
   const address = addressOf(BATCH_TYPE, id)
   const handle: ActorHandle<BatchActor['machine'], BatchActor['selectors']> = new LocalActorHandle(
     address,
-    batchBehaviour(),
+    batchBehavior(),
     service,
     withAllCounts,
   )
@@ -62,7 +62,7 @@ export async function batchOf(
   await admitInput(
     address,
     { query: query && { ...query, type: of.type }, order },
-    batchBehaviour(),
+    batchBehavior(),
     service.limits,
   )
   const given = defined(query)
@@ -72,7 +72,7 @@ export async function batchOf(
 }
 
 /** The stored state has no `skipped` before the first page is found. */
-function withAllCounts(seen: SeenActor): DurableSnapshot<BatchActor['machine']> {
+function withAllCounts(seen: CommittedState): DurableSnapshot<BatchActor['machine']> {
   const snapshot = durableSnapshot<BatchActor['machine']>(seen)
   for (const counts of [snapshot.context, snapshot.output]) if (counts !== undefined) counts.skipped ??= 0
   return snapshot
@@ -80,10 +80,10 @@ function withAllCounts(seen: SeenActor): DurableSnapshot<BatchActor['machine']> 
 
 async function admitOrder(
   batch: Address,
-  { [behaviour]: of }: Definition,
-  order: BatchOrder,
+  { [behavior]: of }: Definition,
+  order: BatchOperation,
   { limits }: ActorService,
-): Promise<BatchOrder> {
+): Promise<BatchOperation> {
   if ('send' in order) return { send: await admitEvent(batch, order.send, of, limits) }
   if ('terminate' in order) return { terminate: admitReason(batch, order.terminate, limits) }
   if ('retry' in order || of.migration.isDefined) return order
@@ -106,7 +106,12 @@ const CHECKING_FORMAT = 5
 type Outcome = 'applied' | 'skipped' | { readonly failure: string } | { readonly again: unknown }
 
 /** Implements the activities of batches with the runtime's own client. */
-export function batchReach({ service, bindings, api, format = () => CURRENT_FORMAT }: OwnClient): BatchReach {
+export function batchAccess({
+  service,
+  bindings,
+  api,
+  format = () => CURRENT_FORMAT,
+}: OwnClient): BatchAccess {
   return {
     async find({ query, now, after, limit }) {
       // Throws for an unknown type, which would otherwise look like a successful empty batch.
@@ -122,11 +127,11 @@ export function batchReach({ service, bindings, api, format = () => CURRENT_FORM
       const filter = asked && filterOf(asked.query, asked.now)
       const outcomes = await Promise.all(
         actors.map(async (address): Promise<Outcome> => {
-          const behaviour = bindings.current(idOf(address).type)
+          const behavior = bindings.current(idOf(address).type)
           try {
             const outcome = await (filter === undefined
-              ? appliedUnchecked({ address, behaviour, service }, api, order, id)
-              : api.applyIf({ address, id, order, onlyIf: filter, version: behaviour.version }))
+              ? appliedUnchecked({ address, behavior, service }, api, order, id)
+              : api.applyIf({ address, id, order, onlyIf: filter, version: behavior.version }))
             return countedAs(outcome, address, order, isRepeat)
           } catch (error) {
             if (signal.aborted || (!isLast && isTransient(error))) return { again: error }
@@ -161,21 +166,26 @@ async function startedWith(service: ActorService, batch: string): Promise<ApplyR
 async function appliedUnchecked(
   to: Recipient,
   api: OwnClient['api'],
-  order: BatchOrder,
+  order: BatchOperation,
   id: string,
 ): Promise<BatchOutcome> {
-  const { address, behaviour, service } = to
+  const { address, behavior, service } = to
   if ('send' in order) {
     const { handled } = await service.submit(await messageCommand(to, order.send, { id }))
     return handled ? 'applied' : 'unhandled'
   }
   if ('retry' in order) await api.retry({ address })
-  else if ('upgrade' in order) await service.revisions.upgrade({ address, version: behaviour.version, id })
+  else if ('upgrade' in order) await service.revisions.upgrade({ address, version: behavior.version, id })
   else await service.submit(terminateCommand(to, order.terminate, { id }))
   return 'applied'
 }
 
-function countedAs(outcome: BatchOutcome, address: Address, order: BatchOrder, isRepeat: boolean): Outcome {
+function countedAs(
+  outcome: BatchOutcome,
+  address: Address,
+  order: BatchOperation,
+  isRepeat: boolean,
+): Outcome {
   if (outcome === 'applied' || outcome === 'skipped') return outcome
   // An earlier attempt may have ended the actor, and retention has removed it with its memory of the command.
   if (outcome === 'missing') return isRepeat && !('upgrade' in order) ? 'applied' : 'skipped'
@@ -204,7 +214,7 @@ function replyOf(outcomes: readonly Outcome[], isChecked: boolean): ApplyReply {
 }
 
 /** What a batch gives each actor: an event, its end with a reason, the next attempt of its failed activities now, or the newest version. */
-export type BatchOrderFor<L extends AnyActorLogic> =
+export type BatchOperationFor<L extends AnyActorLogic> =
   | { readonly send: Sendable<EventFromLogic<L>> }
   | { readonly terminate: string }
   | { readonly retry: true }
@@ -213,4 +223,4 @@ export type BatchOrderFor<L extends AnyActorLogic> =
 /** `getSnapshot()` says in its context how far the batch is, `output()` how it ended: `{ matched, applied, failed }`. */
 export type BatchHandle = ActorHandle<BatchActor['machine'], Record<never, never>>
 
-export const batchBehaviour = lazyBehaviour(() => batchActor(noRuntime))
+export const batchBehavior = lazyBehavior(() => batchActor(noRuntime))

@@ -7,7 +7,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import { Wakeup } from '../../../actors/util/wakeup.js'
-import type { SeenActor } from '../../client/handle/service.js'
+import type { CommittedState } from '../../client/handle/service.js'
 import { within } from '../../util/within.js'
 import { type DeliveryDeps, deliver, sendToGroup } from './delivery.js'
 import { EventBuffer } from './event-buffer.js'
@@ -33,7 +33,7 @@ interface ConsumerDeps extends DeliveryDeps {
 /** What a consumer has while it reaches the runtime. */
 interface Session {
   readonly buffer: EventBuffer
-  newest: SeenActor
+  newest: CommittedState
   /** When that state arrived, by the steady clock. The group's time is estimated from it, so clocks of machines may differ. */
   seenAt: number
   failure?: unknown
@@ -41,7 +41,7 @@ interface Session {
 
 /** @throws PerdureError `NotFound` unless it is a state of that generation of the group */
 export function groupStateIn(
-  seen: SeenActor | undefined,
+  seen: CommittedState | undefined,
   { address, generation }: { readonly address: Address; readonly generation: number },
 ): GroupState {
   const state = seen?.snapshot.status === 'active' ? (seen.snapshot.context as GroupState) : undefined
@@ -151,7 +151,7 @@ export class GroupConsumer implements Consumer {
     }
   }
 
-  #open(newest: SeenActor): Session {
+  #open(newest: CommittedState): Session {
     const { service, source, logger, name } = this.#deps
     const buffer = new EventBuffer(groupStateIn(newest, this.#deps), {
       service,
@@ -166,7 +166,7 @@ export class GroupConsumer implements Consumer {
     return session
   }
 
-  #see(session: Session, seen: SeenActor): void {
+  #see(session: Session, seen: CommittedState): void {
     if (seen.seq <= session.newest.seq) return
     session.newest = seen
     session.seenAt = this.#deps.service.clock.elapsed()
@@ -203,7 +203,7 @@ export class GroupConsumer implements Consumer {
     return true
   }
 
-  async #sync(concurrency: number, buffer?: EventBuffer): Promise<SeenActor> {
+  async #sync(concurrency: number, buffer?: EventBuffer): Promise<CommittedState> {
     const { service, address, generation, leaseMs } = this.#deps
     const results = this.#results.slice(0, PENDING_MAX)
     const seen = await sendToGroup(service, address, {

@@ -8,7 +8,7 @@ import type { ActorEvent } from '../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import { eventIdOf, type LoggedEvent } from '../../../actors/ports/event-log.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
-import type { ActorService, SeenActor } from '../../client/handle/service.js'
+import type { ActorService, CommittedState } from '../../client/handle/service.js'
 import { failureOf } from '../../engine/dispatch/thrown-failure.js'
 import { backoffMs } from '../../engine/step/apply-result.js'
 import type { HostLogger } from '../../util/default-logger.js'
@@ -29,7 +29,11 @@ export interface DeliveryDeps {
 
 type Outcome = Pick<EventResult, 'outcome' | 'delayMs'>
 
-export function sendToGroup(service: ActorService, target: Address, event: GroupEvent): Promise<SeenActor> {
+export function sendToGroup(
+  service: ActorService,
+  target: Address,
+  event: GroupEvent,
+): Promise<CommittedState> {
   return service.submit({ kind: 'message', commandId: service.mintId(), target, event: { ...event } })
 }
 

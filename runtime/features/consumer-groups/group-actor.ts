@@ -1,6 +1,6 @@
 /** The built-in actor of a consumer group: a store on the transitions of group-actor.ts. */
 import { encodedLength } from '../../../actors/codec/codec.js'
-import { behaviour } from '../../../actors/model/definition.js'
+import { behavior } from '../../../actors/model/definition.js'
 import { mayUse } from '../../../actors/model/formats.js'
 import type { ActorLogic } from '../../../actors/model/logic.js'
 import { isAfter, type LoggedEvent, START_OFFSET } from '../../../actors/ports/event-log.js'
@@ -52,7 +52,7 @@ export function groupActor(): AnyDefinition {
       },
     },
   })
-  const { logic } = definition[behaviour]
+  const { logic } = definition[behavior]
   const initial: ActorLogic['initial'] = (input, context) => {
     if (!mayUse(context, 4)) throw new Error('consumer groups need all members of the cluster to be upgraded')
     return logic.initial(input, context)
@@ -66,7 +66,7 @@ export function groupActor(): AnyDefinition {
         : stimulus,
       context,
     )
-  return { ...definition, [behaviour]: { ...definition[behaviour], logic: { ...logic, initial, step } } }
+  return { ...definition, [behavior]: { ...definition[behavior], logic: { ...logic, initial, step } } }
 }
 
 function redeliver(state: GroupState, { generation, offset, actor, reason, copy }: Redeliver): GroupState {

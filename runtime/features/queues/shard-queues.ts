@@ -12,7 +12,7 @@ import { attemptToken } from '../../../actors/model/attempt-token.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
-import type { Answer } from '../../../actors/ports/inbox.js'
+import type { CommandOutcome } from '../../../actors/ports/inbox.js'
 import type { PollRequest, QueueHost, Queues } from '../../engine/shared/queues.js'
 import {
   type Backlog,
@@ -106,7 +106,8 @@ export class ShardQueues implements Queues {
   #assertOwned(): void {
     const { refusal } = this.#host
     if (refusal !== undefined) throw refusal
-    if (this.#options.isOurs?.() === false) throw new UnavailableError('another member may own the shard now')
+    if (this.#options.isStillOwned?.() === false)
+      throw new UnavailableError('another member may own the shard now')
   }
 
   #coordinating(): Coordinator {
@@ -205,8 +206,8 @@ export class ShardQueues implements Queues {
     const { clock, limits, observer } = this.#options
     const { token, trace, since, group } = attempt
     const command = orderOf({ type: 'claim', token, ...(leaseMs !== undefined && { leaseMs }) }, trace)
-    const answer = await new Promise<Answer>(resolve => {
-      const settle = (given: Answer) => {
+    const answer = await new Promise<CommandOutcome>(resolve => {
+      const settle = (given: CommandOutcome) => {
         if (!isProvisional(given)) resolve(given)
       }
       this.#host.deliver({ command, bytes: 0, wantsNoReply: true, settle })
@@ -227,7 +228,7 @@ export class ShardQueues implements Queues {
 }
 
 /** The command is still committed once there is room, and answered again. */
-function isProvisional(answer: Answer): boolean {
+function isProvisional(answer: CommandOutcome): boolean {
   return (
     !answer.ok && answer.error instanceof JournalFullError && answer.error.details?.commandId !== undefined
   )

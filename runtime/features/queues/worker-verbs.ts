@@ -7,7 +7,7 @@ import { asPublicError, toWireError } from '../../../actors/errors/wire-error.js
 import type { Limits } from '../../../actors/limits/limits.js'
 import { idOf } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
-import type { ActorEvent, OperatorOrder } from '../../../actors/model/command.js'
+import type { ActorEvent, Operation } from '../../../actors/model/command.js'
 import { admitPayload } from '../../client/handle/admission.js'
 import { beaten, completed } from '../../client/handle/completing.js'
 import type { PollRequest } from '../../engine/shared/queues.js'
@@ -121,7 +121,7 @@ async function applyReport(report: WorkerReport, deps: ReportDeps): Promise<unkn
     currentTask(record.invocations, token)?.lease === undefined
   )
     throw new AttemptOverError(actor, token.attempt)
-  const submit = async (order: OperatorOrder) => {
+  const submit = async (order: Operation) => {
     // As `completed` and `beaten` do, which keeps the order of reports.
     await service.see(actor)
     return service.submit({ kind: 'operator', commandId: service.mintId(), target: actor, order })

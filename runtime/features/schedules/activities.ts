@@ -12,7 +12,7 @@ import { type ActorId, encodeToken } from '../../../actors/model/address.js'
 import type { ActivityCall, ActivitySource } from '../../../actors/model/logic.js'
 import { activityPolicy } from '../../../machines/invoke/activity-policy.js'
 import { backfillTicks, nextTickOf, type Period, type PlanRequest, plan, ticksOf } from './ticks.js'
-import type { Run, SchedulePlan, ScheduleReach, Tick } from './types.js'
+import type { Run, ScheduleAccess, SchedulePlan, Tick } from './types.js'
 
 /** Each crash uses up an attempt. */
 export const ATTEMPTS = 20
@@ -67,7 +67,7 @@ export interface Started {
   readonly deferred?: number
 }
 
-export function scheduleActivities(reach: () => ScheduleReach): ReadonlyMap<string, ActivitySource> {
+export function scheduleActivities(reach: () => ScheduleAccess): ReadonlyMap<string, ActivitySource> {
   const policy = activityPolicy({ retry: { attempts: ATTEMPTS, nonRetryable: [...NON_RETRYABLE] } })
   const source = (run: ActivitySource['run']): ActivitySource => ({ kind: 'activity', run, policy })
   return new Map([
@@ -83,7 +83,10 @@ export function tickOf(id: string, at: number): Tick {
   return { at, key: `${id}-${time}` }
 }
 
-async function count(reach: ScheduleReach, { id, type, waiting, ...period }: CountRequest): Promise<Counted> {
+async function count(
+  reach: ScheduleAccess,
+  { id, type, waiting, ...period }: CountRequest,
+): Promise<Counted> {
   const inRuns = waiting.map(isInRun)
   const ticks = backfillTicks(period)
     .filter(at => !inRuns.some(has => has(at)))
@@ -99,7 +102,7 @@ function isInRun({ pattern, after, until, times }: Run): (at: number) => boolean
 
 /** The keys of the ticks that have an actor. @param ticks in ascending order */
 async function existing(
-  reach: ScheduleReach,
+  reach: ScheduleAccess,
   type: string,
   ticks: readonly Tick[],
   limit: number,
@@ -126,13 +129,13 @@ type Outcome = boolean | { readonly failure: string }
 
 /** One attempt to start ticks. */
 class Starter {
-  readonly #reach: ScheduleReach
+  readonly #reach: ScheduleAccess
   readonly #request: StartRequest
   readonly #commandId: string
   readonly #isLastAttempt: boolean
   #existing: ReadonlySet<string> = new Set()
 
-  constructor(reach: ScheduleReach, { input, idempotencyKey, attempt }: ActivityCall) {
+  constructor(reach: ScheduleAccess, { input, idempotencyKey, attempt }: ActivityCall) {
     this.#reach = reach
     this.#request = input as StartRequest
     this.#commandId = `schedule.${digest(idempotencyKey)}`

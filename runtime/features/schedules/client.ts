@@ -14,19 +14,19 @@ import {
   UnknownTypeError,
 } from '../../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
-import { type Behaviour, behaviour } from '../../../actors/model/definition.js'
+import { type Behavior, behavior } from '../../../actors/model/definition.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
 import type { ActorDefinition } from '../../../machines/index.js'
 import { LocalActorHandle } from '../../client/handle/actor-handle.js'
 import { admitInput } from '../../client/handle/admission.js'
-import { lazyBehaviour, noRuntime } from '../../client/handle/lazy-behaviour.js'
+import { lazyBehavior, noRuntime } from '../../client/handle/lazy-behavior.js'
 import type { ActorService } from '../../client/handle/service.js'
 import type { ActorHandle } from '../../client/handle/types.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { tickOf } from './activities.js'
 import { isPlan, SCHEDULE_TYPE, type ScheduleActor, scheduleActor } from './schedule-actor.js'
 import { assertPattern, type Missed, type Pattern, problemOfNew } from './ticks.js'
-import type { SchedulePlan, ScheduleReach } from './types.js'
+import type { ScheduleAccess, SchedulePlan } from './types.js'
 
 type Handle = ActorHandle<ScheduleActor['machine'], ScheduleActor['selectors']>
 
@@ -56,7 +56,7 @@ export async function scheduleOf<L extends AnyActorLogic>(
   options: ScheduleOptions<L> | undefined,
 ): Promise<Schedule> {
   const address = addressOf(SCHEDULE_TYPE, id)
-  const handle: Handle = new LocalActorHandle(address, scheduleBehaviour(), service)
+  const handle: Handle = new LocalActorHandle(address, scheduleBehavior(), service)
   if (options === undefined) {
     const found = await handle.getSnapshot()
     if (found === undefined || found.matches({ clock: 'removed' })) throw new NotBornError(address)
@@ -78,7 +78,7 @@ export async function* schedulesOf(service: ActorService): AsyncGenerator<Listed
   for (let after: Address = ''; ; ) {
     const page = await service.list({ ...query, after })
     for (const { address } of page) {
-      const handle: Handle = new LocalActorHandle(address, scheduleBehaviour(), service)
+      const handle: Handle = new LocalActorHandle(address, scheduleBehavior(), service)
       const found = await handle.getSnapshot()
       if (found === undefined || found.matches({ clock: 'removed' })) continue
       const { id, plan, next, paused, started, skipped, failed, failure } = found.context
@@ -102,7 +102,7 @@ async function planOf<L extends AnyActorLogic>(
   } catch (error) {
     throw new InvalidEventError(address, 'a cron pattern and a time zone', (error as Error).message)
   }
-  if (start?.[behaviour] === undefined)
+  if (start?.[behavior] === undefined)
     throw new InvalidEventError(
       address,
       "a definition as 'start'",
@@ -119,7 +119,7 @@ async function planOf<L extends AnyActorLogic>(
   const { type } = start
   if (!service.types.includes(type)) throw new UnknownTypeError(type, service.types)
   const plan = { pattern: { cron, timeZone }, type, input: { ...input }, missed, overlap }
-  await assertStartable(address, plan, start[behaviour], service)
+  await assertStartable(address, plan, start[behavior], service)
   return plan
 }
 
@@ -127,7 +127,7 @@ async function planOf<L extends AnyActorLogic>(
 async function assertStartable(
   schedule: Address,
   { type, input }: SchedulePlan,
-  of: Behaviour,
+  of: Behavior,
   { limits, clock }: ActorService,
 ): Promise<void> {
   const { key } = tickOf(idOf(schedule).key, 1)
@@ -151,7 +151,7 @@ export async function admitPattern(
 }
 
 function admitPatternOf(address: Address, { pattern }: SchedulePlan, service: ActorService): Promise<void> {
-  const handle: Handle = new LocalActorHandle(address, scheduleBehaviour(), service)
+  const handle: Handle = new LocalActorHandle(address, scheduleBehavior(), service)
   return admitPattern(
     address,
     pattern,
@@ -257,7 +257,7 @@ const WAIT_MS = 3_600_000
 const answeredAtOnce = new WeakMap<ActorService, Set<Address>>()
 
 /** Implements the activities of schedules with the runtime's own client. */
-export function scheduleReach(service: ActorService, bindings: Bindings): ScheduleReach {
+export function scheduleAccess(service: ActorService, bindings: Bindings): ScheduleAccess {
   const handleOf = (type: string, key: string) =>
     new LocalActorHandle(addressOf(type, key), bindings.current(type), service)
   return {
@@ -359,4 +359,4 @@ export interface ListedSchedule extends Required<Omit<ScheduleOptions<AnyActorLo
   readonly failure: string | undefined
 }
 
-export const scheduleBehaviour = lazyBehaviour(() => scheduleActor(noRuntime))
+export const scheduleBehavior = lazyBehavior(() => scheduleActor(noRuntime))

@@ -11,14 +11,14 @@ import { backfillTicks, nextTickOf, type Pattern, type PlanRequest, plan, ticksO
 import type {
   Backfill,
   BeginRequest,
+  ScheduleAccess,
   ScheduleContext,
   ScheduleEvent,
   SchedulePlan,
-  ScheduleReach,
   Tick,
 } from './types.js'
 
-export function format4Machine(reach: () => ScheduleReach) {
+export function format4Machine(reach: () => ScheduleAccess) {
   const parts = scheduleSetup(reach)
   return parts.createMachine({
     id: 'schedule',
@@ -99,7 +99,7 @@ function clock(parts: ScheduleSetup) {
         always: { guard: ({ context }) => context.next === undefined, target: 'over' },
         after: { nextTick: 'due' },
       },
-      due: { always: { guard: 'hasRoom', target: 'planning' } },
+      due: { always: { guard: 'hasSpace', target: 'planning' } },
       paused: {
         on: {
           RESUME: { target: 'planning', actions: ['fromNow', assign({ paused: undefined })] },
@@ -256,7 +256,7 @@ const listing = activity<readonly number[], { readonly pattern: Pattern } & Back
   { retry: { attempts: ATTEMPTS, nonRetryable: ['RangeError'] } },
 )
 
-function scheduleSetup(reach: () => ScheduleReach) {
+function scheduleSetup(reach: () => ScheduleAccess) {
   return setup({
     types: {
       context: {} as ScheduleContext,
@@ -281,7 +281,7 @@ function scheduleSetup(reach: () => ScheduleReach) {
     guards: {
       isOther: ({ context, event }) => event.type === 'SET' && !isDeepStrictEqual(event.plan, context.plan),
       isPaused: ({ context }) => context.paused !== undefined,
-      hasRoom: ({ context }) => context.queue.length < QUEUED_MAX,
+      hasSpace: ({ context }) => context.queue.length < QUEUED_MAX,
       hasTick: ({ context }) => context.queue.length > 0,
       waitsForLast: ({ context: { plan, last, queue } }) =>
         plan.overlap === 'queue' && last !== undefined && queue[0] !== undefined && !queue[0].isForced,

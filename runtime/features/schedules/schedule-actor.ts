@@ -4,7 +4,7 @@
  * converts the state.
  */
 import { encode } from '../../../actors/codec/codec.js'
-import { behaviour } from '../../../actors/model/definition.js'
+import { behavior } from '../../../actors/model/definition.js'
 import { mayUse } from '../../../actors/model/formats.js'
 import type {
   ActorLogic,
@@ -29,7 +29,7 @@ import { scheduleActivities } from './activities.js'
 import { format4Machine } from './format-4.js'
 import { ScheduleStep, type ScheduleValue, WATCH } from './schedule-step.js'
 import { assertPattern, type Pattern } from './ticks.js'
-import type { Run, RunsContext, ScheduleContext, SchedulePlan, ScheduleReach, Tick } from './types.js'
+import type { Run, RunsContext, ScheduleAccess, ScheduleContext, SchedulePlan, Tick } from './types.js'
 
 /** Has a prefix, so that no user's type gets this name by accident. */
 export const SCHEDULE_TYPE = 'perdure:schedule'
@@ -67,24 +67,24 @@ const schemas = {
   },
 }
 
-export function scheduleActor(reach: () => ScheduleReach) {
+export function scheduleActor(reach: () => ScheduleAccess) {
   const definition = defineActor({
     type: SCHEDULE_TYPE,
     machine: format4Machine(reach),
     version: '1',
     schemas,
   })
-  const logic = scheduleLogic(definition[behaviour].logic, reach)
+  const logic = scheduleLogic(definition[behavior].logic, reach)
   return {
     ...definition,
-    [behaviour]: { ...definition[behaviour], logic, fingerprint: FINGERPRINT },
+    [behavior]: { ...definition[behavior], logic, fingerprint: FINGERPRINT },
   } as typeof definition
 }
 
 export type ScheduleActor = ReturnType<typeof scheduleActor>
 
 /** States are snapshots of the machine of format 4, whichever rules made them. */
-function scheduleLogic(machine: ActorLogic, reach: () => ScheduleReach): ActorLogic {
+function scheduleLogic(machine: ActorLogic, reach: () => ScheduleAccess): ActorLogic {
   const activities = scheduleActivities(reach)
   const finished = (step: ScheduleStep, handled: boolean): Step<unknown> => {
     const value = step.finish()

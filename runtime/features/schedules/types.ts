@@ -103,7 +103,7 @@ export interface BeginRequest {
 }
 
 /** The schedule's access to other actors. */
-export interface ScheduleReach {
+export interface ScheduleAccess {
   /** Starts an actor. True also if a command with this id has started it before; false if another one has. */
   start(actor: ActorId, input: unknown, commandId: string): Promise<boolean>
   /** Whether a start would replace an ended actor of this type. */

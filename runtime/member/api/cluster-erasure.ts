@@ -14,7 +14,7 @@ import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
-import type { ImageFacts } from '../../../actors/ports/checkpoint.js'
+import type { CheckpointMetadata } from '../../../actors/ports/checkpoint.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type {
   ClusterClient,
@@ -26,7 +26,7 @@ import type {
 } from '../../../cluster/index.js'
 import { openDataDirectory } from '../../shard/data-directory.js'
 import { eraseAtRest } from '../../shard/offline-operations.js'
-import type { ImageKeeper } from '../shards/checkpoint-keeper.js'
+import type { CheckpointKeeper } from '../shards/checkpoint-keeper.js'
 import type { MemberShard } from '../shards/member-shard.js'
 import { hasJournal, type ShardDirectoryDeps, setAside } from '../shards/shard-directory.js'
 
@@ -45,7 +45,7 @@ export interface ClusterErasureDeps extends ShardDirectoryDeps {
   readonly membership: Membership
   readonly streams: StreamErasure
   readonly floors: LogFloors
-  readonly keeper: ImageKeeper
+  readonly keeper: CheckpointKeeper
   shards(): readonly MemberShard[]
   /** Sends a command through a shard's inbox for other shards. */
   send(shard: number, command: Command): Promise<void>
@@ -57,8 +57,8 @@ type Step =
   | { readonly step: 'image'; readonly marks: StreamMarks; readonly done: readonly number[] }
   | { readonly step: 'catch-up' }
 
-type ShardImage = Pick<ImageFacts, 'log' | 'position'> & { readonly shard: number }
-type StepAnswer = { readonly images: readonly ShardImage[] } | { readonly message: string }
+type ShardCheckpoint = Pick<CheckpointMetadata, 'log' | 'position'> & { readonly shard: number }
+type StepAnswer = { readonly images: readonly ShardCheckpoint[] } | { readonly message: string }
 
 export class ClusterErasure {
   readonly #deps: ClusterErasureDeps
@@ -104,9 +104,9 @@ export class ClusterErasure {
     }
   }
 
-  async #imagesOfAll(marks: StreamMarks): Promise<ShardImage[]> {
+  async #imagesOfAll(marks: StreamMarks): Promise<ShardCheckpoint[]> {
     const { layout, membership } = this.#deps
-    const images: ShardImage[] = []
+    const images: ShardCheckpoint[] = []
     for (let round = 0; round < IMAGE_ROUNDS_MAX; round++) {
       await this.#until('every shard to have an owner', () =>
         [...Array(layout.shards).keys()].every(shard => membership.owner(shard) !== undefined),
@@ -118,7 +118,7 @@ export class ClusterErasure {
     throw new UnavailableError('not every shard has got a new image')
   }
 
-  async #askAll(step: Step): Promise<ShardImage[]> {
+  async #askAll(step: Step): Promise<ShardCheckpoint[]> {
     const { membership, client, layout, limits } = this.#deps
     const answers = membership.members().map(async ({ id }) => {
       const asked = client.requests.ask(
@@ -162,8 +162,8 @@ export class ClusterErasure {
     })
   }
 
-  async #makeImages(marks: StreamMarks, done: readonly number[]): Promise<ShardImage[]> {
-    const images: ShardImage[] = []
+  async #makeImages(marks: StreamMarks, done: readonly number[]): Promise<ShardCheckpoint[]> {
+    const images: ShardCheckpoint[] = []
     for (const shard of this.#deps.shards()) {
       const { number } = shard
       if (!shard.isOwned || done.includes(number)) continue

@@ -10,16 +10,16 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { type FeedRequest, NO_ACTOR_MESSAGE, stateMessage } from '../../client/cluster/feed-messages.js'
-import type { ActorService, SeenActor } from '../../client/handle/service.js'
+import type { ActorService, CommittedState } from '../../client/handle/service.js'
 import { StateFollower } from '../../client/handle/states.js'
 
 export interface FeedDeps {
-  readonly service: ActorService & { seeNow(address: Address): SeenActor | undefined }
+  readonly service: ActorService & { seeNow(address: Address): CommittedState | undefined }
   readonly clock: Clock
   /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
   readonly limits: Limits
   /** Whether this member still owns the shard. A former owner may lack the newest entries. */
-  readonly isOurs?: () => boolean
+  readonly isStillOwned?: () => boolean
   send(message: Uint8Array): void
 }
 
@@ -70,7 +70,7 @@ export class Feed {
     const lastSeq = now?.seq ?? 0
     let afterSeq = lastSeq
     if (after === undefined) this.#sendState(now)
-    else if (after > lastSeq && this.#deps.isOurs?.() !== false) {
+    else if (after > lastSeq && this.#deps.isStillOwned?.() !== false) {
       // The actor that had this entry was removed. A subscription goes on with the next one; `changes` fails as it does elsewhere.
       if (this.#request.isBare !== true) throw new LaterEntryError(address, after, lastSeq)
       this.#sendState(undefined)
@@ -83,12 +83,12 @@ export class Feed {
     follower.start(afterSeq, lastSeq)
   }
 
-  #push(seen: SeenActor): undefined {
+  #push(seen: CommittedState): undefined {
     this.#sendState(seen)
     if (--this.#left <= 0) this.end()
   }
 
-  #sendState(seen: SeenActor | undefined): void {
+  #sendState(seen: CommittedState | undefined): void {
     const { address, isBare = false } = this.#request
     this.#deps.send(seen === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, seen, isBare))
   }

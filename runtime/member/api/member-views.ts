@@ -28,7 +28,7 @@ export interface ShardHere {
   /** Why the shard cannot run here. */
   readonly error?: string
   /** Why its commits cannot be stored at present. */
-  readonly noRoom?: string
+  readonly noSpace?: string
 }
 
 export interface MemberViews {
@@ -41,7 +41,7 @@ export interface MemberViews {
 }
 
 /** Answer to the verbs `shards`, `drain` and `digest`. */
-export type MemberAnswer =
+export type MemberReply =
   | { readonly ok: true; readonly digest: CopyDigest }
   /** `trouble`: why commits cannot be stored there. */
   | { readonly ok: true; readonly shards: readonly ShardHere[]; readonly trouble?: string }
@@ -49,7 +49,7 @@ export type MemberAnswer =
   | { readonly ok: false; readonly message: string }
 
 /** Never rejects. */
-export async function answerMemberVerb(
+export async function handleMemberVerb(
   views: MemberViews,
   verb: string,
   body: Uint8Array,
@@ -57,11 +57,11 @@ export async function answerMemberVerb(
   return encode(await answerOf(views, verb, body))
 }
 
-export function readMemberAnswer(bytes: Uint8Array): MemberAnswer {
-  return decode(bytes) as MemberAnswer
+export function readMemberReply(bytes: Uint8Array): MemberReply {
+  return decode(bytes) as MemberReply
 }
 
-async function answerOf(views: MemberViews, verb: string, body: Uint8Array): Promise<MemberAnswer> {
+async function answerOf(views: MemberViews, verb: string, body: Uint8Array): Promise<MemberReply> {
   try {
     if (verb === 'shards') {
       const { trouble } = views
@@ -101,7 +101,7 @@ export function viewsOf(member: ViewedMember, shards: number, storage: StorageHe
 }
 
 function shardHere(member: ViewedMember, shard: number, storage: StorageHealth): ShardHere | undefined {
-  const noRoom = storage.troubleOf(shard)
+  const noSpace = storage.troubleOf(shard)
   const { membership, broken } = member
   const error = broken.get(shard)
   const copy = member.shard(shard)
@@ -121,6 +121,6 @@ function shardHere(member: ViewedMember, shard: number, storage: StorageHealth):
       waiting,
     }),
     ...((journal?.historyFrom ?? 1) > 1 ? { historyFrom: journal?.historyFrom } : {}),
-    ...defined({ error: error === undefined ? undefined : toErrorValue(error).message, noRoom }),
+    ...defined({ error: error === undefined ? undefined : toErrorValue(error).message, noSpace }),
   }
 }

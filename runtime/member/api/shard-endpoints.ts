@@ -66,10 +66,10 @@ export class ShardEndpoints {
       shard: () => shard,
     })
     const { host } = shard
-    const isOurs = () => host.isOurs
+    const isStillOwned = () => host.isStillOwned
     const verbs = new ShardVerbs(api, {
       service,
-      isOurs,
+      isStillOwned,
       queues: host.queues,
       bindings,
       clock,
@@ -115,7 +115,7 @@ interface Asker {
 
 export interface ShardVerbsDeps {
   readonly service: FeedDeps['service']
-  readonly isOurs: FeedDeps['isOurs']
+  readonly isStillOwned: FeedDeps['isStillOwned']
   readonly queues: Pick<ShardQueues, 'receive'>
   readonly bindings: Bindings
   readonly clock: Clock
@@ -158,9 +158,9 @@ class ShardVerbs {
   }
 
   async #follow(request: FeedRequest, { subject, reply }: Asker): Promise<Uint8Array> {
-    const { service, bindings, clock, limits, isOurs } = this.#deps
+    const { service, bindings, clock, limits, isStillOwned } = this.#deps
     bindings.current(idOf(request.address).type)
-    const feed = new Feed(request, { service, clock, limits, isOurs, send: reply })
+    const feed = new Feed(request, { service, clock, limits, isStillOwned, send: reply })
     this.#feeds.set(subject, feed)
     try {
       await feed.run()

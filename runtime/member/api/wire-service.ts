@@ -22,8 +22,8 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import { defined } from '../../../actors/util/defined.js'
 import {
   type Answerer,
-  type PublicAnswer,
   type PublicMessage,
+  type PublicReply,
   type PublicRequest,
   readRequest,
 } from '../../../cluster/index.js'
@@ -67,7 +67,7 @@ export class WireService implements Answerer {
     this.#deps = deps
   }
 
-  async answer(message: PublicMessage): Promise<PublicAnswer> {
+  async answer(message: PublicMessage): Promise<PublicReply> {
     const { type, write } = formOf(message)
     try {
       const { name, limits } = this.#deps
@@ -78,7 +78,7 @@ export class WireService implements Answerer {
     }
   }
 
-  refuse(message: PublicMessage, thrown: unknown): PublicAnswer {
+  refuse(message: PublicMessage, thrown: unknown): PublicReply {
     const { type, write } = formOf(message)
     const known = asPublicError(thrown)
     if (known === undefined)

@@ -12,16 +12,16 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { LogMismatchError, SetupError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { LogPosition } from '../../../actors/ports/journal.js'
-import { ImageDamagedError, type ImageStore, type StoredImage } from '../../../cluster/index.js'
-import type { ImageFiles } from '../../../journal/index.js'
+import { type CheckpointStore, ImageDamagedError, type StoredCheckpoint } from '../../../cluster/index.js'
+import type { CheckpointFiles } from '../../../journal/index.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { hasJournal, shardDirectory } from '../shards/shard-directory.js'
 
 export interface ColdStartDeps {
   /** The member's data directory. */
   readonly path: string
-  readonly images: Pick<ImageStore, 'kept' | 'read'>
-  readonly files: Pick<ImageFiles, 'unpack'>
+  readonly images: Pick<CheckpointStore, 'kept' | 'read'>
+  readonly files: Pick<CheckpointFiles, 'unpack'>
   /** Stream and incarnation of the log. */
   readonly stream: string
   readonly incarnation: number
@@ -60,10 +60,10 @@ export class ColdStart {
   /**
    * Makes the shard's journal from the newest usable image. Returns that image.
    * @param log what is known about the log, for the error message.
-   * @param makeRoom called when the new journal is complete, to move away the old one.
+   * @param makeSpace called when the new journal is complete, to move away the old one.
    * @throws LogMismatchError when no image is usable.
    */
-  async begin(shard: number, log: string, makeRoom: () => void): Promise<StoredImage> {
+  async begin(shard: number, log: string, makeSpace: () => void): Promise<StoredCheckpoint> {
     const { images, limits, stream, incarnation } = this.#deps
     const refused = new Map<string, string>()
     for (let tries = 0; tries < limits.claimTriesMax; tries++) {
@@ -77,7 +77,7 @@ export class ColdStart {
         )
         continue
       }
-      const reason = await this.#try(shard, image, makeRoom)
+      const reason = await this.#try(shard, image, makeSpace)
       if (reason === undefined) return image
       refused.set(image.id, reason)
     }
@@ -92,12 +92,12 @@ export class ColdStart {
   }
 
   /** Returns the reason why the image cannot be used; undefined on success. */
-  async #try(shard: number, image: StoredImage, makeRoom: () => void): Promise<string | undefined> {
+  async #try(shard: number, image: StoredCheckpoint, makeSpace: () => void): Promise<string | undefined> {
     const { logger, images } = this.#deps
     await this.#turn()
     try {
       await this.#deps.verify(shard, image.log)
-      await this.#load(shard, image, makeRoom)
+      await this.#load(shard, image, makeSpace)
       return undefined
     } catch (error) {
       if (!isOfTheImage(error)) throw error
@@ -111,7 +111,7 @@ export class ColdStart {
     }
   }
 
-  async #load(shard: number, image: StoredImage, makeRoom: () => void): Promise<void> {
+  async #load(shard: number, image: StoredCheckpoint, makeSpace: () => void): Promise<void> {
     const directory = shardDirectory(shard, this.#deps)
     const unfinished = `${directory}.beginning`
     // Left by a process that was killed while loading.
@@ -127,7 +127,7 @@ export class ColdStart {
         await file.close()
       }
       await this.#deps.files.unpack(packed, image, journal)
-      makeRoom()
+      makeSpace()
       // It holds no journal.
       if (existsSync(directory)) rmSync(directory, { recursive: true })
       renameSync(journal, directory)

@@ -22,7 +22,7 @@ import type {
 import type { HostLogger } from '../../util/default-logger.js'
 import type { ShardCopy } from '../shards/shard-directory.js'
 
-export interface ShardHealingDeps {
+export interface ShardRepairDeps {
   readonly member: string
   /** Stream and incarnation of the log. */
   readonly stream: string
@@ -39,10 +39,14 @@ export interface ShardHealingDeps {
   /**
    * Makes the shard's journal from an image.
    * @param log what was found in the log, for the error message.
-   * @param makeRoom called when the new journal is complete, to move away the old one.
+   * @param makeSpace called when the new journal is complete, to move away the old one.
    * @throws LogMismatchError when no image is usable.
    */
-  beginWithImage(shard: number, log: string, makeRoom: () => void): Promise<{ readonly position: number }>
+  beginWithCheckpoint(
+    shard: number,
+    log: string,
+    makeSpace: () => void,
+  ): Promise<{ readonly position: number }>
   setAside(shard: number, position: number): string
 }
 
@@ -65,12 +69,12 @@ export interface LogCheck {
   readonly tail: LostTail | undefined
 }
 
-export class ShardHealing {
-  readonly #deps: ShardHealingDeps
+export class ShardRepair {
+  readonly #deps: ShardRepairDeps
   /** For each shard, the commit whose difference did not match the state in the journal here, which was replaced for it. */
   readonly #repaired = new Map<number, string>()
 
-  constructor(deps: ShardHealingDeps) {
+  constructor(deps: ShardRepairDeps) {
     this.#deps = deps
   }
 
@@ -137,7 +141,7 @@ export class ShardHealing {
   ): Promise<void> {
     let aside: string | undefined
     const log = `entries ${first} to ${last}, while the journal here ends at ${position}`
-    const image = await this.#deps.beginWithImage(shard, log, () => {
+    const image = await this.#deps.beginWithCheckpoint(shard, log, () => {
       if (position > 0) aside = this.#deps.setAside(shard, position)
     })
     const facts = { shard, aside, position, logFirst: first, image: image.position }
@@ -265,7 +269,7 @@ export class RecreatedLog {
 }
 
 interface FailuresDeps {
-  readonly healing: ShardHealing
+  readonly healing: ShardRepair
   readonly limits: Limits
   readonly logger: HostLogger
 }

@@ -13,19 +13,25 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { InboxPosition } from '../../../actors/model/commit.js'
 import { CURRENT_FORMAT, schemaFormats } from '../../../actors/model/formats.js'
-import type { ImageFacts } from '../../../actors/ports/checkpoint.js'
+import type { CheckpointMetadata } from '../../../actors/ports/checkpoint.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal, LogPosition } from '../../../actors/ports/journal.js'
-import type { ImageStore, LogFloors, Membership, SentRetention, StoredImage } from '../../../cluster/index.js'
-import { type ImageFiles, schemaVersion } from '../../../journal/index.js'
+import type {
+  CheckpointStore,
+  LogFloors,
+  Membership,
+  SentRetention,
+  StoredCheckpoint,
+} from '../../../cluster/index.js'
+import { type CheckpointFiles, schemaVersion } from '../../../journal/index.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { shardDirectory } from './shard-directory.js'
 
-export interface ImageKeeperDeps {
+export interface CheckpointKeeperDeps {
   /** The member's data directory. */
   readonly path: string
-  readonly images: ImageStore
-  readonly files: ImageFiles
+  readonly images: CheckpointStore
+  readonly files: CheckpointFiles
   readonly floors: LogFloors
   readonly sent: SentRetention
   readonly membership: Pick<Membership, 'id' | 'members' | 'owner' | 'format'>
@@ -45,8 +51,8 @@ export interface KeptShard {
   readonly journal: Journal | undefined
 }
 
-export class ImageKeeper {
-  readonly #deps: ImageKeeperDeps
+export class CheckpointKeeper {
+  readonly #deps: CheckpointKeeperDeps
   readonly #stopped = new AbortController()
   /** Size of each journal when its newest image was first seen. */
   readonly #bytes = new Map<number, { readonly image: string | undefined; readonly bytes: number }>()
@@ -56,7 +62,7 @@ export class ImageKeeper {
   #cancel = () => {}
   #lastTurn: Promise<unknown> = Promise.resolve()
 
-  constructor(deps: ImageKeeperDeps) {
+  constructor(deps: CheckpointKeeperDeps) {
     this.#deps = deps
   }
 
@@ -80,7 +86,7 @@ export class ImageKeeper {
   }
 
   /** Makes an image whether or not one is due. Undefined when another member has stored one meanwhile. */
-  makeNow(shard: KeptShard): Promise<ImageFacts | undefined> {
+  makeNow(shard: KeptShard): Promise<CheckpointMetadata | undefined> {
     return this.inTurn(async () => {
       const [newest] = await this.#deps.images.kept(shard.number)
       this.#stopped.signal.throwIfAborted()
@@ -138,7 +144,7 @@ export class ImageKeeper {
   }
 
   /** The complete images of the present incarnation of the log. */
-  async #goodOnes(number: number, kept: readonly StoredImage[]): Promise<readonly StoredImage[]> {
+  async #goodOnes(number: number, kept: readonly StoredCheckpoint[]): Promise<readonly StoredCheckpoint[]> {
     const { images, incarnation } = this.#deps
     return await images.whole(
       number,
@@ -150,7 +156,7 @@ export class ImageKeeper {
   #timesDue(
     number: number,
     { position, bytes }: { readonly position: number; readonly bytes: number },
-    newest: StoredImage | undefined,
+    newest: StoredCheckpoint | undefined,
   ): number {
     const { imageEntriesMin, imageEntriesPerActor, imageBytesMin } = this.#deps.limits
     const before = this.#bytes.get(number)
@@ -182,7 +188,7 @@ export class ImageKeeper {
   }
 
   /** @param before sequence of the newest manifest. */
-  async #make(number: number, before: number): Promise<ImageFacts | undefined> {
+  async #make(number: number, before: number): Promise<CheckpointMetadata | undefined> {
     const { images, membership, path } = this.#deps
     const { signal } = this.#stopped
     const packed = join(path, `shard-${number}.image`)
@@ -211,7 +217,7 @@ export class ImageKeeper {
     }
   }
 
-  async #raise(number: number, kept: readonly StoredImage[]): Promise<void> {
+  async #raise(number: number, kept: readonly StoredCheckpoint[]): Promise<void> {
     const { floors, membership, clock, limits } = this.#deps
     const oldest = kept[limits.imagesKept - 1]
     if (oldest === undefined || (this.#floors.get(number) ?? 0) >= oldest.log.sequence) return

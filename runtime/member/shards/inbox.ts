@@ -6,7 +6,7 @@
 import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
 import { parentOf, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
-import type { Behaviour } from '../../../actors/model/definition.js'
+import type { Behavior } from '../../../actors/model/definition.js'
 import type { Delivery, Inbox } from '../../../actors/ports/inbox.js'
 import { isReservedType } from '../../../machines/index.js'
 import type { MemoryInbox } from '../../engine/inbox/memory-inbox.js'
@@ -79,7 +79,7 @@ export function checkCommand(
 
 function checkMessage(
   command: Extract<Command, { kind: 'message' }>,
-  of: Behaviour,
+  of: Behavior,
 ): Verdict | Promise<Verdict> {
   const { event, start, target } = command
   if (isReservedType(event.type))
@@ -97,7 +97,7 @@ function checkMessage(
 }
 
 /** Events to children are checked by the child's own machine. */
-function checkEvent(command: Command, event: ActorEvent, of: Behaviour): Verdict | Promise<Verdict> {
+function checkEvent(command: Command, event: ActorEvent, of: Behavior): Verdict | Promise<Verdict> {
   if (parentOf(command.target) !== undefined) return undefined
   return verdictOf(command, `'${event.type}'`, of.checkEvent(event))
 }

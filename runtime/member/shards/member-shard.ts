@@ -346,7 +346,7 @@ export class MemberShard {
       isGone: where => this.#deps.isGone(where),
       ...(at === undefined ? {} : { onLate: send(at), onGone: send(at) }),
       isHere,
-      isOurs: () => this.#deps.owns(epoch),
+      isStillOwned: () => this.#deps.owns(epoch),
       onAttempt,
       observer,
       verify,

@@ -57,7 +57,7 @@ async function readied(server: NatsServer): Promise<NatsServer> {
   }
 }
 
-interface Place {
+interface TimerSortKey {
   readonly path: string
   readonly version: string
   readonly directory: string
@@ -70,12 +70,12 @@ export class NatsServer {
   readonly version: string
   readonly port: number
   readonly storeDir: string
-  readonly #place: Place
+  readonly #place: TimerSortKey
   readonly #options: ServerOptions
   #process: ChildProcess | undefined
   #exited: Promise<void> = Promise.resolve()
 
-  constructor(place: Place, options: ServerOptions) {
+  constructor(place: TimerSortKey, options: ServerOptions) {
     this.#place = place
     this.#options = options
     this.version = place.version
@@ -234,7 +234,7 @@ export interface ClusterOptions {
   readonly advertises?: boolean
 }
 
-export interface ServerPlace {
+export interface ServerLocation {
   readonly port: number
   readonly monitorPort: number
   readonly storeDir: string
@@ -245,7 +245,7 @@ export function halfOfTheCores(): number {
   return Math.max(1, Math.floor(availableParallelism() / 2))
 }
 
-export function configurationOf(options: ServerOptions, place: ServerPlace): string {
+export function configurationOf(options: ServerOptions, place: ServerLocation): string {
   const { name, syncAlways = false, maxPayloadBytes, domain, tls, cluster, jetstream, config = '' } = options
   const lines = [
     `listen: "127.0.0.1:${place.port}"`,

@@ -6,7 +6,7 @@ import {
   decode,
   encode,
   encodePayload,
-  normalise,
+  normalize,
   toErrorValue,
   toJson,
 } from '../../../actors/codec/codec.js'
@@ -26,12 +26,12 @@ describe('the codec', () => {
     )
   })
 
-  it('normalises to a copy that equals the decoded value, and is idempotent', () => {
+  it('normalizes to a copy that equals the decoded value, and is idempotent', () => {
     fc.assert(
       fc.property(anyValue, value => {
-        const normal = normalise(value)
+        const normal = normalize(value)
         assert.deepStrictEqual(normal, decode(encode(value)))
-        assert.deepStrictEqual(normalise(normal), normal)
+        assert.deepStrictEqual(normalize(normal), normal)
         if (typeof value === 'object' && value !== null) assert.notEqual(normal, value)
       }),
       effort,
@@ -94,7 +94,7 @@ describe('the codec', () => {
 
   it('treats __proto__ as an ordinary key', () => {
     const value = JSON.parse('{"__proto__":{"polluted":true},"a":1}')
-    for (const back of [decode(encode(value)), normalise(value), decode(encode(normalise(value)))]) {
+    for (const back of [decode(encode(value)), normalize(value), decode(encode(normalize(value)))]) {
       assert.deepStrictEqual(Object.keys(back as object), ['__proto__', 'a'])
       assert.equal((back as { polluted?: unknown }).polluted, undefined)
     }
@@ -112,7 +112,7 @@ describe('the codec', () => {
     assert.deepStrictEqual(back.details, { on: new Date(0) })
     assert.ok(back.cause instanceof RangeError)
     assert.equal(back.stack, 'Declined: no')
-    assert.deepStrictEqual(normalise(back), back)
+    assert.deepStrictEqual(normalize(back), back)
   })
 
   const refused: readonly [string, unknown, string, RegExp][] = [
@@ -128,7 +128,7 @@ describe('the codec', () => {
   ]
   for (const [what, value, path, message] of refused)
     it(`refuses ${what} and reports its path`, () => {
-      for (const write of [encode, normalise, toJson])
+      for (const write of [encode, normalize, toJson])
         assert.throws(
           () => write(value),
           (error: unknown) => {
@@ -152,7 +152,7 @@ describe('the codec', () => {
     fc.assert(
       fc.property(bad, around, around, (one, inner, outer) => {
         assert.throws(() => encode(outer(inner(one))), UnserialisableError)
-        assert.throws(() => normalise(outer(inner(one))), UnserialisableError)
+        assert.throws(() => normalize(outer(inner(one))), UnserialisableError)
       }),
       effort,
     )
@@ -251,7 +251,7 @@ describe('toJson', () => {
   it('distinguishes any two values that the codec distinguishes', () => {
     fc.assert(
       fc.property(anyValue, anyValue, (a, b) => {
-        if (toJson(a) === toJson(b)) assert.deepStrictEqual(normalise(a), normalise(b))
+        if (toJson(a) === toJson(b)) assert.deepStrictEqual(normalize(a), normalize(b))
       }),
       effort,
     )

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import fc from 'fast-check'
-import { normalise } from '../../../actors/codec/codec.js'
+import { normalize } from '../../../actors/codec/codec.js'
 import { digest } from '../../../actors/codec/digest.js'
 import { anyValue } from '../../support/any-value.js'
 import { runs } from '../../support/effort.js'
@@ -11,7 +11,7 @@ describe('a digest', () => {
     fc.assert(
       fc.property(anyValue, value => {
         assert.match(digest(value), /^[0-9a-f]{32}$/)
-        assert.equal(digest(normalise(value)), digest(value))
+        assert.equal(digest(normalize(value)), digest(value))
       }),
       { numRuns: runs(100) },
     )

@@ -6,7 +6,7 @@ import {
   decode,
   encode,
   encodedLength,
-  normalise,
+  normalize,
   plainWriter,
   takePayload,
 } from '../../../actors/codec/codec.js'
@@ -105,7 +105,7 @@ test('a payload is encoded correctly when one of its getters calls encode', () =
   }
   const length = encode({ deep: ['y'] }).length
   assert.deepEqual(decode(encode(self)), { first: self.first, inner: length, last: 'z' })
-  assert.deepEqual(normalise({ ...self }), { first: self.first, inner: length, last: 'z' })
+  assert.deepEqual(normalize({ ...self }), { first: self.first, inner: length, last: 'z' })
 })
 
 /** A deep copy with ordinary prototypes: fast-check's dictionaries may have none. */

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
-import { type Behaviour, behaviour, type Definition } from '../../../actors/model/definition.js'
+import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT, mayUse, schemaFormats } from '../../../actors/model/formats.js'
 import { schemaVersion } from '../../../journal/index.js'
 import type { ActorInstance } from '../../../runtime/engine/step/actor-instance.js'
@@ -19,7 +19,7 @@ const target = 'counter/a'
 /** A counter that also emits the newest format it may use, except on `NOTE`. On `BREAK` it fails after calling `mayUse`. */
 function announcing(): Bindings {
   const counter = defineActor({ machine: counterMachine, version: '1' })
-  const { logic, ...rest } = counter[behaviour]
+  const { logic, ...rest } = counter[behavior]
   const step: typeof logic.step = (state, stimulus, context) => {
     const type = stimulus.type === 'event' ? stimulus.event.type : undefined
     const newest = type === 'NOTE' ? 0 : ([3, 2].find(format => mayUse(context, format)) ?? 1)
@@ -29,8 +29,8 @@ function announcing(): Bindings {
       effects: [...stepped.effects, { type: 'publish', event: { type: 'NEWEST', newest } }],
     }
   }
-  const changed: Behaviour = { ...rest, logic: { ...bound(logic), step } }
-  return new Bindings([{ ...counter, [behaviour]: changed } as Definition])
+  const changed: Behavior = { ...rest, logic: { ...bound(logic), step } }
+  return new Bindings([{ ...counter, [behavior]: changed } as Definition])
 }
 
 /** A copy of the logic with bound methods as own properties, so that they survive a spread. */

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assign, raise, sendParent, sendTo, setup, spawnChild } from 'xstate'
-import { comparePlaces } from '../../../actors/model/sort-key.js'
+import { compareSortKeys } from '../../../actors/model/sort-key.js'
 import { defineActor } from '../../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
 
@@ -63,5 +63,5 @@ for (const executor of ['compiled', 'reference'] as const)
 test("the timers of a child sort before those of the parent's later effects", () => {
   const ordered = [[3], [4], [4, -1, 0], [4, 0], [4, 1, 0], [4, 1, 2], [4, 2], [5]]
   const shuffled = ordered.toSorted((a, b) => a.at(-1)! - b.at(-1)!)
-  assert.deepEqual(shuffled.toSorted(comparePlaces), ordered)
+  assert.deepEqual(shuffled.toSorted(compareSortKeys), ordered)
 })

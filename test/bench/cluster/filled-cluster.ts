@@ -10,17 +10,17 @@
 import { openSync, readSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Limits, limits as usual } from '../../../actors/limits/limits.js'
-import type { ImageFacts } from '../../../actors/ports/checkpoint.js'
+import type { CheckpointMetadata } from '../../../actors/ports/checkpoint.js'
 import {
+  CheckpointStore,
   ClusterCommitLog,
   type ClusterConnection,
   type ClusterLayout,
   connectCluster,
-  ImageStore,
   prepareStreams,
   shardOf,
 } from '../../../cluster/index.js'
-import { commitForm, ImageFiles, openJournal } from '../../../journal/index.js'
+import { CheckpointFiles, commitForm, openJournal } from '../../../journal/index.js'
 import { thisProcess } from '../../../runtime/compose.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import type { BenchOptions } from '../bench.js'
@@ -65,7 +65,7 @@ class BatchBuilder {
   readonly #layout: ClusterLayout
   readonly #options: Options
   readonly #log: ClusterCommitLog
-  readonly #files = new ImageFiles()
+  readonly #files = new CheckpointFiles()
 
   constructor(connection: ClusterConnection, layout: ClusterLayout, options: Options) {
     this.#connection = connection
@@ -129,7 +129,7 @@ class BatchBuilder {
     }
   }
 
-  async #image(shard: number, path: string): Promise<ImageFacts> {
+  async #image(shard: number, path: string): Promise<CheckpointMetadata> {
     const file = `${path}.image`
     const facts = await this.#files.pack(path, file)
     const fd = openSync(file, 'r')
@@ -139,11 +139,15 @@ class BatchBuilder {
       clock: new SystemClock(),
       limits: LIMITS,
     }
-    await new ImageStore(deps).store(shard, { facts, member: 'filler', before: 0 }, async (offset, bytes) => {
-      const chunk = Buffer.allocUnsafe(bytes)
-      readSync(fd, chunk, 0, bytes, offset)
-      return chunk
-    })
+    await new CheckpointStore(deps).store(
+      shard,
+      { facts, member: 'filler', before: 0 },
+      async (offset, bytes) => {
+        const chunk = Buffer.allocUnsafe(bytes)
+        readSync(fd, chunk, 0, bytes, offset)
+        return chunk
+      },
+    )
     rmSync(file)
     return facts
   }

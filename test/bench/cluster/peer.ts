@@ -42,9 +42,9 @@ export class Peer {
     return this.#child.pid ?? 0
   }
 
-  ask<Answer>(question: string): Promise<Answer> {
+  ask<CommandOutcome>(question: string): Promise<CommandOutcome> {
     this.#child.send(question)
-    return this.#answered() as Promise<Answer>
+    return this.#answered() as Promise<CommandOutcome>
   }
 
   /** Waits for the process to exit by itself, after a request to end. */

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import {
+  type CheckpointManifest,
   followedBy,
-  type ImageManifest,
   imageId,
   readManifest,
 } from '../../../cluster/checkpoints/checkpoint-store.js'
@@ -12,7 +12,7 @@ import {
 const PLAIN = { noNullPrototype: true } as const
 const count = fc.nat(Number.MAX_SAFE_INTEGER)
 const word = fc.string()
-const manifest: fc.Arbitrary<ImageManifest> = fc.record(
+const manifest: fc.Arbitrary<CheckpointManifest> = fc.record(
   {
     position: count,
     commits: count,
@@ -46,7 +46,15 @@ test('a manifest with a missing or mistyped field is rejected', () => {
   fc.assert(
     fc.property(
       manifest,
-      fc.constantFrom<keyof ImageManifest>('position', 'chain', 'log', 'chunks', 'journalSha256', 'id', 'at'),
+      fc.constantFrom<keyof CheckpointManifest>(
+        'position',
+        'chain',
+        'log',
+        'chunks',
+        'journalSha256',
+        'id',
+        'at',
+      ),
       fc.constantFrom(undefined, null, -0.5, true),
       (written, part, instead) => {
         const text = JSON.stringify({ ...written, [part]: instead })

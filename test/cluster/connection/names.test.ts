@@ -13,7 +13,7 @@ test('the name of the cluster is the prefix of everything', () => {
       names.commandsStream,
       names.journalStream,
       names.eventsStream,
-      names.imagesStream,
+      names.checkpointsStream,
       names.membersBucket,
       names.shardsBucket,
     ],

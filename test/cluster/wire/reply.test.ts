@@ -3,8 +3,8 @@ import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { encode } from '../../../actors/codec/codec.js'
 import { TimeoutError } from '../../../actors/errors/errors.js'
-import type { Answer, AppliedCommand } from '../../../actors/ports/inbox.js'
-import { answerBytes, packFrame, readAnswer } from '../../../cluster/wire/reply.js'
+import type { AppliedCommand, CommandOutcome } from '../../../actors/ports/inbox.js'
+import { answerBytes, packFrame, readReply } from '../../../cluster/wire/reply.js'
 import { runs } from '../../support/effort.js'
 
 const applied: AppliedCommand = {
@@ -29,8 +29,8 @@ const applied: AppliedCommand = {
 
 suite('an answer on the wire', () => {
   test('round-trips every field of an applied command', () => {
-    const answer: Answer = { ok: true, applied }
-    assert.deepStrictEqual(readAnswer(answerBytes(answer)), answer)
+    const answer: CommandOutcome = { ok: true, applied }
+    assert.deepStrictEqual(readReply(answerBytes(answer)), answer)
     const durability = 'replicated' as const
     const snapshot = {
       ...applied.snapshot,
@@ -39,28 +39,28 @@ suite('an answer on the wire', () => {
       error: 'e',
       tags: new Set<string>(),
     }
-    const ended: Answer = {
+    const ended: CommandOutcome = {
       ok: true,
       applied: { ...applied, durability, duplicate: true, handled: false, snapshot },
     }
-    assert.deepStrictEqual(readAnswer(answerBytes(ended)), ended)
+    assert.deepStrictEqual(readReply(answerBytes(ended)), ended)
   })
 
   test('carries only the data of a snapshot, not its methods', () => {
     const snapshot = Object.assign(Object.create({ matches: () => true }), applied.snapshot, {
       can: () => true,
     })
-    assert.deepStrictEqual(readAnswer(answerBytes({ ok: true, applied: { ...applied, snapshot } })), {
+    assert.deepStrictEqual(readReply(answerBytes({ ok: true, applied: { ...applied, snapshot } })), {
       ok: true,
       applied,
     })
   })
 
   test('round-trips a dead letter receipt and an error', () => {
-    const letter: Answer = { ok: true, letter: { commandId: 'c1', position: 3, handled: false } }
-    assert.deepStrictEqual(readAnswer(answerBytes(letter)), letter)
+    const letter: CommandOutcome = { ok: true, letter: { commandId: 'c1', position: 3, handled: false } }
+    assert.deepStrictEqual(readReply(answerBytes(letter)), letter)
     const error = new TimeoutError('order/o-1', 'the answer', 5, 'c1')
-    const read = readAnswer(answerBytes({ ok: false, error }))
+    const read = readReply(answerBytes({ ok: false, error }))
     assert.ok(!read.ok)
     const { code, message, retryable, actorId, details } = read.error
     assert.deepStrictEqual(
@@ -77,7 +77,7 @@ suite('an answer on the wire', () => {
 
   test('that cannot be encoded becomes an Unavailable error that says why', () => {
     const snapshot = { ...applied.snapshot, context: { call: () => 1 } }
-    const read = readAnswer(answerBytes({ ok: true, applied: { ...applied, snapshot } }))
+    const read = readReply(answerBytes({ ok: true, applied: { ...applied, snapshot } }))
     assert.ok(!read.ok)
     assert.equal(read.error.code, 'Unavailable')
     assert.match(read.error.message, /context\.call is a function/)
@@ -86,12 +86,12 @@ suite('an answer on the wire', () => {
   test('that is malformed is read as an Unavailable error', () => {
     fc.assert(
       fc.property(fc.oneof(fc.uint8Array(), fc.jsonValue().map(encode)), bytes => {
-        const read = readAnswer(bytes)
+        const read = readReply(bytes)
         assert.ok(!read.ok)
         assert.equal(read.error.code, 'Unavailable')
       }),
       { numRuns: runs(5_000) },
     )
-    assert.ok(!readAnswer(packFrame([3, { code: 'toString', message: 'x' }])).ok)
+    assert.ok(!readReply(packFrame([3, { code: 'toString', message: 'x' }])).ok)
   })
 })

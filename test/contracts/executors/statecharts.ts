@@ -122,7 +122,7 @@ class Builder {
     if (parent === 'parallel' && states.length === 0 && kind % 12 === 1)
       return this.#history(drawing, id, parent)
     const own = { id, ...(n % 3 === 0 && { tags: `t${n}` }), ...(n % 5 === 0 && { meta: { n } }) }
-    const common = { ...own, ...this.#behaviour(drawing, id) }
+    const common = { ...own, ...this.#behavior(drawing, id) }
     if (states.length === 0) return common
     const parallel = kind % 3 === 1
     const inside = Object.fromEntries(
@@ -169,7 +169,7 @@ class Builder {
     }
   }
 
-  #behaviour({ on, always, after, done, entry, exit, invokes }: StateDrawing, id: string): object {
+  #behavior({ on, always, after, done, entry, exit, invokes }: StateDrawing, id: string): object {
     const bySort: Record<string, TransitionDrawing[]> = {}
     for (const each of on) {
       const descriptor = descriptors[each.on % descriptors.length]!

@@ -11,7 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { JetStreamClient, JetStreamManager } from '@nats-io/jetstream'
 import { headers } from '@nats-io/transport-node'
 import { type Limits, limits as usual } from '../../../actors/limits/limits.js'
-import { ImageStore } from '../../../cluster/checkpoints/checkpoint-store.js'
+import { CheckpointStore } from '../../../cluster/checkpoints/checkpoint-store.js'
 import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import type { ClusterConnection } from '../../../cluster/connection/connection.js'
 import { namesOf } from '../../../cluster/connection/names.js'
@@ -43,7 +43,7 @@ const COMMITS = names.commits(SHARD)
 class World {
   readonly healing: HealingWorld
   readonly connection: ClusterConnection
-  readonly images: ImageStore
+  readonly images: CheckpointStore
   readonly floors: LogFloors
   readonly #children: ChildProgram[] = []
 
@@ -51,7 +51,7 @@ class World {
     this.healing = healing
     this.connection = connection
     const layout = { names, maxPayload: connection.maxPayload }
-    this.images = new ImageStore({ connection, layout, clock: new SystemClock(), limits: usual })
+    this.images = new CheckpointStore({ connection, layout, clock: new SystemClock(), limits: usual })
     this.floors = new LogFloors(connection, layout)
   }
 
@@ -143,10 +143,10 @@ class World {
 
   /** Corrupts a chunk of an image and gives it a matching checksum header. */
   async damage(id: string): Promise<void> {
-    const subject = names.imageChunks(SHARD, id)
-    const found = await this.jsm.streams.getMessage(names.imagesStream, { last_by_subj: subject })
+    const subject = names.checkpointChunks(SHARD, id)
+    const found = await this.jsm.streams.getMessage(names.checkpointsStream, { last_by_subj: subject })
     assert.ok(found !== null)
-    await this.jsm.streams.purge(names.imagesStream, { filter: subject })
+    await this.jsm.streams.purge(names.checkpointsStream, { filter: subject })
     const data = Buffer.from(found.data)
     data.writeUInt8(data.readUInt8(data.length >> 1) ^ 0xff, data.length >> 1)
     const own = headers()
@@ -266,7 +266,7 @@ World.test('without a usable image the shard is refused, and the error names bot
   const [newest, older] = await world.images.kept(SHARD)
   assert.ok(newest !== undefined && older !== undefined)
   await world.damage(newest.id)
-  await world.jsm.streams.purge(names.imagesStream, { filter: names.imageChunks(SHARD, older.id) })
+  await world.jsm.streams.purge(names.checkpointsStream, { filter: names.checkpointChunks(SHARD, older.id) })
   const second = await world.start('m2')
   const error = await until(async () => second.broken.get(SHARD) as Error | undefined)
   assert.match(error.message, /purged: expected the log from its beginning, or an image/)
@@ -323,7 +323,9 @@ World.test('a member that is killed while it makes an image cleans up at its nex
   await world.spawn('m1', { imageBytesPerSecond: 1, imageChunkBytes: 500 })
   await world.send(12)
   const chunks = async () => {
-    const info = await world.jsm.streams.info(names.imagesStream, { subjects_filter: names.images(SHARD) })
+    const info = await world.jsm.streams.info(names.checkpointsStream, {
+      subjects_filter: names.images(SHARD),
+    })
     return Object.keys(info.state.subjects ?? {})
   }
   const begun = await until(async () => (await chunks())[0])

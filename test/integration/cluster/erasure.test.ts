@@ -44,8 +44,8 @@ test('after an erasure with wait no file of a member or of the server has a byte
   await balanced([a, b])
   for (let round = 1; round < 5; round++) await note(a)
   await assert.rejects(b.actor(person, 'secret-key').send({ type: 'FAIL', text: 'secret-failure' }))
-  const { imagesStream, eventsStream } = namesOf()
-  const imaged = await until(async () => (await streams.info(imagesStream)).state.last_seq || undefined)
+  const { checkpointsStream, eventsStream } = namesOf()
+  const imaged = await until(async () => (await streams.info(checkpointsStream)).state.last_seq || undefined)
   const places = [world.path('a'), world.path('b'), world.server.storeDir]
   await until(async () => places.every(place => filesWith(place, 'secret-').length > 0) || undefined)
 
@@ -54,7 +54,7 @@ test('after an erasure with wait no file of a member or of the server has a byte
     places.flatMap(place => filesWith(place, 'secret-')),
     [],
   )
-  assert.ok((await streams.info(imagesStream)).state.first_seq > imaged)
+  assert.ok((await streams.info(checkpointsStream)).state.first_seq > imaged)
   assert.equal((await streams.info(eventsStream)).state.messages, 4 * 5, "the others' events stay")
   assert.deepEqual(await a.api.deadLetters(), [])
   for (const { journal } of [...a.shards, ...b.shards])

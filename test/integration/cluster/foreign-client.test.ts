@@ -64,7 +64,7 @@ interface View {
   readonly seq: number
 }
 
-interface Answer {
+interface CommandOutcome {
   readonly ok: boolean
   readonly id: string
   readonly duplicate: boolean
@@ -75,7 +75,7 @@ interface Answer {
   readonly error: { readonly code: string }
 }
 
-const answerIn = ({ body }: RawMessage) => JSON.parse(body) as Answer
+const answerIn = ({ body }: RawMessage) => JSON.parse(body) as CommandOutcome
 
 /** A member takes its shards after it has joined, and a read waits only a few seconds for an owner. */
 async function serveOrders(t: TestContext): Promise<void> {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LostTails } from '../../../cluster/index.js'
-import { ShardHealing } from '../../../runtime/member/repair/shard-repair.js'
+import { ShardRepair } from '../../../runtime/member/repair/shard-repair.js'
 import { MemberShard } from '../../../runtime/member/shards/member-shard.js'
 import { add, HealingWorld } from '../../support/healing-world.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
@@ -29,7 +29,7 @@ test('a shorter journal is still refused after the member with the longest faile
   await until(async () => failing.mock.callCount() > 0 || undefined)
   await world.stop('long')
   failing.mock.mockImplementation(own)
-  const checks = t.mock.method(ShardHealing.prototype, 'assertWhole')
+  const checks = t.mock.method(ShardRepair.prototype, 'assertWhole')
   const short = await world.start('short', accepting, limits)
   const { result } = await until(async () => checks.mock.calls[0])
   await assert.rejects(result!, /the journal of member 'long' holds/)

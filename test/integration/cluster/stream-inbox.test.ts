@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { encode } from '../../../actors/codec/codec.js'
 import { InvalidEventError, type PerdureError } from '../../../actors/errors/errors.js'
 import type { Command } from '../../../actors/model/command.js'
-import { readAnswer } from '../../../cluster/wire/reply.js'
+import { readReply } from '../../../cluster/wire/reply.js'
 import { eventsFor, type InboxWorld, inboxWorld, keysIn, numbers } from '../../support/nats/inbox-world.js'
 import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import { NEVER_MS } from '../../support/patience.js'
@@ -51,7 +51,7 @@ suite('an inbox of commands', () => {
       replies.map(([subject]) => subject),
       ['perdure.r.me.1'],
     )
-    const answer = readAnswer(replies[0]![1])
+    const answer = readReply(replies[0]![1])
     assert.equal(answer.ok === false && answer.error.code, 'InvalidEvent')
   })
 

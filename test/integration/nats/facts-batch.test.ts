@@ -1,5 +1,5 @@
 /**
- * The NATS behaviour that cluster commits rely on, checked on a real server: atomic batches with an expected last
+ * The NATS behavior that cluster commits rely on, checked on a real server: atomic batches with an expected last
  * sequence per subject. If a later server version behaves differently, the design of the cluster must be reviewed.
  */
 import assert from 'node:assert/strict'

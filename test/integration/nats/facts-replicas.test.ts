@@ -1,5 +1,5 @@
 /**
- * The NATS behaviour that commits rely on with three replicas: a batch is stored completely or not at all, whichever
+ * The NATS behavior that commits rely on with three replicas: a batch is stored completely or not at all, whichever
  * server dies; acknowledged batches are kept; and nothing is acknowledged without a majority.
  */
 import assert from 'node:assert/strict'

@@ -1,4 +1,4 @@
-/** The NATS behaviour that sharding, events, positions and the retention floor rely on, checked on a real server. */
+/** The NATS behavior that sharding, events, positions and the retention floor rely on, checked on a real server. */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
 import { DeliverPolicy, type JetStreamClient, type JetStreamManager } from '@nats-io/jetstream'

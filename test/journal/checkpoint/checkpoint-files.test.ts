@@ -4,9 +4,9 @@ import { existsSync, mkdirSync, readFileSync, statSync, truncateSync, writeFileS
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import fc from 'fast-check'
-import type { ImageFacts } from '../../../actors/ports/checkpoint.js'
+import type { CheckpointMetadata } from '../../../actors/ports/checkpoint.js'
 import type { Journal } from '../../../actors/ports/journal.js'
-import { ImageFiles } from '../../../journal/index.js'
+import { CheckpointFiles } from '../../../journal/index.js'
 import { runs } from '../../support/effort.js'
 import { type Applied, CommitMaker, T0 } from '../../support/journal-commits.js'
 import { flipByte, flipEvery, openForTest, temporaryDirectory } from '../../support/journal-files.js'
@@ -16,7 +16,7 @@ import { pendingWorkAddresses } from '../../support/pending-work-pages.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/c', 'z/9']
 
-const files = new ImageFiles()
+const files = new CheckpointFiles()
 let root = ''
 let remove = () => {}
 const at = (name: string) => join(root, name)
@@ -54,7 +54,7 @@ class ActorInstance {
   }
 
   /** Replaces the journal with one restored from its own image. */
-  async throughImage(name: string): Promise<ImageFacts> {
+  async throughImage(name: string): Promise<CheckpointMetadata> {
     const facts = await files.pack(this.#directory, at(`${name}.image`))
     this.journal.close()
     this.#directory = at(name)
@@ -206,7 +206,7 @@ describe('an image', () => {
     const facts = await files.pack(at('data'), file)
     instance.journal.close()
     const whole = readFileSync(file)
-    const refused = async (what: string, given: ImageFacts = facts) => {
+    const refused = async (what: string, given: CheckpointMetadata = facts) => {
       mkdirSync(at(what))
       await assert.rejects(
         files.unpack(at('bad.image'), given, at(what)),

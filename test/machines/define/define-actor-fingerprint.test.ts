@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine, fromPromise, setup } from 'xstate'
-import { behaviour } from '../../../actors/model/definition.js'
+import { behavior } from '../../../actors/model/definition.js'
 import { fingerprint } from '../../../machines/define/define-actor.js'
 import { type AnyDefinition, activity, asks, defineActor, each } from '../../../machines/index.js'
 import { activityStructure } from '../../../machines/invoke/source-structure.js'
@@ -42,12 +42,12 @@ function invoking(child: (typeof released)[keyof typeof released]): AnyDefinitio
 }
 
 test('a machine has the fingerprint that the first release gave it, whatever the defaults are now', () => {
-  const now = Object.values(released).map(child => invoking(child)[behaviour].fingerprint)
+  const now = Object.values(released).map(child => invoking(child)[behavior].fingerprint)
   assert.deepEqual(now, Object.keys(released))
   const plain = invoking(each(fromPromise(nothing)) as never)
-  assert.equal(plain[behaviour].fingerprint, 'bb5ec7489b7c79c50aaefab21d31f65f')
+  assert.equal(plain[behavior].fingerprint, 'bb5ec7489b7c79c50aaefab21d31f65f')
   // This hash includes the source text of functions, none of which is user code here.
-  assert.equal(invoking(activity(nothing))[behaviour].sources, '1a79d32b1034c54db0b809c33cfb0f27')
+  assert.equal(invoking(activity(nothing))[behavior].sources, '1a79d32b1034c54db0b809c33cfb0f27')
 })
 
 test('an option added after the first release changes the fingerprint only when it is set', () => {

@@ -5,7 +5,7 @@ import { createStore, createStoreLogic } from '@xstate/store'
 import { assign, createActor, createMachine, setup } from 'xstate'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
-import { type Behaviour, behaviour } from '../../../actors/model/definition.js'
+import { type Behavior, behavior } from '../../../actors/model/definition.js'
 import { type AnyDefinition, defineActor } from '../../../machines/index.js'
 import { contextAt } from '../../contracts/logic.contract.js'
 
@@ -17,14 +17,14 @@ const machine = setup({
   on: { GO: { actions: assign({ n: ({ context, event }) => context.n + event.by }) } },
 })
 
-function behaviourOf(definition: AnyDefinition): Behaviour {
-  return definition[behaviour]
+function behaviorOf(definition: AnyDefinition): Behavior {
+  return definition[behavior]
 }
 
-test('a definition takes its type from the machine, and has a complete default behaviour', () => {
+test('a definition takes its type from the machine, and has a complete default behavior', () => {
   const definition = defineActor({ machine, version: '2', selectors: { n: snapshot => snapshot.context.n } })
   assert.deepEqual([definition.type, definition.version, definition.machine], ['counter', '2', machine])
-  const carried = behaviourOf(definition)
+  const carried = behaviorOf(definition)
   assert.deepEqual(
     [
       carried.type,
@@ -46,7 +46,7 @@ test('a definition takes its type from the machine, and has a complete default b
 
 test('a definition keeps its options', () => {
   const older = defineActor({ machine, version: '1' })
-  const carried = behaviourOf(
+  const carried = behaviorOf(
     defineActor({
       machine,
       type: 'other-name',
@@ -60,8 +60,8 @@ test('a definition keeps its options', () => {
     [carried.type, carried.unhandled, carried.snapshotEvery, carried.retainMs, typeof carried.create],
     ['other-name', 'refuse', 5, 1000, 'function'],
   )
-  assert.deepEqual(behaviourOf(defineActor({ machine, version: '2', previous: [older] })).previous, [
-    behaviourOf(older),
+  assert.deepEqual(behaviorOf(defineActor({ machine, version: '2', previous: [older] })).previous, [
+    behaviorOf(older),
   ])
 })
 
@@ -77,7 +77,7 @@ test('the version defaults to the fingerprint, which depends on structure only',
     })
   const plain = build()
   assert.match(plain.version, /^[0-9a-f]{32}$/)
-  assert.deepEqual([behaviourOf(plain).versioned, behaviourOf(plain).fingerprint], [false, plain.version])
+  assert.deepEqual([behaviorOf(plain).versioned, behaviorOf(plain).fingerprint], [false, plain.version])
   assert.equal(build().version, plain.version, 'the same structure')
   assert.equal(build({}, 2).version, plain.version, 'another function')
   assert.equal(build({ description: 'words' }).version, plain.version, 'a description')
@@ -120,7 +120,7 @@ test('schemas report what is wrong with an input or an event', async () => {
           : { issues: [{ message: 'too big', path: ['by', { key: 'deep' }] }, { message: 'and odd' }] },
     },
   }
-  const carried = behaviourOf(
+  const carried = behaviorOf(
     defineActor({
       machine: setup({
         types: { input: {} as number, events: {} as { type: 'GO'; by: number } },
@@ -145,7 +145,7 @@ test('a store is an actor as well, and its machine runs under plain createActor'
     create: key => ({ owner: key }),
     selectors: { total: snapshot => snapshot.context.total },
   })
-  const { logic } = behaviourOf(definition)
+  const { logic } = behaviorOf(definition)
   const born = logic.initial({ owner: 'me' }, contextAt(1)).state
   const added = logic.step(born, { type: 'event', event: { type: 'add', by: 3 } }, contextAt(2)).state
   assert.deepEqual(logic.snapshot(added).context, { owner: 'me', total: 3 })

@@ -1,5 +1,5 @@
 /**
- * The behaviours of XState and @xstate/store that `machines/` relies on, one per test. If a test fails after an upgrade,
+ * The behaviors of XState and @xstate/store that `machines/` relies on, one per test. If a test fails after an upgrade,
  * `machines/` has to be adapted; until then the tested versions stay pinned.
  */
 import assert from 'node:assert/strict'

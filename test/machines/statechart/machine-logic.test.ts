@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { and, assign, createMachine, setup } from 'xstate'
-import { behaviour } from '../../../actors/model/definition.js'
+import { behavior } from '../../../actors/model/definition.js'
 import { defineActor, machineLogic, referenceLogic } from '../../../machines/index.js'
 import { contextAt } from '../../contracts/logic.contract.js'
 
@@ -10,7 +10,7 @@ const strangeGuard = Object.assign(() => true, { check: () => true })
 const strangeAction = Object.assign(() => {}, { type: 'xstate.new', resolve: () => [] })
 
 const executorOf = (machine: unknown, given: object = {}) =>
-  defineActor({ machine, type: 't', version: '1', ...given } as never)[behaviour].executor
+  defineActor({ machine, type: 't', version: '1', ...given } as never)[behavior].executor
 
 test('a definition reports its executor: compiled, unless it asks for the reference', () => {
   const machine = createMachine({ id: 'm' })
@@ -24,7 +24,7 @@ test('a definition reports its executor: compiled, unless it asks for the refere
     version: '1',
     store: { context: {}, on: { inc: (context: object) => context } },
   } as never)
-  assert.equal(store[behaviour].executor, undefined)
+  assert.equal(store[behavior].executor, undefined)
 })
 
 const unknown = {

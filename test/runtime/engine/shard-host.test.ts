@@ -12,7 +12,7 @@ import { assign, sendTo, setup } from 'xstate'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
-import type { Answer, Delivery } from '../../../actors/ports/inbox.js'
+import type { CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import { openJournal } from '../../../journal/index.js'
 import { EmbeddedRuntime } from '../../../runtime/embedded/embedded-runtime.js'
 import { ShardHost } from '../../../runtime/engine/shard-host.js'
@@ -129,7 +129,7 @@ suite('a shard host', () => {
       const brought = Array.from({ length: 20 }, (_, n): Delivery => {
         const event = { type: 'WRITE', text: `${n}` }
         const command: Command = { kind: 'message', commandId: `${n}`, target: 'note/n', event }
-        const settle = ({ ok }: Answer) => void settled.push(`${n} ${ok}`)
+        const settle = ({ ok }: CommandOutcome) => void settled.push(`${n} ${ok}`)
         return { command, bytes: 1, place: { inbox: 'commands', sequence: n + 1, hash: '' }, settle }
       })
       let appends = 0

@@ -44,7 +44,10 @@ export class InspectedOrders implements AsyncDisposable {
     const path = mkdtempSync(join(tmpdir(), 'perdure-inspect-'))
     const held = new Map<string, (() => void)[]>()
     const log = new EventEmitter()
-    const deed = async <Answer>(name: keyof OrderServices, answer: Answer): Promise<Answer> => {
+    const deed = async <CommandOutcome>(
+      name: keyof OrderServices,
+      answer: CommandOutcome,
+    ): Promise<CommandOutcome> => {
       if (hold.includes(name))
         await new Promise<void>(resolve => held.set(name, [...(held.get(name) ?? []), resolve]))
       return answer

@@ -1,5 +1,5 @@
 /**
- * Text from clients in an operator's terminal: no command lets it move the cursor, set colours, or hide or reverse
+ * Text from clients in an operator's terminal: no command lets it move the cursor, set colors, or hide or reverse
  * output.
  */
 import assert from 'node:assert/strict'

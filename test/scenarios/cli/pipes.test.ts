@@ -1,4 +1,4 @@
-/** The command line with other programs: pipes that close early, no colours without a terminal, shell completion. */
+/** The command line with other programs: pipes that close early, no colors without a terminal, shell completion. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -56,7 +56,7 @@ describe('perdure in a pipe', () => {
     assert.equal(lines.filter(({ type }) => type === 'add').length, cartsThere)
   })
 
-  it('writes no colours', async () => {
+  it('writes no colors', async () => {
     const { stdout } = await perdure(directory, 'list', '--limit', '3')
     assert.ok(!stdout.includes('\u001b'))
   })

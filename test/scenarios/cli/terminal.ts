@@ -1,5 +1,5 @@
 /**
- * Helpers for the command line tests: they run `perdure` and normalise its output, so that a transcript is the same on
+ * Helpers for the command line tests: they run `perdure` and normalize its output, so that a transcript is the same on
  * every machine and in every run.
  */
 import { type ChildProcess, spawn } from 'node:child_process'

@@ -28,7 +28,7 @@ export interface Evidence {
   fail(what: string): void
 }
 
-export interface SeenActor<Context> {
+export interface CommittedState<Context> {
   readonly id: string
   readonly key: string
   readonly context: Context
@@ -38,7 +38,7 @@ export interface SeenActor<Context> {
 }
 
 /** The current state of every root actor of a type. */
-export function* actorsOf<Context>({ shards }: Evidence, type: string): Generator<SeenActor<Context>> {
+export function* actorsOf<Context>({ shards }: Evidence, type: string): Generator<CommittedState<Context>> {
   for (const { journal, service, truth } of shards)
     for (const { address } of journal.list({ type, limit: Number.MAX_SAFE_INTEGER })) {
       const [, key = '', child] = address.split('/')

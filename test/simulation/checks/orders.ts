@@ -2,7 +2,7 @@
 
 import { digest } from '../../../actors/codec/digest.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
-import type { Answer, Given } from '../clients.js'
+import type { CommandOutcome, Given } from '../clients.js'
 import type { Truth } from '../truth.js'
 import type { Evidence } from './evidence.js'
 
@@ -75,7 +75,7 @@ function checkRefusal(
 function checkSeen(
   { of, fail }: Evidence,
   name: string,
-  answers: readonly Answer[],
+  answers: readonly CommandOutcome[],
   [entry]: readonly JournalEntry[],
 ): void {
   const shown = answers.flatMap(answer => answer.seen ?? [])
@@ -93,7 +93,7 @@ function checkSeen(
 
 /** An actor's commands were applied in the order of their answers and, within one process, in the order they were sent. */
 function checkSequence({ given, of, fail }: Evidence): void {
-  const byActor = new Map<string, Answer[]>()
+  const byActor = new Map<string, CommandOutcome[]>()
   for (const one of given)
     for (const answer of one.answers)
       if (!answer.duplicate && answer.created !== false)

@@ -6,7 +6,7 @@ import type { JobContext, Receipt } from '../machines/job.js'
 import type { MailingContext } from '../machines/mailing.js'
 import type { TourContext, TourEvent } from '../machines/tour.js'
 import { attemptName, type Truth } from '../truth.js'
-import { actorsOf, type Evidence, type SeenActor } from './evidence.js'
+import { actorsOf, type CommittedState, type Evidence } from './evidence.js'
 
 /** An attempt, ask or child has at most one result, and no result is applied after a task has succeeded. */
 export function checkResults(truth: Truth, fail: Evidence['fail']): void {
@@ -56,7 +56,7 @@ export function checkWork(evidence: Evidence): void {
 
 function checkTour(
   evidence: Evidence,
-  { id, context, value, status, truth }: SeenActor<TourContext>,
+  { id, context, value, status, truth }: CommittedState<TourContext>,
   used: Set<string>,
 ): void {
   const { fail } = evidence

@@ -13,7 +13,7 @@ import { CommitScheduler } from '../../../runtime/engine/shared/commit-scheduler
 import { PoisonLock } from '../../../runtime/engine/shared/poison-lock.js'
 import type { Queues } from '../../../runtime/engine/shared/queues.js'
 import { StorageHealth } from '../../../runtime/engine/shared/storage-health.js'
-import type { AttemptOrder } from '../../../runtime/engine/step/attempt-commands.js'
+import type { AttemptRequest } from '../../../runtime/engine/step/attempt-commands.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { DetachedAttempts } from '../../../runtime/member/shards/detached-attempts.js'
 import { MemberShard } from '../../../runtime/member/shards/member-shard.js'
@@ -44,7 +44,7 @@ export interface MemberDeps extends Omit<MemberStreamsDeps, 'process' | 'member'
   asChanged(commit: Commit): Commit
   copyFault(): 'none' | 'full' | 'death'
   die(member: Member, why: string): void
-  began(member: Member, order: AttemptOrder): void
+  began(member: Member, order: AttemptRequest): void
   lost(member: Member, shard: number, error: unknown): void
   /** The service of the actor's current owner, which takes heartbeats and results of external work. */
   door(actor: Address): ActorService | undefined

@@ -8,7 +8,7 @@ import type { Commit } from '../../../actors/model/commit.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { shardOf } from '../../../cluster/connection/names.js'
 import { LiveApi } from '../../../runtime/api/live-api.js'
-import type { AttemptOrder } from '../../../runtime/engine/step/attempt-commands.js'
+import type { AttemptRequest } from '../../../runtime/engine/step/attempt-commands.js'
 import type { LogEnd } from '../../../runtime/member/shards/member-shard.js'
 import type { EmbeddedService } from '../../../runtime/shard/shard-service.js'
 import type { Operated } from '../operator.js'
@@ -33,7 +33,7 @@ export interface MembersDeps {
   readonly streams: SharedStreams
   readonly sabotage: Sabotage | undefined
   count(what: string): void
-  began(life: string, shard: number, order: AttemptOrder): void
+  began(life: string, shard: number, order: AttemptRequest): void
   /** Called when a member begins a graceful shutdown. */
   stops(life: string): void
   /** Called when a shard has a new owner, with that owner's journal. */

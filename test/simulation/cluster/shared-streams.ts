@@ -5,11 +5,11 @@
  * Invariants: a commit is appended atomically with all that it sends; it must follow the last log message of its shard,
  * or is refused; a second publish under the same message id is not stored.
  */
-import { normalise } from '../../../actors/codec/codec.js'
+import { normalize } from '../../../actors/codec/codec.js'
 import type { PerdureError } from '../../../actors/errors/errors.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
-import type { Answer } from '../../../actors/ports/inbox.js'
+import type { CommandOutcome } from '../../../actors/ports/inbox.js'
 import type { LogPosition } from '../../../actors/ports/journal.js'
 import { shardOf } from '../../../cluster/connection/names.js'
 
@@ -37,7 +37,7 @@ export interface ClientMessage extends Stored {
   /** The validation error, if the command is invalid. */
   readonly refusal?: PerdureError
   /** Absent if the sender wants no reply. */
-  readonly reply?: (answer: Answer) => void
+  readonly reply?: (answer: CommandOutcome) => void
 }
 
 export interface Writing {
@@ -94,7 +94,7 @@ export class SharedStreams {
 
   #sendAll(commands: readonly Command[]): void {
     for (const [shard, together] of grouped(commands, this.#shards))
-      this.sent.push({ sequence: ++this.#sequence, shard, commands: normalise(together) })
+      this.sent.push({ sequence: ++this.#sequence, shard, commands: normalize(together) })
   }
 
   /** Sends a command outside any commit. */
@@ -107,7 +107,7 @@ export class SharedStreams {
     if (this.#published.has(messageId)) return
     this.#published.add(messageId)
     const shard = shardOf(told.command.target, this.#shards)
-    this.#told.push({ ...told, command: normalise(told.command), sequence: ++this.#sequence, shard })
+    this.#told.push({ ...told, command: normalize(told.command), sequence: ++this.#sequence, shard })
     this.#tell()
   }
 

@@ -5,8 +5,8 @@
 
 import { InvalidEventError } from '../../../actors/errors/errors.js'
 import type { Command } from '../../../actors/model/command.js'
-import type { Answer as Reply } from '../../../actors/ports/inbox.js'
-import { AGAIN, type Answer, type Given, REFUSALS } from '../clients.js'
+import type { CommandOutcome as Reply } from '../../../actors/ports/inbox.js'
+import { AGAIN, type CommandOutcome, type Given, REFUSALS } from '../clients.js'
 import { type Order, ordersFor } from '../orders.js'
 import type { Random } from '../random.js'
 import type { Scheduler } from '../scheduler.js'
@@ -17,7 +17,7 @@ export interface StreamClientsDeps {
   readonly scheduler: Scheduler
   readonly random: Random
   readonly streams: SharedStreams
-  answered(given: Given, answer: Answer): void
+  answered(given: Given, answer: CommandOutcome): void
   trace(what: string): void
   fail(what: string): void
 }
@@ -125,7 +125,7 @@ export class StreamClients {
     })
   }
 
-  #hear(one: Given, reply: Reply, asked: Pick<Answer, 'sentStep' | 'process'>): void {
+  #hear(one: Given, reply: Reply, asked: Pick<CommandOutcome, 'sentStep' | 'process'>): void {
     const { scheduler, random, trace, fail } = this.#deps
     const { id } = one.order
     if (reply.ok) {

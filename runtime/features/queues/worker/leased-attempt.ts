@@ -13,7 +13,7 @@ import type { ActivitySource } from '../../../../actors/model/logic.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { admitPayload } from '../../../client/handle/admission.js'
 import { Attempt } from '../../../engine/dispatch/attempt.js'
-import type { AttemptOrder } from '../../../engine/step/attempt-commands.js'
+import type { AttemptRequest } from '../../../engine/step/attempt-commands.js'
 import type { HostLogger } from '../../../util/default-logger.js'
 
 const RENEWALS_A_LEASE = 3
@@ -146,7 +146,7 @@ export class LeasedAttempt {
 }
 
 /** The function is the worker's; the policy is that of the actor's definition. */
-function orderOf(task: LeasedTask, source: ActivitySource): AttemptOrder {
+function orderOf(task: LeasedTask, source: ActivitySource): AttemptRequest {
   const {
     input,
     attempt,

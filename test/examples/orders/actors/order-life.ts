@@ -132,7 +132,11 @@ export class OrderLife {
   }
 
   #services(): OrderServices {
-    const done = async <Answer>(deed: Deed, key: string, answer: Answer): Promise<Answer> => {
+    const done = async <CommandOutcome>(
+      deed: Deed,
+      key: string,
+      answer: CommandOutcome,
+    ): Promise<CommandOutcome> => {
       const call = `${deed} ${key}`
       this.calls.push(call)
       const held = this.#held.get(deed)

@@ -11,12 +11,12 @@ import { type OrderServices, orderActivities } from '../../../../examples/orders
 import type { RiskFeatures } from '../../../../examples/orders/actors/risk-features.js'
 import type { RiskProfileEvent } from '../../../../examples/orders/actors/risk-profile.js'
 import { activity, defineActor } from '../../../../machines/index.js'
-import { type Answer, answers, type Deed } from './pipeline-moves.js'
+import { answers, type CommandOutcome, type Deed } from './pipeline-moves.js'
 
 interface Asked {
   readonly deed: Deed
   readonly key: string
-  settle(answer: Answer): void
+  settle(answer: CommandOutcome): void
 }
 
 /** An error that is non-retryable for the given service. */
@@ -31,7 +31,7 @@ const untilDeclined = { retry: { attempts: 1_000, initialMs: 50, nonRetryable: [
 export class PipelineWorld {
   #asked: Asked[] = []
   #isWilling = false
-  #answering: { readonly deed: Deed; readonly answer: Answer; key?: string } | undefined
+  #answering: { readonly deed: Deed; readonly answer: CommandOutcome; key?: string } | undefined
   /** Effects by idempotency key, as `refund o-1:charge:1`. */
   readonly effects = new Set<string>()
   /** Whether the current order has two sellers. */
@@ -81,7 +81,7 @@ export class PipelineWorld {
   }
 
   /** Answers the waiting call of `deed`, and repeats of that call until `answered()`. */
-  answer(deed: Deed, answer: Answer): void {
+  answer(deed: Deed, answer: CommandOutcome): void {
     this.#answering = { deed, answer }
     const waiting = this.#asked
     this.#asked = []
@@ -118,9 +118,9 @@ export class PipelineWorld {
     asked.settle(isSpared && this.isSplit ? 'ok' : now.answer)
   }
 
-  #ask<Result>(deed: Deed, key: string, result: (answer: Answer) => Result): Promise<Result> {
+  #ask<Result>(deed: Deed, key: string, result: (answer: CommandOutcome) => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const settle = (answer: Answer) => {
+      const settle = (answer: CommandOutcome) => {
         if (answer === 'fail') return reject(outOfOrder(deed))
         this.effects.add(`${deed} ${key}`)
         resolve(result(answer))

@@ -12,13 +12,13 @@ describe('commands in flight', () => {
     const inFlight = new CommandsInFlight(2, { now: () => 0 })
     inFlight.send(command(1))
     inFlight.send(command(2))
-    let hasRoom = false
+    let hasSpace = false
     const room = inFlight.room().then(() => {
-      hasRoom = true
+      hasSpace = true
     })
     inFlight.noteApplied('o-1:1')
     await new Promise(setImmediate)
-    assert.equal(hasRoom, false)
+    assert.equal(hasSpace, false)
     inFlight.noteSettled('o-1:1')
     await room
     assert.equal(inFlight.size, 1)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { plainWriter, toJson } from '../../../../actors/codec/codec.js'
-import { shownEvent } from '../../../../actors/contract/shown-event.js'
+import { commandAsEvent } from '../../../../actors/contract/shown-event.js'
 import type { Command } from '../../../../actors/model/command.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
 import { unpackEntry, writeEntry } from '../../../../journal/segment/rows.js'
@@ -116,7 +116,7 @@ function stored(entry: JournalEntry): Buffer {
 function shown(bytes: Buffer): string {
   const { seq, position, at, command, outcome, value, error } = unpackEntry(bytes)
   const orNull = (one: unknown) => (one === undefined ? 'null' : toJson(one))
-  return `[${seq},${position},${at},"${command.kind}","${outcome}",${toJson(shownEvent(command))},${orNull(value)},${orNull(error)}]`
+  return `[${seq},${position},${at},"${command.kind}","${outcome}",${toJson(commandAsEvent(command))},${orNull(value)},${orNull(error)}]`
 }
 
 const json = new HistoryJson()

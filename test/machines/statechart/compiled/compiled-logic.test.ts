@@ -12,7 +12,7 @@ const lights = createMachine({
   context: { n: 0 },
   initial: 'red',
   states: {
-    red: { tags: 'stop', meta: { colour: 'red' }, on: { GO: 'green' } },
+    red: { tags: 'stop', meta: { color: 'red' }, on: { GO: 'green' } },
     green: { on: { GO: { target: 'red', actions: assign({ n: 1 }) } } },
   },
 })
@@ -30,7 +30,7 @@ test('a compiled snapshot has the methods and the JSON form of an XState snapsho
     [state.matches('red'), state.hasTag('stop'), state.can({ type: 'GO' }), state.can({ type: 'NO' })],
     [true, true, true, false],
   )
-  assert.deepEqual(state.getMeta(), { 'lights.red': { colour: 'red' } })
+  assert.deepEqual(state.getMeta(), { 'lights.red': { color: 'red' } })
   assert.deepEqual(JSON.parse(JSON.stringify(state)), {
     status: 'active',
     context: { n: 0 },

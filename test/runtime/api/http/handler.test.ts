@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { behaviour } from '../../../../actors/model/definition.js'
+import { behavior } from '../../../../actors/model/definition.js'
 import { codeOf, HttpWorld, parcel, strict } from '../../../support/http-world.js'
 
 const P = '/actors/parcel/p-1'
@@ -161,7 +161,7 @@ suite('the HTTP handler', () => {
         type: 'parcel',
         version: '2',
         previous: [],
-        fingerprints: { 2: parcel[behaviour].fingerprint },
+        fingerprints: { 2: parcel[behavior].fingerprint },
         selectors: ['by', 'odd', 'fails'],
         kind: 'machine',
         states: ['open', 'open.waiting', 'charging', 'sent', 'arrived', '#waiting', '#settled'],
@@ -171,7 +171,7 @@ suite('the HTTP handler', () => {
         type: 'strict',
         version: '1',
         previous: [],
-        fingerprints: { 1: strict[behaviour].fingerprint },
+        fingerprints: { 1: strict[behavior].fingerprint },
         selectors: [],
         kind: 'machine',
         states: ['on'],

@@ -8,9 +8,9 @@ import {
   duration,
   eventOf,
   json,
+  parseInteger,
   payload,
   port,
-  wholeNumber,
 } from '../../../../runtime/cli/input/arguments.js'
 
 function refuses(read: (text: string) => unknown, ...texts: string[]): void {
@@ -26,8 +26,8 @@ describe('arguments', () => {
   })
 
   it('numbers are whole and not negative', () => {
-    assert.deepEqual(['0', '12'].map(wholeNumber), [0, 12])
-    refuses(wholeNumber, '', ' ', '-1', '1.5', 'many', '1e99')
+    assert.deepEqual(['0', '12'].map(parseInteger), [0, 12])
+    refuses(parseInteger, '', ' ', '-1', '1.5', 'many', '1e99')
     assert.deepEqual(['0', '65535'].map(port), [0, 65_535])
     refuses(port, '65536', '-1')
   })

@@ -33,7 +33,7 @@ describe('JSON on a command line', () => {
     assert.equal(inShell('{\\"by\\":\\"ann\\"}', 'PowerShell'), `'{"by":"ann"}'`)
   })
 
-  it('is recognised when the shell split it into several arguments', () => {
+  it('is recognized when the shell split it into several arguments', () => {
     assert.match(cutJsonHelp(['create', 'order/o-1', 'a:1', 'b:2'], 'sh') ?? '', /'\{"amount":10\}'$/)
     assert.equal(cutJsonHelp(['create', 'order/o-1', 'and', 'more'], 'sh'), undefined)
   })

@@ -1,4 +1,4 @@
-/** Behaviour of an in-process client beyond the contract tests that all clients share. */
+/** Behavior of an in-process client beyond the contract tests that all clients share. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, enqueueActions, log, sendTo, setup } from 'xstate'
 import { StepFailedError } from '../../../../actors/errors/errors.js'
-import type { Answer } from '../../../../actors/ports/inbox.js'
+import type { CommandOutcome } from '../../../../actors/ports/inbox.js'
 import { activity, defineActor, ref } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import {
@@ -302,7 +302,7 @@ suite('a message that would create its actor', () => {
   })
 })
 
-test('a machine may repeatedly log values that cannot be serialised', async () => {
+test('a machine may repeatedly log values that cannot be serialized', async () => {
   class Handle {}
   const talker = defineActor({
     machine: setup({
@@ -365,7 +365,7 @@ test('a command to a child is refused before its step if `until` names an unknow
   await using rt = await engineWorld([parent])
   await rt.actor(parent, 'p').start(undefined)
   const ask = (until: string) =>
-    new Promise<Answer>(settle => {
+    new Promise<CommandOutcome>(settle => {
       const command = {
         kind: 'message',
         commandId: until,

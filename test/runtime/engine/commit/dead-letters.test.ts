@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, sendTo, setup } from 'xstate'
 import { LetterNotFoundError, NotBornError, StepFailedError } from '../../../../actors/errors/errors.js'
-import type { LetterOrder } from '../../../../actors/model/command.js'
+import type { DeadLetterOperation } from '../../../../actors/model/command.js'
 import { asks, defineActor, ref } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import {
@@ -115,7 +115,7 @@ async function world() {
   mended = false
   return engineWorld([fragile, late, sender, dependent])
 }
-const settle = (rt: VirtualTimeRuntime, order: LetterOrder) => rt.engine.service.settleLetter(order)
+const settle = (rt: VirtualTimeRuntime, order: DeadLetterOperation) => rt.engine.service.settleLetter(order)
 const only = (rt: VirtualTimeRuntime) => {
   const letters = deadLetters(rt)
   assert.equal(letters.length, 1)

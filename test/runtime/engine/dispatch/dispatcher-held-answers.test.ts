@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import { UnavailableError } from '../../../../actors/errors/errors.js'
 import { limitsWith } from '../../../../actors/limits/limits.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
-import type { Answer, AppliedCommand } from '../../../../actors/ports/inbox.js'
-import { HeldAnswers } from '../../../../runtime/engine/dispatch/dispatcher.js'
+import type { AppliedCommand, CommandOutcome } from '../../../../actors/ports/inbox.js'
+import { HeldReplies } from '../../../../runtime/engine/dispatch/dispatcher.js'
 import { Followers } from '../../../../runtime/engine/shared/followers.js'
 import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
 import { VirtualClock } from '../../../../runtime/testing/test-runtime.js'
@@ -15,11 +15,11 @@ function world(bounds: Parameters<typeof limitsWith>[0] = {}) {
   const limits = limitsWith({ recentCommandsMax: 8, untilHeldMs: 100, ...bounds })
   const clock = new VirtualClock(0, new SystemClock())
   const followers = new Followers(error => assert.fail(String(error)))
-  const held = new HeldAnswers({ followers, clock, limits })
+  const held = new HeldReplies({ followers, clock, limits })
   /** The state value and seq of each reply. */
   const answered: [value: unknown, seq: number][] = []
   const ask = (value: string, seq: number, until: string | null = 'late') => {
-    const settle = (answer: Answer) => {
+    const settle = (answer: CommandOutcome) => {
       assert.ok(answer.ok && 'applied' in answer)
       answered.push([answer.applied.snapshot.value, answer.applied.seq])
     }

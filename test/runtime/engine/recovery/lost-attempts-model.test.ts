@@ -129,7 +129,7 @@ class LazyProcess {
       bindings,
       limits,
       countsWaiting: false,
-      hasRoom: () => true,
+      hasSpace: () => true,
       wantsMore: () => false,
       takeOverflow: () => false,
       run: ({ record: { address } }) => {

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { InvalidEventError } from '../../../../actors/errors/errors.js'
 import { type Limits, limits } from '../../../../actors/limits/limits.js'
-import type { Command, OperatorOrder } from '../../../../actors/model/command.js'
+import type { Command, Operation } from '../../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../../actors/model/formats.js'
-import type { Answer } from '../../../../actors/ports/inbox.js'
+import type { CommandOutcome } from '../../../../actors/ports/inbox.js'
 import { Batch, type BatchDeps } from '../../../../runtime/engine/commit/batch.js'
 import type { CommandSources } from '../../../../runtime/engine/inbox/command-sources.js'
 import { PoisonDetector } from '../../../../runtime/engine/recovery/poison-detector.js'
@@ -183,7 +183,7 @@ suite('poison detection', () => {
       const waiting = adds(3).map((command, n) => {
         const place = { inbox: 'commands' as const, sequence: n + 1, hash: '' }
         const bad = n === 1 ? {} : { refusal, ...(n === 0 ? { wantsNoReply: true } : {}) }
-        const settle = (answer: Answer) => void told.push(answer.ok || answer.error)
+        const settle = (answer: CommandOutcome) => void told.push(answer.ok || answer.error)
         return { command, delivery: { command, bytes: 1, place, ...bad, settle } }
       })
       const sources = { take: () => waiting.shift() } as unknown as CommandSources
@@ -257,7 +257,7 @@ suite('poison detection', () => {
 
   test('steps the commands held in quarantine one by one after the release', () => {
     const [first, ...more] = adds(3)
-    const order = (order: OperatorOrder): Command => ({
+    const order = (order: Operation): Command => ({
       kind: 'operator',
       commandId: order.type,
       target: 'counter/c',

@@ -39,7 +39,7 @@ const kid = setup({
 }).createMachine({
   id: 'kid',
   context: ({ input }) => {
-    if (input.name === 'stillborn') throw new Error('never was')
+    if (input.name === 'startFailed') throw new Error('never was')
     return { ...input, told: [] }
   },
   initial: 'listening',
@@ -218,7 +218,7 @@ for (const batchCommandsMax of [512, 1])
 
     test('that throws while it starts is an error in its parent', async () => {
       await using rt = await world()
-      const { p } = await raised(rt, 'stillborn')
+      const { p } = await raised(rt, 'startFailed')
       const { value, context } = (await p.getSnapshot())!
       assert.deepEqual([value, context.error?.message], ['sad', 'never was'])
       assert.equal(entriesAt(rt, 'parent/p/kid').length, 0)

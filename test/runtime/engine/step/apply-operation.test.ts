@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
-import type { Command, MemberSession, OperatorOrder } from '../../../../actors/model/command.js'
+import type { Command, MemberSession, Operation } from '../../../../actors/model/command.js'
 import type { JournalEntry } from '../../../../actors/model/commit.js'
 import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
 import { applyCommand, replay } from '../../../../runtime/engine/step/apply-command.js'
@@ -29,7 +29,7 @@ for (const [what, once, format, expected] of [
       instance = application.instance
       return instance.record
     }
-    const order = (order: OperatorOrder) =>
+    const order = (order: Operation) =>
       apply({ kind: 'operator', commandId: order.type, sender: target, target, order })
     const { invocations, incarnation } = apply({ kind: 'start', commandId: 's', target, input: {} })
     const { id, epoch } = invocations[0]!

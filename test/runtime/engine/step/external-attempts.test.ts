@@ -82,7 +82,7 @@ suite('an attempt that is completed externally', () => {
     await rt.stop()
   })
 
-  test('recognises a repeated completion only within the window of recent commands', async () => {
+  test('recognizes a repeated completion only within the window of recent commands', async () => {
     const { rt, w, api, tokens } = await world({}, { recentCommandsMax: 2 })
     const told = { token: tokens[0]!, output: 1 }
     await api.complete(told)

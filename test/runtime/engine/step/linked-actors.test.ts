@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { limits } from '../../../../actors/limits/limits.js'
-import { behaviour } from '../../../../actors/model/definition.js'
+import { behavior } from '../../../../actors/model/definition.js'
 import { applyCommand } from '../../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../../runtime/engine/step/bindings.js'
 import { activity, defineActor, each, type Start, starts, workflow } from '../../../../runtime/index.js'
@@ -244,6 +244,6 @@ suite('an actor that another starts', () => {
       later.sends.map(one => [one.kind, one.target]),
       [['start', 'shipment/o-s']],
     )
-    assert.equal(order[behaviour].kind, 'workflow')
+    assert.equal(order[behavior].kind, 'workflow')
   })
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createMachine } from 'xstate'
-import { behaviour } from '../../../../actors/model/definition.js'
+import { behavior } from '../../../../actors/model/definition.js'
 import { defineActor } from '../../../../machines/index.js'
 import { assertKnownState, neverAfter } from '../../../../runtime/engine/step/until.js'
 
@@ -16,7 +16,7 @@ const lamp = (version: string, states: readonly string[], previous: ReturnType<t
     previous,
   })
 const older = lamp('1', ['off', 'on'])
-const current = lamp('2', ['off', 'dimmed'], [older as never])[behaviour]
+const current = lamp('2', ['off', 'dimmed'], [older as never])[behavior]
 
 test("`until` may name a state of any version, but fails once the actor's version lacks it", () => {
   for (const until of ['on', 'dimmed', 'done']) assertKnownState('lamp/a', until, current)
@@ -32,7 +32,7 @@ test("`until` may name a state of any version, but fails once the actor's versio
 })
 
 test('a store has no states, and only its end can be waited for', () => {
-  const store = defineActor({ type: 'store', version: '1', store: { context: {}, on: {} } })[behaviour]
+  const store = defineActor({ type: 'store', version: '1', store: { context: {}, on: {} } })[behavior]
   assertKnownState('store/a', 'done', store)
   assert.throws(() => assertKnownState('store/a', 'open', store), /'done': it has no states/)
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogMismatchError, UnavailableError } from '../../../../actors/errors/errors.js'
-import { ShardHealing } from '../../../../runtime/member/repair/shard-repair.js'
+import { ShardRepair } from '../../../../runtime/member/repair/shard-repair.js'
 import { CommitMaker } from '../../../support/journal-commits.js'
 import { MemoryJournal } from '../../../support/memory-journal.js'
 
@@ -10,7 +10,7 @@ async function healingWith(survey: () => Promise<void>) {
   const journal = new MemoryJournal()
   await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
   const aside: number[] = []
-  const healing = new ShardHealing({
+  const healing = new ShardRepair({
     member: 'm1',
     stream: 'LOG',
     incarnation: 1,
@@ -23,7 +23,7 @@ async function healingWith(survey: () => Promise<void>) {
       await survey()
       return { first: 1, last: 1, agreed: 1 }
     },
-    beginWithImage: () => assert.fail('the log has all of it'),
+    beginWithCheckpoint: () => assert.fail('the log has all of it'),
     setAside: (_, position) => `aside-${aside.push(position)}`,
   })
   return { healing, aside }
