@@ -16,7 +16,7 @@ import {
   recentPage,
   type ToolPart,
 } from './messages.js'
-import type { AgentData, CommandOutcome, FinalReply } from './state.js'
+import type { AgentData, Answer, FinalReply } from './state.js'
 
 interface Snapshot<Message = unknown> {
   readonly seq: number
@@ -165,7 +165,7 @@ class ReplyReader {
 
   async #recorded(
     data: AgentData,
-    { question, steps }: CommandOutcome,
+    { question, steps }: Answer,
     chunks: AnswerChunks,
   ): Promise<UIMessageChunk[]> {
     // The last step that was sent may have got tool results since.

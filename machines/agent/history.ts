@@ -8,7 +8,7 @@ import { readWorkflowState } from '../workflow/stored-workflow.js'
 import { isOwnId } from './call-ids.js'
 import { PROMPT_PART } from './inputs.js'
 import { type Page, type Part, pageDefinition, recentPage } from './messages.js'
-import { type AgentData, actorOf, type CommandOutcome } from './state.js'
+import { type AgentData, type Answer, actorOf } from './state.js'
 
 /** Roughly, for English and for JSON. */
 const BYTES_PER_TOKEN = 4
@@ -16,7 +16,7 @@ const BYTES_PER_TOKEN = 4
 const IMAGE_TOKENS = 1_500
 
 export interface History {
-  readonly answer: CommandOutcome
+  readonly answer: Answer
   readonly isConversation: boolean
   /** Earlier messages, and then the question. */
   readonly initial: readonly UIMessage[]

@@ -17,12 +17,12 @@ export interface AgentData extends Transcript {
   /** Messages whose answer has not begun, oldest first. */
   queued: readonly { readonly answerId: string; readonly message: UIMessage }[]
   /** The answer in progress. */
-  answer?: CommandOutcome
+  answer?: Answer
   lastAnswer?: FinalReply
 }
 
 /** One assistant message: model calls and their tool calls, until the model calls no more tools. */
-export interface CommandOutcome {
+export interface Answer {
   readonly id: string
   /** Number of the piece that it answers. The next pieces are its steps. */
   readonly question: number
@@ -38,7 +38,7 @@ export interface CommandOutcome {
   prepared?: Prepared
 }
 
-export interface FinalReply extends CommandOutcome {
+export interface FinalReply extends Answer {
   readonly end: FinishReason | 'stopped' | 'failed'
   readonly error?: ErrorValue
 }
@@ -61,7 +61,7 @@ export interface RecordedStep {
   readonly calls: readonly OpenCall[]
   /** Results that the provider gave for its own tool calls of earlier steps. */
   readonly updates: readonly ToolUpdate[]
-  readonly tokens: CommandOutcome['steps'][number]
+  readonly tokens: Answer['steps'][number]
 }
 
 export interface ModelResult {
@@ -89,7 +89,7 @@ export function actorOf({ token }: ActivityCall): Address {
 }
 
 /** Identifies the step that the model is working on. */
-export function stepIdOf({ id, steps }: CommandOutcome): string {
+export function stepIdOf({ id, steps }: Answer): string {
   return `${id}/${steps.length}`
 }
 

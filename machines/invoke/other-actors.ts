@@ -45,11 +45,11 @@ export function asks<Asked extends AnyDefinition, Selector extends keyof Asked['
   selector: Selector,
   options?: AskOptions,
 ): PromiseActorLogic<ReturnType<Asked['selectors'][Selector]>, Question<EventFromLogic<Asked['machine']>>>
-export function asks<Event extends EventObject, CommandOutcome>(
+export function asks<Event extends EventObject, Result>(
   type: string,
   selector: string,
   options?: AskOptions,
-): PromiseActorLogic<CommandOutcome, Question<Event>>
+): PromiseActorLogic<Result, Question<Event>>
 export function asks(
   asked: AnyDefinition | string,
   selector: string,

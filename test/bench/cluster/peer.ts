@@ -42,9 +42,9 @@ export class Peer {
     return this.#child.pid ?? 0
   }
 
-  ask<CommandOutcome>(question: string): Promise<CommandOutcome> {
+  ask<Reply>(question: string): Promise<Reply> {
     this.#child.send(question)
-    return this.#answered() as Promise<CommandOutcome>
+    return this.#answered() as Promise<Reply>
   }
 
   /** Waits for the process to exit by itself, after a request to end. */

@@ -64,7 +64,7 @@ interface View {
   readonly seq: number
 }
 
-interface CommandOutcome {
+interface Reply {
   readonly ok: boolean
   readonly id: string
   readonly duplicate: boolean
@@ -75,7 +75,7 @@ interface CommandOutcome {
   readonly error: { readonly code: string }
 }
 
-const answerIn = ({ body }: RawMessage) => JSON.parse(body) as CommandOutcome
+const answerIn = ({ body }: RawMessage) => JSON.parse(body) as Reply
 
 /** A member takes its shards after it has joined, and a read waits only a few seconds for an owner. */
 async function serveOrders(t: TestContext): Promise<void> {

@@ -44,10 +44,7 @@ export class InspectedOrders implements AsyncDisposable {
     const path = mkdtempSync(join(tmpdir(), 'perdure-inspect-'))
     const held = new Map<string, (() => void)[]>()
     const log = new EventEmitter()
-    const deed = async <CommandOutcome>(
-      name: keyof OrderServices,
-      answer: CommandOutcome,
-    ): Promise<CommandOutcome> => {
+    const deed = async <Reply>(name: keyof OrderServices, answer: Reply): Promise<Reply> => {
       if (hold.includes(name))
         await new Promise<void>(resolve => held.set(name, [...(held.get(name) ?? []), resolve]))
       return answer

@@ -132,11 +132,7 @@ export class OrderLife {
   }
 
   #services(): OrderServices {
-    const done = async <CommandOutcome>(
-      deed: Deed,
-      key: string,
-      answer: CommandOutcome,
-    ): Promise<CommandOutcome> => {
+    const done = async <Reply>(deed: Deed, key: string, answer: Reply): Promise<Reply> => {
       const call = `${deed} ${key}`
       this.calls.push(call)
       const held = this.#held.get(deed)

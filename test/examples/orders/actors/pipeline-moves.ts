@@ -9,7 +9,7 @@ import type { OrderEvent } from '../../../../examples/orders/actors/order-events
 import { dayMs, noon } from './order-life.js'
 
 /** The outcomes that the simulated services can give. */
-export type CommandOutcome = 'ok' | 'fail' | 'accept' | 'review' | 'reject'
+export type Reply = 'ok' | 'fail' | 'accept' | 'review' | 'reject'
 
 export type Deed = keyof typeof invocations
 
@@ -21,7 +21,7 @@ export interface Move {
   /** How to trigger the move for an order in a runtime. */
   readonly cause:
     | { readonly kind: 'send'; readonly event: OrderEvent }
-    | { readonly kind: 'answer'; readonly deed: Deed; readonly answer: CommandOutcome }
+    | { readonly kind: 'answer'; readonly deed: Deed; readonly answer: Reply }
     | { readonly kind: 'wait'; readonly ms: number }
 }
 
@@ -77,13 +77,13 @@ function ends(snapshot: AnyMachineSnapshot): Move[] {
   const context = snapshot.context as OrderContext
   return Object.values(snapshot.children as Record<string, { id: string; src: Deed }>).flatMap(
     ({ id, src }) => {
-      const move = (answer: CommandOutcome, stimulus: Stimulus): Move => ({
+      const move = (answer: Reply, stimulus: Stimulus): Move => ({
         name: `${src} ${answer}`,
         isMishap: !['ok', 'accept'].includes(answer),
         stimulus,
         cause: { kind: 'answer', deed: src, answer },
       })
-      const done = (answer: CommandOutcome, output: unknown) => move(answer, { type: 'done', id, output })
+      const done = (answer: Reply, output: unknown) => move(answer, { type: 'done', id, output })
       const failed = move('fail', { type: 'error', id, error: { name: 'Error', message: 'out of order' } })
       if (src === 'fraudAgent')
         return [...(['accept', 'review', 'reject'] as const).map(one => done(one, verdict(one))), failed]

@@ -11,12 +11,12 @@ import { type OrderServices, orderActivities } from '../../../../examples/orders
 import type { RiskFeatures } from '../../../../examples/orders/actors/risk-features.js'
 import type { RiskProfileEvent } from '../../../../examples/orders/actors/risk-profile.js'
 import { activity, defineActor } from '../../../../machines/index.js'
-import { answers, type CommandOutcome, type Deed } from './pipeline-moves.js'
+import { answers, type Deed, type Reply } from './pipeline-moves.js'
 
 interface Asked {
   readonly deed: Deed
   readonly key: string
-  settle(answer: CommandOutcome): void
+  settle(answer: Reply): void
 }
 
 /** An error that is non-retryable for the given service. */
@@ -31,7 +31,7 @@ const untilDeclined = { retry: { attempts: 1_000, initialMs: 50, nonRetryable: [
 export class PipelineWorld {
   #asked: Asked[] = []
   #isWilling = false
-  #answering: { readonly deed: Deed; readonly answer: CommandOutcome; key?: string } | undefined
+  #answering: { readonly deed: Deed; readonly answer: Reply; key?: string } | undefined
   /** Effects by idempotency key, as `refund o-1:charge:1`. */
   readonly effects = new Set<string>()
   /** Whether the current order has two sellers. */
@@ -81,7 +81,7 @@ export class PipelineWorld {
   }
 
   /** Answers the waiting call of `deed`, and repeats of that call until `answered()`. */
-  answer(deed: Deed, answer: CommandOutcome): void {
+  answer(deed: Deed, answer: Reply): void {
     this.#answering = { deed, answer }
     const waiting = this.#asked
     this.#asked = []
@@ -118,9 +118,9 @@ export class PipelineWorld {
     asked.settle(isSpared && this.isSplit ? 'ok' : now.answer)
   }
 
-  #ask<Result>(deed: Deed, key: string, result: (answer: CommandOutcome) => Result): Promise<Result> {
+  #ask<Result>(deed: Deed, key: string, result: (answer: Reply) => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const settle = (answer: CommandOutcome) => {
+      const settle = (answer: Reply) => {
         if (answer === 'fail') return reject(outOfOrder(deed))
         this.effects.add(`${deed} ${key}`)
         resolve(result(answer))
