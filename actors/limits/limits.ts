@@ -1,6 +1,6 @@
 /**
- * The limits and defaults that concern users (docs/limits.md); the others are in internal-limits.ts. Names end with their unit. `Max` marks
- * a limit that is enforced; others are defaults or intervals.
+ * The limits and defaults that concern users (docs/reference/limits.md); the others are in internal-limits.ts. Names end with their unit. `Max` marks
+ * a limit that is enforced; others are defaults or intervals. `npm run docs` makes that page from the comments.
  */
 
 import { SetupError } from '../errors/errors.js'
@@ -8,70 +8,86 @@ import { suggestion, type WarningLogger, warnOnce } from '../options/option-name
 import { internalLimits } from './internal-limits.js'
 
 export const documentedLimits = {
+  // What one actor may hold
+
   /** Encoded bytes of an event, an input or an activity's result. */
   payloadBytesMax: 512 * 1024,
-  /** Encoded bytes of one actor's state. */
+  /** Encoded bytes of an actor's state. */
   stateBytesMax: 1024 * 1024,
-  /** Nesting depth of a value. A runtime's value has no effect. */
-  payloadDepthMax: 500,
-
   /** Encoded bytes of an actor's record: its state with everything in its timers and invocations. */
   recordBytesMax: 4 * 1024 * 1024,
-
-  /** Waiting commands from outside, and their bytes; further ones are refused with `Overloaded`. */
-  inboxBytesMax: 64 * 1024 * 1024,
-  inboxCommandsMax: 20_000,
-  /** Commands that one batch steps. */
-  batchCommandsMax: 512,
-  /** A command that has killed so many processes becomes a dead letter. At least 2, in a cluster 3. */
-  poisonAttemptsMax: 3,
+  /** Timers of one actor at a time. */
+  actorTimersMax: 1_000,
+  /** Invocations, such as activities, of one actor at a time. */
+  actorInvocationsMax: 1_000,
+  /** Children of one actor at a time. */
+  actorChildrenMax: 1_000,
+  /** Levels of children below a root. */
+  childDepthMax: 8,
+  /** Attributes that one actor is searched by. */
+  attributesMax: 32,
+  /** Characters of an attribute's name or string value. */
+  attributeCharsMax: 1_024,
+  /** Items of one `each`. */
+  eachItemsMax: 1_000,
   /** Effects of one step. */
   stepEffectsMax: 1_000,
-  /** Microsteps of one macrostep; stops an `always` that never ends. A runtime's value has no effect. */
-  microstepsMax: 1_000,
 
-  /** Command ids that an actor remembers: number and age. */
+  // Commands
+
+  /** Commands from outside that may wait; further ones are refused with `Overloaded`. */
+  inboxCommandsMax: 20_000,
+  /** Bytes of those commands. */
+  inboxBytesMax: 64 * 1024 * 1024,
+  /** Commands in one commit. */
+  batchCommandsMax: 512,
+  /** How long an ask waits for its reply, from outside and from a machine. */
+  askTimeoutMs: 30_000,
+  /** Command ids that an actor remembers. */
   recentCommandsMax: 64,
+  /** How long it remembers them. */
   recentCommandAgeMsMax: 24 * 3600_000,
+  /** Processes that a command may kill before it becomes a dead letter; an activity may kill two more. At least 2, in a cluster 3. */
+  poisonAttemptsMax: 3,
+  /** Commands kept for one quarantined actor, not counting results of its own work; further ones become dead letters. */
+  heldCommandsMax: 256,
+  /** Dead letters of a shard; beyond that the oldest are dropped. */
+  deadLettersMax: 10_000,
+  /** Encoded bytes of a shard's dead letters. */
+  deadLetterBytesMax: 64 * 1024 * 1024,
+  /** How long a dead letter is kept. */
+  deadLetterAgeMsMax: 30 * 24 * 3600_000,
 
-  /** Actors in memory, for the whole process; its shards have equal shares. The one that was unused longest is removed. */
-  activeActorsMax: 20_000,
-  /** An actor that was unused that long is removed from memory. */
-  idleMsMax: 60_000,
-  /** Timers, invocations and children of one actor at a time. */
-  actorTimersMax: 1_000,
-  actorInvocationsMax: 1_000,
-  actorChildrenMax: 1_000,
-  /** Depth of children below a root. */
-  childDepthMax: 8,
-  /** What one actor is searched by: attributes, and characters of a name or a text. */
-  attributesMax: 32,
-  attributeCharsMax: 1_024,
+  // Activities
 
   /** Activities that run at a time in one process; further ones wait in their actors' records. */
   activitiesRunningMax: 1_000,
-  /** Items of one `each`. */
-  eachItemsMax: 1_000,
-  /** Items of one `each` worked on at a time, if it does not say otherwise. A runtime's value has no effect. */
-  eachConcurrency: 16,
-  /** Shortest interval at which details of heartbeats are stored. With more than `heartbeatStoreBytes` it is proportionally longer. */
+  /**
+   * Queued attempts of one activity in a shard's memory; further ones wait in their actors' records. Schedules and batches
+   * have slots of their own.
+   */
+  queueOffersMax: 100_000,
+  /** Attempts in the response to one poll, and reports in one request. */
+  queueBatchMax: 100,
+  /** Shortest interval at which the details of an attempt's heartbeats are stored. */
   heartbeatStoreMs: 5_000,
+  /** Larger details of heartbeats are stored proportionally less often. */
   heartbeatStoreBytes: 16 * 1024,
-  /** Default time-out of an attempt, and of all attempts together. Activities do not use a runtime's value. */
-  attemptMs: 60_000,
-  overallMs: 7 * 24 * 3600_000,
-  /** Default attempts of a consumer group's handler. Activities do not use a runtime's value. */
-  retryAttempts: 10,
-  /** How long an ask waits for its answer, from outside and from a machine. */
-  askTimeoutMs: 30_000,
 
-  /** A persisted snapshot is written after that many entries of an actor. A runtime's value has no effect. */
-  snapshotEvery: 100,
-  /** One in so many entries of an actor has a digest, besides those with a persisted snapshot. */
+  // Memory and disk
+
+  /** Actors in the memory of a process; its shards have equal shares. The least recently used one is removed. */
+  activeActorsMax: 20_000,
+  /** An actor that was unused that long is removed from memory. */
+  idleMsMax: 60_000,
+  /** One in so many entries of an actor has a digest for `perdure verify`, besides those with a persisted snapshot. */
   digestEvery: 16,
-  /** Bytes that may wait in all journals of one writer thread together, including states restored from patches. */
+  /**
+   * Committed bytes that wait in memory to be materialized, in all journals of one writer thread, including states restored
+   * from patches.
+   */
   unsettledSharedBytesMax: 64 * 1024 * 1024,
-  /** Size of the write-ahead log at which a commit empties it. */
+  /** Size of the write-ahead log at which a commit empties it. Under load its file is reused. */
   walBytesMax: 4 * 1024 * 1024,
   /** How often expired actors and old entries are searched for. */
   retentionSweepMs: 60_000,
@@ -81,54 +97,62 @@ export const documentedLimits = {
   retentionEraseMs: 86_400_000,
   /** A journal compacts itself when so many bytes, and half of its file, are free. */
   compactFreeBytesMin: 64 * 1024 * 1024,
+
+  // Reading
+
   /** Rows in one page of a query. */
   pageRowsMax: 1_000,
   /** Bytes of entries in one page of a history (one entry may exceed them). */
   pageBytesMax: 8 * 1024 * 1024,
-  /** Events that wait for a reader; one that falls further behind gets an error. */
+  /** Events that wait for a reader; one that falls further behind gets `Overloaded`. */
   eventsWaitingMax: 1_000,
   /** Bytes of an HTTP request's body. More than a payload's, since JSON is longer. */
   requestBytesMax: 2 * 1024 * 1024,
-  /** How long a stream waits for a client that reads nothing. The client can continue later from where it was. */
-  streamStallMsMax: 600_000,
-  /** How long a stop waits for work in progress. */
-  stopMsMax: 10_000,
-
-  /** Actors that a client follows at a time, each over its own connection; as many may read histories. */
+  /** Actors that a client in another process follows at a time, each over its own connection; as many may read histories. */
   remoteStreamsMax: 256,
+  /** How long a stream waits for a client that reads nothing. The client can resume it later. */
+  streamStallMsMax: 600_000,
+
+  // Start and stop
+
+  /** How long a stop waits for work in progress, after it has aborted the activities. */
+  stopMsMax: 10_000,
   /** How long a client waits for a runtime that is away. */
   remoteAwayMsMax: 20_000,
 
-  /** Waiting attempts of one activity that a shard keeps in memory; further ones wait only in their actors' records. */
-  queueOffersMax: 100_000,
-  /** Attempts in the answer to one poll, and reports in one request. */
-  queueBatchMax: 100,
+  // A cluster
 
-  /**
-   * Commands kept for one quarantined actor, not counting results of its own work; further ones become dead letters.
-   */
-  heldCommandsMax: 256,
-  /** Dead letters of a shard: their number, encoded bytes and age. Beyond that the oldest are dropped. */
-  deadLettersMax: 10_000,
-  deadLetterBytesMax: 64 * 1024 * 1024,
-  deadLetterAgeMsMax: 30 * 24 * 3600_000,
-
-  /** How long a member's heartbeat is valid. */
+  /** How long a member's heartbeat is valid. A member that is silent for longer loses its shards. */
   leaseMs: 3_000,
   /** How far a member's wall clock may differ from the servers'; beyond that it may not own shards. */
   clockSkewMsMax: 2_000,
   /** Shards that a member takes from living members, or hands to them, at a time. */
   shardMovesMax: 4,
-  /** How long a new format waits after the last member is gone that does not read it, since that may be restarting. */
-  formatWaitMs: 60_000,
-  /** How long a leaving member waits until others have taken its shards. */
-  leaveMsMax: 10_000,
-
   /** How long a request waits for a shard that has no owner. */
   shardAwayMsMax: 5_000,
-
-  /** Entries since the last image of a shard after which the next may be due. */
+  /** How long a leaving member waits until others have taken its shards. */
+  leaveMsMax: 10_000,
+  /** Entries since the last checkpoint of a shard after which the next may be due. */
   imageEntriesMin: 50_000,
+  /** How long a new format waits after the last member that does not read it has left, since that member may be restarting. */
+  formatWaitMs: 60_000,
+
+  // Not set on the runtime
+
+  /** Attempts of an activity: set its `retry.attempts`. A runtime's value applies only to consumers of groups. */
+  retryAttempts: 10,
+  /** Time for one attempt of an activity: set its `attemptMs`. A runtime's value applies only to consumers of groups. */
+  attemptMs: 60_000,
+  /** Time for all attempts of an activity together: set its `overallMs`. */
+  overallMs: 7 * 24 * 3600_000,
+  /** Items of one `each` that are processed at a time: set its `concurrency`. */
+  eachConcurrency: 16,
+  /** Entries of an actor between two persisted snapshots: set `snapshotEvery` in its definition. */
+  snapshotEvery: 100,
+  /** Microsteps of one event, which stops an `always` that never ends. A machine's `options.maxIterations` lowers it. */
+  microstepsMax: 1_000,
+  /** Nesting depth of a value. It is fixed. */
+  payloadDepthMax: 500,
 }
 
 export interface Limits extends Readonly<typeof documentedLimits>, Readonly<typeof internalLimits> {}

@@ -1,5 +1,5 @@
 /**
- * Headers of commands in the wire protocol (docs/wire-protocol.md), and how text is written in them: everything but printable ASCII,
+ * Headers of commands in the wire protocol (docs/reference/wire-protocol.md), and how text is written in them: everything but printable ASCII,
  * and `%`, is percent-encoded as UTF-8. Names are read in any case, because some clients change it.
  *
  * To add a header: name it here, write it in `command-message.ts`, read it in `read-command.ts`.

@@ -51,7 +51,7 @@ import { Problems } from './problems.js'
 export interface DefinitionOptions<Input, Event extends EventObject, Previous extends Versions = Versions> {
   /** The actor type, the first half of every id. Default: the machine's id. */
   readonly type?: string
-  /** Required in production. Default: the fingerprint of the structure. */
+  /** The version that new actors start on and stay on. Required with `NODE_ENV=production`. Default: the fingerprint of the structure. */
   readonly version?: string
   /** Older versions that still have actors. */
   readonly previous?: Previous
@@ -60,21 +60,24 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
    * termination. Default: a key is used once.
    */
   readonly reopen?: 'ended' | 'failed'
-  /** Makes the input for an actor that gets an event before it is started. Without it, such an event is refused. */
+  /** Makes the input for an actor that gets an event before it is started. Without it, such an event is refused with `NotFound`. */
   readonly create?: (key: string) => Input
-  /** Schemas that an input or event must match before it is stored. */
+  /** Standard Schemas (zod, valibot, arktype) that an input, or an event of a type, must match before it is stored. */
   readonly schemas?: {
     readonly input?: StandardSchemaV1<Input>
     readonly events?: { readonly [Type in Event['type']]?: StandardSchemaV1 }
   }
-  /** What happens to an event for which the state has no transition: it is applied without effect, or refused. */
+  /**
+   * What happens to an event for which the state has no transition: it has no effect and the response has `handled: false`
+   * (the default), or it is refused with `NotHandled`.
+   */
   readonly unhandled?: 'ignore' | 'refuse'
   /**
    * The event that cancels the actor, when the actor that started it no longer waits. Without it, a workflow runs its
    * `finally` blocks and any other actor is stopped.
    */
   readonly cancelEvent?: Event
-  /** Number of entries between two persisted snapshots. */
+  /** Number of entries between two persisted snapshots. Default: 100. */
   readonly snapshotEvery?: number
   /** How long an actor is kept after it has ended, in milliseconds. Default: forever. */
   readonly retainMs?: number
@@ -118,9 +121,9 @@ export interface MachineDefinition<
     readonly value?: Value & SnapshotFrom<Machine>['value']
     readonly context: ContextFrom<Machine>
   }
-  /** The attributes that `list` and `count` can search: texts, numbers, booleans, dates. */
+  /** The attributes that `list` and `count` can search: strings, numbers, booleans, dates. */
   readonly attributes?: (snapshot: SnapshotFrom<Machine>) => Found
-  /** Named functions of a state, for `select` and `asks`. */
+  /** Named functions `(snapshot, nowMs) => value`, for `select` and `asks`. */
   readonly selectors?: Named & Selectors<Machine>
   /** `reference` lets XState itself compute the steps: slower, with the same results. Default: `compiled`. */
   readonly executor?: 'compiled' | 'reference'
@@ -138,9 +141,9 @@ export interface StoreDefinition<
   readonly type: string
   /** The context with which `upgrade` lets an actor of an older version continue. */
   readonly migrate?: (old: OldSnapshot<Previous>) => { readonly context: NoInfer<Context> }
-  /** The attributes that `list` and `count` can search: texts, numbers, booleans, dates. */
+  /** The attributes that `list` and `count` can search: strings, numbers, booleans, dates. */
   readonly attributes?: (snapshot: SnapshotFrom<StoreActorLogic<Context, Events, Emitted, Input>>) => Found
-  /** Named functions of a state, for `select` and `asks`. */
+  /** Named functions `(snapshot, nowMs) => value`, for `select` and `asks`. */
   readonly selectors?: Named & Selectors<StoreActorLogic<Context, Events, Emitted, Input>>
 }
 

@@ -37,7 +37,7 @@ import { sourceStructure, sourceTag, tagged, withStructure } from '../invoke/sou
 import { rememberMachine } from '../statechart/machine-of.js'
 
 export interface EachOptions {
-  /** How many items are processed at once. */
+  /** How many items are processed at once. Default: 16. */
   readonly concurrency?: number
 }
 
@@ -46,7 +46,8 @@ const EACH_OPTIONS = new OptionNames<EachOptions>('each', { concurrency: true })
 type ChildOf<Given> = Given extends AnyDefinition ? Given['machine'] : Given
 
 /**
- * Logic that runs an activity, an ask, plain promise logic, a machine or a workflow for every item of its input.
+ * Logic that runs an activity, an ask, plain promise logic, a machine or a workflow for every item of its input, an array.
+ * Its output has one settled result for each item, in their order. For a machine or a workflow, each item is the input of a child.
  * @throws SetupError `InvalidDefinition` for other logic or a bad concurrency.
  */
 export function each<Output, Input, Live extends EventObject>(

@@ -8,11 +8,13 @@ import type { ActivityPolicy, ErrorClass } from '../../actors/model/logic.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 
 export interface RetryOptions {
-  /** Maximum number of attempts, including the first. */
+  /** Maximum number of attempts, including the first. Default: 10. */
   readonly attempts?: number
-  /** The wait before the second attempt, in milliseconds; each further one is `factor` times longer, up to `maxMs`. */
+  /** The wait before the second attempt, in milliseconds. Default: 100. */
   readonly initialMs?: number
+  /** Each further wait is so many times longer. Default: 2. */
   readonly factor?: number
+  /** The longest wait, in milliseconds. Default: 60,000. */
   readonly maxMs?: number
   /** Classes, names or codes of errors that are not retried. They match the thrown error or any of its causes. */
   readonly nonRetryable?: readonly (string | ErrorClass)[]
@@ -20,9 +22,9 @@ export interface RetryOptions {
 
 export interface ActivityOptions {
   readonly retry?: RetryOptions
-  /** How long one attempt may run, in milliseconds. */
+  /** How long one attempt may run, in milliseconds. Default: 60 s. */
   readonly attemptMs?: number
-  /** Limit for all attempts and the waits between them together, in milliseconds. */
+  /** Limit for all attempts and the waits between them together, in milliseconds. Default: 7 days. */
   readonly overallMs?: number
   /** An attempt fails when it has not called `heartbeat` for this many milliseconds. Without it, no heartbeat is expected. */
   readonly heartbeatMs?: number

@@ -31,13 +31,15 @@ export interface Question<Event> {
 }
 
 export interface AskOptions {
-  /** Milliseconds to wait for the answer, before it fails with `Timeout`. */
+  /** Milliseconds to wait for the answer, before it fails with `Timeout`. Default: 30 s. */
   readonly timeoutMs?: number
 }
 
 const ASK_OPTIONS = new OptionNames<AskOptions>('asks', { timeoutMs: true })
 
 /**
+ * Logic that asks another actor. Invoked with `{ key, event }`, it sends the event to the actor with that key. Its output is
+ * what the selector returns for the state after the event.
  * @throws SetupError `InvalidDefinition` when the definition has no such selector.
  */
 export function asks<Asked extends AnyDefinition, Selector extends keyof Asked['selectors'] & string>(

@@ -9,7 +9,10 @@ import type { ListedSchedule, Schedule, ScheduleOptions } from '../features/sche
 import type { ActorHandle, Listed, Query, Receipt, Sendable } from './handle/types.js'
 
 export interface Client extends AsyncDisposable {
-  /** @throws PerdureError `NotFound` for a type this runtime was not given, `InvalidEvent` for a bad key. */
+  /**
+   * A handle on the actor with that key, whether or not it exists.
+   * @throws PerdureError `NotFound` for a type this runtime was not given, `InvalidEvent` for a bad key.
+   */
   actor<L extends AnyActorLogic, S>(definition: ActorDefinition<L, S>, key: string): ActorHandle<L, S>
   /** Actors of a type, in order of their keys, without loading them. */
   list<Found = Record<never, never>>(

@@ -38,7 +38,7 @@ export function startCommand(): Command {
 }
 
 /** The heading of the options that `start` takes only with a module. */
-const MODULE_OPTIONS = "Only with a module, as in 'perdure run':"
+export const MODULE_OPTIONS = "Only with a module, as in 'perdure run':"
 
 async function forward(first: string, input: string | undefined, _: object, command: Command): Promise<void> {
   const { commands, args } = command.parent!

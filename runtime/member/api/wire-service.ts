@@ -1,5 +1,5 @@
 /**
- * Answers public requests in the wire protocol (docs/wire-protocol.md), as JSON or MessagePack.
+ * Answers public requests in the wire protocol (docs/reference/wire-protocol.md), as JSON or MessagePack.
  *
  * Invariants: an answer fits one message, since other clients cannot join parts: a history is shortened, and an `ask` that was applied is
  * answered without its state. Answers hold no encoded states, which only our own clients can read.

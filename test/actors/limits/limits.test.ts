@@ -1,11 +1,10 @@
 /** Limits can be overridden, but only with valid, finite values. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { documentedLimits, limits, limitsWith } from '../../../actors/limits/limits.js'
+import { limits, limitsWith } from '../../../actors/limits/limits.js'
 import { createRuntime } from '../../../runtime/index.js'
 
 test('given limits override their defaults and leave the others unchanged', () => {
@@ -44,27 +43,4 @@ test('a member refuses a poisonAttemptsMax so low that it would drop harmless co
     message: /poisonAttemptsMax.*at least 3 in a cluster, found 2/,
   })
   assert.deepEqual(await readdir(path), [], 'nothing was begun')
-})
-
-test('docs/limits.md lists exactly the documented limits, with their defaults', () => {
-  const page = readFileSync('docs/limits.md', 'utf8')
-  const rows = [...page.matchAll(/^\| `(\w+)` \| ([\d.,]+)(?: (\w+))? \|/gm)]
-  assert.ok(rows.length > 30)
-  assert.deepEqual(rows.map(([, name]) => name).sort(), Object.keys(documentedLimits).sort())
-  const units: Record<string, number> = {
-    s: 1000,
-    ms: 1,
-    min: 60_000,
-    day: 86_400_000,
-    days: 86_400_000,
-    bytes: 1,
-    KiB: 2 ** 10,
-    MiB: 2 ** 20,
-  }
-  for (const [, name = '', amount = '', unit] of rows)
-    assert.equal(
-      limits[name as keyof typeof limits],
-      Number(amount.replaceAll(',', '')) * (unit ? units[unit]! : 1),
-      name,
-    )
 })

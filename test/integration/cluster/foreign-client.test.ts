@@ -1,5 +1,5 @@
 /**
- * An order driven by a client that shares no code with Perdure. It follows docs/wire-protocol.md and speaks the NATS
+ * An order driven by a client that shares no code with Perdure. It follows docs/reference/wire-protocol.md and speaks the NATS
  * text protocol over a socket.
  */
 import assert from 'node:assert/strict'

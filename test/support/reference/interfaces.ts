@@ -1,0 +1,148 @@
+/** The commands of the command line and the routes of the HTTP API, from the objects that serve them. */
+import type { Command, Option } from 'commander'
+import { publicName, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
+import type { Schema } from '../../../actors/contract/schema.js'
+import { components, STATE_FIELD } from '../../../actors/contract/views.js'
+import { queryFields } from '../../../runtime/api/common/parameters.js'
+import { MODULE_OPTIONS } from '../../../runtime/cli/commands/start.js'
+import { perdureProgram } from '../../../runtime/cli/program.js'
+import { withSourceOptions } from '../../../runtime/cli/sources/source.js'
+import { code, item, paragraphs, sentence, table } from './markdown.js'
+
+const sharedOptions = () => withSourceOptions(perdureProgram().createCommand()).options
+
+export function commonOptions(): string {
+  return sharedOptions().map(optionItem).join('\n')
+}
+
+export function commands(): string {
+  const groups = new Map<string, Command[]>()
+  for (const command of visibleCommands(perdureProgram()))
+    groups.set(command.helpGroup(), [...(groups.get(command.helpGroup()) ?? []), command])
+  return paragraphs(
+    ...[...groups].flatMap(([heading, members]) => [
+      `## ${heading.replace(/:$/, '')}`,
+      table(
+        ['Command', 'Purpose'],
+        members.map(one => [`[${code(one.name())}](#perdure-${one.name()})`, one.summary()]),
+      ),
+      ...members.map(commandSection),
+    ]),
+  )
+}
+
+function visibleCommands(parent: Command): Command[] {
+  return parent
+    .createHelp()
+    .visibleCommands(parent)
+    .filter(one => one.name() !== 'help')
+}
+
+function commandSection(command: Command): string {
+  const name = pathOf(command)
+  const options = command.options.filter(one => !one.hidden && one.helpGroupHeading !== MODULE_OPTIONS)
+  const shared = sharedOptions().map(optionItem)
+  const common = options.filter(option => shared.includes(optionItem(option)))
+  const items = [
+    ...command.registeredArguments.map(one =>
+      item(code(one.name()), one.description, choices(one.argChoices)),
+    ),
+    ...options.filter(option => !common.includes(option)).map(optionItem),
+  ]
+  const lines = [`${name} ${command.usage()}`, '', ...examplesOf(command)]
+  return paragraphs(
+    `### ${code(name)}`,
+    sentence(command.description() || command.summary()),
+    `\`\`\`text\n${lines.join('\n').trim()}\n\`\`\``,
+    items.join('\n'),
+    common.length > 0 && `Common options: ${common.map(({ long }) => code(long!)).join(', ')}.`,
+    ...visibleCommands(command).map(commandSection),
+  )
+}
+
+function pathOf(command: Command): string {
+  return command.parent === null ? command.name() : `${pathOf(command.parent)} ${command.name()}`
+}
+
+function optionItem({ flags, description, argChoices, defaultValue, envVar }: Option): string {
+  const hasDefault = defaultValue !== undefined && String(defaultValue) !== ''
+  return item(
+    code(flags),
+    description,
+    choices(argChoices),
+    hasDefault ? `Default: ${code(String(defaultValue))}` : undefined,
+    envVar && `Environment: ${code(envVar)}`,
+  )
+}
+
+function choices(values: readonly unknown[] | undefined): string | undefined {
+  return values && `One of ${values.map(value => code(String(value))).join(', ')}`
+}
+
+/** Commander has the text after the options only while it prints the help. */
+function examplesOf(command: Command): string[] {
+  let help = ''
+  command.configureOutput({ writeOut: text => (help += text) }).outputHelp()
+  return [...help.matchAll(/^ +(\$ .*)$/gm)].map(([, line]) => line!)
+}
+
+export function routes(): string {
+  const served = verbNames.filter(name => verbOf(name).http.open === undefined)
+  const rows = served.map(name => [
+    `[${publicName(name)}](#${publicName(name).toLowerCase()})`,
+    routeOf(name),
+  ])
+  return paragraphs(table(['Operation', 'Route'], rows), ...served.map(routeSection))
+}
+
+function routeOf(name: VerbName): string {
+  const { method, path } = verbOf(name).http
+  return code(`${method} ${path}`)
+}
+
+function routeSection(name: VerbName): string {
+  const verb = verbOf(name)
+  const { http, input, answer, stream } = verb
+  const parameter = (part: string) => (field: string) => {
+    const schema = input.properties[field]!
+    const facts = [part, typeOf(schema), ...(input.required.includes(field) ? ['required'] : [])]
+    return item(`${code(field)} (${facts.join(', ')})`, schema.description, choices(schema.enum))
+  }
+  const result = http.reply === undefined ? fieldsOf(answer) : `${code(http.reply)} (${typeOf(answer)})`
+  const notes = [
+    verb.isCommand && 'Takes a [command id](#repeating-a-command).',
+    http.takesChild && 'Takes [`child`](#children).',
+    stream === undefined
+      ? `Response: ${result}.`
+      : `Response: a [stream](#streams) of events named ${code(stream.event)}, with ${typeOf(answer)} as data.`,
+  ]
+  return paragraphs(
+    `### ${publicName(name)}`,
+    routeOf(name),
+    sentence(verb.summary),
+    [...queryFields(verb).map(parameter('query')), ...(http.body?.fields ?? []).map(parameter('body'))].join(
+      '\n',
+    ),
+    notes.filter(Boolean).join(' '),
+  )
+}
+
+/** The named objects that the routes refer to. */
+export function objects(): string {
+  const sections = Object.entries<Schema>(components).map(([name, schema]) =>
+    paragraphs(`### The ${name} object`, sentence(schema.description), `Fields: ${fieldsOf(schema)}.`),
+  )
+  return paragraphs(...sections)
+}
+
+function fieldsOf({ properties = {}, required = [] }: Schema): string {
+  return Object.entries(properties)
+    .filter(([name]) => name !== STATE_FIELD)
+    .map(([name, schema]) => `${code(required.includes(name) ? name : `${name}?`)} (${typeOf(schema)})`)
+    .join(', ')
+}
+
+function typeOf({ title, type = 'any value', items }: Schema): string {
+  if (title !== undefined && title in components) return `[${title}](#the-${title.toLowerCase()}-object)`
+  return items === undefined ? type : `array of ${typeOf(items)}`
+}

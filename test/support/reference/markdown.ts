@@ -1,0 +1,38 @@
+/** What the generated parts of the reference have in common. */
+
+/** A comment's text as one paragraph. */
+export function commentText(comment: string): string {
+  return comment
+    .replace(/^\s*\*+/gm, '')
+    .replace(/@param (\S+)/g, '`$1`:')
+    .replace(/@throws (\w+Error)/g, 'Throws `$1`')
+    .replace(/@(\w)/g, (_, first: string) => first.toUpperCase())
+    .replace(/\s+/g, ' ')
+    .trim()
+}
+
+/** With a capital and a full stop. Angle brackets outside of code are escaped, since Markdown would take them for HTML. */
+export function sentence(text = ''): string {
+  const escaped = text.replace(/(`[^`]*`)|</g, (_, code?: string) => code ?? '&lt;')
+  const capital = escaped.replace(/^[a-z](?=[a-z]*\b)(?![a-z]*[A-Z/])/, first => first.toUpperCase())
+  return capital.replace(/(?<=[^.])$/, '.')
+}
+
+export function code(text: string): string {
+  return text.includes('`') ? `\`\` ${text} \`\`` : `\`${text}\``
+}
+
+/** An item of a list: a term, and what there is to say about it. */
+export function item(term: string, ...texts: (string | undefined)[]): string {
+  const said = texts.map(sentence).filter(text => text !== '')
+  return said.length === 0 ? `- ${term}` : `- ${term}: ${said.join(' ')}`
+}
+
+export function table(head: readonly string[], rows: readonly (readonly unknown[])[]): string {
+  return [head, head.map(() => '---'), ...rows].map(cells => `| ${cells.join(' | ')} |`).join('\n')
+}
+
+/** Leaves out the empty ones. */
+export function paragraphs(...parts: readonly (string | false | undefined)[]): string {
+  return parts.filter(Boolean).join('\n\n')
+}
