@@ -86,7 +86,7 @@ const WRONG: Page = {
 }
 
 suite('the manual', () => {
-  const pages = readPages().filter(({ path }) => !/^docs\/(?!README)[^/]+$/.test(path))
+  const pages = readPages()
 
   test('has code that compiles against the built package', () => {
     const errors = typeErrors([...pages, WRONG])
@@ -99,11 +99,7 @@ suite('the manual', () => {
   })
 
   test('has links and anchors that resolve', () => {
-    const isUnwritten = (link: string) => /: \S*(operate\/|reference\/|CONTRIBUTING)/.test(link)
-    assert.deepEqual(
-      brokenLinks(pages).filter(link => !isUnwritten(link)),
-      [],
-    )
+    assert.deepEqual(brokenLinks(pages), [])
     assert.deepEqual(brokenLinks([WRONG]), ['wrong.md:3: missing.md', 'wrong.md:4: #missing'])
   })
 })
