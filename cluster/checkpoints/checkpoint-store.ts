@@ -26,7 +26,7 @@ export interface CheckpointStoreDeps {
 /** An image that does not match its manifest. */
 export class ImageDamagedError extends Error {
   constructor(shard: number, id: string, expected: string, found: string) {
-    super(`image ${id} of shard ${shard}: expected ${expected}, found ${found}`)
+    super(`checkpoint ${id} of shard ${shard} is damaged: expected ${expected}, found ${found}`)
     this.name = new.target.name
   }
 }
@@ -160,7 +160,7 @@ export class CheckpointStore {
 
   async #assertWhole(shard: number, image: StoredCheckpoint): Promise<void> {
     if ((await this.whole(shard, [image])).length === 0)
-      throw new ImageDamagedError(shard, image.id, `${image.chunks} chunks`, 'another number of them')
+      throw new ImageDamagedError(shard, image.id, `${image.chunks} chunks`, 'a different number')
   }
 
   /** Reads some chunks. Returns the number of the next one. */
@@ -187,7 +187,7 @@ export class CheckpointStore {
     if (next > from) return next
     await this.#assertWhole(shard, image)
     throw new UnavailableError(
-      `stream ${layout.names.checkpointsStream}: expected chunk ${from} of image ${id}, found ${limits.imageSilenceMs} ms of silence`,
+      `stream ${layout.names.checkpointsStream}: chunk ${from} of checkpoint ${id} did not arrive within ${limits.imageSilenceMs} ms`,
     )
   }
 

@@ -174,7 +174,7 @@ export class ClusterClient {
     const { inboxBytesMax, clusterHeadroomBytes } = limits
     const bytes = body.length
     if (this.#unansweredBytes > 0 && this.#unansweredBytes + bytes > inboxBytesMax)
-      throw new OverloadedError("the bytes of this client's unanswered commands", inboxBytesMax, target)
+      throw new OverloadedError("the size in bytes of this client's pending commands", inboxBytesMax, target)
     const bytesMax = connection.maxPayload - clusterHeadroomBytes
     if (bytes > bytesMax) throw new TooLargeError(target, 'the command', bytes, bytesMax)
     assertConnected(connection)
@@ -260,10 +260,7 @@ export class ClusterClient {
           : new TooLargeError(actor, 'the command', bytes, info.config.max_msg_size)
     }
     if (isFull({ err_code: code, description }))
-      return new JournalFullError(
-        actor,
-        `the servers of the cluster have no room in stream ${stream}: ${description}`,
-      )
+      return new JournalFullError(actor, `NATS has no space left in stream ${stream}: ${description}`)
     return unstored(description)
   }
 

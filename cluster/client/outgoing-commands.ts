@@ -183,7 +183,7 @@ export class OutgoingCommands {
 
   readonly #send: Send = async ({ subject, headers, body }) => {
     const { connection, requests, clock, limits } = this.#deps
-    const ack = requests.expect('the stream of commands', limits.clusterAckMs)
+    const ack = requests.expect('the command stream', limits.clusterAckMs)
     this.#sentAt ??= clock.elapsed()
     try {
       connection.nc.publish(subject, body, { headers: new WrittenHeaders(headers), reply: ack.subject })

@@ -75,7 +75,9 @@ export class Owners {
         const answer = await (endsWithOwner ? Promise.race([expected.answer, next.begins]) : expected.answer)
         if (answer !== undefined) return answer
         if (!isRead)
-          throw new UnavailableError(`shard ${shard} got another owner during '${verb}': repeat it`)
+          throw new UnavailableError(
+            `shard ${shard} moved to another member during '${verb}': retry the request`,
+          )
       } catch (error) {
         if (!expected.hasNoResponder || tookMs + waitMs >= Math.min(timeoutMs, limits.shardAwayMsMax))
           throw error

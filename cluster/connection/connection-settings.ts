@@ -7,18 +7,18 @@ import type { Limits } from '../../actors/limits/limits.js'
 import { messageOf } from './message-of.js'
 
 export interface ClusterOptions {
-  /** `nats://host:port`; several as a list or separated by commas. `user:password@` or `token@` may stand before the host. */
+  /** NATS servers as `nats://host:port`, in an array or separated by commas. `user:password@` or `token@` may precede the host. */
   readonly servers: string | readonly string[]
-  /** Name of the cluster, the prefix of everything in NATS; `perdure` unless given. */
+  /** Name of the cluster, used as the prefix of its subjects, streams and buckets. Default: `perdure`. */
   readonly name?: string
   readonly user?: string
   readonly password?: string
   readonly token?: string
   /** Path of a `.creds` file. */
   readonly credentialsFile?: string
-  /** The seed itself, `SU…`, or the path of a file with it. */
+  /** An NKey seed (`SU…`), or the path of a file that contains one. */
   readonly nkeySeed?: string
-  /** Paths of files. If given, even empty, a connection without TLS is refused. */
+  /** Paths of the TLS files. Setting this, even to `{}`, makes TLS mandatory. */
   readonly tls?: { readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string }
 }
 
@@ -45,7 +45,7 @@ export function serversOf(servers: string | readonly string[]): Servers {
   if (named.length === 0)
     throw new SetupError(
       'InvalidDefinition',
-      'servers: expected at least one, `nats://host:port`, found none',
+      'servers: expected at least one address such as `nats://host:port`, found none',
     )
   const parts = named.map(one => /^([a-z]+:\/\/)?(?:(.*)@)?(.*)$/s.exec(one)!)
   const addresses = parts.map(([, scheme = '', , place]) => `${scheme}${place}`)
@@ -91,7 +91,7 @@ async function seedOf(nkeySeed: string): Promise<string> {
   if (/^S[A-Z2-7]{57}$/.test(nkeySeed)) return nkeySeed
   const seed = /^S[A-Z2-7]{57}/m.exec(await textOf('nkey seed', nkeySeed))?.[0]
   if (seed === undefined)
-    throw new SetupError('ClusterRefused', `nkey seed: expected one in ${nkeySeed}, found none`)
+    throw new SetupError('ClusterRefused', `nkey seed: ${nkeySeed} does not contain a seed`)
   return seed
 }
 
@@ -101,7 +101,7 @@ async function textOf(what: string, path: string): Promise<string> {
   } catch (error) {
     throw new SetupError(
       'ClusterRefused',
-      `${what}: expected to read ${path}, found ${messageOf(error)}`,
+      `${what}: cannot read ${path}: ${messageOf(error)}`,
       { path },
       error,
     )

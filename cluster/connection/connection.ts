@@ -109,7 +109,7 @@ export async function connectCluster(
       // JetStream may be electing its leader.
       if (error instanceof TimeoutError)
         throw new UnavailableError(
-          `NATS at ${nc.getServer()}: expected ${expected}, found: ${found}. The servers may have no leader: most of them must run`,
+          `NATS at ${nc.getServer()}: JetStream did not respond: ${found}. The servers may have no leader: check that a majority of them is running`,
         )
       throw unfit(nc, expected, found, error)
     })
@@ -144,14 +144,14 @@ function refusal(
   if (error instanceof AuthorizationError || /authoriz|authentic|tls|certificate/i.test(found))
     return new SetupError(
       'ClusterRefused',
-      `NATS at ${where}: expected the connection to be accepted, found: ${found}`,
+      `NATS at ${where} refused the connection: ${found}`,
       { servers: tried },
       error,
     )
   // The client may report a missing client certificate as a time-out.
   const mayLackCertificate = error instanceof TimeoutError && tls !== undefined && tls.certFile === undefined
   const hint = mayLackCertificate ? '. It may require a client certificate (NATS_CERT and NATS_KEY)' : ''
-  return new UnavailableError(`NATS at ${where}: expected an answer, found: ${found}${hint}`)
+  return new UnavailableError(`cannot connect to NATS at ${where}: ${found}${hint}`)
 }
 
 /**

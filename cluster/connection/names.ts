@@ -73,7 +73,7 @@ export function namesOf(name = 'perdure'): Names {
   if (!PLAIN.test(name))
     throw new SetupError(
       'InvalidDefinition',
-      `cluster name: expected a lower-case letter, then up to 31 of a–z 0–9 _ -, found '${name}'`,
+      `cluster name: expected a lowercase letter followed by at most 31 of a–z 0–9 _ -, found '${name}'`,
       { name },
     )
   const stream = name.toUpperCase()

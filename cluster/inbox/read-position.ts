@@ -136,10 +136,16 @@ export async function assertPosition(
   }
   const { first_seq: first, last_seq: last } = (await jsm.streams.info(stream)).state
   if (last < sequence)
-    throw new LogMismatchError('gone backwards', where, `message ${sequence}`, `an end at ${last}`)
+    throw new LogMismatchError(
+      'gone backwards',
+      where,
+      `message ${sequence}`,
+      `a stream that ends at ${last}`,
+    )
   // Everything up to it was purged after it had been read, and nothing came since: nothing is lost.
   if (first === sequence + 1 && index === undefined) return
-  const there = first > sequence ? `a beginning at ${first}` : `none there, and a beginning at ${first}`
+  const there =
+    first > sequence ? `a stream that starts at ${first}` : `a gap in a stream that starts at ${first}`
   throw new LogMismatchError('purged', where, `message ${sequence}, the last one read`, there)
 }
 

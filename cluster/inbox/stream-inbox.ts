@@ -118,7 +118,7 @@ export class StreamInbox implements Inbox {
       this.#end()
       if (error instanceof LogMismatchError || error instanceof PerdureError) throw error
       throw new UnavailableError(
-        `${this.#stream}, shard ${this.#deps.shard}: cannot be read: ${messageOf(error)}`,
+        `cannot read shard ${this.#deps.shard} from stream ${this.#stream}: ${messageOf(error)}`,
       )
     }
   }
@@ -163,7 +163,7 @@ export class StreamInbox implements Inbox {
       if (!this.#isReading) return session.close()
       if (session.isOver || changes !== this.#changes) {
         session.close()
-        throw new UnavailableError(`${this.#stream}: its consumer was lost while it was made`)
+        throw new UnavailableError(`${this.#stream}: the consumer was lost while it was being created`)
       }
       this.#session = session
     } finally {
@@ -427,7 +427,7 @@ export class Arrivals {
 /** The check itself failed: the command is refused, and becomes a dead letter with its content. */
 function unchecked({ command }: Delivery, error: unknown): PerdureError {
   const reason = messageOf(error)
-  return new UnavailableError(`the check of the command failed: ${reason}`, command.target)
+  return new UnavailableError(`the command could not be validated: ${reason}`, command.target)
 }
 
 // Reads a message with commands from another shard, as `log/commit-messages.ts` writes it.
@@ -448,7 +448,7 @@ export function readSentCommands(
     const commands = decode(body)
     if (!Array.isArray(commands) || commands.length === 0) return { found: 'no list' }
     const odd = commands.findIndex(one => !isCommand(one))
-    return odd === -1 ? { commands } : { found: `a list whose item ${odd} is no command` }
+    return odd === -1 ? { commands } : { found: `a list whose item ${odd} is not a command` }
   } catch (error) {
     return { found: toErrorValue(error).message }
   }

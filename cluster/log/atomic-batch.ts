@@ -101,6 +101,6 @@ function outcomeOf(reply: PublishReply, count: number): BatchOutcome {
     return { kind: IMPOSSIBLE_CODES.includes(error.err_code) ? 'impossible' : 'unknown', why }
   }
   if (!seq || (reply.count ?? 1) !== count)
-    return { kind: 'unknown', why: `answered ${JSON.stringify(reply)}` }
+    return { kind: 'unknown', why: `unexpected reply ${JSON.stringify(reply)}` }
   return { kind: 'stored', first: seq - count + 1 }
 }

@@ -163,7 +163,7 @@ class OwnedShard implements ShardLog {
   async append(commit: Commit, before?: StatesBefore): Promise<LogPosition> {
     if (this.#failure !== undefined) throw this.#failure
     if (this.#inFlightCommit !== undefined)
-      throw new Error(`shard ${this.#shard}: a commit is in flight already`)
+      throw new Error(`shard ${this.#shard}: a commit is already in flight`)
     const bytes = this.#writer.pack(commit, before)
     const writing = commitWriting(this.#deps, this.#shard, this.#epoch, nuid.next(), commit, bytes)
     const { incarnation } = this.#deps.layout

@@ -121,7 +121,7 @@ class LogCommitReader implements CommitReader {
         if (this.#stopped.signal.aborted) break
         await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
       }
-      this.#end(new Error(`the reading of shard ${this.#shard} was stopped`))
+      this.#end(new Error(`the log reader of shard ${this.#shard} was stopped`))
     } catch (error) {
       this.#end(error)
       throw error

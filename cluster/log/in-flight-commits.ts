@@ -81,7 +81,7 @@ export class InFlightCommit implements Append {
   /** Reports an error because nobody waits any more. The commit may still be written. */
   giveUp(): void {
     const { shard } = this.writing
-    this.fail(new UnavailableError(`shard ${shard} was given up while a commit was in flight`))
+    this.fail(new UnavailableError(`shard ${shard} was released while a commit was in flight`))
   }
 }
 
@@ -178,7 +178,7 @@ export class InFlightCommits {
 
   async #waitForRoom(appends: readonly InFlightCommit[], why: string): Promise<void> {
     const { clock, limits, layout, storage } = this.#deps
-    const reason = `the servers of the cluster have no room in stream ${layout.names.journalStream}: ${why}`
+    const reason = `NATS has no space left in stream ${layout.names.journalStream}: ${why}`
     for (const append of appends) {
       if (append.isHeldUp) continue
       append.isHeldUp = true
@@ -218,7 +218,7 @@ export class InFlightCommits {
       only!.fail(
         new SetupError(
           'StreamMismatch',
-          `stream ${stream}: expected it to take a commit of shard ${only!.writing.shard}, found: ${why}`,
+          `stream ${stream} rejected a commit of shard ${only!.writing.shard}: ${why}`,
           { stream, shard: only!.writing.shard, found: why },
         ),
       )
@@ -278,7 +278,7 @@ export class InFlightCommits {
     const { kind, found } = await whyMissing(this.#deps, follows?.sequence ?? 0, there)
     const expected =
       follows === undefined
-        ? `the one made at ${journalCreated}`
+        ? `the stream created at ${journalCreated}`
         : `message ${follows.sequence} of commit ${follows.commitId}`
     return new LogMismatchError(kind, { stream: names.journalStream, shard: writing.shard }, expected, found)
   }

@@ -85,6 +85,6 @@ async function answered<T>(
     return await whileConnected(connection, ask)
   } catch (error) {
     if (error instanceof JetStreamApiError && error.code === NO_STREAM_CODE) return null
-    throw new UnavailableError(`stream ${stream}: expected an answer, found: ${messageOf(error)}`)
+    throw new UnavailableError(`request for stream ${stream} failed: ${messageOf(error)}`)
   }
 }

@@ -32,13 +32,13 @@ export async function surveyLog(
   own: Iterator<KeptCommit>,
 ): Promise<LogSurvey> {
   const { names, journalCreated } = deps.layout
-  const created = (await logState(deps))?.created ?? 'no time'
+  const created = (await logState(deps))?.created ?? 'an unknown time'
   if (created !== journalCreated)
     throw new LogMismatchError(
       'another stream',
       { stream: names.journalStream, shard },
-      `the one made at ${journalCreated}`,
-      `one made at ${created}`,
+      `the stream created at ${journalCreated}`,
+      `one created at ${created}`,
     )
   const comparison = new Comparison(own)
   const reader = followCommits(deps, shard, 'anything', ({ commit }) => {

@@ -52,13 +52,13 @@ export async function whyMissing(
   const state = await logState(deps)
   if (state === undefined) return { kind: 'another stream', found: 'no stream' }
   if (state.created !== deps.layout.journalCreated)
-    return { kind: 'another stream', found: `a stream made at ${state.created}` }
+    return { kind: 'another stream', found: `a stream created at ${state.created}` }
   if (there === 'foreign') return { kind: 'another stream', found: 'a message that is not a commit' }
   if (there !== undefined)
     return {
       kind: 'another stream',
-      found: `one of shard ${there.shard} with hash ${positionOf(there).hash}`,
+      found: `a commit of shard ${there.shard} with hash ${positionOf(there).hash}`,
     }
-  if (state.last < sequence) return { kind: 'gone backwards', found: `its end at ${state.last}` }
+  if (state.last < sequence) return { kind: 'gone backwards', found: `a stream that ends at ${state.last}` }
   return { kind: 'purged', found: `messages ${state.first} to ${state.last} without it` }
 }

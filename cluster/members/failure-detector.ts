@@ -179,7 +179,7 @@ export class FailureDetector {
     if (waits.length === 0) return
     this.#cancelJudge = clock.after(Math.max(waitMsMin, Math.min(...waits)), () => {
       this.#judge().catch((error: unknown) =>
-        this.#deps.onTrouble(`a member was not removed: ${String(error)}`),
+        this.#deps.onTrouble(`could not remove an unresponsive member: ${String(error)}`),
       )
     })
   }

@@ -38,7 +38,7 @@ export type HeartbeatNews =
 
 const task = workerData as HeartbeatTask
 const port = parentPort
-if (port === null) throw new Error('heartbeat-worker is the thread of a member, started by heartbeat.ts')
+if (port === null) throw new Error('heartbeat-worker must run in a worker thread, started by heartbeat.ts')
 const post = (news: HeartbeatNews): void => port.postMessage(news)
 
 const { limits } = task

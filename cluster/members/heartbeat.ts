@@ -63,7 +63,7 @@ export class Heartbeat {
       if (this.#isEnding || worker !== this.#worker) return
       this.#worker = undefined
       this.#cell.lost()
-      this.#lose(`the heartbeat thread ended with ${code}`)
+      this.#lose(`the heartbeat thread exited with code ${code}`)
       clock.after(limits.leaseMs / 3, () => {
         if (!this.#isEnding) this.start()
       })

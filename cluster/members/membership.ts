@@ -118,7 +118,8 @@ export class Membership {
    * this member cannot read. After an error nothing of the member remains.
    */
   async join(): Promise<void> {
-    if (this.#state !== 'new') throw new Error(`member ${this.id} joins once, and has ${this.#state} already`)
+    if (this.#state !== 'new')
+      throw new Error(`member ${this.id} cannot join twice: its state is '${this.#state}'`)
     this.#state = 'joining'
     try {
       this.#heartbeat.start()
@@ -185,7 +186,7 @@ export class Membership {
     if (this.#about.skewed)
       return {
         valid: false,
-        reason: `the clock of member ${this.id} is ${this.#failureDetector.skewMs} ms from the servers': at most ${clockSkewMsMax} are allowed`,
+        reason: `the clock of member ${this.id} differs from the NATS servers' by ${this.#failureDetector.skewMs} ms; the limit is ${clockSkewMsMax} ms. Synchronize it with NTP`,
       }
     const lost = this.#lossReason === undefined ? '' : ` (${this.#lossReason})`
     return { valid: false, reason: `member ${this.id} has not renewed its lease of ${leaseMs} ms${lost}` }

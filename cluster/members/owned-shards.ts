@@ -122,7 +122,7 @@ export class OwnedShards {
       if (await table.write(shard, record, seen)) return true
     }
     throw new UnavailableError(
-      `shard ${shard}: not released, its entry changed ${limits.shardWritesMax} times`,
+      `could not release shard ${shard}: its entry in the shard table changed ${limits.shardWritesMax} times`,
     )
   }
 

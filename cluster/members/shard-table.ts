@@ -88,7 +88,7 @@ export class ShardTable {
       return true
     } catch (error) {
       if (!isRevisionConflict(error))
-        throw new UnavailableError(`shard ${shard}: its entry in the table was not written: ${String(error)}`)
+        throw new UnavailableError(`could not update shard ${shard} in the shard table: ${String(error)}`)
     }
     const found = await this.#view.kv.get(key)
     const value = found === null ? undefined : this.#read(key, found.value)

@@ -106,7 +106,8 @@ export class FormatAgreement {
       await kv.put(WRITTEN_FORMAT, JSON.stringify(to), { previousSeq: this.#seen?.revision ?? 0 })
     } catch (error) {
       // Otherwise another member has raised it.
-      if (!isRevisionConflict(error)) onTrouble(`format ${written} is not written yet: ${String(error)}`)
+      if (!isRevisionConflict(error))
+        onTrouble(`could not enable format ${written}, will retry: ${String(error)}`)
     } finally {
       this.#isRaising = false
     }

@@ -125,7 +125,7 @@ export class Requests {
     const waiting = new Question(what, { answers, token, place }, listener, this.#ended)
     if (timeoutMs !== undefined)
       waiting.cancelAlarm = clock.after(timeoutMs, () =>
-        waiting.lose(new UnavailableError(`${what} did not answer within ${timeoutMs} ms`)),
+        waiting.lose(new UnavailableError(`${what} did not respond within ${timeoutMs} ms`)),
       )
     this.#waiting[place] = waiting
     return waiting
@@ -170,7 +170,7 @@ export class Requests {
   /** Fails all open requests because the connection was lost, and their answers may be with it. Callers may ask again. */
   lose(): void {
     for (const waiting of [...this.#waiting])
-      waiting?.lose(new UnavailableError('the connection to NATS was lost before the answer came'))
+      waiting?.lose(new UnavailableError('the connection to NATS was lost before the reply arrived'))
   }
 
   /** Fails all open requests, and later ones. */
@@ -197,7 +197,7 @@ export class Requests {
   #take(waiting: Question, { headers: head, data }: Msg): void {
     if (head === undefined) return waiting.take(data)
     if (head.code === NO_RESPONDERS)
-      return waiting.lose(new UnavailableError(`${waiting.what}: nobody answers at the moment`), true)
+      return waiting.lose(new UnavailableError(`${waiting.what}: no responders`), true)
     const count = Number(head.get(PARTS) || 1)
     if (count === 1) return waiting.take(data)
     const part = Number(head.get(PART))
@@ -213,7 +213,7 @@ export class Requests {
     waiting.bytes += data.length
     const { remoteReplyBytesMax } = this.#deps.limits
     if (waiting.bytes > remoteReplyBytesMax)
-      return waiting.lose(new TooLargeError('', 'the answer', waiting.bytes, remoteReplyBytesMax))
+      return waiting.lose(new TooLargeError('', 'the reply', waiting.bytes, remoteReplyBytesMax))
     if (parts.length < count) return
     waiting.parts = undefined
     waiting.take(Buffer.concat(parts))
@@ -226,7 +226,7 @@ function closed(): UnavailableError {
 
 /** The error for a request that could not be sent. */
 function lost(what: string, error: unknown): UnavailableError {
-  return new UnavailableError(`${what} cannot be asked: ${messageOf(error)}`)
+  return new UnavailableError(`cannot send a request to ${what}: ${messageOf(error)}`)
 }
 
 // Sends answers. Small ones to one client that are given in one turn are sent as one message, in order. Large ones are sent

@@ -70,7 +70,7 @@ export class PublicService {
     const service = await new Svcm(connection.nc as unknown as ServiceConnection).add({
       name: names.name,
       version,
-      description: 'actors: ask them, look at them, read their history',
+      description: 'Send events to actors, and read their state and history',
       metadata: { member },
       queue: QUEUE,
       statsHandler: ({ subject }) => Promise.resolve({ ...counts.get(subject) }),
@@ -98,7 +98,10 @@ export class PublicService {
     const asked = { verb, subject, headers: head, body }
     if (this.#answering.size >= limits.remoteRequestsMax) {
       count.refused++
-      const error = new OverloadedError('the requests that this member answers', limits.remoteRequestsMax)
+      const error = new OverloadedError(
+        'the number of requests in progress on this member',
+        limits.remoteRequestsMax,
+      )
       respond(message, answerer.refuse(asked, error))
       return
     }

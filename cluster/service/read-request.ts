@@ -140,8 +140,7 @@ function aboutAttempt(verb: 'done' | 'beat', message: PublicMessage, head: Heade
 function pollOf(message: PublicMessage, head: HeaderFields): PublicRequest {
   const name = message.subject.split('.').slice(2).join('.')
   const queue = textOf(name)
-  if (queue === undefined)
-    throw new InvalidEventError('poll', 'a percent-encoded name of a queue', `'${name}'`)
+  if (queue === undefined) throw new InvalidEventError('poll', 'a percent-encoded queue name', `'${name}'`)
   return { verb: 'poll', queue, fields: bodyFields(`queue ${name}`, message, head) }
 }
 
@@ -188,7 +187,7 @@ function untilOf({ kind, target }: Command, { until }: Options): string | undefi
     throw new InvalidEventError(target, `no Perdure-Until with a '${kind}' command`, `'${until}'`)
   const text = textOf(until)
   if (text !== undefined) return text
-  throw new InvalidEventError(target, 'a Perdure-Until that is well percent-encoded', `'${until}'`)
+  throw new InvalidEventError(target, 'a Perdure-Until with valid percent-encoding', `'${until}'`)
 }
 
 function optionsOf({ verb, headers }: PublicMessage): Options {
@@ -213,6 +212,6 @@ function numberOf<Name extends keyof Options>(
   const number = Number(text)
   if (/^\d+$/.test(text) && number >= least && number <= most)
     return { [name]: number } as { readonly [Key in Name]?: number }
-  const expected = `a ${OPTIONS[name]} that is a whole number from ${least} to ${most}`
+  const expected = `a ${OPTIONS[name]} that is an integer from ${least} to ${most}`
   throw new InvalidEventError(address, expected, `'${text}'`)
 }

@@ -70,7 +70,7 @@ export async function readTables(
   } catch (error) {
     const said = messageOf(error)
     const found = /creating store|no space/.test(said) ? `${said}; ${NOTHING_STORED}` : said
-    throw new UnavailableError(`the buckets of the cluster: expected an answer, found: ${found}`)
+    throw new UnavailableError(`cannot read the cluster's buckets: ${found}`)
   }
 }
 

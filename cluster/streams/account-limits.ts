@@ -51,7 +51,7 @@ export async function accountCapacity(jsm: JetStreamManager, replicas: number): 
 /** @throws SetupError `ServerUnfit` when there is too little space for a cluster. */
 export function assertSpace(room: AccountCapacity): void {
   if (room.bytes < BYTES_MIN)
-    throw unfit('room for streams (max_storage)', `at least ${BYTES_MIN} bytes`, `${Math.floor(room.bytes)}`)
+    throw unfit('space for streams (max_storage)', `at least ${BYTES_MIN} bytes`, `${Math.floor(room.bytes)}`)
 }
 
 /** Sizes for new streams, which leave space for streams without a bound. */
@@ -93,23 +93,23 @@ export function shardsWithin({ consumersMax }: AccountCapacity, shardsMax: numbe
 export function consumerWarnings({ consumersMax }: AccountCapacity, shards: number): string[] {
   const wanted = CONSUMERS_PER_SHARD * shards
   if (consumersMax >= wanted) return []
-  const advice = `raise max_consumers, or make a cluster of at most ${Math.floor(consumersMax / CONSUMERS_PER_SHARD)} shards`
+  const advice = `raise max_consumers, or create a cluster with at most ${Math.floor(consumersMax / CONSUMERS_PER_SHARD)} shards`
   if (consumersMax < shards)
     throw unfit(
-      'consumers of a stream (max_consumers)',
+      'consumers per stream (max_consumers)',
       `${wanted} for ${shards} shards`,
       `${consumersMax}: ${advice}`,
     )
   return [
-    `this account allows ${consumersMax} consumers of a stream, and ${shards} shards may want ${wanted}: ` +
-      `members may wait for each other when they take over; ${advice}`,
+    `the NATS account allows ${consumersMax} consumers per stream, but ${shards} shards may need ${wanted}: ` +
+      `takeovers may be delayed; ${advice}`,
   ]
 }
 
 function unfit(what: string, expected: string, found: string): SetupError {
   return new SetupError(
     'ServerUnfit',
-    `the account of the cluster's servers: expected ${what}: ${expected}, found ${found}`,
+    `the NATS account has too low a limit on ${what}: expected ${expected}, found ${found}`,
     {
       what,
       expected,

@@ -65,8 +65,8 @@ const FAILED_CODE = 10077
 
 /** Explains servers that answer requests but store no message. */
 export const NOTHING_STORED =
-  "the cluster's servers answer, and store nothing: see that their disks have room. A server whose disk was full stores " +
-  'nothing until it is started again'
+  'the NATS servers respond but cannot store messages: check their free disk space. A server whose disk was full must ' +
+  'be restarted'
 
 export function isFull({ err_code: code, description }: StoreRefusal): boolean {
   if (FULL_CODES.includes(code)) return true

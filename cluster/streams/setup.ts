@@ -127,7 +127,7 @@ function wantedShape(
   const shards = shape.shards ?? made ?? shardsWithin(room, DEFAULTS.shards)
   for (const [name, value] of Object.entries({ ...given, shards }))
     if (!Number.isInteger(value) || value < 1)
-      throw new SetupError('InvalidDefinition', `${name}: expected a whole number from 1, found ${value}`)
+      throw new SetupError('InvalidDefinition', `${name}: expected a positive integer, found ${value}`)
   if (shards > SHARDS_MAX)
     throw new SetupError('InvalidDefinition', `shards: expected at most ${SHARDS_MAX}, found ${shards}`)
   const wanted = { ...DEFAULTS, ...given, shards }
@@ -152,7 +152,14 @@ async function assertNoneGone(
 async function ensure(jsm: JetStreamManager, plan: StreamPlan, mustExist: boolean): Promise<StreamInfo> {
   const stream = plan.config.name
   const info = await infoOf(jsm, stream)
-  if (info === undefined && mustExist) throw mismatch(stream, 'it', 'there', NO_STREAM)
+  if (info === undefined && mustExist)
+    throw mismatch(
+      stream,
+      'it',
+      'there',
+      NO_STREAM,
+      `stream ${stream} does not exist: check the cluster name, or start a member to create it`,
+    )
   const found = info ?? (await make(jsm, plan))
   const difference = differenceOf(plan, found)
   if (difference === undefined) return found
@@ -169,7 +176,8 @@ async function make(jsm: JetStreamManager, plan: StreamPlan): Promise<StreamInfo
       throw unanswered(stream, error)
     const rival = TAKEN_CODES.includes(error.code) ? await infoOf(jsm, stream) : undefined
     if (rival !== undefined) return rival
-    throw mismatch(stream, 'its making', 'to be granted', `${error.message} (${error.code})`)
+    const found = `${error.message} (${error.code})`
+    throw mismatch(stream, 'its making', 'to be granted', found, `cannot create stream ${stream}: ${found}`)
   }
 }
 
@@ -202,16 +210,18 @@ async function infoOf(jsm: JetStreamManager, stream: string): Promise<StreamInfo
   }
 }
 
-function mismatch(stream: string, field: string, expected: string, found: string): SetupError {
-  return new SetupError(
-    'StreamMismatch',
-    `stream ${stream}: expected ${field} to be ${expected}, found ${found}`,
-    { stream, field, expected, found },
-  )
+function mismatch(
+  stream: string,
+  field: string,
+  expected: string,
+  found: string,
+  message = `stream ${stream}: expected ${field} to be ${expected}, found ${found}`,
+): SetupError {
+  return new SetupError('StreamMismatch', message, { stream, field, expected, found })
 }
 
 function unanswered(stream: string, error: unknown): UnavailableError {
-  return new UnavailableError(`stream ${stream}: expected an answer, found: ${messageOf(error)}`)
+  return new UnavailableError(`request for stream ${stream} failed: ${messageOf(error)}`)
 }
 
 function warningsOf(info: StreamInfo, asked: ClusterShape, wanted: StreamShape): string[] {
@@ -222,7 +232,7 @@ function warningsOf(info: StreamInfo, asked: ClusterShape, wanted: StreamShape):
   if (asked.duplicateWindowMs !== undefined && info.config.subject_transform !== undefined)
     if (window / 1e6 < wanted.duplicateWindowMs)
       warnings.push(
-        `stream ${name}: expected ids to be remembered for ${wanted.duplicateWindowMs} ms, found ${window / 1e6}`,
+        `stream ${name}: expected a duplicate window of ${wanted.duplicateWindowMs} ms, found ${window / 1e6} ms`,
       )
   return warnings
 }
@@ -299,7 +309,7 @@ async function incarnationOf(
     if (await wrote(bucket, next, entry?.revision ?? 0)) return next.incarnation
   }
   throw new UnavailableError(
-    `bucket ${names.shardsBucket}: expected to write '${KEY}' within ${TRIES_MAX} tries, found it changed each time`,
+    `bucket ${names.shardsBucket}: could not write key '${KEY}': it was changed concurrently in each of ${TRIES_MAX} attempts`,
   )
 }
 
@@ -332,7 +342,7 @@ async function lastIn(connection: ClusterConnection, names: Names): Promise<numb
 function remade(names: Names, known: LogIncarnation, journal: StreamInfo): SetupError {
   return new SetupError(
     'StreamMismatch',
-    `stream ${names.journalStream}: expected the one made at ${known.created} (log ${known.incarnation}), found one made at ${journal.created}: it was deleted and recreated, or restored from another backup`,
+    `stream ${names.journalStream}: expected the stream created at ${known.created} (log ${known.incarnation}), found one created at ${journal.created}: it was deleted and recreated, or restored from another backup`,
     {
       stream: names.journalStream,
       field: 'created',

@@ -141,6 +141,6 @@ export function readBody(bytes: Uint8Array, type: string = JSON_TYPE): Read {
 }
 
 function fromJson(bytes: Uint8Array): unknown {
-  if (bytes.length === 0) throw new Error('no bytes at all')
+  if (bytes.length === 0) throw new Error('an empty body')
   return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
 }

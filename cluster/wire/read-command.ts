@@ -110,7 +110,7 @@ export function targetOf(
     wrong === undefined ? 'address' : wrong === type ? 'type' : wrong === key ? 'key' : 'Perdure-Child'
   const expected =
     wrong === undefined
-      ? `a type, a key and at most ${limits.childDepthMax} children below`
+      ? `a type, a key and at most ${limits.childDepthMax} levels of children`
       : `A–Z a–z 0–9 _ - ~ : and all else percent-encoded, at most ${limits.addressTokenBytesMax} bytes`
   const found = wrong === undefined ? `'${subject}' with child '${child ?? ''}'` : `'${wrong}'`
   return new InvalidKeyError(what, expected, found, standIn(subject, limits))
@@ -142,7 +142,7 @@ function headersRefusal(
   const { misspelled } = fields
   if (misspelled !== undefined)
     return new InvalidEventError(address, `the header ${meantHeader(misspelled)}`, `'${misspelled}'`)
-  return found === undefined ? undefined : new InvalidEventError(address, 'headers as NATS has them', found)
+  return found === undefined ? undefined : new InvalidEventError(address, 'valid NATS headers', found)
 }
 
 function commandIdOf(
@@ -158,7 +158,7 @@ function commandIdOf(
   const max = deps.limits.commandIdCharsMax
   if (id !== undefined && id !== '' && id.length <= max) return id
   const found = id === undefined ? `'${raw}'` : `${id.length} characters`
-  const expected = `1 to ${max} characters, '%' and what is not printable ASCII percent-encoded`
+  const expected = `1 to ${max} characters, with '%' and anything but printable ASCII percent-encoded`
   return new InvalidKeyError('command id', expected, found, address)
 }
 
@@ -267,7 +267,7 @@ function endOf({ type, reason, ...more }: ActorEvent, envelope: Envelope): Part<
   if (typeof reason === 'string' && reason.trim() !== '' && unknown === undefined)
     return { ...envelope, kind: 'operator', order: { type: 'terminate', reason } }
   const found = unknown === undefined ? shape(reason) : `'${unknown}'`
-  return new InvalidEventError(envelope.target, `a text as the 'reason' of '${type}'`, found)
+  return new InvalidEventError(envelope.target, `a non-empty string as the 'reason' of '${type}'`, found)
 }
 
 const NOTHING = {}

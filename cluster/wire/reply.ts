@@ -21,7 +21,7 @@ const CREATED = 4
 type Shown = Partial<Pick<ActorSnapshot, 'value' | 'context' | 'output' | 'error'>>
 
 /**
- * Never throws: if the answer cannot be encoded, the result is an error that says so.
+ * Never throws: if the reply cannot be encoded, the result is an error that says so.
  * @param isBare whether only value, tags and status of the state are included besides its encoded form.
  */
 export function answerBytes(answer: CommandOutcome, isBare = false): Uint8Array {
@@ -30,7 +30,7 @@ export function answerBytes(answer: CommandOutcome, isBare = false): Uint8Array 
     return 'letter' in answer ? packFrame([LETTER, answer.letter]) : appliedBytes(answer.applied, isBare)
   } catch (error) {
     const { message } = toErrorValue(error)
-    const internalError = new UnavailableError(`the answer cannot be encoded: ${message}`, undefined, false)
+    const internalError = new UnavailableError(`the reply cannot be encoded: ${message}`, undefined, false)
     return packFrame([ERROR, toWireError(internalError)])
   }
 }
@@ -54,7 +54,7 @@ export function readReply(bytes: Uint8Array): CommandOutcome {
     throw new Error(`an error of code '${code}'`)
   } catch (error) {
     const { message } = toErrorValue(error)
-    return { ok: false, error: new UnavailableError(`expected an answer of a member, found ${message}`) }
+    return { ok: false, error: new UnavailableError(`expected a reply from a member, found ${message}`) }
   }
 }
 
@@ -130,7 +130,7 @@ export function packFrame(head: unknown, state: Uint8Array = NO_STATE): Uint8Arr
 export function readFrame(bytes: Uint8Array): StateFrame {
   const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = LENGTH_BYTES + (all.length < LENGTH_BYTES ? 0 : all.readUInt32LE())
-  if (end > all.length) throw new Error(`${all.length} bytes are not a valid answer from a member`)
+  if (end > all.length) throw new Error(`${all.length} bytes are not a valid reply from a member`)
   const state = new Uint8Array(bytes.buffer, bytes.byteOffset + end, bytes.length - end)
   return { head: decode(all.subarray(LENGTH_BYTES, end)), state }
 }

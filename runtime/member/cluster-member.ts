@@ -395,7 +395,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
     void outage.lasted.then(() => {
       logger.warn(
         { waitedMs: limits.stopAwayMsMax },
-        'the member stops without a connection to the servers: its lease will run out',
+        'the member is stopping without a connection to NATS: its lease will expire',
       )
       return disconnect()
     })

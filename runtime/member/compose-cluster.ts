@@ -63,17 +63,17 @@ import { openShard, setAside } from './shards/shard-directory.js'
 import { watchStreams, withinBatch } from './streams.js'
 
 export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'shards' | 'replicas'> {
-  /** This member's name: a token, unique in the cluster. Made of host and process id when absent. */
+  /** This member's name, unique in the cluster and valid as a NATS subject token. Default: derived from the host name and process id. */
   readonly member?: string
   /**
-   * Confirms, for one start, that data may be lost. If the log was recreated it continues from the journals, for each shard from the
-   * longest. If the log lost its end it continues without it, and longer journals are set aside. If the stream of commands was lost or
-   * recreated it is read from its beginning; commands that were applied before are recognized as long as actors remember their ids.
+   * Accepts, for this start, that data may be lost. If the log was recreated, each shard continues from its longest journal. If the log
+   * was truncated, the shard continues without the lost commits and longer journals are set aside. If the command stream was lost or
+   * recreated, it is read from the start; commands that were already applied are deduplicated as long as actors remember their ids.
    */
   readonly acceptLogLoss?: boolean
   /**
-   * Confirms, for one start, that actors may be lost: a shard of which neither the log nor any started member has anything starts empty,
-   * although it may have had actors.
+   * Accepts, for this start, that actors may be lost: a shard that is neither in the log nor on any running member starts empty, even if
+   * it had actors.
    */
   readonly acceptShardLoss?: boolean
 }
@@ -132,7 +132,7 @@ async function composed(
     const admitted = await admitDirectory({ ...parts, member: id, connection })
     const { layout } = admitted
     for (const warning of layout.warnings)
-      logger.warn({ warning }, 'the cluster differs from what was requested')
+      logger.warn({ warning }, 'the stream settings differ from those requested')
     const within = withinBatch(limits, layout)
     return await joined(id, { ...parts, limits: within, bindings, own, connection, ...admitted }, release)
   } catch (error) {

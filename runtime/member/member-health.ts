@@ -16,7 +16,7 @@ export interface WatchedMember {
 /** Ready means: connected, the lease holds, commits can be stored, and all shards that the member should own are running. */
 export function memberHealth(member: WatchedMember, storage: StorageHealth): Health {
   const { membership, shards, broken, isConnected, isStopping } = member
-  if (isStopping) return { unready: 'the member stops' }
+  if (isStopping) return { unready: 'the member is stopping' }
   if (!isConnected) return { unready: 'the member has no connection to NATS' }
   // Checked first, since it may be the reason why the lease is not renewed.
   if (storage.trouble !== undefined) return { unready: storage.trouble }
@@ -24,10 +24,11 @@ export function memberHealth(member: WatchedMember, storage: StorageHealth): Hea
   if (!validity.valid) return { unready: validity.reason }
   const owned = new Set(shards.filter(shard => shard.isOwned).map(shard => shard.number))
   const stopped = [...broken.keys()]
-  if (stopped.length > 0) return { unready: `shards that cannot be brought up here: ${stopped.join(', ')}` }
+  if (stopped.length > 0)
+    return { unready: `shards that failed to start on this member: ${stopped.join(', ')}` }
   const missing = [...membership.wanted().own].filter(shard => !owned.has(shard))
   if (missing.length > 0)
-    return { unready: `shards meant for this member and not taken up yet: ${missing.join(', ')}` }
+    return { unready: `shards assigned to this member that are not running yet: ${missing.join(', ')}` }
   return {}
 }
 

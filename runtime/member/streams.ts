@@ -43,7 +43,7 @@ export function watchStreams(deps: WatchDeps): () => void {
     const { bytes, bytesMax, isFull } = await accountUse(connection, layout.durability.replicas)
     // Heartbeats are the smallest messages that are stored. If even they fail, nothing can be stored.
     if (!isFull) return (membership.leaseStats.ageMs ?? 0) > 2 * limits.leaseMs ? NOTHING_STORED : undefined
-    return `the account of the cluster's servers is full: its streams hold ${bytes} of ${bytesMax} bytes`
+    return `the NATS account is full: its streams hold ${bytes} of ${bytesMax} bytes`
   }
   const now = async () => {
     await Promise.all([
@@ -85,7 +85,7 @@ export function purgeCommands(
     await retention
       .forget(positionsOf(shards()))
       .catch((error: unknown) =>
-        logger.warn({ error: toErrorValue(error) }, 'committed commands were not purged'),
+        logger.warn({ error: toErrorValue(error) }, 'could not purge committed commands'),
       )
     if (!isOver) later()
   }
@@ -124,7 +124,7 @@ export function withinBatch(
     const expected = Math.ceil(bytesMin / chunkBytes / CHUNKS_SHARE)
     throw new SetupError(
       'ServerUnfit',
-      `the cluster's servers: expected atomic batches of at least ${expected} messages (max_msgs of 'batch' in the limits of ` +
+      `NATS: expected atomic batches of at least ${expected} messages (max_msgs of 'batch' in the limits of ` +
         `JetStream), found ${batchMessagesMax}`,
       { expected, found: batchMessagesMax },
     )

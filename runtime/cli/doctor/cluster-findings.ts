@@ -61,7 +61,7 @@ async function serverFindings(first: ServerRow, flags: ClusterFlags): Promise<Fi
   const findings: Finding[] = [...named.values()].map(({ name, server, version, roundTripMs }) => ({
     about: `server ${name}`,
     verdict: 'good',
-    found: `${version} at ${server}, answers in ${roundTripMs} ms`,
+    found: `${version} at ${server}, round trip ${roundTripMs} ms`,
   }))
   for (const one of others)
     if ('error' in one)
@@ -69,7 +69,8 @@ async function serverFindings(first: ServerRow, flags: ClusterFlags): Promise<Fi
         about: `server at ${one.url}`,
         verdict: 'poor',
         found: one.error,
-        advice: 'it is one of the cluster that cannot be reached from here: a member may need it',
+        advice:
+          'this server of the NATS cluster is unreachable from here: check that the members can reach it',
       })
   const versions = new Set(known.map(one => one.version))
   if (versions.size > 1)
@@ -77,7 +78,7 @@ async function serverFindings(first: ServerRow, flags: ClusterFlags): Promise<Fi
       about: 'server versions',
       verdict: 'poor',
       found: [...versions].join(', '),
-      advice: 'run one version on all',
+      advice: 'run the same version on all servers',
     })
   return findings
 }
@@ -112,7 +113,7 @@ async function durabilityFindings(
           about: 'copies of the log',
           verdict: 'poor',
           found: String(replicas),
-          advice: 'three servers and three replicas survive the loss of one (--replicas 3 when it is made)',
+          advice: 'to survive the loss of a server, run three and create the cluster with --replicas 3',
         },
     ...(asynchronous.length === 0
       ? await syncFindings(monitors)
@@ -120,7 +121,7 @@ async function durabilityFindings(
           {
             about: 'writes to the disk',
             verdict: 'bad',
-            found: `acknowledged before they are made: ${asynchronous.join(', ')}`,
+            found: `acknowledged before they reach the disk: ${asynchronous.join(', ')}`,
             advice: "set the stream's persist_mode to its default",
           } as const,
         ]),
@@ -134,7 +135,7 @@ function accountFindings({ bytes, bytesMax, isFull }: AccountUse): Finding[] {
   const found = `its streams hold ${bytes.toLocaleString('en')} of ${bytesMax.toLocaleString('en')} bytes`
   const advice =
     'raise its max_file (max_storage), or delete unused streams; when it is full, commands are refused ' +
-    'until there is room again'
+    'until space is freed'
   if (isFull) return [{ about, verdict: 'bad', found, advice }]
   return [
     bytes / bytesMax >= FILL_POOR
@@ -167,7 +168,7 @@ function clockFindings({ members, aheadMs }: ClusterTables): Finding[] {
   return clocks.map(({ about, ms }) => {
     const found = `${Math.abs(Math.round(ms))} ms ${ms < 0 ? 'behind' : 'ahead of'} the servers'`
     if (Math.abs(ms) <= limits.clockSkewMsMax / 2) return { about, verdict: 'good', found }
-    const advice = `further off than ${limits.clockSkewMsMax} ms a member may own no shards: mind its NTP`
+    const advice = `a member whose clock is off by more than ${limits.clockSkewMsMax} ms cannot own shards: synchronize the clock with NTP`
     return { about, verdict: Math.abs(ms) > limits.clockSkewMsMax ? 'bad' : 'poor', found, advice }
   })
 }
@@ -194,15 +195,16 @@ function memberFindings(
         about: `member ${member}`,
         verdict: 'poor',
         found: silence ?? '',
-        advice: 'it was just killed, or hangs: others take its shards when its lease is over',
+        advice:
+          'it was just killed or is unresponsive: other members take over its shards when its lease expires',
       }),
     ),
     ...outdated.map(
       ({ id }): Finding => ({
         about: `member ${id}`,
         verdict: 'poor',
-        found: 'does not read what newer members write, and is given no shards',
-        advice: 'start it with the version of Perdure that the others have',
+        found: 'cannot read the format that newer members write, so it gets no shards',
+        advice: 'upgrade it to the version of Perdure that the other members run',
       }),
     ),
     ...memberCopies.flatMap(({ member, trouble }): Finding[] =>
@@ -213,7 +215,7 @@ function memberFindings(
               about: `commits of member ${member}`,
               verdict: 'bad',
               found: trouble,
-              advice: 'free disk space there: commits then continue',
+              advice: 'free disk space on that member; commits resume automatically',
             },
           ],
     ),
@@ -223,7 +225,7 @@ function memberFindings(
           about: 'shards',
           verdict: 'bad',
           found: `no member owns ${unowned.join(', ')}`,
-          advice: `they are taken within ${limits.leaseMs + 500} ms where a member can; if not, its log says why`,
+          advice: `a member should take them over within ${limits.leaseMs + 500} ms; if none does, check the members' logs`,
         },
     ...(alone === 0 || members.length === 0
       ? []
@@ -232,7 +234,7 @@ function memberFindings(
             about: 'standbys',
             verdict: 'note',
             found: `${alone} shards have none`,
-            advice: 'a second member takes over at once',
+            advice: 'start a second member, which can take over immediately',
           } as const,
         ]),
   ]
@@ -255,9 +257,9 @@ async function journalFindings(
           {
             about,
             verdict: 'bad',
-            found: `its journal reaches log ${copy.incarnation}, message ${copy.sequence}; the log ends at ${end} of log ${layout.incarnation}`,
+            found: `its journal ends at log ${copy.incarnation}, message ${copy.sequence}; the log ends at ${end} of log ${layout.incarnation}`,
             advice:
-              'the stream lost its end, or an older store was restored: the journal is the furthest there is',
+              'the stream was truncated or restored from an older backup: keep this journal, it holds commits that the log lacks',
           },
         ]
       return []
@@ -265,7 +267,7 @@ async function journalFindings(
   )
   if (findings.length > 0) return findings
   const copies = memberCopies.reduce((sum, one) => sum + one.copies.length, 0)
-  return [{ about: 'journals', verdict: 'good', found: `${copies} copies, none beyond the log` }]
+  return [{ about: 'journals', verdict: 'good', found: `${copies} copies, none ahead of the log` }]
 }
 
 // Checks whether the servers write to disk before they acknowledge. Only their monitoring ports show this, if they are
@@ -290,7 +292,7 @@ export async function syncFindings(urls: readonly string[]): Promise<readonly Fi
       about: 'writes to the disk',
       verdict: 'note',
       found:
-        'servers tell clients nothing of their sync_interval (see --monitor); unless set, they acknowledge before the disk has it',
+        'sync_interval is unknown (pass --monitor to check it); by default NATS acknowledges writes before they reach the disk',
       advice: ADVICE,
     },
   ]
@@ -302,12 +304,13 @@ async function syncFinding(url: string): Promise<Finding> {
     const varz = (await (await fetch(new URL('/varz', url), { signal })).json()) as Varz
     const about = `writes to the disk of ${varz.server_name ?? url}`
     const { sync_always: always, sync_interval: intervalNs } = varz.jetstream?.config ?? {}
-    if (always === true) return { about, verdict: 'good', found: 'before it acknowledges' }
-    if (intervalNs === undefined) return { about, verdict: 'note', found: 'its monitoring port does not say' }
+    if (always === true) return { about, verdict: 'good', found: 'synced before they are acknowledged' }
+    if (intervalNs === undefined)
+      return { about, verdict: 'note', found: 'its monitoring port does not report sync_interval' }
     return {
       about,
       verdict: 'poor',
-      found: `every ${intervalNs / 1e9} s: acknowledged before`,
+      found: `synced every ${intervalNs / 1e9} s, after they are acknowledged`,
       advice: ADVICE,
     }
   } catch (error) {

@@ -34,9 +34,9 @@ export async function copyFindings(
     findings.push(...(await ofShard(cluster, shard, copies)))
   }
   if (compared === 0)
-    return [{ about: 'digests', verdict: 'note', found: 'no shard has two copies to be compared' }]
+    return [{ about: 'digests', verdict: 'note', found: 'no shard has two copies to compare' }]
   if (findings.length > 0) return findings
-  const found = `${compared} shards: the copies say the same of the last ${COMPARED_MAX} entries they share`
+  const found = `${compared} shards: all copies agree on their last ${COMPARED_MAX} common entries`
   return [{ about: 'digests', verdict: 'good', found }]
 }
 
@@ -61,7 +61,7 @@ async function ofShard(cluster: ReachedCluster, shard: number, copies: readonly 
       verdict: 'bad',
       found: `${members} differ in entries ${request.after + 1} to ${to}, or in the records of their actors`,
       advice:
-        "'perdure verify' on each one's directory of the shard tells which is wrong; moved away while its member is stopped, it is read again from the log",
+        "run 'perdure verify' on each member's directory of the shard. Stop the member with the wrong copy and move that directory away: it is rebuilt from the log",
     },
   ]
 }
@@ -100,7 +100,7 @@ async function digestOf(
   try {
     const answer = await askedMember(cluster, member, 'digest', { body: encode(request) })
     if (answer.ok && 'digest' in answer) return answer.digest
-    return answer.ok ? 'its answer has an unexpected form' : answer.message
+    return answer.ok ? 'its reply is malformed' : answer.message
   } catch (error) {
     return toErrorValue(error).message
   }
@@ -132,8 +132,9 @@ function imagesFinding(
     return {
       about,
       verdict: 'bad',
-      found: `part of an image is gone from its stream: shards ${torn.join(', ')}`,
-      advice: 'the log of those is kept meanwhile; members make new ones as commits come',
+      found: `checkpoint chunks are missing from the stream: shards ${torn.join(', ')}`,
+      advice:
+        'members create new checkpoints as commits arrive; until then the logs of these shards are not purged',
     }
   const overdue = rows
     .filter(row => isOverdue(row, positionOf(row.shard, memberCopies)))
@@ -142,14 +143,14 @@ function imagesFinding(
     return {
       about,
       verdict: 'poor',
-      found: `shards ${overdue.join(', ')} should have newer ones`,
-      advice: "a member's log says why they are not made; until then the log grows",
+      found: `checkpoints are overdue for shards ${overdue.join(', ')}`,
+      advice: "check the members' logs for the cause; the commit log grows until checkpoints succeed",
     }
   const newest = rows.flatMap(({ images }) => images[0] ?? [])
-  if (newest.length === 0) return { about, verdict: 'good', found: 'none is due yet' }
+  if (newest.length === 0) return { about, verdict: 'good', found: 'no checkpoint is due yet' }
   const oldest = Math.min(...newest.map(one => one.at))
   const bytes = rows.reduce((sum, { images }) => sum + images.reduce((all, one) => all + one.bytes, 0), 0)
-  const found = `${newest.length} of ${rows.length} shards have one, ${bytes.toLocaleString('en')} bytes in all; the oldest of the newest was made ${ago(now - oldest)}`
+  const found = `${newest.length} of ${rows.length} shards have a checkpoint, ${bytes.toLocaleString('en')} bytes in total; the least recent shard was checkpointed ${ago(now - oldest)}`
   return { about, verdict: 'good', found }
 }
 
@@ -169,7 +170,7 @@ function floorFinding(rows: readonly CheckpointRow[], now: number): Finding {
   const floors = rows.flatMap(({ floor }) => floor ?? [])
   if (floors.length === 0) return { about, verdict: 'good', found: 'none: the log has every commit' }
   const oldest = Math.min(...floors.map(one => one.at))
-  const found = `${floors.length} of ${rows.length} logs begin with an image; the oldest of these floors was raised ${ago(now - oldest)}`
+  const found = `${floors.length} of ${rows.length} shard logs are purged up to a checkpoint; the least recent was purged ${ago(now - oldest)}`
   return { about, verdict: 'good', found }
 }
 
@@ -183,9 +184,9 @@ function historyFindings(memberCopies: readonly MemberCopies[]): Finding[] {
     {
       about: 'history',
       verdict: 'note',
-      found: `begins with an image on every member: shards ${lost.join(', ')}`,
+      found: `starts at a checkpoint on every member: shards ${lost.join(', ')}`,
       advice:
-        'what came before is in the journals of members that are gone, set aside, or in backups: read it there',
+        'earlier history exists only in backups, in journals that were set aside, or in the directories of former members',
     },
   ]
 }

@@ -78,14 +78,14 @@ async function runtimeFinding(path: string): Promise<{ finding: Finding; running
     const { status, body } = await connection.request({ method: 'GET', path: '/readyz', headers: {} })
     if (status === 200) return { finding: { about, verdict: 'good', found }, running }
     const { error } = JSON.parse(Buffer.from(body).toString()) as { error: { message: string } }
-    const advice = 'it takes no commands at present: see its log'
+    const advice = 'it is not accepting commands: check its log'
     return {
       finding: { about, verdict: 'bad', found: `${found}, not ready: ${error.message}`, advice },
       running,
     }
   } catch (error) {
     if (!(error instanceof PerdureError)) throw error
-    const advice = 'it may be blocked or stopping: see its log, and restart it if that lasts'
+    const advice = 'it may be blocked or stopping: check its log, and restart it if this persists'
     return { finding: { about, verdict: 'bad', found: error.message, advice } }
   } finally {
     connection.close()
@@ -96,8 +96,8 @@ function withoutSocket(path: string): string {
   const pid = livingHolder(path)?.pid
   if (pid !== undefined) return `running, pid ${pid}, without a control socket`
   return existsSync(join(path, 'holder.json'))
-    ? 'none runs on this machine; the last one was killed, or runs on another'
-    : 'none runs'
+    ? 'not running on this machine; it was killed, or is running on another machine'
+    : 'not running'
 }
 
 interface JournalCheck {
@@ -144,7 +144,7 @@ function recordFindings(journal: string, { damagedRecords }: JournalIntegrity): 
 
 function memberFindings(path: string): Finding[] {
   const aside = [...new Set(shardsSetAside(path))]
-  const advice = 'the log has replaced them: delete shard-N.set-aside-… when nobody needs their histories'
+  const advice = 'the log has replaced them: delete shard-N.set-aside-… once you no longer need their history'
   return [
     clusterFinding(path),
     ...(aside.length === 0
@@ -177,7 +177,8 @@ function diskFinding(path: string, checks: readonly JournalCheck[]): Finding {
   try {
     accessSync(path, constants.W_OK)
   } catch (error) {
-    const advice = 'a runtime of this user cannot use it: check its owner, its mode and how it is mounted'
+    const advice =
+      'a runtime started by this user cannot use it: check its owner, permissions and mount options'
     return { about, verdict: 'poor', found: `not writable: ${toErrorValue(error).message}`, advice }
   }
   const needs = checks.flatMap(({ integrity }) => integrity ?? [])
@@ -256,7 +257,7 @@ function versionFindings(counts: readonly ActorCount[], types: readonly TypeView
     some.map(({ type, version, count }) => `${type}@${version} (${count} active)`).join(', ')
   if (active.length === 0) return [{ about, verdict: 'good', found: 'no active actors' }]
   if (types === undefined) {
-    const advice = 'name the definitions with --actors, or ask while a runtime runs'
+    const advice = 'pass the definitions with --actors, or run this command while the runtime is running'
     return [{ about, verdict: 'note', found: `not compared with definitions: ${shown(active)}`, advice }]
   }
   const missing = active.filter(
@@ -265,7 +266,8 @@ function versionFindings(counts: readonly ActorCount[], types: readonly TypeView
   )
   if (missing.length === 0)
     return [{ about, verdict: 'good', found: 'all active actors have their definition' }]
-  const advice = "these actors wait until their definition is back: list an older version under 'previous'"
+  const advice =
+    "these actors are paused until their definition is available: list the older version under 'previous'"
   return [{ about, verdict: 'bad', found: `no definition of ${shown(missing)}`, advice }]
 }
 
@@ -277,7 +279,12 @@ function definitionFindings(bindings: Bindings, journal: Journal): Finding[] {
   } catch (error) {
     if (!(error instanceof SetupError) || error.code !== 'InvalidDefinition') throw error
     return [
-      { about: 'definitions', verdict: 'bad', found: 'a start with them is refused', advice: error.message },
+      {
+        about: 'definitions',
+        verdict: 'bad',
+        found: 'the runtime would refuse to start with them',
+        advice: error.message,
+      },
     ]
   }
 }

@@ -253,7 +253,7 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
     compact: () => compactAll(requests),
     backup: async () => {
       throw new UnavailableError(
-        'a cluster is not copied as one: back up each shard of a member, as in perdure backup TO --path DIR/shard-0',
+        'cannot back up a whole cluster at once: back up each shard of a member with perdure backup TO --path DIR/shard-0',
         undefined,
         false,
       )
@@ -300,7 +300,11 @@ function placeOf(letter: string): { readonly shard: number; readonly id: string 
   const at = letter.indexOf('.')
   const shard = Number(letter.slice(0, at))
   if (at < 1 || !Number.isSafeInteger(shard) || shard < 0)
-    throw new InvalidEventError('', "a letter's id as 'dead list' shows it, <shard>.<number>", `'${letter}'`)
+    throw new InvalidEventError(
+      '',
+      "a dead letter id of the form <shard>.<number>, as printed by 'dead list'",
+      `'${letter}'`,
+    )
   return { shard, id: letter.slice(at + 1) }
 }
 

@@ -101,7 +101,7 @@ export function waitForServers<Result>(
       return await request()
     } catch (error) {
       if (error instanceof PerdureError || error instanceof SetupError) throw error
-      throw new UnavailableError(`the servers did not answer in time: ${toErrorValue(error).message}`)
+      throw new UnavailableError(`the NATS servers did not respond in time: ${toErrorValue(error).message}`)
     }
   })
 }

@@ -84,7 +84,7 @@ export class ClusterErasure {
       await streams.removePadding().catch(() => {})
       const why = toErrorValue(error).message
       throw new UnavailableError(
-        `it is removed, but the cluster may still hold copies (${why}): repeat the erasure`,
+        `the actor was removed, but the cluster may still hold copies (${why}): repeat the erasure`,
         root,
       )
     }
@@ -115,7 +115,7 @@ export class ClusterErasure {
       if (new Set(images.map(one => one.shard)).size === layout.shards) return images
       await this.#pause(this.#deps.limits.shardRetryMs)
     }
-    throw new UnavailableError('not every shard has got a new image')
+    throw new UnavailableError('could not create a new checkpoint for every shard')
   }
 
   async #askAll(step: Step): Promise<ShardCheckpoint[]> {
@@ -131,7 +131,7 @@ export class ClusterErasure {
       const gone = new Promise<never>((_, reject) => {
         stopWatching = membership.onChange(() => {
           if (membership.members().every(one => one.id !== id))
-            reject(new UnavailableError(`member ${id} is gone`))
+            reject(new UnavailableError(`member ${id} left the cluster`))
         })
       })
       try {
@@ -210,7 +210,7 @@ export class ClusterErasure {
     const deadline = clock.elapsed() + limits.askTimeoutMs
     while (!(await isMet())) {
       if (clock.elapsed() > deadline)
-        throw new UnavailableError(`waited ${limits.askTimeoutMs} ms for ${what}`)
+        throw new UnavailableError(`timed out after ${limits.askTimeoutMs} ms waiting for ${what}`)
       await this.#pause(POLL_MS)
     }
   }

@@ -36,7 +36,7 @@ export interface MemberViews {
   readonly trouble: string | undefined
   /** Hands all shards over to other members and takes no new ones. Returns whether all were taken in time. It stays a member. */
   drain(): Promise<boolean>
-  /** @throws UnavailableError when the shard has no copy here. */
+  /** @throws UnavailableError when the shard has no copy on this member. */
   digestOf(request: DigestRequest): CopyDigest
 }
 
@@ -94,7 +94,7 @@ export function viewsOf(member: ViewedMember, shards: number, storage: StorageHe
     drain: () => membership.drain(),
     digestOf: ({ shard, ...stretch }) => {
       const journal = member.shard(shard)?.journal
-      if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy here`)
+      if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy on this member`)
       return copyDigest(journal, stretch)
     },
   }

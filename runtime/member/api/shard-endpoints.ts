@@ -151,7 +151,7 @@ class ShardVerbs {
     if (!isShardVerb(verb))
       throw new PerdureError(
         'InvalidEvent',
-        `no verb '${verb}': expected one of ${SHARD_VERBS.join(', ')}, follow`,
+        `unknown verb '${verb}': expected one of ${SHARD_VERBS.join(', ')}, follow`,
       )
     const call = this.#api[verb] as (request: unknown) => Promise<unknown>
     return call.call(this.#api, request)
@@ -183,7 +183,7 @@ class ShardVerbs {
   #publicError(thrown: unknown): PublicError {
     const known = asPublicError(thrown)
     if (known !== undefined) return known
-    this.#deps.logger.error({ error: toErrorValue(thrown) }, 'a request of another member failed')
+    this.#deps.logger.error({ error: toErrorValue(thrown) }, 'a request from another member failed')
     return internalError('the request')
   }
 }

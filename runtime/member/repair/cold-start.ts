@@ -49,7 +49,7 @@ export class ColdStart {
       const facts = { shard, image: id, position, historyFrom, madeBy: member, madeAt: at }
       this.#deps.logger.warn(
         facts,
-        'a shard starts here from an image: this member does not have its earlier history',
+        'a shard was restored from a checkpoint image: this member does not have its earlier history',
       )
     } catch (error) {
       // The log may have everything. If not, reading it will show that, and `begin` is called again.
@@ -73,7 +73,7 @@ export class ColdStart {
       if (image.log.incarnation !== incarnation) {
         refused.set(
           image.id,
-          `image ${image.id} is of log ${image.log.incarnation}, this one is ${incarnation}`,
+          `checkpoint ${image.id} belongs to log ${image.log.incarnation}, but the current log is ${incarnation}`,
         )
         continue
       }
@@ -82,12 +82,12 @@ export class ColdStart {
       refused.set(image.id, reason)
     }
     const found =
-      refused.size === 0 ? 'no image' : `no image that can be used: ${[...refused.values()].join('; ')}`
+      refused.size === 0 ? 'no checkpoint' : `no usable checkpoint: ${[...refused.values()].join('; ')}`
     throw new LogMismatchError(
       'purged',
       { stream, shard },
-      'the log from its beginning, or an image from which the log continues',
-      `${found}; in the log: ${log}. A journal of the shard must be copied from another member`,
+      'the log from its beginning, or a checkpoint from which the log continues',
+      `${found}; in the log: ${log}. Copy the shard's journal from another member`,
     )
   }
 
@@ -103,8 +103,12 @@ export class ColdStart {
       if (!isOfTheImage(error)) throw error
       const isKept = (await images.kept(shard)).some(one => one.id === image.id)
       // If newer images have replaced it, nothing is wrong.
-      if (isKept) logger.error({ shard, image: image.id, error: toErrorValue(error) }, 'an image was skipped')
-      return `image ${image.id}: ${toErrorValue(error).message}`
+      if (isKept)
+        logger.error(
+          { shard, image: image.id, error: toErrorValue(error) },
+          'an unusable checkpoint was skipped',
+        )
+      return `checkpoint ${image.id}: ${toErrorValue(error).message}`
     } finally {
       this.#running--
       this.#waiting.shift()?.()

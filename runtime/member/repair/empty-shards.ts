@@ -82,17 +82,17 @@ export class EmptyShards {
     // Without a purge, the former owner has ended before its first write.
     const doubt =
       wasOwned && messages < written
-        ? `it has had an owner, and stream ${layout.names.journalStream} was purged of all its messages`
+        ? `it had an owner before, and stream ${layout.names.journalStream} was purged of all its messages`
         : await this.#doubtAfterLoss(shard)
     // Read after the reports, which follow the announcements of journals.
     const longest = await lostTails.get(shard)
     if (longest !== undefined)
       throw new UnavailableError(
-        `shard ${shard} does not start empty: the journal of member '${longest.member}' holds its entries up to ${longest.position}`,
+        `shard ${shard} cannot start empty: the journal of member '${longest.member}' holds its entries up to ${longest.position}`,
       )
     if (doubt !== undefined && !acceptShardLoss)
       throw new UnavailableError(
-        `shard ${shard} does not start empty: ${doubt}. Start the members that may have a journal of it; if none is left, start ` +
+        `shard ${shard} cannot start empty: ${doubt}. Start the members that may have a journal of it; if none is left, start ` +
           'with --accept-shard-loss (cluster.acceptShardLoss) to continue without its actors',
       )
     if (doubt !== undefined)
@@ -111,7 +111,7 @@ export class EmptyShards {
     const info = await streamInfo(connection, layout.names.journalStream)
     if (info !== 'gone' && info.created === layout.journalCreated) return info.state
     throw new UnavailableError(
-      `shard ${shard} does not start empty: stream ${layout.names.journalStream} was deleted or recreated since this member started. ` +
+      `shard ${shard} cannot start empty: stream ${layout.names.journalStream} was deleted or recreated since this member started. ` +
         'Restart the member',
     )
   }

@@ -53,12 +53,12 @@ export interface ShardRepairDeps {
 const WHAT_TO_DO =
   'restore the servers from a backup that holds it, or start with cluster.acceptLogLoss to continue without it'
 const OF_LOST_COMMANDS =
-  'restore the servers from a backup that holds it; or start with cluster.acceptLogLoss to read the present stream from its beginning'
+  'restore the servers from a backup that holds it; or start with cluster.acceptLogLoss to read the current stream from its beginning'
 const OF_AN_EMPTY_LOG =
   'restore the servers from a backup that holds it; or delete the streams and start with cluster.acceptLogLoss to continue from the journals; or move the directory of the shard away'
 
 const OF_ANOTHER_HISTORY =
-  'the journal stays as it is. To continue from the journals, stop all members, delete the streams, remove the newer copies of the shard and start with cluster.acceptLogLoss; to continue from the log, move the directory of the shard away'
+  'the journal was left unchanged. To continue from the journals, stop all members, delete the streams, remove the newer copies of the shard and start with cluster.acceptLogLoss; to continue from the log, move the directory of the shard away'
 
 /** What is known about a shard before it is taken over. */
 export interface LogCheck {
@@ -114,7 +114,7 @@ export class ShardRepair {
         'gone backwards',
         { stream, shard },
         `all of the journal here, up to position ${position}`,
-        `entries up to ${last} (${mismatch.message}); the journal stays as it is: ${first === undefined ? OF_AN_EMPTY_LOG : WHAT_TO_DO}`,
+        `entries up to ${last} (${mismatch.message}); the journal was left unchanged: ${first === undefined ? OF_AN_EMPTY_LOG : WHAT_TO_DO}`,
       )
     }
     if (first !== undefined && first !== 1) return this.#beginWithImage(shard, position, survey, mismatch)
@@ -147,7 +147,7 @@ export class ShardRepair {
     const facts = { shard, aside, position, logFirst: first, image: image.position }
     this.#deps.logger.error(
       { ...facts, reason: mismatch.message },
-      'the log was purged of what the journal lacks; the shard starts again from an image',
+      'the entries that the journal lacks were purged from the log; the shard was restored from a checkpoint',
     )
   }
 
@@ -161,7 +161,10 @@ export class ShardRepair {
         `shard ${shard}: the log has lost its entries ${tail.logPosition + 1} to ${tail.position}, which the journal of member '${tail.member}' holds: ${WHAT_TO_DO}`,
       )
     if (position < tail.position)
-      logger.error({ shard, position, lost: tail }, 'a shard continues without what its log has lost')
+      logger.error(
+        { shard, position, lost: tail },
+        'a shard continues without the entries that its log has lost',
+      )
     // While the log is empty, only the note keeps a shorter journal from continuing the shard.
     if (!isEmpty) await lostTails.forget(shard)
   }

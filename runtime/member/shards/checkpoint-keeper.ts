@@ -73,7 +73,7 @@ export class CheckpointKeeper {
 
   /** Resolves when no image is being made and no journal is read for one. Requests to the servers are not awaited. */
   async stop(): Promise<void> {
-    this.#stopped.abort(new Error('the member stops'))
+    this.#stopped.abort(new Error('the member is stopping'))
     this.#cancel()
     await this.#deps.files.close()
   }
@@ -119,8 +119,8 @@ export class CheckpointKeeper {
       if (this.#stopped.signal.aborted) return
       const what =
         shard === undefined
-          ? 'delivered messages were not purged from the log'
-          : 'an image was not made, or the log not purged'
+          ? 'could not purge delivered messages from the log'
+          : 'could not create a checkpoint or purge the log'
       this.#deps.logger.warn({ shard, error: toErrorValue(error) }, `${what}; it will be tried again`)
     }
   }

@@ -77,7 +77,7 @@ export class DetachedAttempts {
         if (!this.#deps.lasts(session))
           return logger.warn(
             { actor: command.target, error: toErrorValue(error) },
-            'a result is dropped: other members considered this one dead and have lost its attempts',
+            'an activity result was dropped: other members declared this member dead and recorded its attempts as lost',
           )
         await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
       }

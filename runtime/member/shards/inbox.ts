@@ -108,6 +108,6 @@ function verdictOf(
   found: Promise<string | undefined> | string | undefined,
 ): Verdict | Promise<Verdict> {
   const verdict = (wrong: string | undefined) =>
-    wrong === undefined ? undefined : new InvalidEventError(target, `${what} as its schema says`, wrong)
+    wrong === undefined ? undefined : new InvalidEventError(target, `${what} that matches its schema`, wrong)
   return found instanceof Promise ? found.then(verdict) : verdict(found)
 }

@@ -94,7 +94,7 @@ export function assertNext(
       'another stream',
       where,
       `entries from ${position + 1} on, which follow those of the journal here`,
-      `entries from ${first} on: another member's journal went on from there`,
+      `entries from ${first} on: the log was continued from another member's journal`,
     )
 }
 
@@ -104,6 +104,6 @@ function beginsLate(stream: string, shard: number, first: number): LogMismatchEr
     'purged',
     { stream, shard },
     'the entries that follow those of the journal here',
-    `entries from ${first} on: a journal that goes up to there must be copied from another member`,
+    `entries from ${first} on: copy a journal that holds the earlier entries from another member`,
   )
 }

@@ -30,7 +30,7 @@ suite('commands sent by another shard', () => {
   test('that are malformed are reported with what was found', () => {
     assert.deepStrictEqual(readSentCommands(encode([])), { found: 'no list' })
     assert.deepStrictEqual(readSentCommands(encode([result, { kind: 'message' }])), {
-      found: 'a list whose item 1 is no command',
+      found: 'a list whose item 1 is not a command',
     })
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), bytes => assert.ok('found' in readSentCommands(bytes))),

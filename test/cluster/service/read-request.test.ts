@@ -88,5 +88,5 @@ test('an invalid request is refused, and the error names the problem', () => {
   )
   assert.match(refused('get', 'order.%6F'), /bad key/)
   assert.match(refused('get', 'order.o-1', { 'Perdure-Child': '/' }), /bad Perdure-Child/)
-  assert.match(refused('ask', 'order.o-1'), /no bytes at all/)
+  assert.match(refused('ask', 'order.o-1'), /an empty body/)
 })

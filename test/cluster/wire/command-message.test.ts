@@ -142,7 +142,7 @@ const anyContent = fc.constantFrom(
 
 const refusals: readonly [what: string, read: () => ReadCommand, expected: RegExp][] = [
   ['no JSON', () => published('{"type":'), /order\/o-1: expected a body of application\/json, found .*JSON/],
-  ['an empty body', () => published(''), /found no bytes at all/],
+  ['an empty body', () => published(''), /found an empty body/],
   [
     'a tag without a name',
     () => published('{"type":"A"}', { 'Perdure-Until': '#' }),
@@ -163,7 +163,11 @@ const refusals: readonly [what: string, read: () => ReadCommand, expected: RegEx
     () => published('{"type":"$start","inputs":1}'),
     /'input' and 'event' .* found 'inputs'/,
   ],
-  ['a terminate without reason', () => published('{"type":"$terminate"}'), /a text as the 'reason'/],
+  [
+    'a terminate without reason',
+    () => published('{"type":"$terminate"}'),
+    /a non-empty string as the 'reason'/,
+  ],
   [
     'a delayed start',
     () => published('{"type":"$start"}', { 'Perdure-Delay': '5' }),

@@ -162,7 +162,10 @@ test('members share the shards, commands find their actors, and a drained member
   const verdicts = new Map(looked.lines.map(one => [one.about, one]))
   assert.equal(verdicts.get('digests')?.verdict, 'good', looked.out)
   const written = looked.lines.find(one => String(one.about).startsWith('writes to the disk of'))
-  assert.deepEqual([written?.verdict, written?.found], ['poor', 'every 120 s: acknowledged before'])
+  assert.deepEqual(
+    [written?.verdict, written?.found],
+    ['poor', 'synced every 120 s, after they are acknowledged'],
+  )
   const drained = await perdure('drain', '--path', 'a2', '--json')
   assert.deepEqual(drained.lines, [{ member: 'a2', drained: true }], drained.err)
   const after = await settledShards()

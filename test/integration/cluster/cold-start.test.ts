@@ -244,7 +244,7 @@ World.test('a damaged image is reported and skipped, and the previous image is u
   const second = await world.start('m2')
   assert.equal(await add(second, 's-1', 1), total + 1)
   assert.equal(second.shard(SHARD)?.journal?.historyFrom, older.historyFrom)
-  const report = world.healing.errors.find(one => one.message === 'an image was skipped')
+  const report = world.healing.errors.find(one => one.message === 'an unusable checkpoint was skipped')
   assert.equal(report?.facts.image, newest.id)
 })
 
@@ -269,7 +269,7 @@ World.test('without a usable image the shard is refused, and the error names bot
   await world.jsm.streams.purge(names.checkpointsStream, { filter: names.checkpointChunks(SHARD, older.id) })
   const second = await world.start('m2')
   const error = await until(async () => second.broken.get(SHARD) as Error | undefined)
-  assert.match(error.message, /purged: expected the log from its beginning, or an image/)
+  assert.match(error.message, /purged: expected the log from its beginning, or a checkpoint/)
   assert.ok(error.message.includes(newest.id) && error.message.includes(older.id), error.message)
   assert.match(error.message, /in the log: entries \d+ to \d+/)
   // The member that still has its journal can continue.
@@ -293,7 +293,7 @@ World.test('a standby that lags behind the floor takes an image; its journal is 
   assert.equal(await totalOf(second, 's-1'), total)
   assert.equal(await add(second, 's-1', 1), total + 1)
   assert.match((await world.healing.aside('m2')).join(), /^shard-0\.set-aside-\d+$/)
-  assert.match(world.healing.errors[0]?.message ?? '', /the shard starts again from an image/)
+  assert.match(world.healing.errors[0]?.message ?? '', /the shard was restored from a checkpoint/)
 })
 
 World.test('the standby makes the images, and the log is purged only once it has made some', async world => {

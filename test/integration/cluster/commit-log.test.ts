@@ -241,10 +241,7 @@ test("a commit that the stream rejects does not fail another shard's commit", as
   ])
   assert.equal(results[1].status, 'fulfilled')
   assert.ok(results[0].status === 'rejected' && results[0].reason instanceof SetupError)
-  assert.match(
-    results[0].reason.message,
-    /APART_JOURNAL: expected it to take a commit of shard 1, found: .*10174/,
-  )
+  assert.match(results[0].reason.message, /APART_JOURNAL rejected a commit of shard 1: .*10174/)
 })
 
 test('an append whose acknowledgement was lost is resolved by reading the log', async t => {

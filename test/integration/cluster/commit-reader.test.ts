@@ -211,7 +211,7 @@ test('a deleted or recreated stream is reported', async t => {
   await assert.rejects(reader.ended, isMismatch('another stream'))
   await refused(following(t, member, at).reader, 'another stream', /found no stream/)
   await jsm.streams.add({ name: layout.names.journalStream, subjects: ['anew.j.>'] })
-  await refused(following(t, member, at).reader, 'another stream', /a stream made at/)
+  await refused(following(t, member, at).reader, 'another stream', /a stream created at/)
 })
 
 test('a store restored from an older copy is detected, also after new writes to it', async t => {
@@ -235,7 +235,7 @@ test('a store restored from an older copy is detected, also after new writes to 
   await own.restart()
   await assert.rejects(reader.ended, isMismatch('gone backwards'))
   await assert.rejects(log.append(next()), isMismatch('gone backwards'))
-  await refused(following(t, member, late).reader, 'gone backwards', /found its end at 2/)
+  await refused(following(t, member, late).reader, 'gone backwards', /found a stream that ends at 2/)
   const after = await until(() => member.log.last(1))
   assert.deepEqual(after.hash, early.hash)
   const anew = await member.log.claim(1, 2, after)

@@ -98,7 +98,7 @@ test('an nkey seed, as a string or in a file', async t => {
   await isRefused(
     { servers, nkeySeed: '/nowhere/seed' },
     'ClusterRefused',
-    /nkey seed: expected to read \/nowhere/,
+    /nkey seed: cannot read \/nowhere/,
   )
 })
 

@@ -140,7 +140,7 @@ test('a shard waits for a late member with its journal, however late', async t =
   await world.live('m1')
   await lose()
   const empty = await world.start('new', accepting, noWait)
-  await refusal(/shard 0 does not start empty.*--accept-shard-loss/)
+  await refusal(/shard 0 cannot start empty.*--accept-shard-loss/)
   assert.deepEqual(empty.owned, [])
   await world.start('m1', accepting, noWait)
   assert.equal(await add(empty, 's-1', 1), 6)
@@ -179,7 +179,7 @@ test('an empty journal proves that a shard had no actors only when all members a
   // The number of shards comes from the directory.
   const settings = { ...accepting, shards: undefined }
   const first = await world.start('m1', settings, noWait)
-  for (const shard of [0, 1]) await refusal(new RegExp(`shard ${shard} does not start empty.*not back.*: m2`))
+  for (const shard of [0, 1]) await refusal(new RegExp(`shard ${shard} cannot start empty.*not back.*: m2`))
   await world.start('m2', settings, noWait)
   assert.deepEqual([await add(first, keyIn(0, 2), 1), await add(first, keyIn(1, 2), 1)], [6, 1])
 })
@@ -229,7 +229,7 @@ test('a journal is kept when the servers went back to before its first commit an
   assert.deepEqual(await world.aside('m1'), [])
 })
 
-test('a shard whose log was purged entirely does not start empty on a new member', async t => {
+test('a shard whose log was purged entirely cannot start empty on a new member', async t => {
   const { world, jsm, refusal } = await open(t)
   await world.live('m1')
   await jsm.streams.purge('PERDURE_JOURNAL')

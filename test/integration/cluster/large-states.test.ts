@@ -181,9 +181,7 @@ test('a damaged copy is rebuilt from an image if the start of the log was purged
   const standing = await Standing.begin(t, limits)
   await standing.writeUntilFloor(t)
   await standing.change((record, checksum) => ({ record, checksum: checksum ^ 1 }))
-  const reason = await standing.healed(
-    /was purged of what the journal lacks; the shard starts again from an image/,
-  )
+  const reason = await standing.healed(/purged from the log; the shard was restored from a checkpoint/)
   assert.match(reason, /another state: .* found none that is whole/)
 })
 

@@ -137,6 +137,6 @@ for (const [word, offMs] of [
     await until('b knows why', () => child.reason() !== undefined)
     assert.match(
       child.reason() ?? '',
-      /the clock of member b is -?[56]\d\d\d ms from the servers': at most 2000/,
+      /the clock of member b differs from the NATS servers' by -?[56]\d\d\d ms; the limit is 2000/,
     )
   })

@@ -92,7 +92,7 @@ test('an unacknowledged batch is resent unchanged, and stored once', async t => 
   await freeze(world.server)
   const sent = eventsFor(0, 5).map(one => add(0, one))
   try {
-    for (const one of sent) await assert.rejects(one.stored(), /did not answer within 300 ms/)
+    for (const one of sent) await assert.rejects(one.stored(), /did not respond within 300 ms/)
   } finally {
     await thaw(world.server)
   }
@@ -145,10 +145,10 @@ test('notStoredSince counts from the first unacknowledged send, not from before 
   const sent = clock.elapsed()
   const late = add(0, eventsFor(0, 2)[1]!)
   try {
-    await assert.rejects(late.stored(), /did not answer within 300 ms/)
+    await assert.rejects(late.stored(), /did not respond within 300 ms/)
     const since = commands.notStoredSince
     assert.ok(since >= sent && since < clock.elapsed(), `${since} after ${sent}`)
-    await assert.rejects(late.stored(), /did not answer within 300 ms/)
+    await assert.rejects(late.stored(), /did not respond within 300 ms/)
     assert.equal(commands.notStoredSince, since)
   } finally {
     await thaw(world.server)

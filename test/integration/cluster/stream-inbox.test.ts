@@ -64,10 +64,7 @@ suite('an inbox of commands', () => {
     await publishRaw(world, `perdure.cmd.order.${key}`, 'A: x', '{"type":')
     await sendAll(world, eventsFor(0, 1))
     const [headers, body, good] = await read.until(3)
-    assert.match(
-      headers?.refusal?.message ?? '',
-      new RegExp(`order/${key}: expected headers as NATS has them`),
-    )
+    assert.match(headers?.refusal?.message ?? '', new RegExp(`order/${key}: expected valid NATS headers`))
     assert.match(
       body?.refusal?.message ?? '',
       new RegExp(`order/${key}: expected a body of application/json`),
@@ -198,7 +195,7 @@ suite('an inbox that resumes reading', () => {
     })
     await assert.rejects(world.read().start(placeOf(79)), {
       kind: 'gone backwards',
-      message: /expected message 80, found an end at 50/,
+      message: /expected message 80, found a stream that ends at 50/,
     })
   })
 
@@ -214,7 +211,7 @@ suite('an inbox that resumes reading', () => {
     await jsm.streams.purge(stream, { seq: 61 })
     await assert.rejects(world.read().start(placeOf(39)), {
       kind: 'purged',
-      message: /expected message 40, the last one read, found a beginning at 61/,
+      message: /expected message 40, the last one read, found a stream that starts at 61/,
     })
     await jsm.streams.purge(stream, { filter: world.layout.names.shardCommands(0) })
     await assert.rejects(world.read().start(placeOf(79)), { kind: 'purged' })
@@ -267,7 +264,7 @@ suite('an inbox that resumes reading', () => {
     await jsm.streams.add(config)
     const failure = (await read.failure) as Error
     assert.equal(failure.name, 'LogMismatchError')
-    assert.match(failure.message, /gone backwards: expected message 100, found an end at 0/)
+    assert.match(failure.message, /gone backwards: expected message 100, found a stream that ends at 0/)
     await sendAll(world, eventsFor(0, 200, 1_000))
     assert.equal(read.ids.length, 100)
   })
@@ -287,7 +284,7 @@ suite('an inbox that resumes reading', () => {
     await world.server.restart()
     assert.match(
       ((await read.failure) as Error).message,
-      /gone backwards: expected message 110, found an end at 100/,
+      /gone backwards: expected message 110, found a stream that ends at 100/,
     )
   })
 

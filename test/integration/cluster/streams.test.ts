@@ -131,7 +131,7 @@ test('an invalid shard count or cluster name is refused before anything is creat
   const connection = await connectionFor(t, server.url)
   await assert.rejects(
     prepareStreams(connection, 'shape', { shards: 0 }),
-    /shards: expected a whole number from 1/,
+    /shards: expected a positive integer/,
   )
   await assert.rejects(prepareStreams(connection, 'shape', { shards: 2_000 }), /at most 1024, found 2000/)
   await assert.rejects(prepareStreams(connection, 'Shape', {}), /cluster name: expected .* found 'Shape'/)

@@ -62,7 +62,7 @@ test('dead letters, quarantined actors and retrying activities are reported, run
     assert.equal(found['quarantined actors'], 'poor: 1 (cart/c-1)')
     assert.equal(found['retrying activities'], 'poor: 1 (caller/a)')
   }
-  assert.equal(atRest.runtime, 'note: none runs')
+  assert.equal(atRest.runtime, 'note: not running')
   assert.match(atRest.versions, /^note: not compared/)
 })
 
