@@ -7,6 +7,11 @@
  */
 
 import { encode } from '../../../actors/codec/codec.js'
+import {
+  toMessageCommand,
+  toStartCommand,
+  toTerminateCommand,
+} from '../../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type {
   ActorView,
@@ -88,17 +93,9 @@ export function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
 type Commands = Pick<ClusterApi, 'storesCommands' | 'submit' | 'start' | 'tell' | 'ask' | 'terminate'>
 
 function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardRequests): Commands {
-  const envelope = ({ address, id, trace }: { address: Address; id?: string; trace?: string }) => ({
-    commandId: id ?? wire.mintId(),
-    target: address,
-    ...(trace !== undefined && { trace }),
-  })
-  const message = ({ event, start, delayMs, ...request }: Input<'tell'>): Command => ({
-    ...envelope(request),
-    kind: 'message',
-    event,
-    ...(start && { start: { input: start.input } }),
-    ...(delayMs !== undefined && { delayMs }),
+  const identified = <Request extends { readonly id?: string }>(request: Request) => ({
+    ...request,
+    id: request.id ?? wire.mintId(),
   })
   const applied = (command: Command, waiting: Waiting = {}) =>
     answerTo(command, waiting, { wire, limits, requests })
@@ -110,11 +107,10 @@ function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardReque
         isBare: true,
         ...(until !== undefined && { until }),
       }),
-    start: ({ input, ...request }) => applied({ ...envelope(request), kind: 'start', input }, request),
-    tell: request => applied(message(request)),
-    ask: request => applied(message(request), request),
-    terminate: ({ reason, ...request }) =>
-      applied({ ...envelope(request), kind: 'operator', order: { type: 'terminate', reason } }),
+    start: request => applied(toStartCommand(identified(request)), request),
+    tell: request => applied(toMessageCommand(identified(request))),
+    ask: request => applied(toMessageCommand(identified(request)), request),
+    terminate: request => applied(toTerminateCommand(identified(request))),
   }
 }
 

@@ -1,7 +1,11 @@
 /** Checks, sends and awaits commands from outside, for handles and for `Api`. */
+import {
+  toMessageCommand,
+  toStartCommand,
+  toTerminateCommand,
+} from '../../../actors/contract/command-verbs.js'
 import type { Address } from '../../../actors/model/address.js'
 import type {
-  ActorEvent,
   MessageCommand,
   Operation,
   OperatorCommand,
@@ -34,16 +38,11 @@ export function startCommand(
   input: unknown,
   options: { id?: string; trace?: string },
 ): StartCommand | Promise<StartCommand> {
-  const { address: target, behavior, service } = to
-  const commandId = commandIdOf(to, options.id)
-  const commandOf = (admitted: unknown): StartCommand => ({
-    kind: 'start',
-    commandId,
-    target,
-    input: admitted,
-    ...traceOf(options.trace),
-  })
-  return mapMaybePromise(admitInput(target, input, behavior, service.limits), commandOf)
+  const { address, behavior, service } = to
+  const id = commandIdOf(to, options.id)
+  return mapMaybePromise(admitInput(address, input, behavior, service.limits), input =>
+    toStartCommand({ address, id, input, trace: options.trace }),
+  )
 }
 
 export interface MessageOptions {
@@ -57,27 +56,19 @@ export interface MessageOptions {
 export function messageCommand(
   to: Recipient,
   event: unknown,
-  { id, start, delayMs, trace }: MessageOptions,
+  options: MessageOptions,
 ): MessageCommand | Promise<MessageCommand> {
-  const { address: target, behavior, service } = to
+  const { address, behavior, service } = to
   const { limits } = service
-  const commandId = commandIdOf(to, id)
-  const delay = delayMs === undefined ? NONE : { delayMs: admitDelay(target, delayMs) }
-  const more = { ...delay, ...traceOf(trace) }
-  const admitted = admitEvent(target, event, behavior, limits)
-  const commandOf = (event: ActorEvent): MessageCommand => ({
-    kind: 'message',
-    commandId,
-    target,
-    event,
-    ...more,
-  })
-  if (start === undefined) return mapMaybePromise(admitted, commandOf)
-  return mapMaybePromise(admitted, event =>
-    mapMaybePromise(admitInput(target, start.input, behavior, limits), input => ({
-      ...commandOf(event),
-      start: { input },
-    })),
+  const { start, trace } = options
+  const id = commandIdOf(to, options.id)
+  const delayMs = options.delayMs === undefined ? undefined : admitDelay(address, options.delayMs)
+  return mapMaybePromise(admitEvent(address, event, behavior, limits), event =>
+    start === undefined
+      ? toMessageCommand({ address, id, event, delayMs, trace })
+      : mapMaybePromise(admitInput(address, start.input, behavior, limits), input =>
+          toMessageCommand({ address, id, event, delayMs, trace, start: { input } }),
+        ),
   )
 }
 
@@ -87,11 +78,13 @@ export function terminateCommand(
   reason: string,
   { id, trace }: { id?: string; trace?: string } = {},
 ): OperatorCommand {
-  const type = 'terminate'
-  const { address: target, service } = to
-  const commandId = commandIdOf(to, id)
-  const order = { type, reason: admitReason(target, reason, service.limits) } as const
-  return { kind: 'operator', commandId, target, order, ...traceOf(trace) }
+  const { address, service } = to
+  return toTerminateCommand({
+    address,
+    id: commandIdOf(to, id),
+    reason: admitReason(address, reason, service.limits),
+    trace,
+  })
 }
 
 /** @throws InvalidEventError, TooLargeError */
@@ -153,8 +146,6 @@ export function waitForState(to: Recipient, patience: WaitLimits): WaitOptions {
 
 const STATE = 'the wait for a state'
 const nothing = () => {}
-/** Shared, so that spreading nothing allocates nothing. */
-const NONE = {}
 
 function waitOptions(
   { address, service }: Recipient,
@@ -174,8 +165,4 @@ function timeoutOf({ address, service }: Recipient, { timeoutMs }: WaitLimits): 
 
 function commandIdOf({ address, service }: Recipient, id: string | undefined): string {
   return id === undefined ? service.mintId() : admitCommandId(address, id, service.limits)
-}
-
-function traceOf(trace: string | undefined): { trace?: string } {
-  return trace === undefined ? NONE : { trace }
 }

@@ -7,6 +7,7 @@
  * Invariant: a subscription that is begun before a read or a command shows everything that these do not show yet.
  */
 
+import { callVerb } from '../../../actors/contract/command-verbs.js'
 import type { Input } from '../../../actors/contract/contract.js'
 import {
   type ActorView,
@@ -168,27 +169,8 @@ export class RemoteService implements ActorService {
 
   async #requested(command: Command): Promise<RemoteApplied> {
     const { api, bindings } = this.#deps
-    const { commandId: id, target: address, trace } = command
-    const timeoutMs = this.limits.askTimeoutMs
-    const names = { address, id, trace }
-    const common = { ...names, timeoutMs }
-    if (command.kind === 'start')
-      return appliedIn(await api.start({ ...common, input: command.input }), bindings)
-    if (command.kind === 'message') {
-      const { event, start, delayMs } = command
-      return appliedIn(
-        await api.ask({
-          ...common,
-          event,
-          start,
-          delayMs,
-        }),
-        bindings,
-      )
-    }
-    if (command.kind === 'operator' && command.order.type === 'terminate')
-      return this.#terminated(address, await api.terminate({ ...names, reason: command.order.reason }))
-    throw new UnavailableError(`clients cannot send a '${command.kind}' command`, address, false)
+    const reply = await callVerb(api, command, { timeoutMs: this.limits.askTimeoutMs })
+    return 'snapshot' in reply ? appliedIn(reply, bindings) : this.#terminated(command.target, reply)
   }
 
   async #terminated(address: Address, receipt: ReceiptReply): Promise<RemoteApplied> {

@@ -6,17 +6,12 @@
  */
 
 import { encode, toErrorValue, toReplyJson } from '../../../actors/codec/codec.js'
+import { callVerb } from '../../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
-import type { ActorView, AskReply, ReceiptReply } from '../../../actors/contract/views.js'
-import {
-  InvalidEventError,
-  NoStateError,
-  TimeoutError,
-  TooLargeError,
-} from '../../../actors/errors/errors.js'
+import type { ActorView } from '../../../actors/contract/views.js'
+import { NoStateError, TimeoutError, TooLargeError } from '../../../actors/errors/errors.js'
 import { asPublicError, errorBody, internalError } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import type { Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { defined } from '../../../actors/util/defined.js'
@@ -145,36 +140,13 @@ export class WireService implements Answerer {
     let tries = 0
     const last = await this.#retry(waiting.timeoutMs, () => {
       tries++
-      return this.#submitted({ ...command, commandId: id }, waiting)
+      return callVerb(this.#deps.api, { ...command, commandId: id }, waiting)
     })
     const reply = { ...last, duplicate: last.duplicate && tries === 1 }
     if (!('snapshot' in reply)) return write({ ok: true, ...reply })
     const { snapshot, ...receipt } = reply
     const whole = write({ ok: true, ...receipt, snapshot: shown(snapshot) })
     return this.#fits(whole) ? whole : write({ ok: true, ...receipt, snapshotBytes: whole.length })
-  }
-
-  #submitted(
-    command: Command,
-    { until, timeoutMs }: Omit<Asked<'ask'>, 'command' | 'isNamed'>,
-  ): Promise<AskReply | ReceiptReply> {
-    const { api } = this.#deps
-    const { target: address, commandId: id, trace } = command
-    const names = { address, id, trace }
-    const common = { ...names, timeoutMs }
-    if (command.kind === 'start') return api.start({ ...common, until, input: command.input })
-    if (command.kind === 'operator' && command.order.type === 'terminate')
-      return api.terminate({ ...names, reason: command.order.reason })
-    if (command.kind !== 'message')
-      throw new InvalidEventError(address, 'a command from outside', `one of kind '${command.kind}'`)
-    const { event, start, delayMs } = command
-    return api.ask({
-      ...common,
-      event,
-      start,
-      delayMs,
-      until,
-    })
   }
 
   async #got(request: Asked<'get'>, write: Write): Promise<Uint8Array> {

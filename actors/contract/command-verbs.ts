@@ -1,0 +1,54 @@
+/**
+ * The mapping between the commands that clients may send and the verbs of the contract, in both directions. Nothing is validated here.
+ */
+
+import { InvalidEventError } from '../errors/errors.js'
+import type { Command, MessageCommand, OperatorCommand, StartCommand } from '../model/command.js'
+import type { Api, Input } from './contract.js'
+import type { AskReply, ReceiptReply } from './views.js'
+
+/** The input of a verb, once its command has an id. */
+type Identified<Name extends 'start' | 'tell' | 'terminate'> = Input<Name> & { readonly id: string }
+
+export function toStartCommand({ address, id, input, trace }: Identified<'start'>): StartCommand {
+  return { kind: 'start', commandId: id, target: address, input, ...(trace !== undefined && { trace }) }
+}
+
+export function toMessageCommand(request: Identified<'tell'>): MessageCommand {
+  const { address, id, event, delayMs, trace, start } = request
+  return {
+    kind: 'message',
+    commandId: id,
+    target: address,
+    event,
+    ...(delayMs !== undefined && { delayMs }),
+    ...(trace !== undefined && { trace }),
+    ...(start && { start: { input: start.input } }),
+  }
+}
+
+export function toTerminateCommand({ address, id, reason, trace }: Identified<'terminate'>): OperatorCommand {
+  const order = { type: 'terminate', reason } as const
+  return { kind: 'operator', commandId: id, target: address, order, ...(trace !== undefined && { trace }) }
+}
+
+/**
+ * Sends a command by calling its verb. Only the reply to `terminate` has no snapshot.
+ * @throws InvalidEventError for a command that only the engine sends
+ */
+export function callVerb(
+  api: Pick<Api, 'start' | 'ask' | 'terminate'>,
+  command: Command,
+  { until, timeoutMs }: Pick<Input<'ask'>, 'until' | 'timeoutMs'>,
+): Promise<AskReply | ReceiptReply> {
+  const { target: address, commandId: id, trace } = command
+  const envelope = { address, id, trace }
+  if (command.kind === 'start') return api.start({ ...envelope, timeoutMs, until, input: command.input })
+  if (command.kind === 'message') {
+    const { event, start, delayMs } = command
+    return api.ask({ ...envelope, timeoutMs, until, event, start, delayMs })
+  }
+  if (command.kind === 'operator' && command.order.type === 'terminate')
+    return api.terminate({ ...envelope, reason: command.order.reason })
+  throw new InvalidEventError(address, 'a command that clients can send', `one of kind '${command.kind}'`)
+}
