@@ -31,8 +31,7 @@ import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import { Bindings } from '../engine/step/bindings.js'
 import { assertFingerprints, assertVersioned } from '../engine/verify/versions.js'
 import type { OwnClient } from '../features/batches/client.js'
-import { builtInDefinitions, shardFeatures } from '../features/built-in.js'
-import { admitPlans } from '../features/schedules/client.js'
+import { admitBuiltIn, builtInDefinitions, shardFeatures } from '../features/built-in.js'
 import type { EngineMetrics } from '../observe/engine-metrics.js'
 import { EngineObserver } from '../observe/engine-observer.js'
 import type { Tracing } from '../observe/tracing.js'
@@ -145,7 +144,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       onEnd: listener => this.service.onEnd(listener),
       metrics: () => this.metrics(),
       health: () => this.#health(),
-      admit: request => admitPlans(request, this.service, this.bindings),
+      admit: request => admitBuiltIn(request, this.service, this.bindings),
     }
   }
 

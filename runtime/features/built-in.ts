@@ -2,13 +2,15 @@
 
 import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
 import { lazyBehavior, noRuntime } from '../client/handle/lazy-behavior.js'
+import type { ActorService } from '../client/handle/service.js'
 import type { ShardFeatures } from '../engine/shared/shard-host-options.js'
+import type { Bindings } from '../engine/step/bindings.js'
 import { batchActor } from './batches/batch-workflow.js'
-import { batchAccess, batchBehavior, type OwnClient } from './batches/client.js'
+import { admitBatch, batchAccess, batchBehavior, type OwnClient } from './batches/client.js'
 import { groupActor } from './consumer-groups/group-actor.js'
 import { firstUnread } from './consumer-groups/unread-events.js'
 import { ShardQueues } from './queues/shard-queues.js'
-import { scheduleAccess, scheduleBehavior } from './schedules/client.js'
+import { admitPlans, scheduleAccess, scheduleBehavior } from './schedules/client.js'
 import { scheduleActor } from './schedules/schedule-actor.js'
 
 export const shardFeatures: ShardFeatures = {
@@ -27,6 +29,16 @@ export function builtInDefinitions(own: () => OwnClient = noRuntime): readonly D
     builtIn(batchBehavior(), batch),
     builtIn(groupBehavior(), groupBehavior),
   ]
+}
+
+/** Checks a request to a schedule or a batch against the definitions of the process that takes it. @throws InvalidEventError */
+export async function admitBuiltIn(
+  request: Readonly<Record<string, unknown>>,
+  service: ActorService,
+  bindings: Bindings,
+): Promise<void> {
+  admitBatch(request, bindings)
+  await admitPlans(request, service, bindings)
 }
 
 /**

@@ -24,7 +24,7 @@ import type { Endpoint } from '../embedded/embedded-runtime.js'
 import { CommitScheduler } from '../engine/shared/commit-scheduler.js'
 import { PoisonLock } from '../engine/shared/poison-lock.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { admitPlans } from '../features/schedules/client.js'
+import { admitBuiltIn } from '../features/built-in.js'
 import type { MemberActors } from './api/member-actors.js'
 import { ShardEndpoints, type ShardEndpointsDeps } from './api/shard-endpoints.js'
 import { MemberCounts, memberHealth } from './member-health.js'
@@ -183,7 +183,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
       onEnd: listener => service.onEnd(listener),
       metrics: () => this.metrics(),
       health: () => memberHealth(this, storage),
-      admit: request => admitPlans(request, service, bindings),
+      admit: request => admitBuiltIn(request, service, bindings),
     }
   }
 

@@ -22,7 +22,7 @@ import { admitCommandId, admitReason, admitWait } from '../client/handle/admissi
 import type { ActorService, Revisions } from '../client/handle/service.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import { replay } from '../engine/step/apply-command.js'
-import { continuing } from '../engine/step/apply-revision.js'
+import { cancellationInProgress, continuing } from '../engine/step/apply-revision.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { isStartEntry, pinned, startOf } from '../engine/step/history.js'
 
@@ -54,12 +54,28 @@ export class OwnerRevisions implements Revisions {
     const { start: _, ...point } = await this.restorePoint({ address, atSeq: toSeq, rerun })
     if (typeof newKeys !== 'boolean')
       throw new InvalidEventError(address, "true or false for 'newKeys'", typeof newKeys)
+    await this.#assertKeepsCancellation(address, toSeq, request.id)
     if (!newKeys) await this.#assertKeysAreFree(address, toSeq, request.id)
     return this.#submit(
       address,
       { type: 'reset', toSeq, reason, incarnation, rerun, ...carried(point) },
       request,
     )
+  }
+
+  /** Reads the history, since the state of a machine does not show that it has received its `cancelEvent`. */
+  async #assertKeepsCancellation(address: Address, toSeq: number, id: string | undefined): Promise<void> {
+    const now = this.#record(address)
+    if (now.status !== 'active' || now.link === undefined) return
+    if (now.recent.some(({ commandId }) => commandId === id)) return
+    let cancelledAt: number | undefined
+    for await (const { seq, position, command, outcome } of this.#deps.service.entries(address, toSeq)) {
+      if (position < now.incarnation || command.kind !== 'operator' || outcome !== 'applied') continue
+      const { order } = command
+      if (order.type === 'cancel') cancelledAt = seq
+      else if (order.type === 'reset' && order.toSeq < (cancelledAt ?? 0)) cancelledAt = undefined
+    }
+    if (cancelledAt !== undefined) throw cancellationInProgress(now, toSeq)
   }
 
   async #assertKeysAreFree(address: Address, toSeq: number, id: string | undefined): Promise<void> {

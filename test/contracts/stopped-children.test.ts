@@ -304,6 +304,57 @@ suite('a reset during the clean-up of a cancelled actor', () => {
       assert.equal(await parent.output(), 'cancelled')
     })
 
+  test('is refused for the started actor itself until it has ended', async t => {
+    const { runtime, calls, parent } = await cancelled(t, 'started')
+    const started = runtime.actor(booking, 'b')
+    const reset = () => started.reset({ toSeq: 1, reason: 'undo' })
+    await assert.rejects(reset(), {
+      code: 'NotHandled',
+      message: /trip\/t cancelled this actor after that entry/,
+    })
+    await runtime.advance(MINUTE)
+    assert.deepEqual([calls(), await parent.output()], [['release b'], 'cancelled'])
+    await reset()
+    await reset()
+    assert.equal((await started.getSnapshot())?.status, 'active')
+    assertRefolds(runtime)
+  })
+
+  test('is refused for a started machine that has received its cancelEvent', async t => {
+    const door = defineActor({
+      version: '1',
+      cancelEvent: { type: 'CANCEL' },
+      machine: setup({ types }).createMachine({
+        id: 'door',
+        initial: 'open',
+        states: {
+          open: { on: { CANCEL: 'closing' } },
+          closing: { after: { [MINUTE]: 'closed' } },
+          closed: { type: 'final' },
+        },
+      }),
+    })
+    const visit = workflow({
+      type: 'visit',
+      version: '1',
+      types,
+      actors: { door: starts(door) },
+      *run({ door, race, receive }) {
+        return (yield* race({ door: door({ key: 'd' }), cancelled: receive('CANCEL') })).first
+      },
+    })
+    const { runtime } = await world(t, [visit, door])
+    const parent = runtime.actor(visit, 'v')
+    await parent.start()
+    await parent.send({ type: 'CANCEL' })
+    await runtime.advance(0)
+    const started = runtime.actor(door, 'd')
+    await assert.rejects(started.reset({ toSeq: 1, reason: 'undo' }), /clean-up is still running/)
+    await started.reset({ toSeq: 2, reason: 'keeps the cancellation' })
+    await runtime.advance(MINUTE)
+    assert.equal(await parent.output(), 'cancelled')
+  })
+
   test('starts the child again with rerun', async t => {
     const { runtime, calls, parent } = await cancelled(t, 'child')
     await parent.reset({ toSeq: 1, reason: 'undo', rerun: true })

@@ -15,6 +15,7 @@ import { BATCH_START_ID } from '../../features/batches/client.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { eventOf, payload, someText } from '../input/arguments.js'
 import { type FilterFlags, filtering, filterOf } from '../input/filter-flags.js'
+import { unknownState } from '../input/known-names.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { interruptible } from '../output/interruption.js'
@@ -105,6 +106,8 @@ async function run(type: string, order: BatchOperation, flags: Flags): Promise<v
             `a type of ${types.map(one => one.type).join(', ')}`,
             `'${type}'`,
           )
+        const problem = await impossibleFilter(api, input.query)
+        if (problem !== undefined) return problem
         await api.start({ address, input, id: BATCH_START_ID })
         if (!flags.json) printError(`batch ${id} continues if this command is stopped`)
         return followed(api, address, signal, flags)
@@ -112,11 +115,25 @@ async function run(type: string, order: BatchOperation, flags: Flags): Promise<v
       signal,
     ),
   )
+  if (typeof ended === 'string') {
+    process.exitCode = exitCodes.no
+    return printError(ended)
+  }
   const { matched, applied, skipped = 0, failed, failure } = ended.context as BatchContext
   if (ended.status !== 'done') throw new StepFailedError(address, ended.seq, whyOf(ended))
   if (failed > 0) process.exitCode = exitCodes.no
   if (flags.json) return printJson({ id, matched, applied, skipped, failed, failure })
   printLine(countsText(ended))
+}
+
+/** Explains, as `perdure list` does, a state or tag that neither a definition nor a stored actor has. */
+async function impossibleFilter(
+  api: Api,
+  { type, state, tag }: BatchInput['query'],
+): Promise<string | undefined> {
+  const problem =
+    (state && (await unknownState(api, type, state))) || (tag && (await unknownState(api, type, `#${tag}`)))
+  return problem && (await api.count({ type, ...defined({ state, tag }) })) === 0 ? problem : undefined
 }
 
 /** Prints progress until the batch has ended. */

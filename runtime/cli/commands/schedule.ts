@@ -21,7 +21,7 @@ import type { ScheduleContext, SchedulePlan } from '../../features/schedules/typ
 import { SystemClock } from '../../util/system-clock.js'
 import { payload, someText } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
-import { printJson, printLine, printTable } from '../output/output.js'
+import { printError, printJson, printLine, printTable } from '../output/output.js'
 import { formatTime, formatValue } from '../output/text.js'
 import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
@@ -124,10 +124,11 @@ async function set(
     const { types } = await api.describe()
     if (!types.some(one => one.type === type))
       throw new InvalidEventError(address, `a type of ${types.map(one => one.type).join(', ')}`, `'${type}'`)
-    await admitPattern(address, pattern, new SystemClock().now(), async () => {
+    const warning = await admitPattern(address, pattern, new SystemClock().now(), async () => {
       const view = await api.get({ address })
       return view && contextOf(view).plan.pattern
     })
+    if (warning !== undefined) printError(`warning: ${warning}`)
     return (await api.ask({ address, event: { type: 'SET', plan }, start: { input: { id, plan } } })).snapshot
   })
   if (flags.json) return printJson(shownSchedule(snapshot))

@@ -72,7 +72,28 @@ export function revise(
   if (order.incarnation !== record.incarnation)
     throw new UnavailableError('it was started again while its history was read', target)
   const point = decode(order.point) as RestorePoint
-  return { draft: restore(record, { ...order, point }, binding, step), recorded: command }
+  const draft = restore(record, { ...order, point }, binding, step)
+  // The owner has looked for a cancellation in the history, but one may have been applied since.
+  if (deps.isReplay !== true && isCleaningUp(before) && !binding.logic.isCancelled?.(draft.state))
+    throw cancellationInProgress(record, order.toSeq)
+  return { draft, recorded: command }
+}
+
+function isCleaningUp({ record, binding, state }: ActorInstance): boolean {
+  return (
+    record.status === 'active' && record.link !== undefined && binding.logic.isCancelled?.(state) === true
+  )
+}
+
+/** A cancellation is sent once. If a reset undid it, the starter would wait forever for the actor to end. */
+export function cancellationInProgress({ address: actorId, link }: ActorRecord, toSeq: number): PerdureError {
+  const cancelledBy = link!.actor
+  return new PerdureError(
+    'NotHandled',
+    `${actorId}: cannot reset to entry ${toSeq}: ${cancelledBy} cancelled this actor after that entry, and its clean-up is ` +
+      'still running. Wait until it has ended, or terminate it first',
+    { actorId, details: { cancelledBy } },
+  )
 }
 
 export function refusalOf({ target: actorId, order }: RevisionCommand, thrown: unknown): PerdureError {

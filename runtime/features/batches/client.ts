@@ -7,7 +7,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
-import { type Address, addressOf, idOf } from '../../../actors/model/address.js'
+import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
 import { behavior, type Definition } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
@@ -69,6 +69,22 @@ export async function batchOf(
   const input = { query: { ...given, type: of.type }, order: await admitOrder(address, of, order, service) }
   await handle.start(input, { id: BATCH_START_ID })
   return handle
+}
+
+/** Checks the type in a request that starts a batch. @throws InvalidEventError */
+export function admitBatch(request: Readonly<Record<string, unknown>>, bindings: Bindings): void {
+  const { address, input, start } = request as BatchRequest
+  if (typeof address !== 'string' || typeOf(address) !== BATCH_TYPE || parentOf(address) !== undefined) return
+  const type = (input ?? start?.input)?.query?.type
+  // The batch's schema refuses a malformed query.
+  if (typeof type === 'string' && !bindings.has(type))
+    throw new InvalidEventError(address, `a type of ${bindings.types.join(', ')}`, `'${type}'`)
+}
+
+interface BatchRequest {
+  readonly address?: unknown
+  readonly input?: { readonly query?: { readonly type?: unknown } }
+  readonly start?: Pick<BatchRequest, 'input'>
 }
 
 /** The stored state has no `skipped` before the first page is found. */

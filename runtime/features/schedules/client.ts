@@ -25,8 +25,8 @@ import type { ActorHandle } from '../../client/handle/types.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { tickOf } from './activities.js'
 import { isPlan, SCHEDULE_TYPE, type ScheduleActor, scheduleActor } from './schedule-actor.js'
-import { assertPattern, type Missed, type Pattern, problemOfNew } from './ticks.js'
-import type { ScheduleAccess, SchedulePlan } from './types.js'
+import { assertPattern, type Missed, nextTickOf, type Pattern, weekdayWarning } from './ticks.js'
+import type { ScheduleAccess, ScheduleContext, SchedulePlan } from './types.js'
 
 type Handle = ActorHandle<ScheduleActor['machine'], ScheduleActor['selectors']>
 
@@ -137,6 +137,7 @@ async function assertStartable(
 /**
  * The pattern that a schedule has already is always accepted, so that a program can set it at each start.
  * @param current reads that pattern
+ * @returns a warning for a new pattern that another scheduler reads differently
  * @throws InvalidEventError
  */
 export async function admitPattern(
@@ -144,20 +145,38 @@ export async function admitPattern(
   pattern: Pattern,
   now: number,
   current: () => Promise<Pattern | undefined>,
-): Promise<void> {
-  const problem = problemOfNew(pattern, now)
-  if (problem !== undefined && !isDeepStrictEqual(await current(), pattern))
-    throw new InvalidEventError(address, 'a pattern with one meaning and a tick in the future', problem)
+): Promise<string | undefined> {
+  const isOver = nextTickOf(pattern)(now) === undefined
+  const warning = weekdayWarning(pattern.cron)
+  if ((!isOver && warning === undefined) || isDeepStrictEqual(await current(), pattern)) return undefined
+  if (!isOver) return warning
+  throw new InvalidEventError(
+    address,
+    'a pattern with a tick in the future',
+    `'${pattern.cron}', whose ticks have all passed`,
+  )
 }
 
-function admitPatternOf(address: Address, { pattern }: SchedulePlan, service: ActorService): Promise<void> {
+async function admitPatternOf(
+  address: Address,
+  { pattern }: SchedulePlan,
+  service: ActorService,
+): Promise<void> {
+  const current = async () => (await storedContext(address, service))?.plan.pattern
+  const warning = await admitPattern(address, pattern, service.clock.now(), current)
+  if (warning !== undefined) service.logger?.warn({ actor: address }, warning)
+}
+
+async function storedContext(address: Address, service: ActorService): Promise<ScheduleContext | undefined> {
   const handle: Handle = new LocalActorHandle(address, scheduleBehavior(), service)
-  return admitPattern(
-    address,
-    pattern,
-    service.clock.now(),
-    async () => (await handle.getSnapshot())?.context.plan.pattern,
-  )
+  return (await handle.getSnapshot())?.context
+}
+
+/** The keys of ticks begin with the id, so two schedules with one id would share them. An existing schedule keeps its id. */
+async function assertOwnId(address: Address, id: unknown, service: ActorService): Promise<void> {
+  const { key } = idOf(address)
+  if (typeof id !== 'string' || id === key || (await storedContext(address, service))?.id === id) return
+  throw new InvalidEventError(address, `'input.id' to be '${key}', the key of the schedule`, `'${id}'`)
 }
 
 /**
@@ -175,9 +194,12 @@ export async function admitPlans(
     return
   if (event?.type === 'BACKFILL' && Number(event.from) > Number(event.to))
     throw new InvalidEventError(address, "'from' to be no later than 'to'", `${event.from} and ${event.to}`)
-  for (const plan of [input?.plan, event?.type === 'SET' ? event.plan : undefined, start?.input?.plan]) {
+  await assertOwnId(address, (input ?? start?.input)?.id, service)
+  const plans = [input?.plan, event?.type === 'SET' ? event.plan : undefined, start?.input?.plan]
+  for (const [index, plan] of plans.entries()) {
     // The schedule's schema refuses a malformed plan.
     if (plan === undefined || isPlan(plan) !== undefined) continue
+    if (plans.slice(0, index).some(earlier => isDeepStrictEqual(earlier, plan))) continue
     const { types } = service
     if (!types.includes(plan.type))
       throw new InvalidEventError(address, `a type of ${types.join(', ')}`, `'${plan.type}'`)
@@ -186,7 +208,7 @@ export async function admitPlans(
   }
 }
 
-type WithPlan = { readonly type?: unknown; readonly plan?: SchedulePlan }
+type WithPlan = { readonly type?: unknown; readonly id?: unknown; readonly plan?: SchedulePlan }
 
 interface RequestWithPlans {
   readonly address?: unknown

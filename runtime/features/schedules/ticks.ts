@@ -41,12 +41,6 @@ export function assertPattern(pattern: Pattern): void {
   if (nextTickOf(pattern)(0) === undefined) throw new RangeError(`'${cron}' has no tick at all`)
 }
 
-/** Why a schedule may keep a valid pattern, but not be given it. */
-export function problemOfNew(pattern: Pattern, now: number): string | undefined {
-  const isOver = nextTickOf(pattern)(now) === undefined
-  return isOver ? `'${pattern.cron}', whose ticks have all passed` : ambiguityOf(pattern.cron)
-}
-
 /** @throws RangeError for an invalid pattern or time zone */
 export function nextTickOf({ cron, timeZone }: Pattern): NextTick {
   const offsetAt = offsetsIn(timeZone)
@@ -239,16 +233,16 @@ function calendarOf(cron: string): Calendar {
   }
 }
 
-/** Quartz counts weekdays from 1 = Sunday and Spring from 0 = Sunday, in patterns that look the same. Says so for such a pattern. */
-function ambiguityOf(cron: string): string | undefined {
+/** Quartz counts weekdays from 1 = Sunday and Spring from 0 = Sunday, in patterns that look the same. Returns a warning for such a pattern. */
+export function weekdayWarning(cron: string): string | undefined {
   const fields = cron.trim().split(/\s+/)
-  if (fields.length < 6 || fields[3] !== '?') return undefined
+  if (fields.length < 6 || fields[3] !== '?' || /^cron\(/i.test(fields[0]!)) return undefined
   const days = (fields[5]!.match(VALUE) ?? []).map(Number)
   const [day] = days
   // Quartz has no weekday 0.
   if (day === undefined || days.includes(0)) return undefined
   const [quartz, usual] = [day - 1, day].map(one => WEEKDAYS[one % 7]!.slice(0, 3))
-  return `'${cron}': the weekday ${day} is ${quartz} in Quartz and ${usual} in other schedulers: write the name of the day`
+  return `the weekday ${day} in '${cron}' means ${usual}, as in Spring; Quartz counts from 1 for Sunday and reads it as ${quartz}. Write the name of the day to avoid this warning`
 }
 
 /** Six or seven fields, seconds first, with weekdays from 0 = Sunday. */

@@ -57,4 +57,10 @@ test('a batch sends to or terminates the matching actors, and prints the counts'
   const unknown = await run('terminate', 'countr', 'x')
   assert.notEqual(unknown.code, 0)
   assert.match(unknown.stderr, /countr/)
+
+  const listed = await perdure(path, 'list', 'counter', '--in', 'opne')
+  const refused = await run('terminate', 'counter', 'x', '--in', 'opne', '--id', 'typo')
+  assert.match(refused.stderr, /'opne'/)
+  assert.deepEqual([refused.code, refused.stderr], [listed.code, listed.stderr])
+  assert.equal((await run('retry', 'counter', '--id', 'typo')).code, 0, 'the id is still free')
 })

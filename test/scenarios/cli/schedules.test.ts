@@ -45,7 +45,10 @@ test('a schedule is set, triggered, paused and backfilled, and is listed without
     assert.equal(result.code, code)
   }
   assert.match((await run('set', 'x', '0 3 * * *', 'raport')).said, /a type of report.*raport/)
-  assert.match((await run('set', 'x', '0 0 12 ? * 2', 'report')).said, /MON in Quartz/)
+  const spring = await run('set', 'spring', '0 0 12 ? * 2', 'report')
+  assert.match(spring.said, /warning: .*means TUE.*Quartz/)
+  assert.equal(spring.code, 0)
+  await run('remove', 'spring')
   await runtime.stop()
 
   const { said } = await run('list')

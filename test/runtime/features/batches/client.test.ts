@@ -1,5 +1,7 @@
 /** Batch operations in virtual time: which actors they reach, how often, and what they report. */
 import assert from 'node:assert/strict'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import { activity, defineActor } from '../../../../machines/index.js'
@@ -62,6 +64,25 @@ suite('a batch', () => {
       })
     await assert.rejects(runtime.count(account, { customer: 'bob' } as never), /'customer' is none of/)
     assert.equal(await runtime.count(account, { status: 'active' }), 2)
+  })
+
+  test('for an unknown type is refused over HTTP, and leaves its id free', async t => {
+    await using runtime = await runtimeWith(1)
+    const server = createServer(runtime.handler)
+    await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
+    t.after(() => server.close().closeAllConnections())
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/actors/perdure:batch/b/start`
+    const start = async (type: string) => {
+      const body = JSON.stringify({ input: { query: { type }, order: { terminate: 'left' } } })
+      const response = await fetch(url, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body,
+      })
+      return `${response.status} ${await response.text()}`
+    }
+    assert.match(await start('acount'), /^400 .*a type of account.*'acount'/)
+    assert.match(await start('account'), /^201/)
   })
 
   test('sends its event once to each matching actor, despite a crash within a page', async () => {

@@ -168,6 +168,21 @@ suite('a schedule', () => {
     assert.deepEqual(await keysOf(runtime), ['hourly-2026-01-01T00:30:00Z', key])
   })
 
+  test("reads numbered weekdays after '?' as Spring does, and warns once about Quartz", async () => {
+    const logger = listeningLogger()
+    await using runtime = await engineWorld([report], {}, logger)
+    const weekdays = { ...hourly, cron: '0 0 12 ? * 1-5', overlap: 'allow' } as const
+    await runtime.schedule('s', weekdays)
+    await runtime.schedule('s', weekdays)
+    await runtime.advance(7 * 24 * HOUR)
+    const days = (await keysOf(runtime)).map(key => new Date(key.slice('s-'.length)).getUTCDay())
+    assert.deepEqual(days.sort(), [1, 2, 3, 4, 5])
+    for (const cron of ['0 0 12 ? * MON-FRI', '0 12 ? * 2-6 *'])
+      await runtime.schedule('s', { ...weekdays, cron })
+    assert.equal(logger.said.length, 1)
+    assert.match(logger.said[0]!, /weekday 1 .* means MON.*Quartz counts from 1 for Sunday/)
+  })
+
   test('refuses invalid options before anything is stored', async () => {
     await using runtime = await runtimeAt('2026-05-01T00:30:00Z')
     const given = { start: report, input: { for: 'x' } }
@@ -184,7 +199,6 @@ suite('a schedule', () => {
       [{ cron: '0 3 * * *', endDate: '2030-01-01' }, /no option 'endDate'/],
       [{ cron: '0 3 * * *', start: 'report' as never }, /a definition as 'start'/],
       [{ cron: '0 0 0 1 1 * 2020' }, /ticks have all passed/],
-      [{ cron: '0 0 12 ? * 2' }, /weekday 2 is MON in Quartz and TUE in other schedulers/],
     ] as const)
       await assert.rejects(runtime.schedule('wrong', { ...given, ...wrong }), {
         code: 'InvalidEvent',
@@ -381,7 +395,7 @@ suite('a plan', () => {
     store: { context: (input: { at: number; for: string }) => input, on: {} },
   })
 
-  test('over HTTP is refused for an unknown type, a wrong input and a pattern of the past', async t => {
+  test('over HTTP is refused for an unknown type, another id, a wrong input and a pattern of the past', async t => {
     await using runtime = await engineWorld([strict])
     const server = createServer(runtime.handler)
     await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
@@ -399,6 +413,7 @@ suite('a plan', () => {
       await post('start', { input: { id: 's', plan: unknown } }),
       /^400 .*a type of strict.*strikt/,
     )
+    assert.match(await post('start', { input: { id: 'h1', plan } }), /^400 .*'input.id' to be 's'.*'h1'/)
     assert.match(await post('start', { input: { id: 's', plan } }), /^201/)
     for (const [wrong, message] of [
       [unknown, /^400 .*strikt/],
