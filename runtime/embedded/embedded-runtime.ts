@@ -149,7 +149,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   }
 
   #health(): Health {
-    if (this.#stopped !== undefined) return { unready: 'the runtime stops' }
+    if (this.#stopped !== undefined) return { unready: 'the runtime is stopping' }
     const why = this.#shard.host.refusal?.message
     if (why !== undefined) return { ill: why }
     const { trouble } = this.#storage

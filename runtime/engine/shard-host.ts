@@ -223,7 +223,7 @@ export class ShardHost {
     this.#attributeBackfill.stop()
     this.retention.stop()
     this.#letterBounds.stop()
-    refuse(this.#sources.leftOutside(), 'the runtime ended before the command was taken')
+    refuse(this.#sources.leftOutside(), 'the runtime ended before the command was applied')
     leaveUnknown(this.#poisonDetector.waiting, ENDED)
     this.#poisonDetector.end()
     abandon(this.#open, 'the runtime ended before the command was committed')
@@ -503,7 +503,7 @@ async function drain(
   clock: Clock,
   withinMs: number,
 ): Promise<void> {
-  host.runner.stop('the runtime stops')
+  host.runner.stop('the runtime is stopping')
   await within(clock, withinMs, async () => {
     // Accepted commands may have started more attempts.
     for (await host.runner.drain(); !host.isIdle && !host.isOver; await host.runner.drain())
@@ -533,7 +533,7 @@ async function detach(host: EndingHost, clock: Clock, withinMs: number, at: Memb
     await host.whenIdle()
   })
   if (isInTime && !host.isOver) return true
-  host.runner.abort('the shard goes to another member')
+  host.runner.abort('the shard is moving to another member')
   for (const { target } of leaving) host.submit(goneFrom(target, at))
   return false
 }

@@ -14,7 +14,7 @@ export function assertErasable(address: Address): void {
   if (parentOf(address) !== undefined)
     throw new InvalidEventError(
       address,
-      'a root actor: its children are erased with it',
+      'a root actor (children are erased with their root)',
       'the address of a child',
     )
 }

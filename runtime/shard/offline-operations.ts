@@ -123,7 +123,7 @@ function withoutCode(address: Address, journal: Journal): ActorInstance {
   const stored = journal.read(address)
   if (stored === undefined) throw new NotBornError(address)
   if (stored.stale !== undefined)
-    throw new UnavailableError('its record is damaged: start a runtime, which rebuilds it', address, false)
+    throw new UnavailableError('its record is damaged: start a runtime to rebuild it', address, false)
   const { record } = stored
   const { value, tags } = listedActor(journal, address)!
   const logic = { decode: (bytes: Uint8Array) => bytes, snapshot: () => ({ value, tags: new Set(tags) }) }

@@ -117,7 +117,7 @@ export class OwnerRevisions implements Revisions {
     const { type, version } = bindings.current(typeOf(address))
     if (needed !== undefined && !bindings.hasVersion(type, needed))
       throw new UnavailableError(
-        `its runtime does not have ${type}@${needed}: deploy that first`,
+        `its runtime does not have ${type}@${needed}: deploy that version first`,
         address,
         false,
       )
@@ -178,7 +178,7 @@ export class OwnerRevisions implements Revisions {
 
   #notKept({ address: actorId, seq: lastSeq }: ActorRecord, seq: number): PerdureError {
     const firstSeq = this.#deps.service.journal.entries(actorId, 0, 1)[0]?.seq ?? lastSeq
-    const message = `${actorId}: its state after entry ${seq} is not kept here: the oldest is ${firstSeq}`
+    const message = `${actorId}: its state after entry ${seq} is not kept here: the oldest retained entry is ${firstSeq}`
     return new PerdureError('NotFound', message, { actorId, details: { firstSeq } })
   }
 
@@ -226,7 +226,7 @@ function carried(point: RestorePoint): { readonly point: Uint8Array; readonly ve
 function assertSeq(address: Address, name: string, seq: unknown): void {
   if (Number.isSafeInteger(seq) && (seq as number) >= 1) return
   const found = typeof seq === 'number' ? String(seq) : typeof seq
-  throw new InvalidEventError(address, `the number of an entry, from 1, for '${name}'`, found)
+  throw new InvalidEventError(address, `an entry number of at least 1 for '${name}'`, found)
 }
 
 // Finds the root actors that were started by the work that a reset undoes. A key is used once, so the same `starts` would

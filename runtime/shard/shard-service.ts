@@ -143,7 +143,11 @@ export class EmbeddedService implements ActorService {
           const picked = answer.ok && pick(answer)
           if (picked !== false) resolve(picked)
           else
-            reject(answer.ok ? new Error(`${command.commandId} has an answer of another kind`) : answer.error)
+            reject(
+              answer.ok
+                ? new Error(`internal error: command ${command.commandId} got a reply of the wrong kind`)
+                : answer.error,
+            )
         },
       })
     })

@@ -299,7 +299,7 @@ suite('a reset during the clean-up of a cancelled actor', () => {
     test(`as ${how}: is refused, and so is a fork`, async t => {
       const { runtime, parent } = await cancelled(t, how)
       await assert.rejects(parent.reset({ toSeq: 1, reason: 'undo' }), { code: 'NotHandled' })
-      await assert.rejects(parent.fork('copy', { rerun: true }), /runs its clean-up/)
+      await assert.rejects(parent.fork('copy', { rerun: true }), /is running its clean-up/)
       await runtime.advance(MINUTE)
       assert.equal(await parent.output(), 'cancelled')
     })

@@ -48,7 +48,7 @@ describe('perdure demo', () => {
         `^${type}/\\S+ differs at entry \\d+ \\(agreed until \\d+\\): it leads to state (.*)$`,
         'm',
       ).exec(edited.stdout)?.[1]
-    assert.match(differing(order.type) ?? '', /^as it was now, and led to .*charging/)
+    assert.match(differing(order.type) ?? '', /^\(unchanged\) now, and led to .*charging/)
     assert.equal(differing(riskProfileActor.type), undefined, 'only what was edited differs')
     // A different structure: a runtime would refuse it at startup, so verify does too.
     const module = join(directory, 'restructured.mjs')

@@ -161,7 +161,7 @@ export function activated(
   try {
     return cache.get(address, clock.now())
   } catch (error) {
-    logger.warn({ actor: address, error: toErrorValue(error) }, 'an actor cannot be activated')
+    logger.warn({ actor: address, error: toErrorValue(error) }, 'could not load an actor')
     return undefined
   }
 }

@@ -31,7 +31,7 @@ export function failuresIn(command: Command, application: Application): readonly
     message:
       thrown === undefined
         ? 'an actor ended with an error'
-        : "an actor's code failed: it is as it was before the command",
+        : "an actor's code failed: its state is unchanged",
   }
   return ofActivity === undefined ? [ofStep] : [ofActivity, ofStep]
 }

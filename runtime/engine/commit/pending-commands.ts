@@ -79,7 +79,10 @@ export function partitionPending({
   for (const command of journal.pending())
     (isVersionMissing(command, journal, bindings) ? held : pending).push(command)
   if (held.length > 0)
-    logger.warn({ commands: held.length }, 'commands wait for a version that was not given')
+    logger.warn(
+      { commands: held.length },
+      "commands wait for a version that is not registered: list it under 'previous' in the definition",
+    )
   return { pending, held }
 }
 

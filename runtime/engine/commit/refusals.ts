@@ -19,7 +19,7 @@ export function deliveriesOf(taken: readonly Taken[]): readonly Delivery[] {
 }
 
 /** The reason given for a command that may be durable but was not answered. */
-export const ENDED = 'the runtime ended before it answered'
+export const ENDED = 'the runtime ended before it replied'
 
 export function commitFailed(error: unknown): string {
   return `the commit failed: ${toErrorValue(error).message}`

@@ -57,7 +57,7 @@ export class Dispatcher {
       // The sender gets a reply even if the history cannot be read.
       this.#deps.warn(
         { actor: repeatOf.address, error: toErrorValue(error) },
-        'a repeated command is answered with the present state',
+        'could not read the history: the reply to a repeated command has the current state instead of the original one',
       )
       delivery.settle(answer)
     }

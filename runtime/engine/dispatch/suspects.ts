@@ -125,7 +125,7 @@ export class Suspects {
     const deaths = deathsOf(suspect)
     this.#deps.warn(
       { activity: shown(suspect), deaths },
-      'an activity is given up because the process ended each time it ran',
+      'an activity failed permanently because the process ended each time it ran',
     )
     this.#deps.submit(resultOf(token, idempotencyKeyOf(token), poisonous(deaths), trace))
   }
@@ -135,7 +135,7 @@ export class Suspects {
     const facts = { activities, count: group.length, deaths: this.#deaths }
     this.#deps.warn(
       facts,
-      'these activities were running each time the process ended: they begin first, to find the one that ends it',
+      'these activities were running each time the process ended: they are retried first, in small groups, to find the one that crashes it',
     )
   }
 

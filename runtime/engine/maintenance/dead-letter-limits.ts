@@ -183,7 +183,10 @@ export class LetterBounds {
     this.#nextLogAt = Number.POSITIVE_INFINITY
     for (const [counts, message] of [
       [this.#made, "commands became dead letters: see 'perdure dead list'"],
-      [this.#dropped, 'the oldest dead letters were dropped: they exceed the limits of number, bytes or age'],
+      [
+        this.#dropped,
+        'the oldest dead letters were dropped: they exceed deadLettersMax, deadLetterBytesMax or deadLetterAgeMsMax',
+      ],
     ] as const) {
       if (counts.size > 0) logger.warn({ causes: Object.fromEntries(counts) }, message)
       counts.clear()

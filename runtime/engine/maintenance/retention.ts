@@ -136,7 +136,7 @@ export class Retention {
   stop(): void {
     this.pruner.stop()
     this.#inFlight.push(...this.#waiting.splice(0))
-    this.lost(new UnavailableError('the runtime ended during the erasure: repeat it'))
+    this.lost(new UnavailableError('the runtime ended during the erasure: run it again'))
   }
 
   /** Whether actors expired in a period that has ended. Periods count from 1970. */

@@ -53,7 +53,7 @@ export function assertOwned(
 ): void {
   if (isStillOwned?.() !== false) return
   abandonSent(durable, ENDED)
-  throw new UnavailableError('the shard may be another member’s by now')
+  throw new UnavailableError('another member may own the shard now')
 }
 
 /** Rolls back batches after a full disk. Commands are queued again, or refused if they cannot wait. */

@@ -171,7 +171,7 @@ export class PendingWorkScan {
       return { record, binding: this.#deps.bindings.of(record) }
     } catch (error) {
       const facts = { actor: record.address, error: toErrorValue(error) }
-      this.#deps.warn(facts, 'the pending work of an actor cannot be run')
+      this.#deps.warn(facts, 'could not resume the pending work of an actor')
       return undefined
     }
   }

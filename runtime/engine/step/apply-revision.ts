@@ -70,7 +70,7 @@ export function revise(
   if (order.type === 'upgrade')
     return record.version === version ? undefined : upgrade(before, { ...command, order }, binding, step)
   if (order.incarnation !== record.incarnation)
-    throw new UnavailableError('it was started again while its history was read', target)
+    throw new UnavailableError('it was restarted while its history was being read: try again', target)
   const point = decode(order.point) as RestorePoint
   const draft = restore(record, { ...order, point }, binding, step)
   // The owner has looked for a cancellation in the history, but one may have been applied since.
@@ -127,7 +127,7 @@ function upgrade(
   const { migration, version } = binding.behavior
   const { status } = record
   if (status !== 'active')
-    throw new PerdureError('NotHandled', `${actorId} is ${status}: only an active actor is upgraded`, {
+    throw new PerdureError('NotHandled', `${actorId} is ${status}: only an active actor can be upgraded`, {
       actorId,
       details: { status },
     })
@@ -233,11 +233,11 @@ function assertMayRerun(
   const ending = new Set(endingIn(point.state))
   refuse(
     again.filter(({ id }) => ending.has(id)),
-    'which was cancelled and runs its clean-up: choose another entry',
+    'which was cancelled and is running its clean-up: choose another entry',
   )
   refuse(
     again.filter(one => 'tasks' in one && one.tasks.some(({ state }) => state === 'linked')),
-    'an actor with a key of its own that cannot be started twice: choose another entry',
+    'which started an actor whose key cannot be started twice: choose another entry',
   )
   if (!rerun) refuse(again, "which would run a second time: choose another entry, or allow that with 'rerun'")
   refuse(

@@ -41,12 +41,12 @@ export class Bindings {
       if (given === undefined)
         throw new SetupError(
           'InvalidDefinition',
-          `expected what defineActor returns, found ${typeof definition}`,
+          `expected a definition from defineActor in 'actors', found ${typeof definition}`,
         )
       if (this.#current.has(given.type))
         throw new SetupError(
           'InvalidDefinition',
-          `two definitions of actor type '${given.type}'; older versions go under 'previous'`,
+          `two definitions of actor type '${given.type}': list older versions under 'previous'`,
         )
       this.#current.set(given.type, given)
       for (const one of [given, ...given.previous]) this.#addVersion(given.type, one)
@@ -58,7 +58,7 @@ export class Bindings {
     if (one.type !== type)
       throw new SetupError(
         'InvalidDefinition',
-        `'${type}' names a previous version of another type, '${one.type}'`,
+        `'previous' of '${type}' lists a definition of another type, '${one.type}'`,
       )
     const name = `${type}@${one.version}`
     if (this.#versions.has(name))

@@ -132,8 +132,8 @@ export function pinned(entry: JournalEntry, journal: Pick<Journal, 'read'>): Jou
   const version = journal.read(address)?.record.version
   if (version === undefined)
     throw new UnavailableError(
-      `entry ${entry.seq} is its start and names no version, and no record of it is kept that does: ` +
-        'the version it started on is unknown',
+      `entry ${entry.seq} cannot be replayed: this start entry names no version, ` +
+        'and no record of the actor is retained',
       address,
       false,
     )

@@ -41,7 +41,11 @@ const NO_STATES: Pick<StateNames, 'paths' | 'tags'> = { paths: new Set(), tags: 
 /** @throws InvalidEventError for a malformed condition. */
 export function matchesUntil(actor: Address, until: string): (snapshot: Judged) => boolean {
   if (typeof until !== 'string' || until === '' || until === '#')
-    throw new InvalidEventError(actor, "'until' as a state's path 'a.b', '#tag' or 'done'", `'${until}'`)
+    throw new InvalidEventError(
+      actor,
+      "'until' to be a state path such as 'a.b', a '#tag' or 'done'",
+      `'${until}'`,
+    )
   if (until.startsWith('#')) return ({ tags }) => tags?.has(until.slice(1)) === true
   return ({ value, status }) =>
     value === until || (until === 'done' && status !== 'active') || statePaths(value).includes(until)

@@ -174,12 +174,13 @@ function recordDifference(
     // The journal was created from an image, which omits this actor's history.
     if (instance === undefined && stored.record.position < journal.historyFrom) return undefined
     // Pruning keeps the last entry.
-    if (instance === undefined) return `none of the entries is kept that led to ${stored.record.seq}`
+    if (instance === undefined)
+      return `its record is at entry ${stored.record.seq}, but none of its entries is retained`
     const committed = revive(stored.record, instance.binding)
     // Compare only as many recent command ids as both have, since that limit may have changed.
     const idsMax = Math.min(instance.record.recent.length, stored.record.recent.length)
     if (recordDigest(instance, idsMax) === recordDigest(committed, idsMax)) return undefined
-    return 'the whole record differs from the one committed'
+    return 'the replayed record differs from the committed one'
   } catch (error) {
     return toErrorValue(error).message
   }
@@ -198,7 +199,7 @@ function baseBefore(entry: JournalEntry, journal: Journal, bindings: Bindings): 
 
 function difference(was: JournalEntry, is: JournalEntry): string | undefined {
   if (is.outcome !== was.outcome) return `the outcome is '${is.outcome}' now, and was '${was.outcome}'`
-  if (is.seq !== was.seq) return `the entry's number is ${is.seq} now, and was ${was.seq}`
+  if (is.seq !== was.seq) return `the entry number is ${is.seq} now, and was ${was.seq}`
   if (digest(is.value) !== digest(was.value))
     return `it leads to state ${shown(is.value)} now, and led to ${shown(was.value)}`
   if (is.digest !== was.digest && was.digest !== undefined) return 'the digest of state and effects differs'
@@ -223,5 +224,5 @@ function hasEffects(
 
 /** An entry has a state value only if it changed. */
 function shown(value: unknown): string {
-  return value === undefined ? 'as it was' : JSON.stringify(value)
+  return value === undefined ? '(unchanged)' : JSON.stringify(value)
 }

@@ -22,7 +22,7 @@ export function assertFingerprints(bindings: Bindings, journal: Journal, logger:
   for (const { type, version } of editedVersions(bindings, journal))
     logger.warn(
       { type, version },
-      'functions of this version are not those it was first run with; actors in flight run them as they are now',
+      'the functions of this version have changed since it was first run, and active actors now run the changed code: give incompatible changes a new version',
     )
 }
 
@@ -41,7 +41,7 @@ export function editedVersions(bindings: Bindings, journal: Journal): readonly B
         'InvalidDefinition',
         `${type}@${version} has another structure than the one this journal's actors started on: ` +
           `expected fingerprint ${recorded}, found ${fingerprint}. Give the changed definition a new version ` +
-          `and list the old one under 'previous', so that actors in flight finish on it` +
+          `and list the old one under 'previous', so that active actors finish on it` +
           (one.kind === 'workflow'
             ? ". If you have only added to 'actors', list the new names under 'addedActors'"
             : ''),
@@ -58,8 +58,8 @@ export function assertVersioned(bindings: Bindings): void {
   if (nameless === undefined) return
   throw new SetupError(
     'InvalidDefinition',
-    `${nameless.type} has no version: in production defineActor needs 'version', so that actors in flight find the ` +
-      'definition they began on after the next edit',
+    `${nameless.type} has no version: in production defineActor needs 'version', so that active actors keep the ` +
+      'definition they started on when the code changes',
     { type: nameless.type },
   )
 }

@@ -103,7 +103,11 @@ async function admitOrder(
   if ('send' in order) return { send: await admitEvent(batch, order.send, of, limits) }
   if ('terminate' in order) return { terminate: admitReason(batch, order.terminate, limits) }
   if ('retry' in order || of.migration.isDefined) return order
-  throw new InvalidEventError(batch, `a 'migrate' in the definition of ${of.type}@${of.version}`, 'none')
+  throw new InvalidEventError(
+    batch,
+    `a 'migrate' function in the definition of ${of.type}@${of.version}`,
+    'none',
+  )
 }
 
 /** The client through which the activities of built-in actors reach other actors. */
@@ -229,14 +233,14 @@ function replyOf(outcomes: readonly Outcome[], isChecked: boolean): ApplyReply {
   }
 }
 
-/** What a batch gives each actor: an event, its end with a reason, the next attempt of its failed activities now, or the newest version. */
+/** What a batch does to each actor: send it an event, terminate it with a reason, retry its failed activities now, or upgrade it. */
 export type BatchOperationFor<L extends AnyActorLogic> =
   | { readonly send: Sendable<EventFromLogic<L>> }
   | { readonly terminate: string }
   | { readonly retry: true }
   | { readonly upgrade: true }
 
-/** `getSnapshot()` says in its context how far the batch is, `output()` how it ended: `{ matched, applied, failed }`. */
+/** The context of `getSnapshot()` has the progress of the batch, and `output()` its result: `{ matched, applied, skipped, failed }`. */
 export type BatchHandle = ActorHandle<BatchActor['machine'], Record<never, never>>
 
 export const batchBehavior = lazyBehavior(() => batchActor(noRuntime))

@@ -56,7 +56,7 @@ export class ConsumerGroups {
     if (!isDeepStrictEqual([stored?.type, stored?.events], [type, source.events]))
       throw new PerdureError(
         'IdConflict',
-        `${address} reads ${JSON.stringify(stored)}, not ${JSON.stringify(source)}: choose another name, or remove it first`,
+        `${address} already exists and reads ${JSON.stringify(stored)}, not ${JSON.stringify(source)}: choose another name, or remove the group first`,
         { actorId: address },
       )
     const group = { address, name, generation, source }

@@ -91,7 +91,7 @@ export class GroupConsumer implements Consumer {
     if (this.#phase === 'running') this.#phase = 'stopping'
     this.#wakeup.notify()
     if (graceMs > 0 && this.#leases.size > 0) await within(clock, graceMs, closed)
-    this.#abortLeases('the consumer stops')
+    this.#abortLeases('the consumer is stopping')
     await within(clock, LAST_SYNC_MS, closed)
     this.#end(undefined)
   }
@@ -114,7 +114,7 @@ export class GroupConsumer implements Consumer {
         if (this.#phase !== 'running') break
         const facts = { group: name, error: toErrorValue(error) }
         if (!(error instanceof PerdureError) || !(error.retryable || error.code === 'Unavailable')) {
-          logger?.warn(facts, 'a consumer has ended')
+          logger?.warn(facts, 'a consumer has ended with an error')
           return error as Error
         }
         if (this.#failures === 1) logger?.warn(facts, 'a consumer cannot reach its group and keeps trying')

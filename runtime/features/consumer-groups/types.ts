@@ -22,13 +22,13 @@ export interface ConsumerGroup<Event> {
 }
 
 export interface ConsumerOptions {
-  /** How many events this consumer handles at once, each of another actor; 16 when absent. */
+  /** How many events this consumer handles at once, each from a different actor. Default: 16. */
   readonly concurrency?: number
   /** As for an activity. After the last attempt the event becomes a dead letter. */
   readonly retry?: RetryOptions
   /** How long one attempt may take; `limits.attemptMs` when absent. */
   readonly attemptMs?: number
-  /** How long after this consumer's death its events go to others; 10 s when absent. It renews its leases by itself. */
+  /** How long after this consumer crashes its events go to other consumers. Leases are renewed automatically. Default: 10 s. */
   readonly leaseMs?: number
 }
 
@@ -39,18 +39,18 @@ export interface EventDelivery<Event> {
   /** Number of the entry that published it, and its time in ms since 1970. */
   readonly seq: number
   readonly at: number
-  /** From 1. An attempt whose consumer died counts. */
+  /** Starts at 1. An attempt whose consumer crashed is counted too. */
   readonly attempt: number
   /** Unique to this event and group, and stable across redeliveries. Valid as a command id. */
   readonly idempotencyKey: string
-  /** Aborted when the attempt has timed out, the lease is lost, or a stop waits no longer. */
+  /** Aborted when the attempt has timed out, the lease is lost, or the grace period of `stop` has ended. */
   readonly signal: AbortSignal
 }
 
 export interface Consumer extends AsyncDisposable {
   /** Waits for running handlers, at most `limits.stopMsMax`, and returns all other events to the group. */
   stop(): Promise<void>
-  /** Resolves once it has ended: with the cause, unless it was stopped. */
+  /** Resolves when the consumer has ended: with the error that ended it, or undefined after `stop`. */
   readonly closed: Promise<Error | undefined>
 }
 

@@ -86,7 +86,7 @@ export class ShardQueues implements Queues {
   async poll(request: PollRequest): Promise<readonly LeasedTask[]> {
     this.#assertOwned()
     if (!this.#isSupported)
-      throw new UnavailableError('queues are served once all members of the cluster are upgraded')
+      throw new UnavailableError('queues are unavailable until all members of the cluster are upgraded')
     return this.#coordinating().poll(request)
   }
 

@@ -38,9 +38,9 @@ export function admitPoll(input: Input<'poll'>, limits: Limits): PollRequest {
   } = input
   if (!isName(queue)) throw invalid('queue', `a name of 1 to ${NAME_CHARS_MAX} characters`, queue)
   for (const [name, value] of Object.entries({ max, timeoutMs, leaseMs }))
-    if (!Number.isSafeInteger(value) || value < 0) throw invalid(name, 'a whole number from 0', value)
+    if (!Number.isSafeInteger(value) || value < 0) throw invalid(name, 'a non-negative integer', value)
   if (perSecond !== undefined && !(Number.isFinite(perSecond) && perSecond > 0))
-    throw invalid('perSecond', 'a number above 0', perSecond)
+    throw invalid('perSecond', 'a positive number', perSecond)
   if (
     activities !== undefined &&
     !(Array.isArray(activities) && activities.length <= NAMES_MAX && activities.every(isName))
@@ -129,7 +129,7 @@ async function applyReport(report: WorkerReport, deps: ReportDeps): Promise<unkn
   switch (report.type) {
     case 'release':
       if (!Number.isSafeInteger(report.lease))
-        throw invalid('lease', 'the number that came with the attempt', report.lease)
+        throw invalid('lease', "the lease number that 'poll' returned for the attempt", report.lease)
       return submit({ type: 'unclaim', token, lease: report.lease! })
     case 'handOff':
       return submit({ type: 'handOff', token })

@@ -97,7 +97,9 @@ export class Workers {
     for (const poll of [...this.#polls.values()].flatMap(polls => [...polls])) {
       poll.isExpired = true
       if (!poll.isClaiming)
-        poll.end(new UnavailableError('the process that serves queues stops or hands them over'))
+        poll.end(
+          new UnavailableError('the queue coordinator is stopping or moving to another member: poll again'),
+        )
     }
   }
 }

@@ -45,7 +45,7 @@ const OPTIONS = new OptionNames<ScheduleOptions<AnyActorLogic>>(
       args: "give an object as 'input'",
     },
     // A listed schedule may be given back with a change.
-    ignored: { paused: PAUSE, started: 'it is a count of the listing' },
+    ignored: { paused: PAUSE, started: 'it is a read-only count that schedules() returns' },
   },
 )
 
@@ -72,7 +72,7 @@ export async function scheduleOf<L extends AnyActorLogic>(
   return new ScheduleHandle(id, handle, service)
 }
 
-/** All that are not removed, in the order of their ids. */
+/** All schedules that are not removed, ordered by id. */
 export async function* schedulesOf(service: ActorService): AsyncGenerator<ListedSchedule> {
   const query = { type: SCHEDULE_TYPE, status: 'active', limit: service.limits.pageRowsMax } as const
   for (let after: Address = ''; ; ) {
@@ -338,17 +338,17 @@ function statusOf(state: unknown): Snapshot<unknown>['status'] | undefined {
 
 export interface Schedule {
   readonly id: string
-  /** The next tick; undefined while it is paused, and when there is none any more. */
+  /** The next tick; undefined while the schedule is paused, or if the pattern has no further ticks. */
   next(): Promise<Date | undefined>
-  /** Ticks from now on start nothing, and those that wait are held. */
+  /** Skips all ticks from now on. Ticks that are already waiting are held until `resume`. */
   pause(reason: string): Promise<void>
-  /** Goes on with the next tick; those of the pause start nothing. */
+  /** Continues with the next tick. Ticks during the pause stay skipped. */
   resume(): Promise<void>
-  /** Starts an actor now, whatever else is at work, and answers its key. */
+  /** Starts an actor now, regardless of `overlap`, and returns its key. */
   trigger(): Promise<string>
   /** Starts an actor for each tick of a past period that has none, both ends included, as `overlap` allows. Returns their number. */
   backfill(from: Date, to: Date): Promise<number>
-  /** Ends it. Actors it has started keep running. */
+  /** Removes the schedule. Actors that it has started keep running. */
   remove(): Promise<void>
 }
 
@@ -356,14 +356,14 @@ export interface Schedule {
 export interface ScheduleOptions<L extends AnyActorLogic> {
   /** Five fields (minute, hour, day of month, month, day of week), or six with seconds first. */
   readonly cron: string
-  /** IANA name, `Europe/Berlin`; UTC when absent. */
+  /** An IANA name such as `Europe/Berlin`. Default: UTC. */
   readonly timeZone?: string
   readonly start: ActorDefinition<L, unknown>
-  /** What each actor is started with, beside `at`, its tick in milliseconds since 1970. */
+  /** The input of each actor. The schedule adds `at`, the time of the tick in milliseconds since 1970. */
   readonly input: Omit<InputFrom<L>, 'at'>
-  /** Ticks that came while no runtime was there: the last of them when absent. */
+  /** Which of the ticks that passed while no runtime was running are started. Default: `last`. */
   readonly missed?: Missed
-  /** What becomes of a tick while the previous actor is still active: skipped when absent. */
+  /** What happens to a tick while the previous actor is still active. Default: `skip`. */
   readonly overlap?: 'skip' | 'queue' | 'allow'
 }
 

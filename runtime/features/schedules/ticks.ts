@@ -38,7 +38,7 @@ export function assertPattern(pattern: Pattern): void {
   const { cron, timeZone } = pattern
   if (typeof cron !== 'string') throw new RangeError(`cron: expected a string, found ${typeof cron}`)
   if (typeof timeZone !== 'string' || timeZone === '') throw unknownZone(timeZone)
-  if (nextTickOf(pattern)(0) === undefined) throw new RangeError(`'${cron}' has no tick at all`)
+  if (nextTickOf(pattern)(0) === undefined) throw new RangeError(`'${cron}' has no tick: it matches no date`)
 }
 
 /** @throws RangeError for an invalid pattern or time zone */
@@ -65,7 +65,7 @@ export function ticksOf({ pattern, after, until }: Period, max: number): number[
 export function backfillTicks(period: Period): number[] {
   const found = ticksOf(period, BACKFILL_TICKS_MAX + 1)
   if (found.length > BACKFILL_TICKS_MAX)
-    throw new RangeError(`more than ${BACKFILL_TICKS_MAX}: choose a shorter period`)
+    throw new RangeError(`more than ${BACKFILL_TICKS_MAX} ticks: choose a shorter period`)
   return found
 }
 

@@ -95,7 +95,10 @@ test('a worker with a plain NATS connection gets answers that fit a message', as
     JSON.parse((await raw.request(`plain.${subject}`, JSON.stringify(body))).body)
   const handles = ['a', 'b', 'c'].map(key => client.actor(job, key))
   for (const handle of handles) await handle.start('x'.repeat(400_000))
-  assert.match((await ask('poll.mail', { max: 'all' })).error.message, /'max': expected a whole number/)
+  assert.match(
+    (await ask('poll.mail', { max: 'all' })).error.message,
+    /'max': expected a non-negative integer/,
+  )
   for (let done = 0; done < 3; ) {
     const { tasks } = (await ask('poll.mail.eu%20west', { max: 3 })) as { tasks: LeasedTask[] }
     for (const { token, attempt } of tasks) await ask(`done.${token}`, { output: attempt })

@@ -76,7 +76,7 @@ suite('versions', () => {
     assert.equal((await runtime.actor(changed, 'a').ask({ type: 'GO' })).snapshot.context.n, 10)
     await runtime.stop()
     assert.equal(warnings.length, 1)
-    assert.match(warnings[0]!, /functions of this version are not those/)
+    assert.match(warnings[0]!, /functions of this version have changed/)
   })
 
   test('existing actors stay on their version, and new actors use the new version', async () => {

@@ -145,7 +145,7 @@ suite('a runtime that stops', () => {
     await first.stop()
     await using second = await start()
     const { value, context } = (await second.actor(worker, 'w').getSnapshot())!
-    assert.deepEqual([value, context.result], ['done', 'Error: the runtime stops'])
+    assert.deepEqual([value, context.result], ['done', 'Error: the runtime is stopping'])
   })
 
   for (const [how, stopMsMax, run] of [

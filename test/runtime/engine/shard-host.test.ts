@@ -189,7 +189,9 @@ suite('a shard host', () => {
     const other = runtime.actor(note, 'other').ask({ type: 'WRITE', text: 'new' })
     assert.deepEqual([(await again).duplicate, (await again).snapshot.context.text], [true, 'three'])
     assert.equal((await other).snapshot.context.text, 'new')
-    assert.deepEqual(warnings, ['a repeated command is answered with the present state'])
+    assert.deepEqual(warnings, [
+      'could not read the history: the reply to a repeated command has the current state instead of the original one',
+    ])
     await runtime.stop()
   })
 

@@ -24,18 +24,18 @@ import type { WorkerUrl } from './url-api.js'
 
 export type WorkerOptions = ({ readonly path: string } | ClusterOptions | WorkerUrl) & {
   readonly queue: string
-  /** By the names that their actors know them by. */
+  /** The activities to run, under the names that they have in the actors' definitions. */
   readonly activities: Readonly<Record<string, AnyActorLogic>>
-  /** Attempts at a time in this worker; 100 when absent. */
+  /** Maximum number of concurrent attempts in this worker. Default: 100. */
   readonly concurrency?: number
-  /** Attempts begun in a second by all workers of the queue together. */
+  /** Maximum number of attempts started per second, across all workers of the queue. */
   readonly perSecond?: number
-  /** The worker's attempts fail when it is silent for this long; 15 s when absent. It renews its leases by itself. */
+  /** The worker's attempts fail if it cannot renew their leases for this long. Renewal is automatic. Default: 15 s. */
   readonly leaseMs?: number
-  /** How long `stop` lets attempts run before it aborts their signals; 5 s when absent. */
+  /** How long `stop` lets attempts run before it aborts their signals. Default: 5 s. */
   readonly graceMs?: number
   readonly limits?: Partial<Limits>
-  /** JSON lines on stderr when absent. */
+  /** Default: JSON lines on stderr. */
   readonly logger?: HostLogger
 }
 
@@ -118,7 +118,7 @@ function sourcesOf({ activities }: WorkerOptions): Map<string, ActivitySource> {
         ? taskSource(sourceTag(logic) ?? promiseSource(logic))
         : undefined
     if (source?.kind !== 'activity')
-      refuseOption(`activities.${name}`, 'what activity() returns', typeof logic)
+      refuseOption(`activities.${name}`, 'an activity created by activity()', typeof logic)
     sources.set(name, source)
   }
   if (sources.size === 0) refuseOption('activities', 'at least one activity', 'none')

@@ -61,7 +61,7 @@ export class QueueWorker {
     this.#isStopping = true
     this.#wake()
     await within(clock, graceMs, () => this.#running)
-    for (const { attempt } of this.#attempts) attempt.interrupt('the worker stops')
+    for (const { attempt } of this.#attempts) attempt.interrupt('the worker is stopping')
     await within(clock, limits.stopMsMax, () => this.#running)
     for (const { attempt } of this.#attempts) attempt.abandon()
     await within(clock, limits.remoteReplyMsMax, () => this.#running)
@@ -111,7 +111,7 @@ export class QueueWorker {
     else leased.attempt.start(clock.now())
   }
 
-  /** Ends early when an attempt closes or the worker stops. */
+  /** Ends early when an attempt closes or the worker is stopping. */
   #pause(ms: number): Promise<void> {
     return new Promise(resolve => {
       const cancel = this.#options.clock.after(ms, resolve)

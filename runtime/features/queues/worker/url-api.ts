@@ -34,7 +34,7 @@ export function urlApi({ url, headers }: WorkerUrl, clock: Clock, limits: Limits
   }: WireRequest): Promise<WireReply> => {
     const timeout = new AbortController()
     const cancel = clock.after(replyMsMax, () =>
-      timeout.abort(new Error(`no answer within ${replyMsMax} ms`)),
+      timeout.abort(new Error(`no response within ${replyMsMax} ms`)),
     )
     try {
       const response = await fetch(`${base}${path}`, {
@@ -48,7 +48,9 @@ export function urlApi({ url, headers }: WorkerUrl, clock: Clock, limits: Limits
       if (response.headers.get('content-type')?.startsWith(MSGPACK) === true)
         return { status, type: MSGPACK, body: new Uint8Array(await response.arrayBuffer()) }
       await response.body?.cancel()
-      throw new Error(`status ${status}, and not the answer of a runtime`)
+      throw new Error(
+        `the response (status ${status}) is not from a Perdure runtime: check 'url' and 'headers'`,
+      )
     } catch (error) {
       const { message, cause } = toErrorValue(error)
       throw new UnavailableError(`${base}: ${cause?.message || message}`)

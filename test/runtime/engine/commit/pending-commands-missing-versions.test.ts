@@ -54,7 +54,9 @@ test('a pending command survives a runtime that lacks the version of its actor',
   const without = await createRuntime({ actors: [second], path, logger })
   await without.actor(second, 'another').ask({ type: 'GO' }, { until: s => s.value === 'told' })
   await without.stop()
-  assert.deepEqual(warnings, ['commands wait for a version that was not given'])
+  assert.deepEqual(warnings, [
+    "commands wait for a version that is not registered: list it under 'previous' in the definition",
+  ])
 
   const both = version('2', [first])
   const runtime = await createRuntime({ actors: [both], path, logger })

@@ -72,7 +72,7 @@ test('every reader replays a start entry without a version with the version of t
   )
   assert.throws(() => pinned(birth, { read: () => undefined }), {
     code: 'Unavailable',
-    message: /counter\/c: entry 1 is its start and names no version, and no record/,
+    message: /counter\/c: entry 1 cannot be replayed: this start entry names no version, and no record/,
   })
 })
 

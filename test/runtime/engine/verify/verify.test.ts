@@ -265,5 +265,5 @@ test('a missing history or damaged record is reported for its actor, and verify 
     ['plain/damaged', 'plain/gone'],
   )
   assert.match(differences[0]!.what, /checksum/)
-  assert.match(differences[1]!.what, /none of the entries is kept that led to 2/)
+  assert.match(differences[1]!.what, /its record is at entry 2, but none of its entries is retained/)
 })
