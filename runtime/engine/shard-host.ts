@@ -43,8 +43,7 @@ import {
   refuse,
 } from './commit/refusals.js'
 import type { ActivityRunner } from './dispatch/activity-runner.js'
-import { createDispatch } from './dispatch/create-dispatch.js'
-import type { Dispatcher } from './dispatch/dispatcher.js'
+import { createDispatch, type Dispatcher } from './dispatch/dispatcher.js'
 import { CommandSources } from './inbox/command-sources.js'
 import { LoopTimer } from './loop-timer.js'
 import { AttributeBackfill } from './maintenance/attribute-backfill.js'
@@ -478,9 +477,6 @@ function materializeRows({ journal, logger }: Pick<ShardHostOptions, 'journal' |
     logger.warn({ error: toErrorValue(error) }, 'no disk space to update the tables of the journal')
   }
 }
-
-// The two ways to stop a shard host cleanly: wait for running attempts, or leave them running. Both first step all
-// accepted commands.
 
 interface EndingHost {
   readonly runner: ActivityRunner

@@ -1,4 +1,7 @@
-/** The features that every runtime has: the definitions of schedules, batches and consumer groups, and what the engine calls of them and of queues. */
+/**
+ * Connects the features that every runtime has (schedules, batches, consumer groups and queues) to the engine and to
+ * the HTTP handler.
+ */
 
 import { type Behavior, behavior, type Definition } from '../../actors/model/definition.js'
 import { lazyBehavior, noRuntime } from '../client/handle/lazy-behavior.js'

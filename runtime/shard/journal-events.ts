@@ -1,4 +1,6 @@
-/** The event log of an embedded runtime. An offset is the position of an entry and the number of the event within it, from 1. */
+/**
+ * The event log of a journal. An offset is the position of an entry and the number of the event within it, from 1.
+ */
 import { encodedLength } from '../../actors/codec/codec.js'
 import type { Input } from '../../actors/contract/contract.js'
 import {

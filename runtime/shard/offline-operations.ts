@@ -1,6 +1,6 @@
 /**
- * Commits an operator's order to a journal that no runtime holds. No definitions are needed and no user code runs: these orders change
- * the record of an actor, never its state.
+ * Quarantines, releases and erases actors in a journal that no runtime holds. No definitions are needed and no user
+ * code runs: these operations change the record of an actor, never its state.
  */
 
 import type { EraseReply, ReceiptReply } from '../../actors/contract/views.js'

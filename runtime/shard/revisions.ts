@@ -1,4 +1,7 @@
-/** `reset`, `fork` and `upgrade` on the owner of an actor: checks the request, reads from the history what the order carries, and submits it. */
+/**
+ * `reset`, `fork` and `upgrade` on the owner of an actor: checks the request against the history, reads the state that
+ * the operation carries, and submits it.
+ */
 
 import { encode } from '../../actors/codec/codec.js'
 import type { Input } from '../../actors/contract/contract.js'
@@ -229,9 +232,6 @@ function assertSeq(address: Address, name: string, seq: unknown): void {
   throw new InvalidEventError(address, `an entry number of at least 1 for '${name}'`, found)
 }
 
-// Finds the root actors that were started by the work that a reset undoes. A key is used once, so the same `starts` would
-// fail with `AlreadyExists` when the actor comes to it again.
-
 interface HistoryDeps {
   readonly journal: Journal
   readonly bindings: Bindings
@@ -239,7 +239,11 @@ interface HistoryDeps {
   entries(address: Address, after: number): AsyncIterable<JournalEntry>
 }
 
-/** The addresses of those that cannot be started again, by the actor after `then` or by children that would run again. */
+/**
+ * The root actors that were started by the work that a reset undoes: by the actor after `then`, or by children that
+ * would run again. A key is used once, so the same `starts` would fail with `AlreadyExists` when the actor gets to it
+ * again.
+ */
 async function startedSince(then: ActorInstance, now: ActorRecord, deps: HistoryDeps): Promise<Address[]> {
   const { address, position, children: childrenThen, epoch, incarnation } = then.record
   const isSameActor = incarnation === now.incarnation

@@ -484,8 +484,6 @@ function asData({ inbox, sequence, hash, index }: InboxPosition): InboxPosition 
   return index === undefined ? { inbox, sequence, hash } : { inbox, sequence, hash, index }
 }
 
-// The state and services that a batch is stepped with.
-
 /** Looks up the actors that the batch has not changed. */
 export interface ActorInstances {
   get(address: Address, now: number): ActorInstance | undefined

@@ -1,4 +1,7 @@
-/** Converts the outcomes of steps into replies for clients and actors. */
+/**
+ * Converts the outcomes of steps into replies for clients and actors, and decides which refused commands are held or
+ * become dead letters.
+ */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import {
@@ -142,9 +145,6 @@ export function refusal(token: InvocationToken, command: Command, error: ErrorVa
   }
 }
 
-// Handles commands that a quarantined actor refuses. A sender that waits gets the refusal; other commands are held in
-// the actor's record. If the record is full, they are refused and become dead letters.
-
 type Refused = Extract<Application, { kind: 'refused' }>
 
 interface StepAccess {
@@ -153,7 +153,9 @@ interface StepAccess {
 }
 
 /**
- * Replaces a quarantine refusal with an entry that holds the command. Returns other results unchanged.
+ * Replaces a quarantine refusal with an entry that holds the command in the actor's record, and returns other results
+ * unchanged. A sender that waits gets the refusal. If the record is full, the command becomes a dead letter.
+ *
  * @param expectsReply whether the sender waits for the result.
  */
 export function holdIfQuarantined(

@@ -60,15 +60,16 @@ export class PendingCommands {
   }
 }
 
-// Sets aside pending commands for actors whose version is not registered in this runtime. Every commit carries them
-// forward until a runtime with that version starts. Asks are not set aside: their senders get an error immediately.
-
 export interface PartitionedPending {
   /** Commands that can be stepped, in order. */
   readonly pending: readonly Command[]
   readonly held: readonly Command[]
 }
 
+/**
+ * Sets aside pending commands for actors whose version is not registered in this runtime. Every commit carries them
+ * forward until a runtime with that version starts. Asks are not set aside: their senders get an error immediately.
+ */
 export function partitionPending({
   journal,
   bindings,

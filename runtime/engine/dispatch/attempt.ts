@@ -279,15 +279,16 @@ class Call implements ActivityCall {
   }
 }
 
-// Stores the details of an attempt's latest heartbeat: the first at once, the others at intervals that grow with their
-// size. The next attempt gets the last stored details, even after the process has ended.
-
 export interface HeartbeatStoreDeps {
   readonly clock: Clock
   readonly limits: Pick<Limits, 'heartbeatStoreMs' | 'heartbeatStoreBytes'>
   store(details: unknown): void
 }
 
+/**
+ * Stores the details of an attempt's latest heartbeat: the first at once, the others at intervals that grow with their
+ * size. The next attempt gets the last stored details, even after the process has ended.
+ */
 export class HeartbeatStore {
   readonly #deps: HeartbeatStoreDeps
   #latest: unknown

@@ -1,23 +1,31 @@
 /**
  * Publishes the effects of a durable commit, in the order that `Commit` defines: replies, notifications to subscribers,
- * custom actions, attempts.
+ * custom actions, attempts. `createDispatch` connects the dispatcher with the activity runner and the scan for pending
+ * work.
  */
 
 import { types } from 'node:util'
 import { toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { ListenerList } from '../../../actors/util/listener-list.js'
 import type { Batch, DueReply } from '../commit/batch.js'
+import type { CommandSources } from '../inbox/command-sources.js'
+import type { LostAttempts } from '../recovery/lost-attempts.js'
+import { PendingWorkScan } from '../recovery/pending-work-scan.js'
 import type { FollowedStep, Followers } from '../shared/followers.js'
+import { PoisonLock } from '../shared/poison-lock.js'
+import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { snapshotOf } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
 import type { Act } from '../step/draft.js'
 import { instanceAt } from '../step/history.js'
 import { matchesUntil } from '../step/until.js'
-import type { ActivityRunner } from './activity-runner.js'
+import { ActivityRunner, type RunnerDeps } from './activity-runner.js'
 
 export interface DispatcherDeps {
   readonly journal: Journal
@@ -93,19 +101,20 @@ export class Dispatcher {
   }
 }
 
-// Replies that wait for the first state, at or after their command, that meets a condition (`Delivery.until`). The sender
-// gets one reply and none of the states between.
-//
-// If the wait ends without such a state, the reply holds the state after the command; the sender then continues with the
-// history, so no state is missed. Invariant: waits are bounded in number, bytes and time, and in the commands applied
-// meanwhile. So the actor still remembers the command's id if the reply is lost and the command is repeated.
-
 export interface HeldRepliesDeps {
   readonly followers: Pick<Followers, 'onStep' | 'onEnd'>
   readonly clock: Clock
   readonly limits: Limits
 }
 
+/**
+ * Replies that wait for the first state, at or after their command, that meets a condition (`Delivery.until`). The
+ * sender gets one reply and none of the states between.
+ *
+ * If the wait ends without such a state, the reply holds the state after the command; the sender then continues with
+ * the history, so no state is missed. Invariant: waits are bounded in number, bytes and time, and in the commands
+ * applied meanwhile. So the actor still remembers the command's id if the reply is lost and the command is repeated.
+ */
 export class HeldReplies {
   readonly #deps: HeldRepliesDeps
   readonly #waits = new ListenerList<() => void>()
@@ -162,4 +171,71 @@ export class HeldReplies {
     const { untilHeldMax, untilHeldBytesMax } = this.#deps.limits
     return this.#held < untilHeldMax && this.#bytes + bytes <= untilHeldBytesMax
   }
+}
+
+interface Dispatch {
+  readonly runner: ActivityRunner
+  readonly dispatcher: Dispatcher
+  readonly walk: PendingWorkScan
+}
+
+/** Creates the parts through which a host has external effects. */
+export function createDispatch(
+  options: ShardHostOptions,
+  lostAttempts: LostAttempts,
+  sources: Pick<CommandSources, 'insideSize'>,
+  host: Pick<RunnerDeps, 'submit' | 'read' | 'queues'>,
+): Dispatch {
+  const {
+    journal,
+    bindings,
+    limits,
+    clock,
+    followers,
+    logger,
+    time,
+    isStillOwned,
+    isGone,
+    onGone,
+    onAttempt,
+    observer,
+    suspectsLock = new PoisonLock(),
+  } = options
+  const submit = (command: Command) => host.submit(command)
+  const read = (address: Address) => host.read(address)
+  const warn = (facts: object, message: string) => logger.warn(facts, message)
+  const runner = new ActivityRunner({
+    queues: host.queues,
+    submit,
+    read,
+    counted: committed => lostAttempts.counted(committed),
+    clock,
+    limits,
+    hasDeadlines: time !== 'event',
+    live: (address, event) => followers.tellLive(address, event),
+    mayBegin: () => isStillOwned?.() !== false,
+    // A shard without a cluster has no other members, so their sessions have ended.
+    isGone: at => isGone?.(at) !== false,
+    lose: onGone ?? submit,
+    suspectsLock,
+    warn,
+    began: onAttempt,
+    observer,
+  })
+  const dispatcher = new Dispatcher({ journal, bindings, clock, limits, followers, runner, warn })
+  const walk = new PendingWorkScan(lostAttempts, {
+    journal,
+    bindings,
+    limits,
+    countsWaiting: time === 'event',
+    // Results that wait to be stepped are bounded too.
+    hasSpace: kind => runner.hasSpace(kind) && sources.insideSize < limits.dispatchQueueMax,
+    takeOverflow: kind => runner.takeOverflow(kind),
+    wantsMore: kind => runner.wantsMore(kind),
+    run: counted => runner.run(counted, clock.now()),
+    submit,
+    read,
+    warn,
+  })
+  return { runner, dispatcher, walk }
 }

@@ -1,6 +1,4 @@
-/**
- * Applies an operator order to an actor.
- */
+/** Applies an operation of an operator or of the engine to an actor. */
 
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { childAddress } from '../../../actors/model/address.js'

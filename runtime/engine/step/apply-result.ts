@@ -171,10 +171,11 @@ export function parkResult(draft: Draft, token: InvocationToken): void {
     replaceTask(draft, invocation, token.task, { ...task, state: 'parked' })
 }
 
-// The wait before the next attempt: exponential, bounded, with jitter from a hash of the attempt's identity. So
-// replay gives the same wait, and attempts that failed together are retried at different times.
-
-/** Milliseconds to wait after attempt number `attempt` failed: between half of the exponential wait and all of it. */
+/**
+ * Milliseconds to wait after attempt number `attempt` failed: between half of the bounded exponential backoff and all
+ * of it. The jitter is a hash of the attempt's identity, so a replay gives the same wait, and attempts that failed
+ * together are retried at different times.
+ */
 export function backoffMs(policy: ActivityPolicy, invocation: string, attempt: number): number {
   const whole = Math.min(policy.maxMs, policy.initialMs * policy.factor ** (attempt - 1))
   const hash = createHash('sha1').update(`${invocation}.${attempt}`).digest().readUInt32BE(0)

@@ -1,4 +1,4 @@
-/** Applies the orders `reset`, `fork` and `upgrade` (actors/model/revision.ts). */
+/** Applies the operations `reset`, `fork` and `upgrade` (actors/model/revision.ts). */
 
 import { copyKnown, decode, normalize, toErrorValue } from '../../../actors/codec/codec.js'
 import {
@@ -150,17 +150,19 @@ function upgrade(
   return { draft, recorded: { ...command, order: { type: 'upgrade', version, migrated } } }
 }
 
-// Gives an actor the state of a restore point, for `reset` and `fork`.
-//
-// Invariants: epochs and timer numbers only grow, so a late result of undone work is dropped. Work that was in progress at the point
-// continues if it still is and was not cancelled since; otherwise it runs again, and only with `rerun`.
-
 interface Restoring {
   readonly point: RestorePoint
   readonly rerun: boolean
 }
 
-/** @param now for a fork, a record without state or work. @throws WorkInProgressError */
+/**
+ * Gives an actor the state of a restore point, for `reset` and `fork`.
+ *
+ * Invariants: epochs and timer numbers only grow, so a late result of undone work is dropped. Work that was in progress
+ * at the point continues if it still is and was not cancelled since; otherwise it runs again, and only with `rerun`.
+ *
+ * @param now for a fork, a record without state or work. @throws WorkInProgressError
+ */
 function restore(
   now: ActorRecord,
   order: Restoring,

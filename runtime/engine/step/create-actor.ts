@@ -1,5 +1,6 @@
 /**
- * Creates actors: a root by a start command or by its first message, a child by its parent.
+ * Creates actors: a root by a start command or by its first message, a child by its parent. Also decides whether a
+ * command starts a new actor at the address of one that has ended.
  */
 
 import { decode, encodePayload } from '../../../actors/codec/codec.js'
@@ -95,8 +96,6 @@ export function childCreation(
     atBefore: before?.record.at ?? Number.NEGATIVE_INFINITY,
   }
 }
-
-// Decides whether a command starts a new actor at the address of one that has ended.
 
 /** By the `reopen` option of the newest definition. */
 export function mayReopen({ address, status, child }: ActorRecord, { bindings, format }: StepDeps): boolean {

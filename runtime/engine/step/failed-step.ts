@@ -1,6 +1,4 @@
-/**
- * Records a failed step.
- */
+/** Records a failed step, and notifies the actors that wait for it. */
 
 import type { ErrorValue, TracedErrorValue } from '../../../actors/errors/errors.js'
 import type { Command, ResultCommand } from '../../../actors/model/command.js'
@@ -106,11 +104,9 @@ function park(draft: Draft, command: Command): void {
   if (command.kind === 'result') parkResult(draft, command.token)
 }
 
-// Handles a result on which the actor's own code threw. The step changed nothing and the invocation would wait
-// forever, so an error result with the same token follows.
-
 /**
- * Sends no error where the code must be fixed first: a workflow waits for the fix. When a dead letter is redriven,
+ * After the actor's own code threw on a result, the invocation would wait forever, so an error result with the same
+ * token follows. Exceptions: a workflow whose code must be fixed waits for the fix, and when a dead letter is redriven
  * the operator gets the error.
  */
 function followWithError(draft: Draft, { token, outcome, redriven }: ResultCommand, error: ErrorValue): void {

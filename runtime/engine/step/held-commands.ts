@@ -1,11 +1,15 @@
 /**
- * A quarantined actor: which commands still reach it, which are refused and which are held.
+ * Commands that an actor holds in its record instead of applying them.
  *
- * A sender that waits for an answer gets an error at once. Commands without a waiting sender (stream commands,
- * commands from actors, results of its own work) are held in its record, in order. So they move and are restored with
- * the actor, and need no action by the sender. Timers and attempts are already in the record.
+ * Quarantine: a sender that waits for a reply gets an error at once. Commands without a waiting sender (stream
+ * commands, commands from actors, results of its own work) are held, in order. So they move and are restored with the
+ * actor, and need no action by the sender. Timers and attempts are already in the record.
  *
- * Invariants: none of the actor's logic runs; replaying the entries, with those that say `held`, gives the record.
+ * Successors: a parent may start a child at the address of one that is still running its clean-up. The new child starts
+ * when the old one has ended. Until then the old record holds the `spawn` operation and the messages for the new child.
+ *
+ * Invariants: holding a command runs none of the actor's logic; replaying the entries, including those with the outcome
+ * `held`, gives the record.
  */
 
 import { QuarantinedError } from '../../../actors/errors/errors.js'
@@ -90,9 +94,6 @@ export function hold(before: ActorInstance, command: Command, at: number, deps: 
     released: [],
   }
 }
-
-// A parent may start a child at the address of one that still runs its clean-up. The new child starts when the old one has
-// ended. Until then the record of the old one holds the order that starts it, and the messages for it.
 
 /** Whether the command is for the child that follows this one at its address. */
 export function isForSuccessor(record: ActorRecord, command: Command): boolean {

@@ -1,6 +1,6 @@
 /**
- * Reconstructs past states of an actor by folding entries onto an earlier record. A fold has no side effects: those
- * were dispatched when the entries were first committed.
+ * Reads the history of an actor: finds its start input, and reconstructs past states by folding entries onto an earlier
+ * record. A fold has no side effects: those were dispatched when the entries were first committed.
  */
 
 import { decode } from '../../../actors/codec/codec.js'
@@ -147,9 +147,10 @@ export function isStartEntry(entry: JournalEntry): boolean {
   return command.order.type === 'spawn' || command.order.type === 'fork'
 }
 
-// Finds the entry that created an actor, by binary search: its key may have been used before.
-
-/** The oldest kept entry at or after a position of the shard. */
+/**
+ * The oldest retained entry at or after a position of the shard. Uses binary search, since the key may have been used
+ * before.
+ */
 function entryFrom(
   journal: Journal,
   address: Address,

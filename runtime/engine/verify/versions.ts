@@ -1,4 +1,7 @@
-/** Checks that the registered definitions match those on which the journal's actors were started. */
+/**
+ * Checks the registered definitions against a journal: that they match those on which its actors were started, and that
+ * `migrate` can upgrade the actors of older versions.
+ */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { SetupError } from '../../../actors/errors/errors.js'
@@ -64,8 +67,6 @@ export function assertVersioned(bindings: Bindings): void {
   )
 }
 
-// Tries `migrate` on every active actor of an older version, as `upgrade` would. Writes nothing and runs no activity.
-
 export interface UpgradeTrial {
   readonly type: string
   readonly from: string
@@ -87,7 +88,10 @@ interface TrialDeps {
   readonly now: number
 }
 
-/** One trial for each older version that has active actors, of the types that have a `migrate`. */
+/**
+ * Tries `migrate` on every active actor of an older version, as `upgrade` would. Writes nothing and runs no activity.
+ * Returns one trial for each such version, of the types that have a `migrate`.
+ */
 export function tryUpgrades(deps: TrialDeps): readonly UpgradeTrial[] {
   const { journal, bindings } = deps
   return journal.counts().flatMap(({ type, version: from, status }) => {

@@ -107,8 +107,6 @@ function countsOf({ matched, applied, skipped, failed }: StoredCounts): BatchCou
   return { matched, applied, ...(skipped !== undefined && { skipped }), failed } as BatchCounts
 }
 
-// The stored types of a batch operation.
-
 /** Selects the target actors. */
 export interface BatchQuery {
   readonly type: string

@@ -1,4 +1,11 @@
-/** The built-in actor of a consumer group: a store on the transitions of group-actor.ts. */
+/**
+ * The built-in actor of a consumer group: its state and transitions. Consumers read the event log themselves; the group
+ * stores how far it was read, which events before that are not acknowledged, and who holds them. It has no timers:
+ * leases expire in the next `SYNC` of any consumer.
+ *
+ * Invariants: every event up to `offset` is acknowledged or pending; the events of an actor are under at most one
+ * lease, which begins with its oldest pending event; applying a `SYNC` twice acknowledges nothing twice.
+ */
 import { encodedLength } from '../../../actors/codec/codec.js'
 import { behavior } from '../../../actors/model/definition.js'
 import { mayUse } from '../../../actors/model/formats.js'
@@ -79,12 +86,6 @@ function redeliver(state: GroupState, { generation, offset, actor, reason, copy 
     throw new Error('too many retried events wait in this group: retry this one after they were handled')
   return { ...state, pending }
 }
-
-// The state of a consumer group and its transitions. Consumers read the event log themselves; the group stores how far it was read, which events
-// before that are not acknowledged, and who holds them. It has no timers: leases expire in the next `SYNC` of any consumer.
-//
-// Invariants: every event up to `offset` is acknowledged or pending; the events of an actor are under at most one lease, which begins with its
-// oldest pending event; applying a `SYNC` twice acknowledges nothing twice.
 
 /** Pending events of a group. These bounds are part of its steps, so they cannot be configured. */
 export const PENDING_MAX = 1_000

@@ -1,5 +1,6 @@
 /**
- * Handles on schedules, and the start of their actors. A schedule is an actor of a built-in type.
+ * The client side of schedules: their handles and public types, the checks of a new plan, and the calls that their
+ * activities make. A schedule is an actor of a built-in type.
  */
 
 import { isDeepStrictEqual } from 'node:util'

@@ -230,8 +230,6 @@ function messageOf(error: unknown): string {
   return String((error as { message?: unknown } | undefined)?.message ?? error)
 }
 
-// Types, actions and activities of the machine of format 4.
-
 /** Further ticks are planned only while fewer than this wait to be started. */
 const QUEUED_MAX = 1_000
 

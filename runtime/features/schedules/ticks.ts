@@ -1,9 +1,9 @@
 /**
- * Computes the ticks of a cron pattern in a time zone. All times are milliseconds since 1970.
+ * Parses cron patterns and computes their ticks in a time zone. All times are milliseconds since 1970.
  *
- * When clocks go forward, the times that are skipped make one tick at the end of the gap. When clocks go back, a time that
- * occurs twice is a tick the first time. A pattern for every hour follows the clock instead, and so keeps its interval; one with
- * an interval in its minutes also ticks in both occurrences of a repeated hour.
+ * When clocks go forward, the times that are skipped make one tick at the end of the gap. When clocks go back, a time
+ * that occurs twice is a tick the first time. A pattern for every hour follows the clock instead, and so keeps its
+ * interval; one with an interval in its minutes also ticks in both occurrences of a repeated hour.
  */
 import { Cron, CronPattern } from 'croner'
 import { defined } from '../../../actors/util/defined.js'
@@ -182,9 +182,6 @@ function unknownZone(found: unknown): RangeError {
   )
 }
 
-// Reads cron patterns as people type them. The `croner` package finds the times of a calendar without a time zone; this
-// module first rewrites the forms that it lacks, and refuses those that have no single meaning.
-
 /** The times that a pattern names, on a wall clock: local times, counted in milliseconds as if they were UTC. */
 export interface Calendar {
   /** The first time after this one. */
@@ -216,7 +213,12 @@ const FIELDS: readonly Field[] = [
 /** A number that is a value, not a step or the count after `#`. */
 const VALUE = /(?<![/#\d])\d+/g
 
-/** @throws RangeError that names the invalid part */
+/**
+ * Parses a pattern. The `croner` package finds the times of a calendar without a time zone; the forms that it lacks are
+ * rewritten first.
+ *
+ * @throws RangeError that names the invalid part
+ */
 function calendarOf(cron: string): Calendar {
   try {
     const text = cron.trim().toUpperCase()

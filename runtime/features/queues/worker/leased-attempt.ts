@@ -166,8 +166,6 @@ function orderOf(task: LeasedTask, source: ActivitySource): AttemptRequest {
   }
 }
 
-// Sends the reports that a worker's attempts make in one turn of the event loop as one request.
-
 interface Unsent {
   readonly report: WorkerReport
   resolve(result: ReportResult): void
@@ -179,6 +177,7 @@ export interface ReporterDeps {
   readonly limits: Limits
 }
 
+/** Sends the reports that a worker's attempts make in one turn of the event loop as one request. */
 export class Reporter {
   readonly #deps: ReporterDeps
   #batch: Unsent[] = []
