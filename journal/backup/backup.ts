@@ -97,7 +97,7 @@ function begin(unfinished: string): void {
       throw translated(error, journalFiles(unfinished).journal)
     throw new SetupError(
       'DirectoryNotEmpty',
-      `${unfinished} exists: another process is writing it, or was killed while doing so; in that case remove it`,
+      `${unfinished} already exists: another process is writing it, or was killed while writing it. If none is running, remove it`,
       { directory: unfinished },
     )
   }
@@ -123,7 +123,7 @@ function assertFree(target: string): void {
   if (stat.dev !== statSync(dirname(target)).dev)
     throw new SetupError(
       'DirectoryUnwritable',
-      `${target} is where a disk is mounted, which cannot be replaced: name a directory in it`,
+      `${target} is a mount point and cannot be replaced: use a subdirectory of it`,
       { directory: target },
     )
 }

@@ -84,7 +84,7 @@ function restore({ from, to }: Task): BackedUp {
   if (sha256 !== manifest.sha256)
     throw new SetupError(
       'JournalCorrupt',
-      `${source.journal} is not what was backed up: expected ${manifest.bytes} bytes with SHA-256 ${manifest.sha256}, found ${bytes} bytes with ${sha256}`,
+      `${source.journal} does not match the backup's manifest: expected ${manifest.bytes} bytes with SHA-256 ${manifest.sha256}, found ${bytes} bytes with ${sha256}`,
       { file: source.journal, expected: manifest.sha256, found: sha256 },
     )
   const db = reader(target)
@@ -170,7 +170,7 @@ export function readManifest(directory: string): Manifest {
   if (!existsSync(file))
     throw new SetupError(
       'JournalMissing',
-      `there is no backup in ${directory}: expected what 'backup' wrote, with its backup.json`,
+      `there is no backup in ${directory}: backup.json is missing. Use a directory that 'perdure backup' created`,
       { directory },
     )
   try {

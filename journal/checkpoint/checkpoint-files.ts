@@ -32,7 +32,7 @@ export class CheckpointFiles {
   async pack(directory: string, file: string): Promise<CheckpointMetadata> {
     return (await readByThread(
       directory,
-      this.#do({ kind: 'make', from: directory, file }, 'the making of an image'),
+      this.#do({ kind: 'make', from: directory, file }, 'creating a checkpoint'),
     ))!
   }
 
@@ -42,7 +42,7 @@ export class CheckpointFiles {
    *   it, `JournalFull`.
    */
   async unpack(file: string, facts: CheckpointMetadata, directory: string): Promise<void> {
-    await this.#do({ kind: 'open', file, to: directory, facts }, 'the opening of an image')
+    await this.#do({ kind: 'open', file, to: directory, facts }, 'loading a checkpoint')
   }
 
   /** Terminates the thread if it is idle. The next task starts a new one. */
@@ -92,7 +92,7 @@ export class CheckpointFiles {
     worker.on('exit', () => {
       if (this.#worker !== worker) return
       this.#worker = undefined
-      for (const { settle } of this.#waiting.values()) settle({ failed: `its thread ended: ${failure}` })
+      for (const { settle } of this.#waiting.values()) settle({ failed: `its thread exited: ${failure}` })
       this.#waiting.clear()
     })
     return worker

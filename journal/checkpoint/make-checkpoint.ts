@@ -99,7 +99,7 @@ function copyState(
   if (damaged !== undefined)
     throw new SetupError(
       'JournalCorrupt',
-      `no image can be made: the record of ${damaged} is damaged, and an image has no older one`,
+      `cannot create a checkpoint: the record of ${damaged} is damaged`,
       { file, address: damaged },
     )
   const number = db.prepare('SELECT value FROM live.fact WHERE name = ?').pluck().get(materializedFact.number)
@@ -114,7 +114,7 @@ function copyState(
   const end = endOf(segments.newest())
   const { log } = new MetadataRow(db).read()
   if (log === undefined)
-    throw new SetupError('JournalCorrupt', 'no image can be made: the journal was never in a cluster', {
+    throw new SetupError('JournalCorrupt', 'cannot create a checkpoint: the journal was never in a cluster', {
       file,
     })
   return {
@@ -147,7 +147,7 @@ function assertTablesKnown(db: Connection): void {
   const known = [...COPIED, ...Object.keys(COPIED_IN_PART), ...LEFT]
   const unknown = tables.filter(name => !known.includes(name) && !/^sqlite_/.test(name))
   if (unknown.length > 0)
-    throw new Error(`tables that an image neither copies nor leaves: ${unknown.join(', ')}`)
+    throw new Error(`cannot create a checkpoint: unknown tables: ${unknown.join(', ')}`)
 }
 
 /** Returns the SHA-256 of the uncompressed file, in hex. */

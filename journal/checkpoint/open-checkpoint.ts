@@ -62,7 +62,7 @@ function assertReadable(schema: number, { journal }: JournalFiles): void {
   if (schema > schemaVersion)
     throw new SetupError(
       'JournalTooNew',
-      `an image has schema ${schema}: this release knows schemas up to ${schemaVersion}, use a later one`,
+      `the checkpoint has schema ${schema}, but this version of Perdure supports schemas up to ${schemaVersion}: upgrade Perdure`,
       { file: journal, found: schema, known: schemaVersion },
     )
 }
@@ -89,7 +89,7 @@ async function unpack(file: string, files: JournalFiles, facts: CheckpointMetada
     await pipeline(createReadStream(file), createInflateRaw(), measured, createWriteStream(files.journal))
   } catch (error) {
     if (/^Z_/.test(String((error as { code?: unknown }).code)))
-      throw damaged(files, 'what can be unpacked', (error as Error).message)
+      throw damaged(files, 'valid compressed data', (error as Error).message)
     throw error
   }
   const sha256 = hash.digest('hex')
@@ -102,7 +102,7 @@ async function unpack(file: string, files: JournalFiles, facts: CheckpointMetada
 }
 
 function damaged({ journal }: JournalFiles, expected: string, found: string): SetupError {
-  return new SetupError('JournalCorrupt', `an image is damaged: expected ${expected}, found ${found}`, {
+  return new SetupError('JournalCorrupt', `the checkpoint is damaged: expected ${expected}, found ${found}`, {
     file: journal,
     expected,
     found,

@@ -23,7 +23,7 @@ export function checkCommit(commit: Commit, position: number, hasLetter: (id: st
   for (const { id } of commit.settledLetters) {
     if (settled.has(id) || !hasLetter(id))
       throw new Error(
-        `the commit at position ${commit.first} settles dead letter '${id}', which is not there`,
+        `the commit at position ${commit.first} removes dead letter '${id}', which does not exist`,
       )
     settled.add(id)
   }

@@ -162,7 +162,7 @@ function completeCopy(source: Connection, file: string): void {
       const insert = db.prepare('INSERT OR IGNORE INTO fingerprint VALUES (?, ?, ?)')
       for (const row of source.prepare('SELECT * FROM fingerprint').raw().all()) insert.run(row)
     })()
-    if (!checkpoint(db)) throw new SetupError('JournalFull', `no room to complete ${file}`, { file })
+    if (!checkpoint(db)) throw new SetupError('JournalFull', `not enough disk space to finish the compacted copy ${file}`, { file })
   } finally {
     db.close()
   }

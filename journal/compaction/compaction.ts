@@ -224,7 +224,7 @@ export class Compaction {
     const { bavail, bsize } = statfsSync(directory)
     const [needed, available] = [compactionBytes(this.#deps.space()), bavail * bsize]
     if (available >= needed) return
-    const message = `no room to compact ${file}: its copy needs ${needed} bytes, the disk has ${available}`
+    const message = `not enough disk space to compact ${file}: the copy needs ${needed} bytes, but only ${available} are free`
     throw new SetupError('JournalFull', message, { file, needed, available })
   }
 

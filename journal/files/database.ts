@@ -132,7 +132,7 @@ export function translated(error: unknown, file: string): unknown {
   if (fullCode !== undefined)
     return new SetupError(
       'JournalFull',
-      `no room for ${file}: nothing was written, and it may be tried again once there is (${fullCode}: ${because})`,
+      `not enough disk space for ${file} (${fullCode}: ${because}); nothing was written`,
       { file, reason: fullCode },
       error,
     )
@@ -141,7 +141,7 @@ export function translated(error: unknown, file: string): unknown {
   )
     return new SetupError(
       'DirectoryUnwritable',
-      `${dirname(file)} must be a directory that can be written to: ${because}`,
+      `${dirname(file)} is not a writable directory: ${because}`,
       details,
       error,
     )
@@ -211,8 +211,8 @@ export function openDatabase(file: string, options: Database.Options): Database.
     )
       throw error
     throw missing(
-      "better-sqlite3's native module is missing, or of another Node: let its install script run (npm rebuild " +
-        'better-sqlite3; pnpm approve-builds), and start again. A program that is bundled has to leave the package out ' +
+      "better-sqlite3's native module is missing or was built for another Node.js version: run its install script (npm rebuild " +
+        'better-sqlite3; pnpm approve-builds), then start again. If the program is bundled, mark the package as external ' +
         '(esbuild: --external:better-sqlite3)',
       error,
     )

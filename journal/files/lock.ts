@@ -83,7 +83,7 @@ function heldError({ directory, holder: file }: JournalFiles): SetupError {
       : `${holder.program} (process ${holder.pid} on ${holder.host}, since ${new Date(holder.since).toISOString()})`
   return new SetupError(
     'DirectoryHeld',
-    `${directory} is in use by ${who}: one runtime at a time may have it`,
+    `${directory} is in use by ${who}: stop that process, or use another data directory`,
     {
       directory,
       holder,

@@ -157,8 +157,8 @@ function recordOn(
   throw new LogMismatchError(
     'another state',
     { ...log, address, position },
-    `the state of ${address} after its entry ${patchedSeq(bytes)} with the digest ${digest}, of which the commit of entry ${position} says what changed`,
-    base === undefined ? 'none that is whole' : `one after its entry ${base.seq} with the digest ${found}`,
+    `the state of ${address} after its entry ${patchedSeq(bytes)} with the digest ${digest}, as the base of the patch at position ${position}`,
+    base === undefined ? 'no intact state' : `one after its entry ${base.seq} with the digest ${found}`,
   )
 }
 

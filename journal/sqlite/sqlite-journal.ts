@@ -149,7 +149,7 @@ export class SqliteJournal implements Journal {
     return new Promise((resolve, reject) => {
       if (this.#pendingCommit !== undefined)
         throw new Error(
-          `a commit begins at position ${commit.first} while that at ${this.#pendingCommit.segment.first} is being written`,
+          `cannot append a commit at position ${commit.first}: the commit at ${this.#pendingCommit.segment.first} is still being written`,
         )
       const writing = this.#writer()
       const prepared = this.#prepare(commit, at)
@@ -347,7 +347,7 @@ export class SqliteJournal implements Journal {
     const { files, onDamage, limits } = this.#opened
     this.flush()
     if (!this.#lag.isNone)
-      throw new SetupError('JournalFull', `no room to compact ${files.journal}`, { file: files.journal })
+      throw new SetupError('JournalFull', `not enough disk space to compact ${files.journal}`, { file: files.journal })
     let { db } = this.#tables
     try {
       this.#writer().reopen?.(() => {
@@ -524,7 +524,7 @@ export class SqliteJournal implements Journal {
   #writer(): JournalWriter {
     this.#assertOpen()
     if (this.#writing === undefined)
-      throw new Error(`${this.#opened.files.directory} is open for reading: nothing can be written`)
+      throw new Error(`${this.#opened.files.directory} is open read-only and cannot be written`)
     return this.#writing
   }
 

@@ -37,8 +37,8 @@ function prelude(): string {
   } catch (error) {
     throw new SetupError(
       'NativeModuleMissing',
-      `${here} finds no better-sqlite3: a program that is bundled has to leave the package out (esbuild: ` +
-        '--external:better-sqlite3), and needs it installed beside the bundle',
+      `cannot resolve better-sqlite3 from ${here}: if the program is bundled, mark the package as external (esbuild: ` +
+        '--external:better-sqlite3) and install it next to the bundle',
       { from: here },
       error,
     )
@@ -73,7 +73,7 @@ export async function inWorker<Done>(
         else resolve(outcome.done)
       })
       worker.once('error', reject)
-      worker.once('exit', code => reject(new Error(`the thread of ${what} ended with ${code}`)))
+      worker.once('exit', code => reject(new Error(`the thread of ${what} exited with code ${code}`)))
     })
   } catch (error) {
     // Wait for the exit, so that the caller can safely remove partial output.

@@ -18,7 +18,7 @@ import { pages } from './page.js'
 const PORT = 8080
 
 export interface RunningInspector {
-  /** Address of the page, `http://127.0.0.1:8080/`, or of the external inspector. */
+  /** URL of the page, `http://127.0.0.1:8080/`, or of the external inspector. */
   readonly url: string
   close(): void
 }
@@ -63,7 +63,7 @@ function listening(server: Server, port: number, host: string): Promise<void> {
       reject(
         new SetupError(
           'PortTaken',
-          `the inspector cannot listen on ${host}:${port} (${error.code ?? error.message}): give inspect.port another, or 0`,
+          `the inspector cannot listen on ${host}:${port} (${error.code ?? error.message}): set inspect.port to another port, or to 0 for any free port`,
           { host, port },
           error,
         ),
@@ -79,7 +79,7 @@ function listening(server: Server, port: number, host: string): Promise<void> {
 function answer(request: IncomingMessage, response: ServerResponse): void {
   const page = pages.get((request.url ?? '/').split('?', 1)[0]!)
   if (page === undefined || (request.method !== 'GET' && request.method !== 'HEAD')) {
-    response.writeHead(404, { 'content-type': 'text/plain' }).end('there is / and /stately\n')
+    response.writeHead(404, { 'content-type': 'text/plain' }).end('not found: the pages are / and /stately\n')
     return
   }
   response

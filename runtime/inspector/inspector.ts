@@ -56,7 +56,7 @@ export class Inspector {
   join(socket: WebSocket): void {
     const { limits, logger } = this.#deps
     if (this.#viewers.size >= limits.inspectViewersMax) {
-      socket.close(TRY_AGAIN, `${limits.inspectViewersMax} viewers are connected already`)
+      socket.close(TRY_AGAIN, `too many viewers: the limit is ${limits.inspectViewersMax}`)
       return
     }
     const viewer = new Viewer(socket, limits.inspectWaitingBytesMax, missed => this.#catchUp(viewer, missed))
@@ -64,7 +64,7 @@ export class Inspector {
       this.#visibleActors ??= this.#begin()
       for (const message of this.#past(this.#visibleActors)) viewer.show(this.#redactor.text(message))
     } catch (error) {
-      logger.warn({ error: toErrorValue(error) }, 'the inspector cannot read the present states')
+      logger.warn({ error: toErrorValue(error) }, 'the inspector cannot read the current states')
       socket.close(TRY_AGAIN, 'the runtime cannot be read')
       if (this.#viewers.size === 0) this.#end()
       return

@@ -13,13 +13,13 @@ import type { Shard } from '../shard/shard-service.js'
 export interface InspectOptions {
   /** The actors to show, by id (`order/o-1`) or by query; at most `limits.inspectActorsMax`, not counting children. */
   readonly actors: readonly (string | InspectQuery)[]
-  /** Port of the inspector's server; 0 for any free one. Default: 8080, where Stately's tools look. */
+  /** Port of the inspector's server; 0 for any free one. Default: 8080, the port that Stately's tools use. */
   readonly port?: number
-  /** Address that it listens on; default: 127.0.0.1. Everybody who can reach another one sees what is shown. */
+  /** Address to listen on. Default: 127.0.0.1. Anyone who can connect to it can see the inspected actors. */
   readonly host?: string
-  /** WebSocket of an external inspector (`ws://localhost:8080`) to report to, instead of a server. */
+  /** WebSocket URL of an external inspector (`ws://localhost:8080`). If set, no server is started. */
   readonly url?: string
-  /** Origins of further web pages that may connect, besides those on this machine and of stately.ai. `'null'` means files. */
+  /** Additional origins that may connect, besides localhost and stately.ai. `'null'` allows `file:` pages. */
   readonly origins?: readonly string[]
   /** How many earlier entries of each actor a new viewer gets; default: 20. */
   readonly history?: number
@@ -33,7 +33,7 @@ export interface InspectOptions {
 
 export interface InspectQuery {
   readonly type: string
-  /** A state's path `a.b`; also matches states below it. An actor that has matched once stays. */
+  /** A state's path `a.b`; also matches states below it. An actor that has matched once remains visible. */
   readonly state?: string
   readonly tag?: string
   readonly status?: ActorStatus
@@ -60,9 +60,9 @@ export function inspectionOf(options: InspectOptions, types: readonly string[], 
   for (const id of ids)
     if (!/^[^/]+\/[^/]+$/.test(id)) throw refused('actors', "an id like 'order/o-1'", `'${id}'`)
   for (const type of [...ids.map(id => rootOf(id).split('/')[0]!), ...queries.map(query => query.type)])
-    if (!types.includes(type)) throw refused('actors', `a type of ${types.join(', ')}`, `'${type}'`)
+    if (!types.includes(type)) throw refused('actors', `one of the types ${types.join(', ')}`, `'${type}'`)
   if (!Number.isInteger(history) || history < 0 || history > limits.inspectHistoryMax)
-    throw refused('history', `a number from 0 to ${limits.inspectHistoryMax}`, String(history))
+    throw refused('history', `an integer from 0 to ${limits.inspectHistoryMax}`, String(history))
   return {
     ids,
     queries,

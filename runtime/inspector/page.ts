@@ -83,9 +83,9 @@ function shortValue(value) {
 
 /** A short title for an event; XState's own types are long. */
 function titleOf({ type }) {
-  const known = [[/^xstate\.done\.actor\./, 'done'], [/^xstate\.error\.actor\./, 'failed'], [/^xstate\.after\./, 'time is up'],
-    [/^xstate\.init$/, 'born'], [/^xstate\.stop$/, 'stopped'], [/^\$attempt$/, 'tried'], [/^\$missed$/, 'some were missed'],
-    [/^\$elsewhere$/, 'lives elsewhere now']]
+  const known = [[/^xstate\.done\.actor\./, 'done'], [/^xstate\.error\.actor\./, 'failed'], [/^xstate\.after\./, 'timer'],
+    [/^xstate\.init$/, 'started'], [/^xstate\.stop$/, 'stopped'], [/^\$attempt$/, 'attempt'], [/^\$missed$/, 'messages dropped'],
+    [/^\$elsewhere$/, 'moved to another member']]
   return known.find(([pattern]) => pattern.test(type))?.[1] ?? type
 }
 
@@ -164,7 +164,7 @@ function draw() {
   const states = actor.definition?.states
   at('chart').replaceChildren(
     states ? drawState(actor, actor.definition, actor.name, '', new Set(pathsOf(value)))
-      : element('p', 'empty', actor.kind === 'activity' ? 'Work in the outside world has no states.' : 'This actor has no states.'),
+      : element('p', 'empty', actor.kind === 'activity' ? 'An activity has no states.' : 'This actor has no states.'),
   )
   drawLog(actor)
   const place = chosen + JSON.stringify(value)
@@ -240,7 +240,7 @@ function behaviorOf(config) {
   for (const [event, given] of Object.entries(config.on ?? {})) add(event, given)
   for (const [delay, given] of Object.entries(config.after ?? {})) add('after ' + (Number(delay) >= 0 ? delay + ' ms' : delay), given)
   add('all done', config.onDone)
-  if (stays.length) lines.push(element('li', '', 'hears ', element('i', '', stays.filter(Boolean).join(', '))))
+  if (stays.length) lines.push(element('li', '', 'handles ', element('i', '', stays.filter(Boolean).join(', '))))
   return lines
 }
 
@@ -286,7 +286,7 @@ function connect() {
   }
   socket.onmessage = ({ data }) => hear(JSON.parse(data))
   socket.onclose = ({ reason }) => {
-    say(reason || 'the runtime is away', 'error')
+    say(reason || 'disconnected', 'error')
     setTimeout(connect, 2000)
   }
 }
@@ -330,7 +330,7 @@ export const pages: ReadonlyMap<string, Page> = new Map([
       `<header><b>Perdure inspector</b><a href="/stately">open in Stately's inspector</a>` +
         `<span class="state"><span id="light" class="dot"></span><span id="connection">connecting</span></span></header>` +
         `<nav><h2>Actors</h2><div id="actors"></div></nav><main id="chart"><p class="empty">No actor to show yet.</p></main>` +
-        `<aside><h2>Now</h2><pre id="context"></pre><h2>Events</h2><div id="log"></div></aside>`,
+        `<aside><h2>Snapshot</h2><pre id="context"></pre><h2>Events</h2><div id="log"></div></aside>`,
       script,
     ),
   ],

@@ -29,7 +29,7 @@ export class Redactor {
     const text = this.#written(message)
     if (text !== undefined && text.length <= this.#bytesMax) return text
     const why = text === undefined ? 'cannot be encoded as JSON' : `${text.length} characters`
-    return toJson(withoutPayload(message, `[left out: ${why}]`))
+    return toJson(withoutPayload(message, `[omitted: ${why}]`))
   }
 
   context(context: unknown, address: Address): unknown {
@@ -50,8 +50,8 @@ export class Redactor {
   }
 
   #failed(error: unknown, address: Address): string {
-    this.#warn({ actor: address, error: toErrorValue(error) }, 'a sanitiser of the inspector threw')
-    return '[left out: the sanitiser threw]'
+    this.#warn({ actor: address, error: toErrorValue(error) }, 'an inspector sanitizer threw an error; the value is not shown')
+    return '[omitted: the sanitizer threw an error]'
   }
 
   #written(message: Message): string | undefined {

@@ -58,7 +58,7 @@ export function reportTo(
       if (!isKnownAway && !isClosed)
         logger.warn(
           { url, error: toErrorValue(error) },
-          'the inspector cannot be reached; it will be tried again',
+          'cannot connect to the inspector; retrying',
         )
       isKnownAway = true
     })

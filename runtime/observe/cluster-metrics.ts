@@ -80,14 +80,14 @@ function appendsIn(registry: Registry) {
   return {
     outcomes: new Counter({
       name: 'perdure_cluster_flights_total',
-      help: 'Atomic batches sent to the log, by what became of them; of refused ones nothing was written',
+      help: 'Appends (atomic batches) to the log, by outcome; a refused append writes nothing',
       labelNames: ['outcome'],
       registers: [registry],
     }),
-    seconds: histogram('perdure_cluster_flight_seconds', 'Time until the log answered a batch', SECONDS),
-    commits: histogram('perdure_cluster_flight_commits', 'Commits of shards in one batch', MESSAGES),
-    messages: histogram('perdure_cluster_flight_messages', 'Messages in one batch', MESSAGES),
-    bytes: histogram('perdure_cluster_flight_bytes', 'Bytes of one batch', [1e3, 1e4, 1e5, 1e6, 1e7]),
+    seconds: histogram('perdure_cluster_flight_seconds', 'Time until the log acknowledged or refused an append', SECONDS),
+    commits: histogram('perdure_cluster_flight_commits', 'Shard commits per append to the log', MESSAGES),
+    messages: histogram('perdure_cluster_flight_messages', 'Messages per append to the log', MESSAGES),
+    bytes: histogram('perdure_cluster_flight_bytes', 'Bytes per append to the log', [1e3, 1e4, 1e5, 1e6, 1e7]),
   }
 }
 
@@ -97,21 +97,21 @@ function gaugesIn(registry: Registry) {
   return {
     shards: gauge(
       'perdure_cluster_shards',
-      'Shards this member owns, stands by for, cannot bring up',
+      'Shards on this member, by role: owner, standby or broken (failed to start)',
       'role',
     ),
-    members: gauge('perdure_cluster_members', 'Members that live, as this one sees it'),
+    members: gauge('perdure_cluster_members', 'Live members, as seen by this member'),
     connected: gauge('perdure_cluster_connected', 'Whether the member is connected to NATS'),
-    leaseValid: gauge('perdure_cluster_lease_valid', 'Whether the lease of the member certainly holds'),
+    leaseValid: gauge('perdure_cluster_lease_valid', 'Whether the lease of this member is known to be valid'),
     leaseAge: gauge('perdure_cluster_lease_age_seconds', 'Time since the lease was renewed'),
     backlog: gauge(
       'perdure_cluster_inbox_messages',
-      'Messages in the streams that the shards owned here have still to take, as of the last they read',
+      'Unconsumed inbox messages of the shards that this member owns, as of their last read',
     ),
-    epoch: gauge('perdure_cluster_shard_epoch', 'Epoch of a shard owned here', 'shard'),
+    epoch: gauge('perdure_cluster_shard_epoch', 'Epoch of each shard that this member owns', 'shard'),
     lag: gauge(
       'perdure_cluster_standby_lag_messages',
-      'Messages of the log from what a standby has applied to the last commit of its shard',
+      'Log messages between the last commit that a standby has applied and the last commit of its shard',
       'shard',
     ),
   }
@@ -120,13 +120,13 @@ function gaugesIn(registry: Registry) {
 function totalsIn(registry: Registry) {
   const counter = <const Label extends string>(name: string, help: string, ...labelNames: Label[]) =>
     new Counter({ name, help, labelNames, registers: [registry] }) as Counter
-  const taken = counter('perdure_cluster_shards_taken_total', 'Shards that came to this member', 'from')
+  const taken = counter('perdure_cluster_shards_taken_total', 'Shards that this member took over, after a failure (dead) or by a handover (order)', 'from')
   return [
     ['takenFromDead', { from: 'dead' }, taken],
     ['takenInOrder', { from: 'order' }, taken],
-    ['given', {}, counter('perdure_cluster_shards_given_total', 'Shards handed over in order')],
-    ['lost', {}, counter('perdure_cluster_shards_lost_total', 'Shards lost, or failed here')],
-    ['reconnects', {}, counter('perdure_cluster_reconnects_total', 'Connections to NATS that came back')],
+    ['given', {}, counter('perdure_cluster_shards_given_total', 'Shards that this member handed over gracefully')],
+    ['lost', {}, counter('perdure_cluster_shards_lost_total', 'Shards that this member lost, or that failed on it')],
+    ['reconnects', {}, counter('perdure_cluster_reconnects_total', 'Reconnections to NATS')],
     ['leaseLosses', {}, counter('perdure_cluster_lease_losses_total', 'Leases that were lost')],
     [
       'heartbeatsMissed',

@@ -44,7 +44,7 @@ export class EngineMetrics {
   readonly queues = new QueueMetrics(this.#registry, LONG_SECONDS)
   readonly #storageFailing = new Gauge({
     name: 'perdure_storage_failing',
-    help: 'Whether commits cannot be stored: no room in the data directory (journal) or the cluster, or streams are gone',
+    help: 'Whether commits cannot be stored: the data directory (journal) or the cluster is out of space, or streams are missing',
     labelNames: ['place'],
     registers: [this.#registry],
   })
@@ -124,20 +124,20 @@ function countersIn(registry: Registry) {
     ),
     attempts: counter(
       'perdure_activity_attempts_total',
-      'Attempts of activities that ended in this process',
+      'Activity attempts that ended in this process',
       'type',
       'src',
       'outcome',
     ),
-    cacheHits: counter('perdure_cache_hits_total', 'Actors found in memory when they were wanted'),
-    cacheMisses: counter('perdure_cache_misses_total', 'Actors looked for in the journal'),
-    verifiedEntries: counter('perdure_verified_entries_total', 'Entries that the sampler has applied again'),
+    cacheHits: counter('perdure_cache_hits_total', 'Actor lookups served from memory'),
+    cacheMisses: counter('perdure_cache_misses_total', 'Actor lookups that read the journal'),
+    verifiedEntries: counter('perdure_verified_entries_total', 'Journal entries replayed by background verification'),
     differences: counter(
       'perdure_verify_differences_total',
-      'Actors that came out of their entries otherwise than committed',
+      'Actors whose replayed state differed from the committed state',
       'type',
     ),
-    inboxRefused: counter('perdure_inbox_refused_total', 'Commands from outside that found the inbox full'),
+    inboxRefused: counter('perdure_inbox_refused_total', 'External commands rejected because the inbox was full'),
   }
 }
 
@@ -153,25 +153,25 @@ function histogramsIn(registry: Registry) {
     commit: histogram('perdure_commit_seconds', 'Time until a commit was durable', SECONDS),
     batchCommands: histogram(
       'perdure_batch_commands',
-      'Commands of one batch',
+      'Commands per batch',
       [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000],
     ),
     batchBytes: histogram(
       'perdure_batch_bytes',
-      'Bytes that one batch gathered, estimated',
+      'Estimated bytes per batch',
       [1e3, 1e4, 1e5, 1e6, 1e7],
     ),
-    timerLate: histogram('perdure_timer_late_seconds', 'How late timers fired', LONG_SECONDS),
+    timerLate: histogram('perdure_timer_late_seconds', 'Delay between the due time of a timer and its firing', LONG_SECONDS),
     attempt: histogram(
       'perdure_activity_seconds',
-      'How long attempts of activities took',
+      'Duration of activity attempts',
       LONG_SECONDS,
       'type',
       'src',
     ),
     attemptNumber: histogram(
       'perdure_activity_attempt_number',
-      'Which attempt of its activity an attempt was, from 1',
+      'Attempt number of each activity attempt that ended, starting at 1',
       [1, 2, 3, 5, 10, 20, 50, 100],
       'type',
       'src',
@@ -184,21 +184,21 @@ type Level = keyof ReturnType<typeof gaugesIn>
 function gaugesIn(registry: Registry) {
   const gauge = (name: string, help: string) => new Gauge({ name, help, registers: [registry] })
   return {
-    inbox: gauge('perdure_inbox_commands', 'Commands from outside that wait'),
-    inside: gauge('perdure_inside_commands', 'Results, due timers and orders of the engine that wait'),
-    pending: gauge('perdure_pending_commands', 'Commands that actors sent and no batch has stepped'),
-    held: gauge('perdure_held_commands', 'Commands for actors whose version is not here'),
+    inbox: gauge('perdure_inbox_commands', 'External commands waiting in the inbox'),
+    inside: gauge('perdure_inside_commands', 'Internal commands waiting: activity results, due timers and engine operations'),
+    pending: gauge('perdure_pending_commands', 'Commands sent by actors and not yet processed'),
+    held: gauge('perdure_held_commands', 'Commands held because this runtime lacks the version of their actor'),
     deadLetters: gauge('perdure_dead_letters', 'Dead letters that were neither retried nor dropped'),
-    running: gauge('perdure_activities_running', 'Attempts of activities that run'),
-    waiting: gauge('perdure_activities_waiting', 'Attempts of activities that wait for a place'),
+    running: gauge('perdure_activities_running', 'Activity attempts that are running'),
+    waiting: gauge('perdure_activities_waiting', 'Activity attempts waiting for a concurrency slot'),
     actors: gauge('perdure_cache_actors', 'Actors in memory'),
     position: gauge('perdure_journal_position', 'Position of the last journal entry'),
     bytes: gauge('perdure_journal_bytes', 'Bytes of the data directory on disk'),
-    unsettledSegments: gauge('perdure_unsettled_segments', 'Commits whose rows are not written yet'),
-    unsettledBytes: gauge('perdure_unsettled_bytes', 'Bytes of commits whose rows are not written yet'),
+    unsettledSegments: gauge('perdure_unsettled_segments', 'Commits not yet materialized into tables'),
+    unsettledBytes: gauge('perdure_unsettled_bytes', 'Bytes of commits not yet materialized into tables'),
     unsettledSeconds: gauge(
       'perdure_unsettled_seconds',
-      'Age of the oldest commit whose rows are not written yet',
+      'Age of the oldest commit not yet materialized into tables',
     ),
   }
 }
@@ -250,7 +250,7 @@ export class QueueMetrics {
       labelNames: ['queue', 'src'],
       registers: [registry],
     })
-    this.#waiting = new Gauge(metric('perdure_queue_waiting', 'Attempts that wait for a worker or a limit'))
+    this.#waiting = new Gauge(metric('perdure_queue_waiting', 'Attempts waiting for a worker, or held back by a limit'))
     this.#running = new Gauge(
       metric('perdure_queue_running', 'Attempts that have left the queue and not ended'),
     )

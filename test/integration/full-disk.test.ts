@@ -119,7 +119,7 @@ function assertTold(args: readonly string[], env: NodeJS.ProcessEnv, cause: RegE
 
 test('a file size limit is reached', t => {
   if (spawnSync('prlimit', ['--version']).status !== 0) return t.skip('needs prlimit')
-  assertTold([join(directory(t), 'data')], {}, /^counter\/a: .*no room for .*journal\.db.*EFBIG/)
+  assertTold([join(directory(t), 'data')], {}, /^counter\/a: .*not enough disk space for .*journal\.db.*EFBIG/)
 })
 
 test('a disk quota is used up', t => {
@@ -129,7 +129,7 @@ test('a disk quota is used up', t => {
   const compiled = spawnSync('cc', ['-shared', '-fPIC', '-o', at('quota.so'), at('quota.c'), '-ldl'])
   if (process.platform !== 'linux' || compiled.status !== 0) return t.skip('needs Linux and a C compiler')
   const env = { LD_PRELOAD: at('quota.so'), FULL: at('full') }
-  assertTold([at('data'), at('full')], env, /^counter\/a: .*no room for .*journal\.db.*EDQUOT/)
+  assertTold([at('data'), at('full')], env, /^counter\/a: .*not enough disk space for .*journal\.db.*EDQUOT/)
 })
 
 for (const goal of ['continue', 'erase'])

@@ -166,9 +166,9 @@ describe('a backup', () => {
     }
     const { journal } = await journalIn(at('data'))
     try {
-      await assert.rejects(journal.backup(join(at('disk'), 'backup')), refusal('JournalFull', /no room/))
+      await assert.rejects(journal.backup(join(at('disk'), 'backup')), refusal('JournalFull', /not enough disk space/))
       assert.deepEqual(readdirSync(at('disk')), [])
-      await assert.rejects(journal.backup(at('disk')), refusal('DirectoryUnwritable', /mounted/))
+      await assert.rejects(journal.backup(at('disk')), refusal('DirectoryUnwritable', /mount point/))
     } finally {
       journal.close()
       execFileSync('umount', ['-l', at('disk')])
@@ -207,7 +207,7 @@ describe('a restore', () => {
     const { length } = readFileSync(file)
     for (const offset of [100, Math.floor(length / 3), length - 1]) {
       flipByte(file, offset)
-      await assert.rejects(restore(), refusal('JournalCorrupt', /not what was backed up/))
+      await assert.rejects(restore(), refusal('JournalCorrupt', /does not match the backup's manifest/))
       flipByte(file, offset)
     }
     flipByte(join(at('backup'), 'backup.json'), 0)

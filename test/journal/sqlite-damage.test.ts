@@ -303,7 +303,7 @@ describe('a damaged journal', () => {
     for (let at = 0; at < 12; at++) await other.append(maker.make([{ address: 'order/9' }]))
     other.close()
     writeFileSync(journalFile(), readFileSync(join(copy, 'journal.db')))
-    assert.throws(() => openForTest(path), refusal('JournalTruncated', /not the one/))
+    assert.throws(() => openForTest(path), refusal('JournalTruncated', /differs from the one/))
   })
 
   it('is refused without its high-water mark, and gets a new one with acceptLoss', async () => {

@@ -35,7 +35,7 @@ export function checkHighWater(
   }
   if (mark.number === 0) return
   if (mark.number > end.number)
-    throw truncated(files, `it ends at position ${end.position}, commits reached ${mark.position}`, {
+    throw truncated(files, `it ends at position ${end.position}, but position ${mark.position} was committed`, {
       from: end.position + 1,
       to: mark.position,
     })
@@ -43,7 +43,7 @@ export function checkHighWater(
   if (marked?.hash.equals(mark.hash)) return
   // The mark may lag so far that its commit was removed since. `next` checks that the gap is covered by a hash.
   if (marked === undefined && segments.next(mark.number)?.keptHash) return
-  throw truncated(files, `its commit at position ${mark.position} is not the one that was made`, {
+  throw truncated(files, `its commit at position ${mark.position} differs from the one that was written`, {
     from: marked?.first ?? end.position + 1,
     to: mark.position,
   })
@@ -81,7 +81,7 @@ export function* unmaterializedSegments(db: Connection, segments: SegmentTable):
 /** The commits after the one of that number, with their records. @throws SetupError `JournalCorrupt` */
 export function* wholeSegments(segments: SegmentTable, after: number): IterableIterator<Segment> {
   for (const { stub, entries, records } of segments.walkFrom(after + 1)) {
-    if (entries === undefined || records === undefined) throw segments.corrupt(stub, 'part of it is gone')
+    if (entries === undefined || records === undefined) throw segments.corrupt(stub, 'its entries or records are missing')
     yield { ...stub, entries, records }
   }
 }
@@ -94,7 +94,7 @@ interface FactRow {
 function truncated(files: JournalFiles, found: string, details: Record<string, unknown>): SetupError {
   return new SetupError(
     'JournalTruncated',
-    `${files.journal} does not reach as far as it did: ${found}. Restore it, or open it with acceptLoss to go on without them`,
+    `${files.journal} may have lost commits: ${found}. Restore it from a backup, or open it with acceptLoss to continue without them`,
     { file: files.journal, ...details },
   )
 }

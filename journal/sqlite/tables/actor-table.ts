@@ -259,7 +259,7 @@ export class ActorTable {
 function opened(row: StoredRow, address: Address): ActorRecord | string {
   if (crc32(row.record) !== row.checksum) return 'it does not match its checksum'
   const record = unpackRecord(row.record)
-  return record.address === address ? record : `it is that of ${record.address}`
+  return record.address === address ? record : `it belongs to ${record.address}`
 }
 
 /** Reads states from the `actor` table, as bases for the first patches in a memtable. */

@@ -355,14 +355,14 @@ export function migrate(db: Connection, file: string, readOnly: boolean): void {
   const owner = db.pragma('application_id', { simple: true }) as number
   const empty = db.prepare('SELECT count(*) FROM sqlite_schema').pluck().get() === 0
   if (owner !== APPLICATION_ID && !(empty && owner === 0 && !readOnly))
-    throw new SetupError('JournalCorrupt', `${file} is a SQLite database, but no Perdure journal`, {
+    throw new SetupError('JournalCorrupt', `${file} is a SQLite database, but not a Perdure journal`, {
       file,
       owner,
     })
   if (found > schemaVersion)
     throw new SetupError(
       'JournalTooNew',
-      `${file} has schema ${found}: this release knows schemas up to ${schemaVersion}, use a later one`,
+      `${file} has schema ${found}, but this version of Perdure supports schemas up to ${schemaVersion}: upgrade Perdure`,
       { file, found, known: schemaVersion },
     )
   if (found === schemaVersion) return
@@ -371,7 +371,7 @@ export function migrate(db: Connection, file: string, readOnly: boolean): void {
   if (readOnly)
     throw new SetupError(
       'JournalTooOld',
-      `${file} has schema ${found}, which a reader cannot bring to ${schemaVersion}: open it for writing once`,
+      `${file} has schema ${found} and cannot be migrated to ${schemaVersion} while it is open read-only: start a runtime on it once`,
       { file, found, known: schemaVersion },
     )
   db.transaction(() => {

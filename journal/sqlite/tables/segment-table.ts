@@ -146,9 +146,9 @@ export class SegmentTable {
     const before = stub.beforeHash ?? chainStart
     if ((stub.beforeNumber ?? 0) < stub.number - 1) {
       if (stub.keptHash?.equals(gapHash(before, stub)) !== true)
-        throw this.corrupt(stub, `segment ${stub.number - 1} before it is gone`)
+        throw this.corrupt(stub, `the preceding segment ${stub.number - 1} is missing`)
     } else if (!chainHash(before, stub).equals(stub.hash))
-      throw this.corrupt(stub, 'its hash does not follow from the commit before')
+      throw this.corrupt(stub, 'its hash does not chain to the previous commit')
     return stub
   }
 

@@ -86,7 +86,7 @@ function start(): Running {
     for (const notify of ends) notify(reason)
   }
   worker.on('error', error => gone(String(error)))
-  worker.on('exit', code => gone(`it ended with ${code}`))
+  worker.on('exit', code => gone(`it exited with code ${code}`))
   worker.unref()
   return running
 }

@@ -148,7 +148,7 @@ export class ThreadWriter implements JournalWriter {
       if (this.#failure !== undefined) throw this.#failure
       if (Atomics.wait(this.#signal, 0, seen, this.#answerMsMax) !== 'timed-out') continue
       this.#isUnresponsive = true
-      this.#fail(this.#lost(`it did not answer within ${this.#answerMsMax} ms`))
+      this.#fail(this.#lost(`it did not respond within ${this.#answerMsMax} ms`))
     }
   }
 
@@ -206,7 +206,7 @@ export class ThreadWriter implements JournalWriter {
   #lost(reason: string): SetupError {
     return new SetupError(
       'JournalFailed',
-      `the thread that writes ${this.#directory} is gone: ${reason}. Committed data is intact; open it again`,
+      `the writer thread of ${this.#directory} has failed: ${reason}. Committed data is intact; restart the runtime`,
       { directory: this.#directory, reason },
     )
   }

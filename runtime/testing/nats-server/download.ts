@@ -28,7 +28,7 @@ const archiveBytesMax = 100_000_000
 export async function fetchRelease(folder: string, releases: string): Promise<string> {
   const platform = `${process.platform}-${process.arch === 'x64' ? 'amd64' : process.arch}`
   const expected = SHA256[platform]
-  if (expected === undefined) throw new UnavailableError(`no release is known for ${platform}`)
+  if (expected === undefined) throw new UnavailableError(`no official release is available for ${platform}`)
   const name = `nats-server-v${VERSION}-${platform}`
   const archive = await download(`${releases}/v${VERSION}/${name}.tar.gz`)
   const found = createHash('sha256').update(archive).digest('hex')
@@ -42,13 +42,13 @@ export async function fetchRelease(folder: string, releases: string): Promise<st
 
 async function download(url: string): Promise<Uint8Array> {
   const abort = new AbortController()
-  const timer = setTimeout(() => abort.abort(new Error(`no answer in ${answerMsMax} ms`)), answerMsMax)
+  const timer = setTimeout(() => abort.abort(new Error(`no response within ${answerMsMax} ms`)), answerMsMax)
   const response = await fetch(url, { signal: abort.signal }).finally(() => clearTimeout(timer))
-  const whole = setTimeout(() => abort.abort(new Error(`not here in ${downloadMsMax} ms`)), downloadMsMax)
+  const whole = setTimeout(() => abort.abort(new Error(`download not finished within ${downloadMsMax} ms`)), downloadMsMax)
   try {
     if (!response.ok) throw new UnavailableError(`${url}: HTTP ${response.status}`)
     const length = Number(response.headers.get('content-length') ?? 0)
-    if (length > archiveBytesMax) throw new UnavailableError(`${url}: ${length} bytes are too many`)
+    if (length > archiveBytesMax) throw new UnavailableError(`${url}: the archive has ${length} bytes, expected at most ${archiveBytesMax}`)
     return new Uint8Array(await response.arrayBuffer())
   } finally {
     clearTimeout(whole)
@@ -76,7 +76,7 @@ export async function fetchDebianBuild(folder: string): Promise<string> {
     }
   }
   // Mirror names may be private, so they are kept out of messages.
-  throw new UnavailableError(`${sites.length} mirrors of apt tried: ${aptError(last)}`)
+  throw new UnavailableError(`download failed (apt mirrors found: ${sites.length}): ${aptError(last)}`)
 }
 
 async function mirrors(): Promise<string[]> {
@@ -105,7 +105,7 @@ async function fromMirror(mirror: string, folder: string): Promise<string> {
   await run('apt-get', [...settings, '-qq', 'update'])
   await run('apt-get', [...settings, '-qq', 'download', 'nats-server'], folder)
   const [file] = (await readdir(folder)).filter(name => name.endsWith('.deb'))
-  if (file === undefined) throw new UnavailableError('apt-get download left no package')
+  if (file === undefined) throw new UnavailableError('apt-get download produced no package file')
   await run('dpkg-deb', ['-x', join(folder, file), join(folder, 'unpacked')])
   return join(folder, 'unpacked', 'usr', 'sbin', 'nats-server')
 }

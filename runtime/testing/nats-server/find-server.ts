@@ -32,18 +32,18 @@ export async function findNatsServer(options: FindOptions = {}): Promise<FoundSe
   const cache = new BinaryCache(join(env.XDG_CACHE_HOME || join(homedir(), '.cache'), 'perdure'))
   const cached = await cache.newest()
   if (cached !== undefined) return cached
-  tried.push(`${cache.folder}: nothing there`)
+  tried.push(`${cache.folder}: no cached binary`)
   const fetched = await cache.fill(folder => fetchServer(folder, tried, options))
   if (fetched !== undefined) return fetched
   throw new UnavailableError(
-    `no nats-server ${oldestVersion} or newer was found; set PERDURE_NATS_SERVER to one. Tried:\n${tried.map(line => `  ${line}`).join('\n')}`,
+    `no nats-server ${oldestVersion} or newer was found; set PERDURE_NATS_SERVER to the path of one. Tried:\n${tried.map(line => `  ${line}`).join('\n')}`,
   )
 }
 
 async function serverGiven(path: string): Promise<FoundServer> {
   const found = await serverAt(path)
   if (found !== undefined && isRecent(found)) return found
-  const what = found === undefined ? 'no nats-server that runs' : `version ${found.version}`
+  const what = found === undefined ? 'no working nats-server' : `version ${found.version}`
   throw new UnavailableError(
     `PERDURE_NATS_SERVER=${path}: expected a nats-server ${oldestVersion} or newer, found ${what}`,
   )
@@ -56,7 +56,7 @@ async function serverOnPath(path: string, tried: string[]): Promise<FoundServer 
     if (isRecent(found)) return found
     tried.push(`${found.path}: version ${found.version} is too old`)
   }
-  tried.push('nats-server on PATH: none that is recent')
+  tried.push('nats-server on PATH: no supported version found')
   return undefined
 }
 

@@ -42,7 +42,7 @@ export async function launchNatsServer(options: ServerOptions): Promise<NatsServ
     const taken = output.includes('address already in use') && options.port === undefined
     if (taken && tries < portTriesMax) continue
     await server.stop()
-    throw new UnavailableError(`nats-server on port ${port} ended before it was ready: ${lastLines(output)}`)
+    throw new UnavailableError(`nats-server on port ${port} exited before it was ready: ${lastLines(output)}`)
   }
 }
 
@@ -94,7 +94,7 @@ export class NatsServer {
   /** @throws if the server is not running. */
   get pid(): number {
     const pid = this.#process?.pid
-    if (pid === undefined) throw new Error(`the nats-server of port ${this.port} does not run`)
+    if (pid === undefined) throw new Error(`the nats-server on port ${this.port} is not running`)
     return pid
   }
 
@@ -198,7 +198,7 @@ function isHealthy(answer: Readonly<Record<string, unknown>> | undefined): boole
 }
 
 function lastLines(log: string): string {
-  return log.trimEnd().split('\n').slice(-3).join(' | ') || 'it wrote nothing'
+  return log.trimEnd().split('\n').slice(-3).join(' | ') || 'its log is empty'
 }
 
 // The options of a nats-server, and the configuration file generated from them.

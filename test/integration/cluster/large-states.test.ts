@@ -182,13 +182,13 @@ test('a damaged copy is rebuilt from an image if the start of the log was purged
   await standing.writeUntilFloor(t)
   await standing.change((record, checksum) => ({ record, checksum: checksum ^ 1 }))
   const reason = await standing.healed(/purged from the log; the shard was restored from a checkpoint/)
-  assert.match(reason, /another state: .* found none that is whole/)
+  assert.match(reason, /another state: .* found no intact state/)
 })
 
 test('a copy whose state is damaged is set aside and rebuilt from the log', async t => {
   const standing = await Standing.begin(t)
   await standing.change((record, checksum) => ({ record, checksum: checksum ^ 1 }))
-  assert.match(await standing.healed(), /another state: .* found none that is whole/)
+  assert.match(await standing.healed(), /another state: .* found no intact state/)
 })
 
 test('a patch to a state that the log never held stops the shard; only one copy is set aside', async t => {

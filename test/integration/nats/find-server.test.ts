@@ -74,7 +74,7 @@ suite('finding a nats-server', () => {
     })
     await assert.rejects(findNatsServer({ env: { PERDURE_NATS_SERVER: '/nowhere', PATH: '' } }), {
       message:
-        'PERDURE_NATS_SERVER=/nowhere: expected a nats-server 2.12 or newer, found no nats-server that runs',
+        'PERDURE_NATS_SERVER=/nowhere: expected a nats-server 2.12 or newer, found no working nats-server',
     })
   })
 
@@ -131,8 +131,8 @@ suite('fetching a nats-server', () => {
     })
     await assert.rejects(findNatsServer({ env, releases: wrong }), (error: Error) => {
       assert.match(error.message, /^no nats-server 2\.12 or newer was found; set PERDURE_NATS_SERVER/)
-      assert.match(error.message, /nats-server on PATH: none that is recent/)
-      assert.match(error.message, /perdure: nothing there/)
+      assert.match(error.message, /nats-server on PATH: no supported version found/)
+      assert.match(error.message, /perdure: no cached binary/)
       assert.match(error.message, /the official release: .*expected SHA-256 [0-9a-f]{64}, found [0-9a-f]{64}/)
       assert.match(error.message, /the newest Debian build, by apt: spawn apt-get ENOENT/)
       return true

@@ -86,7 +86,7 @@ suite('one server', () => {
   test('reports why it fails to start', async () => {
     await assert.rejects(
       startNatsServer({ config: 'no such setting: 1' }),
-      /ended before it was ready: .*Parse error/,
+      /exited before it was ready: .*Parse error/,
     )
   })
 

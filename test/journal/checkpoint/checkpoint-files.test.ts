@@ -210,7 +210,7 @@ describe('an image', () => {
       mkdirSync(at(what))
       await assert.rejects(
         files.unpack(at('bad.image'), given, at(what)),
-        refusal('JournalCorrupt', /an image is damaged/),
+        refusal('JournalCorrupt', /the checkpoint is damaged/),
       )
     }
     for (const offset of [3, Math.floor(whole.length / 2), whole.length - 2]) {
@@ -236,7 +236,7 @@ describe('an image', () => {
     const made = await files.pack(at('data'), at('good.image'))
     await assert.rejects(
       files.unpack(at('good.image'), { ...made, schema: made.schema + 1 }, at('data')),
-      refusal('JournalTooNew', /knows schemas up to/),
+      refusal('JournalTooNew', /supports schemas up to/),
     )
   })
 

@@ -100,6 +100,6 @@ test('removed commits leave one row; the chain still shows a changed byte or a m
   db.exec("UPDATE segment_entries SET bytes = CAST(bytes || 'x' AS BLOB)")
   assert.throws(() => journal.verifyChain(), /do not match their hash/)
   db.exec('DELETE FROM segment WHERE number = 1')
-  assert.throws(() => journal.verifyChain(), /before it is gone/)
+  assert.throws(() => journal.verifyChain(), /preceding segment \d+ is missing/)
   db.close()
 })

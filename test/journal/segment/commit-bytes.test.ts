@@ -165,7 +165,7 @@ suite('large states in the log', () => {
           return true
         },
       )
-    refused(nobody, /^none that is whole$/)
+    refused(nobody, /^no intact state$/)
     refused(
       () => ({ seq: 1, state: large('another') }),
       /^one after its entry 1 with the digest [0-9a-f]{32}$/,

@@ -97,7 +97,7 @@ describe('a commit in flight', () => {
     journal.materialize()
     assertAlike(journal, model, ADDRESSES)
     assert.equal([...journal.commits(0)].length, 1)
-    await assert.rejects(journal.append(made), /while that at 2 is being written/)
+    await assert.rejects(journal.append(made), /the commit at 2 is still being written/)
     await landed
     await model.append(made)
     assertAlike(journal, model, ADDRESSES)
@@ -210,10 +210,10 @@ describe('a writer thread', () => {
     // Node emits 'worker' shortly after a thread starts, so the first may belong to the previous journal.
     const ended = workers.at(-1)!.terminate()
     const lost = journal.append(maker.make([{ address: 'order/1' }]))
-    await assert.rejects(lost, refusal('JournalFailed', /gone/))
+    await assert.rejects(lost, refusal('JournalFailed', /writer thread .* has failed/))
     await ended
-    await assert.rejects(journal.append(maker.make([])), refusal('JournalFailed', /gone/))
-    await assert.rejects(journal.compact(), refusal('JournalFailed', /gone/))
+    await assert.rejects(journal.append(maker.make([])), refusal('JournalFailed', /writer thread .* has failed/))
+    await assert.rejects(journal.compact(), refusal('JournalFailed', /writer thread .* has failed/))
     assert.equal(journal.read('order/1')?.record.seq, 1, 'what was read before can be read')
     journal.materialize()
     journal.close()
@@ -315,7 +315,7 @@ describe('a thread that writes several journals', () => {
     await Promise.all(journals.map(one => one.append(new CommitMaker().make([{ address: 'order/1' }]))))
     await shared.end()
     for (const one of journals) {
-      await assert.rejects(one.append(new CommitMaker().make([])), refusal('JournalFailed', /gone/))
+      await assert.rejects(one.append(new CommitMaker().make([])), refusal('JournalFailed', /writer thread .* has failed/))
       one.close()
     }
     const again = openedBeside('a')

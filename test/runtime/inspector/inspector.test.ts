@@ -237,6 +237,6 @@ suite('redaction', () => {
     await life(orders, viewer)
     assert.ok(!allOf(viewer).includes('secret-ann'))
     assert.ok(!allOf(viewer).includes('"r-1"'))
-    assert.ok(orders.warnings.includes('a sanitiser of the inspector threw'))
+    assert.ok(orders.warnings.includes('an inspector sanitizer threw an error; the value is not shown'))
   })
 })

@@ -23,7 +23,7 @@ test("an order's history reaches viewers through Stately's relay, even if it sta
     { limits: { inspectRetryMs: 20 } },
   )
   assert.equal(orders.runtime.inspectUrl, url)
-  assert.equal(await orders.warned(), 'the inspector cannot be reached; it will be tried again')
+  assert.equal(await orders.warned(), 'cannot connect to the inspector; retrying')
   const order = orders.runtime.actor(orders.order, 'o-1')
   await order.send(purchased())
   const relay = createInspectorServer({ port, autoOpen: false })

@@ -113,7 +113,7 @@ test('a damaged record is poor; a damaged commit and a lost end are bad; no jour
   writeFileSync(file, older)
   const truncated = await doctor()
   assert.equal(truncated.code, 1)
-  assert.match(truncated.journal, /^bad: .*ends at position 3, commits reached 5/)
+  assert.match(truncated.journal, /^bad: .*ends at position 3, but position 5 was committed/)
 })
 
 test('too little space to commit is bad, too little to compact is poor', () => {

@@ -137,7 +137,7 @@ describe('a journal of a newer schema', () => {
 
 it("another program's database is refused and left alone", () => {
   onDatabase(db => db.exec('CREATE TABLE theirs (a)'))
-  assert.throws(() => openForTest(directory.path), refusal('JournalCorrupt', /no Perdure journal/))
+  assert.throws(() => openForTest(directory.path), refusal('JournalCorrupt', /not a Perdure journal/))
   onDatabase(db => assert.equal(db.prepare('SELECT count(*) FROM sqlite_schema').pluck().get(), 1))
 })
 
