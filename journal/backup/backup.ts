@@ -59,12 +59,13 @@ function copy(kind: Task['kind'], from: string, to: string, { signal }: CopyOpti
   })
 }
 
-// Creates a directory atomically: it is filled under a temporary name and then renamed.
-//
-// Invariant: a failure leaves nothing behind. Only a killed process leaves `<name>.unfinished`, which is never used as
-// the result.
-
-/** @throws SetupError `DirectoryHeld`, `DirectoryNotEmpty`, `DirectoryUnwritable`; whatever `fill` throws. */
+/**
+ * Creates a directory atomically: it is filled under a temporary name and then renamed.
+ *
+ * Invariant: a failure leaves nothing behind. Only a killed process leaves `<name>.unfinished`, which is never used as
+ * the result.
+ * @throws SetupError `DirectoryHeld`, `DirectoryNotEmpty`, `DirectoryUnwritable`; whatever `fill` throws.
+ */
 async function atomicDirectory<Filled>(
   directory: string,
   fill: (unfinished: string) => Promise<Filled>,

@@ -1,4 +1,4 @@
-/** Checks that a journal holds what was written: the hash chain of its commits, SQLite's own structures, and the records of actors. */
+/** Checks a journal's integrity: the hash chain of its commits, SQLite's own structures, and the records of actors. */
 
 import { SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
@@ -35,8 +35,8 @@ export function checkIntegrity(directory: string): JournalIntegrity {
       migrate(db, files.journal, true)
       db.exec('BEGIN')
       const end = endOf(new SegmentTable(db, files.journal).newest())
-      assertSound(db)
-      assertWhole(db, files, end)
+      assertQuickCheck(db)
+      assertChainIntact(db, files, end)
       const damagedRecords = findDamagedRecords(db, files)
       return {
         position: end.position,
@@ -49,7 +49,7 @@ export function checkIntegrity(directory: string): JournalIntegrity {
   })
 }
 
-/** What the commits that are not in tables yet will take there. */
+/** Estimates the size of the rows for the commits that are not yet materialized. */
 function backlogBytes(db: Connection, files: JournalFiles): number {
   const states = new MaterializedStates(db)
   const backlog = new Backlog(
@@ -79,7 +79,7 @@ function findDamagedRecords(db: Connection, files: JournalFiles): Address[] {
 }
 
 /** Verifies the whole hash chain, and that all segments not yet materialized are readable. */
-export function assertWhole(db: Connection, files: JournalFiles, end: HighWaterMark): void {
+export function assertChainIntact(db: Connection, files: JournalFiles, end: HighWaterMark): void {
   const segments = new SegmentTable(db, files.journal)
   let number = segments.base()?.number ?? 0
   for (const { stub } of segments.walkFrom(1)) number = stub.number
@@ -92,7 +92,7 @@ export function assertWhole(db: Connection, files: JournalFiles, end: HighWaterM
   for (const segment of unmaterializedSegments(db, segments)) contentsOf(segment)
 }
 
-export function assertSound(db: Connection): void {
+export function assertQuickCheck(db: Connection): void {
   const [found] = db.pragma('quick_check(1)') as { quick_check: string }[]
   if (found?.quick_check !== 'ok')
     throw new SetupError('JournalCorrupt', `${db.name} is damaged: ${found?.quick_check}`, { file: db.name })

@@ -24,7 +24,7 @@ import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js
 import { HighWaterFile, type HighWaterMark, readHighWater } from '../files/high-water.js'
 import { checkHighWater, endOf } from '../sqlite/memtable/load.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
-import { assertSound, assertWhole } from './integrity.js'
+import { assertChainIntact, assertQuickCheck } from './integrity.js'
 
 export interface Task {
   readonly kind: 'backup' | 'restore'
@@ -63,8 +63,8 @@ async function backup(task: Task): Promise<BackedUp> {
   try {
     // Leaves a single file, which can be opened on a read-only disk.
     copy.pragma('journal_mode = DELETE')
-    assertWhole(copy, to, end)
-    assertSound(copy)
+    assertChainIntact(copy, to, end)
+    assertQuickCheck(copy)
   } finally {
     copy.close()
   }
@@ -92,7 +92,7 @@ function restore({ from, to }: Task): BackedUp {
     const segments = new SegmentTable(db, target.journal)
     checkHighWater(source, readHighWater(source.highWater), segments)
     const end = endOf(segments.newest())
-    assertWhole(db, target, end)
+    assertChainIntact(db, target, end)
     writeMark(target, end)
   } finally {
     db.close()
@@ -142,8 +142,7 @@ function digestOf(file: string): { sha256: string; bytes: number } {
   return { sha256: hash.digest('hex'), bytes }
 }
 
-// `backup.json`, the manifest against which a restore verifies the backup.
-
+/** `backup.json`, the manifest against which a restore verifies the backup. */
 export interface Manifest {
   /** Position of the last entry. */
   readonly position: number

@@ -3,7 +3,7 @@
 import { getPriority, platform, setPriority } from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
 import { type CompactTask, makeCopy } from '../compaction/compact-copy.js'
-import { answerOf } from '../threads/result.js'
+import { taskResultOf } from '../threads/result.js'
 import type { ThreadData } from '../threads/start-thread.js'
 import { runTask, type Task } from './tasks.js'
 
@@ -20,6 +20,6 @@ try {
 
 const task = (workerData as ThreadData).task as Task | CompactTask
 // Disk errors are attributed to the target, since only that can run out of space.
-void answerOf(task.to, async () => (task.kind === 'compact' ? makeCopy(task) : runTask(task))).then(answer =>
-  parentPort?.postMessage(answer),
+void taskResultOf(task.to, async () => (task.kind === 'compact' ? makeCopy(task) : runTask(task))).then(
+  result => parentPort?.postMessage(result),
 )

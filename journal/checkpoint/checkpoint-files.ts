@@ -1,22 +1,22 @@
 /**
- * Packs and unpacks journal images in a worker thread, so that they block no commit or step. Tasks run concurrently.
- * The thread stays alive until `rest` is called, because shards tend to be processed one after another.
+ * Packs and unpacks checkpoints in a worker thread, so that they block no commit or step. Tasks run concurrently.
+ * The thread stays alive until `stopIfIdle` is called, because shards tend to be processed one after another.
  */
 
 import type { Worker } from 'node:worker_threads'
 import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
 import { readByThread } from '../threads/reading-threads.js'
-import { type CommandOutcome, outcomeOf } from '../threads/result.js'
+import { type TaskResult, unwrapResult } from '../threads/result.js'
 import { startThread } from '../threads/start-thread.js'
 import type { MakeTask } from './make-checkpoint.js'
 import type { OpenTask } from './open-checkpoint.js'
 
 export type CheckpointTask = { readonly number: number } & (MakeTask | OpenTask)
-export type CheckpointResult = CommandOutcome<CheckpointMetadata | undefined> & { readonly number: number }
+export type CheckpointResult = TaskResult<CheckpointMetadata | undefined> & { readonly number: number }
 
 interface Waiting {
   readonly what: string
-  readonly settle: (answer: CommandOutcome<CheckpointMetadata | undefined>) => void
+  readonly settle: (result: TaskResult<CheckpointMetadata | undefined>) => void
 }
 
 export class CheckpointFiles {
@@ -37,16 +37,16 @@ export class CheckpointFiles {
   }
 
   /**
-   * Creates a journal from an image in an empty directory.
-   * @throws SetupError `JournalCorrupt` if the image does not match `facts`, `JournalTooNew` if a later release made
+   * Creates a journal from a checkpoint in an empty directory.
+   * @throws SetupError `JournalCorrupt` if the checkpoint does not match `metadata`, `JournalTooNew` if a later release made
    *   it, `JournalFull`.
    */
-  async unpack(file: string, facts: CheckpointMetadata, directory: string): Promise<void> {
-    await this.#do({ kind: 'open', file, to: directory, facts }, 'loading a checkpoint')
+  async unpack(file: string, metadata: CheckpointMetadata, directory: string): Promise<void> {
+    await this.#do({ kind: 'open', file, to: directory, metadata }, 'loading a checkpoint')
   }
 
   /** Terminates the thread if it is idle. The next task starts a new one. */
-  rest(): void {
+  stopIfIdle(): void {
     if (this.#waiting.size > 0) return
     void this.#worker?.terminate()
     this.#worker = undefined
@@ -65,25 +65,25 @@ export class CheckpointFiles {
     return new Promise((resolve, reject) => {
       this.#waiting.set(number, {
         what,
-        settle: answer => {
-          const outcome = outcomeOf(answer, what)
+        settle: result => {
+          const outcome = unwrapResult(result, what)
           if ('error' in outcome) reject(outcome.error)
           else resolve(outcome.done)
         },
       })
-      const order: CheckpointTask = { number, ...task }
-      worker.postMessage(order)
+      const request: CheckpointTask = { number, ...task }
+      worker.postMessage(request)
     })
   }
 
   #start(): Worker {
-    const worker = startThread({ job: 'image' })
-    worker.on('message', ({ number, ...answer }: CheckpointResult) => {
+    const worker = startThread({ job: 'checkpoint' })
+    worker.on('message', ({ number, ...result }: CheckpointResult) => {
       const waiting = this.#waiting.get(number)
       this.#waiting.delete(number)
       // An idle thread must not keep the process alive.
       if (this.#waiting.size === 0) worker.unref()
-      waiting?.settle(answer)
+      waiting?.settle(result)
     })
     let failure = 'it was closed'
     worker.on('error', error => {

@@ -1,9 +1,9 @@
 /**
- * Creates an image of a journal that may be in use: the shard's state is copied to a new database within one read
+ * Creates a checkpoint of a journal that may be in use: the shard's state is copied to a new database within one read
  * transaction, then compressed.
  *
  * Every table must be listed as copied or omitted; an unlisted one is an error, so a schema change cannot silently lose
- * data. A damaged record is an error too, because an image has no snapshot to fall back on.
+ * data. A damaged record is an error too, because a checkpoint has no snapshot to fall back on.
  */
 import { createHash } from 'node:crypto'
 import { createReadStream, createWriteStream, rmSync } from 'node:fs'
@@ -23,7 +23,7 @@ export interface MakeTask {
   readonly kind: 'make'
   /** The journal's directory. */
   readonly from: string
-  /** The image file to write. */
+  /** The checkpoint file to write. */
   readonly file: string
 }
 
@@ -38,15 +38,15 @@ const COPIED = [
   'actor_by_attribute',
   'dead_letter',
 ]
-/** Row filters by table. `@settled` is the number of the last materialized commit. */
-const COPIED_IN_PART: Readonly<Record<string, string>> = {
+/** Row filters by table. `@materialized` is the number of the last materialized commit. */
+const COPIED_FILTERED: Readonly<Record<string, string>> = {
   // Includes the last materialized commit, whose hash the next one is chained to.
-  segment: 'number >= @settled',
-  segment_entries: 'number > @settled',
-  segment_records: 'number > @settled',
+  segment: 'number >= @materialized',
+  segment_entries: 'number > @materialized',
+  segment_records: 'number > @materialized',
 }
 /** History, and the snapshots that only serve to replay it. */
-const LEFT = ['page', 'snapshot', 'history_base', 'removed_entry', 'segment_to_check']
+const OMITTED = ['page', 'snapshot', 'history_base', 'removed_entry', 'segment_to_check']
 
 /** Higher compression levels cost more than they save: records are short and similar. */
 const LEVEL = 1
@@ -56,19 +56,19 @@ export async function makeCheckpoint({ from, file }: MakeTask): Promise<Checkpoi
   removeDatabase(copy)
   try {
     const db = connect(copy, { readOnly: false, durability: 'normal', bytesMax: undefined })
-    let facts: Omit<CheckpointMetadata, 'bytes' | 'journalBytes' | 'journalSha256'>
+    let metadata: Omit<CheckpointMetadata, 'bytes' | 'journalBytes' | 'journalSha256'>
     try {
       // The file is private until it is complete, so it needs neither rollback nor syncs.
       db.pragma('journal_mode = OFF')
       db.pragma('synchronous = OFF')
       migrate(db, copy, false)
       db.prepare('ATTACH ? AS live').run(journalFiles(from).journal)
-      facts = db.transaction(() => copyState(db, copy))()
+      metadata = db.transaction(() => copyState(db, copy))()
     } finally {
       db.close()
     }
     const journalSha256 = await pack(copy, file)
-    return { ...facts, bytes: fileBytes(file), journalBytes: fileBytes(copy), journalSha256 }
+    return { ...metadata, bytes: fileBytes(file), journalBytes: fileBytes(copy), journalSha256 }
   } catch (error) {
     rmSync(file, { force: true })
     throw error
@@ -103,13 +103,13 @@ function copyState(
       { file, address: damaged },
     )
   const number = db.prepare('SELECT value FROM live.fact WHERE name = ?').pluck().get(materializedFact.number)
-  const settled = (number as number | undefined) ?? 0
+  const materialized = (number as number | undefined) ?? 0
   withoutTriggers(db, () => {
     for (const table of COPIED) db.exec(`INSERT INTO main.${table} SELECT * FROM live.${table}`)
   })
-  for (const [table, rows] of Object.entries(COPIED_IN_PART))
-    db.prepare(`INSERT INTO main.${table} SELECT * FROM live.${table} WHERE ${rows}`).run({ settled })
-  writeCheckpointBase(db, settled)
+  for (const [table, rows] of Object.entries(COPIED_FILTERED))
+    db.prepare(`INSERT INTO main.${table} SELECT * FROM live.${table} WHERE ${rows}`).run({ materialized })
+  writeCheckpointBase(db, materialized)
   const segments = new SegmentTable(db, file)
   const end = endOf(segments.newest())
   const { log } = new MetadataRow(db).read()
@@ -144,10 +144,9 @@ function assertTablesKnown(db: Connection): void {
     .prepare("SELECT name FROM live.sqlite_schema WHERE type = 'table'")
     .pluck()
     .all() as string[]
-  const known = [...COPIED, ...Object.keys(COPIED_IN_PART), ...LEFT]
+  const known = [...COPIED, ...Object.keys(COPIED_FILTERED), ...OMITTED]
   const unknown = tables.filter(name => !known.includes(name) && !/^sqlite_/.test(name))
-  if (unknown.length > 0)
-    throw new Error(`cannot create a checkpoint: unknown tables: ${unknown.join(', ')}`)
+  if (unknown.length > 0) throw new Error(`cannot create a checkpoint: unknown tables: ${unknown.join(', ')}`)
 }
 
 /** Returns the SHA-256 of the uncompressed file, in hex. */

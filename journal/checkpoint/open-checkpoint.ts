@@ -1,5 +1,5 @@
 /**
- * Creates a journal from an image: decompresses it, verifies it and writes its high-water mark.
+ * Creates a journal from a checkpoint: decompresses it, verifies it and writes its high-water mark.
  *
  * Size, checksum, chain hash, entry position and log position are all verified. An older schema is migrated, a newer
  * one refused. Each active actor gets a base record, onto which later entries can be folded.
@@ -22,18 +22,18 @@ import { SegmentTable } from '../sqlite/tables/segment-table.js'
 
 export interface OpenTask {
   readonly kind: 'open'
-  /** The compressed image. */
+  /** The compressed checkpoint. */
   readonly file: string
   /** A directory for the journal. */
   readonly to: string
-  readonly facts: CheckpointMetadata
+  readonly metadata: CheckpointMetadata
 }
 
 /** @throws SetupError `JournalCorrupt`, `JournalTooNew`, `JournalFull`. */
-export async function openCheckpoint({ file, to, facts }: OpenTask): Promise<void> {
+export async function openCheckpoint({ file, to, metadata }: OpenTask): Promise<void> {
   const files = journalFiles(to)
-  assertReadable(facts.schema, files)
-  await unpack(file, files, facts)
+  assertReadable(metadata.schema, files)
+  await unpack(file, files, metadata)
   const db = connect(files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
   try {
     migrate(db, files.journal, false)
@@ -45,7 +45,7 @@ export async function openCheckpoint({ file, to, facts }: OpenTask): Promise<voi
       chain: end.hash.toString('hex'),
       sequence: new MetadataRow(db).read().log?.sequence,
     }
-    for (const [what, value] of Object.entries({ ...facts, sequence: facts.log.sequence }))
+    for (const [what, value] of Object.entries({ ...metadata, sequence: metadata.log.sequence }))
       if (what in found && found[what as keyof typeof found] !== value)
         throw damaged(files, `${what} ${String(value)}`, String(found[what as keyof typeof found]))
     for (const segment of unmaterializedSegments(db, segments)) contentsOf(segment)
@@ -74,7 +74,7 @@ function keepBases(db: Connection): void {
   )
 }
 
-async function unpack(file: string, files: JournalFiles, facts: CheckpointMetadata): Promise<void> {
+async function unpack(file: string, files: JournalFiles, metadata: CheckpointMetadata): Promise<void> {
   const hash = createHash('sha256')
   let bytes = 0
   const measured = new Transform({
@@ -82,7 +82,10 @@ async function unpack(file: string, files: JournalFiles, facts: CheckpointMetada
       bytes += chunk.length
       hash.update(chunk)
       // Stops at the declared size, however far the input would expand.
-      done(bytes > facts.journalBytes ? damaged(files, `${facts.journalBytes} bytes`, 'more') : null, chunk)
+      done(
+        bytes > metadata.journalBytes ? damaged(files, `${metadata.journalBytes} bytes`, 'more') : null,
+        chunk,
+      )
     },
   })
   try {
@@ -93,10 +96,10 @@ async function unpack(file: string, files: JournalFiles, facts: CheckpointMetada
     throw error
   }
   const sha256 = hash.digest('hex')
-  if (bytes !== facts.journalBytes || sha256 !== facts.journalSha256)
+  if (bytes !== metadata.journalBytes || sha256 !== metadata.journalSha256)
     throw damaged(
       files,
-      `${facts.journalBytes} bytes with SHA-256 ${facts.journalSha256}`,
+      `${metadata.journalBytes} bytes with SHA-256 ${metadata.journalSha256}`,
       `${bytes} bytes with ${sha256}`,
     )
 }

@@ -19,12 +19,12 @@ export function checkCommit(commit: Commit, position: number, hasLetter: (id: st
         `the commit at position ${commit.first} has an entry of ${entry.address}, but no record of it`,
       )
   }
-  const settled = new Set<string>()
+  const removed = new Set<string>()
   for (const { id } of commit.settledLetters) {
-    if (settled.has(id) || !hasLetter(id))
+    if (removed.has(id) || !hasLetter(id))
       throw new Error(
         `the commit at position ${commit.first} removes dead letter '${id}', which does not exist`,
       )
-    settled.add(id)
+    removed.add(id)
   }
 }

@@ -1,4 +1,7 @@
-/** Matching and ordering for list queries, shared by all journal implementations. */
+/**
+ * What the reads of all journal implementations share: matching and ordering for lists, paging of histories, and the
+ * ids of dead letters.
+ */
 import { encodeToken, parentOf } from '../../actors/model/address.js'
 import { matchesWhere } from '../../actors/model/attributes.js'
 import type { JournalEntry, RecordIndex } from '../../actors/model/commit.js'
@@ -33,10 +36,10 @@ export function listedActor(
 }
 
 /** Runs an incremental query to completion, synchronously. */
-export function atOnce<Result>(shares: TimeSliced<Result>): Result {
+export function runToCompletion<Result>(slices: TimeSliced<Result>): Result {
   for (;;) {
-    const share = shares.next()
-    if (share.done === true) return share.value
+    const slice = slices.next()
+    if (slice.done === true) return slice.value
   }
 }
 
@@ -91,9 +94,6 @@ export class EntryPage {
   }
 }
 
-// A dead letter's id: the number of its commit and its index there. Zero-padded, so ids sort in creation order. Derived
-// only from commits, so all replicas agree on it.
-
 const COMMIT_DIGITS = 12
 const ORDINAL_DIGITS = 4
 
@@ -103,6 +103,10 @@ export interface DeadLetterLocation {
   readonly ordinal: number
 }
 
+/**
+ * A dead letter's id: the number of its commit and its index there. Zero-padded, so ids sort in creation order. Derived
+ * only from commits, so all replicas agree on it.
+ */
 export function letterId({ commit, ordinal }: DeadLetterLocation): string {
   return `${String(commit).padStart(COMMIT_DIGITS, '0')}-${String(ordinal).padStart(ORDINAL_DIGITS, '0')}`
 }
@@ -111,6 +115,6 @@ export function letterId({ commit, ordinal }: DeadLetterLocation): string {
 export function deadLetterLocation(id: string): DeadLetterLocation | undefined {
   const [, commit, ordinal] = /^(\d+)-(\d+)$/.exec(id) ?? []
   if (commit === undefined || ordinal === undefined) return undefined
-  const place = { commit: Number(commit), ordinal: Number(ordinal) }
-  return letterId(place) === id ? place : undefined
+  const location = { commit: Number(commit), ordinal: Number(ordinal) }
+  return letterId(location) === id ? location : undefined
 }

@@ -1,6 +1,6 @@
 /**
  * The copy that replaces a journal's file: made by `VACUUM INTO`, then brought up to date with the commits that came
- * meanwhile. The journal's writer keeps those commits whole until the compaction ends.
+ * meanwhile. The journal's writer keeps the records of those commits until the compaction ends.
  *
  * Invariant: the journal's own file is complete until the rename, and the copy is complete and synced before it.
  */
@@ -10,7 +10,7 @@ import { type Connection, checkpoint, connect, openDatabase } from '../files/dat
 import { journalFiles, syncDirectory, syncFile } from '../files/directory.js'
 import { clearErasureMark } from '../files/file-space.js'
 import type { Segment } from '../segment/segment.js'
-import { endOf, wholeSegments } from '../sqlite/memtable/load.js'
+import { endOf, segmentsWithRecords } from '../sqlite/memtable/load.js'
 import { MetadataRow } from '../sqlite/tables/facts.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
@@ -28,7 +28,7 @@ export interface CompactTask {
   /** Directories. Removing `to` cancels the task. */
   readonly from: string
   readonly to: string
-  /** Of the journal's file. The task cannot open its own: closing that would drop SQLite's locks. */
+  /** Descriptor of the journal's file. The task cannot open its own: closing that would drop SQLite's locks. */
   readonly descriptor: number
   readonly synced: SyncedBytes
   /** Number of the commit up to which all removals are applied to rows and segments. */
@@ -60,7 +60,10 @@ export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: C
     try {
       // Each pass is shorter than the one before, so few commits are left for `replaceByCopy`.
       for (let passes = 0; passes < PASSES && existsSync(to); ) {
-        const { round, isLast } = nextRound(wholeSegments(original, endOf(copied.newest()).number), limits)
+        const { round, isLast } = nextRound(
+          segmentsWithRecords(original, endOf(copied.newest()).number),
+          limits,
+        )
         if (round.length > 0) writer.commitAsRows(round, undefined)
         if (!isLast || ++passes > PASSES_WITH_CHECKPOINT) continue
         // Otherwise closing would do this, while commits accumulate.
@@ -109,7 +112,7 @@ function checkpointBeside(source: Connection, descriptor: number): void {
 }
 
 /**
- * Adds the last commits to the copy and puts it in the place of the journal's file. Closes `source` if it succeeds.
+ * Adds the last commits to the copy and renames it over the journal's file. Closes `source` if it succeeds.
  * @param source the only connection of this process to the journal.
  * @param replaced receives descriptors of the old files, for `releaseFile`, so that they are not freed in this call.
  * @throws SetupError `DirectoryHeld` when another program has the file open: it would go on reading the old one.
@@ -157,12 +160,15 @@ function completeCopy(source: Connection, file: string): void {
         file,
       })
     db.transaction(() => {
-      for (const segment of wholeSegments(original, end.number)) copied.insert(segment)
+      for (const segment of segmentsWithRecords(original, end.number)) copied.insert(segment)
       new MetadataRow(db).write(new MetadataRow(source).read())
       const insert = db.prepare('INSERT OR IGNORE INTO fingerprint VALUES (?, ?, ?)')
       for (const row of source.prepare('SELECT * FROM fingerprint').raw().all()) insert.run(row)
     })()
-    if (!checkpoint(db)) throw new SetupError('JournalFull', `not enough disk space to finish the compacted copy ${file}`, { file })
+    if (!checkpoint(db))
+      throw new SetupError('JournalFull', `not enough disk space to finish the compacted copy ${file}`, {
+        file,
+      })
   } finally {
     db.close()
   }

@@ -50,7 +50,7 @@ export class Compaction {
   /** Attributes backfilled during the copy. They are in no commit, so they are written to the new file afterwards. */
   #attributes: AttributesEntry[] | undefined
   #retry: NodeJS.Timeout | undefined
-  /** Of the journal's file. It stays open after a failed copy, since closing it would drop SQLite's locks. */
+  /** Descriptor of the journal's file. It stays open after a failed copy, since closing it would drop SQLite's locks. */
   #descriptor: number | undefined
   #isStopped = false
   #onFailed: ((error: unknown) => void) | undefined

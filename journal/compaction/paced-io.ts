@@ -1,4 +1,7 @@
-/** Flushes and frees large files in steps. Either, done at once, would stall the syncs of commits for as long as it takes. */
+/**
+ * Flushes and frees large files in steps. Either, done at once, would stall the syncs of commits for as long as it
+ * takes.
+ */
 import {
   close,
   closeSync,
@@ -54,8 +57,8 @@ export async function syncWhileWriting(
 }
 
 /**
- * Moves the rest of a file from the page cache to the disk, which it occupies for at most half of the time. Node cannot sync a
- * range of a file, so each range is written again synchronously. Stops if the file is deleted.
+ * Moves the rest of a file from the page cache to the disk, which it occupies for at most half of the time. Node cannot
+ * sync a range of a file, so each range is written again synchronously. Stops if the file is deleted.
  */
 export async function flushInSteps(path: string, from: number): Promise<void> {
   const file = openSync(path, constants.O_RDWR | constants.O_DSYNC)

@@ -1,5 +1,5 @@
 /**
- * Opens and configures SQLite connections, and translates their errors.
+ * Loads better-sqlite3, opens and configures connections, and translates their errors.
  *
  * Invariant: a SQLite error that has a `SetupError` equivalent never leaves `journal/` untranslated.
  */
@@ -20,7 +20,7 @@ export type Durability = 'full' | 'normal'
 /** Older versions can lose commits when a checkpoint races with a write (the WAL-reset bug, fixed in 3.51.3). */
 const SQLITE_VERSION_MIN = [3, 51, 3] as const
 const BUSY_MS_MAX = 5_000
-/** How long a checkpoint under load waits for readers: enough for one share of a search. */
+/** How long a checkpoint under load waits for readers: enough for one time slice of a scan. */
 const SHORT_READ_MS = 3
 const CACHE_KIB = 32 * 1024
 /** Twice SQLite's default: actor rows have a few hundred bytes, segments tens of kilobytes. */
@@ -148,16 +148,14 @@ export function translated(error: unknown, file: string): unknown {
   return error
 }
 
-// Detects writes that failed for lack of space. SQLite recognizes a full disk, but reports an exhausted quota or a file
-// size limit as a generic write error. A probe write at the same file offset identifies those.
-
 /** Error codes for a full disk, an exhausted quota and a file size limit. */
 const FULL = /^(ENOSPC|EDQUOT|EFBIG|SQLITE_FULL|SQLITE_IOERR_SHMSIZE)$/
 /** Larger than a database page, so that the probe does not fit into the remainder of a quota. */
 const PROBE_BYTES = 64 * 1024
 
 /**
- * The error code if the cause is lack of space, else undefined.
+ * The error code if the cause is lack of space, else undefined. SQLite recognizes a full disk, but reports an exhausted
+ * quota or a file size limit as a generic write error. A probe write at the same file offset identifies those.
  * @param file the database that was written to.
  */
 function diskFullCode(error: unknown, file: string): string | undefined {
@@ -189,16 +187,17 @@ function sizeOf(file: string): number {
   return statSync(file, { throwIfNoEntry: false })?.size ?? 0
 }
 
-// Opens databases with better-sqlite3, whose native module is loaded on first use. An unusable installation is reported
-// as a `SetupError` before it can crash the process.
-
 /** On older Node versions, better-sqlite3 13 and later crashes the process when a database is opened. */
 const NODE_MIN_OF_13 = 22
 
-/** @throws SetupError `NativeModuleMissing` */
+/**
+ * Opens databases with better-sqlite3, whose native module is loaded on first use. An unusable installation is reported
+ * as a `SetupError` before it can crash the process.
+ * @throws SetupError `NativeModuleMissing`
+ */
 export function openDatabase(file: string, options: Database.Options): Database.Database {
   const { node } = process.versions
-  if (majorOf(node) < NODE_MIN_OF_13) assertFits(node, installedVersion())
+  if (majorOf(node) < NODE_MIN_OF_13) assertCompatible(node, installedVersion())
   try {
     const db = new Database(file, options)
     // On macOS a plain fsync leaves the data in the drive's cache, where a power failure loses it. Other systems ignore these.
@@ -220,7 +219,7 @@ export function openDatabase(file: string, options: Database.Options): Database.
 }
 
 /** @param installed version of better-sqlite3; undefined if unknown. */
-export function assertFits(node: string, installed: string | undefined): void {
+export function assertCompatible(node: string, installed: string | undefined): void {
   if (installed === undefined || majorOf(installed) < 13 || majorOf(node) >= NODE_MIN_OF_13) return
   throw missing(
     `better-sqlite3 ${installed} does not run on Node ${node}: use Node ${NODE_MIN_OF_13} or later, or install version 12 ` +

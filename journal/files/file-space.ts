@@ -21,18 +21,18 @@ export function fileSpace(db: Connection): FileSpace {
   return { bytes: read('page_count') * pageBytes, freeBytes: read('freelist_count') * pageBytes }
 }
 
-/** Free disk space that a compaction requires: more than the live data, since commits need room too. */
+/** Free disk space that a compaction requires: more than the live data, since commits need space too. */
 export function compactionBytes({ bytes, freeBytes }: FileSpace): number {
   return Math.ceil((bytes - freeBytes) * SPACE_FACTOR)
 }
 
-/** Free disk space that suffices. */
+/** The free disk space that is needed, in bytes. */
 export interface SpaceNeeded {
   readonly bytesToContinue: number
   readonly bytesToCompact: number
 }
 
-/** To continue takes room for the checkpoint of the WAL, and for the `added` bytes once in the WAL and once in the database. */
+/** Continuing needs space for a WAL checkpoint, and for the `added` bytes in both the WAL and the database. */
 export function spaceNeeded(
   db: Connection,
   file: string,

@@ -19,7 +19,7 @@ export interface Holder {
   readonly program: string
 }
 
-export interface Hold {
+export interface DirectoryLock {
   /** Whether the previous holder exited without releasing the lock. */
   readonly wasKilled: boolean
   /** Releases the lock. Unless `isClean`, the next holder sees the same `wasKilled` as this one. */
@@ -28,14 +28,14 @@ export interface Hold {
 
 /**
  * Locks a directory that contains several journals.
- * @throws as `holdDirectory`
+ * @throws as `lockDirectory`
  */
-export function holdJournals(directory: string, holder: Holder): Hold {
-  return holdDirectory(journalFiles(directory), holder)
+export function lockJournals(directory: string, holder: Holder): DirectoryLock {
+  return lockDirectory(journalFiles(directory), holder)
 }
 
 /** @throws SetupError `DirectoryHeld` naming the holder. */
-export function holdDirectory(files: JournalFiles, holder: Holder): Hold {
+export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLock {
   makeDirectory(files.directory)
   const lock = takeLock(files)
   const wasKilled = existsSync(files.holder)

@@ -44,7 +44,7 @@ const frames = new FrameWriter()
 type Head = [first: number, at: number, taken: unknown[][] | undefined, losses?: [number, Address][]]
 
 /** The head, the entries and the records. */
-const WHOLE_PARTS = 3
+const BASE_PARTS = 3
 
 /** Follows the buffers if there are patches: the digest of each base state, by record index. */
 type Digests = [index: number, digest: string][]
@@ -73,16 +73,16 @@ class CommitWriter {
       if (base !== undefined) bases.set(address, base)
       return base
     }
-    const head = encode([commit.first, commit.at, commit.taken?.map(placeRow), ...lossRows(commit)])
-    const headroom = frameHeadBytes(WHOLE_PARTS) + head.length
-    const { whole, ...packed } = packCommit(commit, baseOf, headroom)
+    const head = encode([commit.first, commit.at, commit.taken?.map(inboxPositionRow), ...lossRows(commit)])
+    const headroom = frameHeadBytes(BASE_PARTS) + head.length
+    const { buffer, ...packed } = packCommit(commit, baseOf, headroom)
     keepPacked(commit, packed)
     const digests = this.#count(commit, packed.records, bases)
     if (digests.length === 0) {
-      whole.set(head, headroom - head.length)
-      return writeFrameHead(whole, [headroom, headroom + packed.entries.length, whole.length])
+      buffer.set(head, headroom - head.length)
+      return writeFrameHead(buffer, [headroom, headroom + packed.entries.length, buffer.length])
     }
-    frames.begin(WHOLE_PARTS + 1)
+    frames.begin(BASE_PARTS + 1)
     frames.to.writeBytes(head)
     frames.endPart()
     frames.to.writeBytes(packed.entries)
@@ -101,7 +101,7 @@ class CommitWriter {
       if (base !== undefined && isPatched(recordAt(packed, index))) {
         this.#chains.wrotePatch(address, stateBytes(recordAt(packed, index)))
         digests.push([index, digestOf(base)])
-      } else if (state.length >= limits.patchedStateBytesMin) this.#chains.wroteWhole(address, state.length)
+      } else if (state.length >= limits.patchedStateBytesMin) this.#chains.wroteFull(address, state.length)
       // Replicas forget an ended actor at different times, so its state cannot be the base of a patch.
       if (status !== 'active') this.#chains.forget(address)
     })
@@ -123,18 +123,18 @@ function commitOf(bytes: Buffer): LoggedCommit {
     entries: Array.from({ length: entryCount(entries) }, (_, index) => entryAt(entries, index)),
     pending: unpackPending(pendingBytes(records)),
     ...tailOf(entries),
-    ...(taken === undefined ? {} : { taken: taken.map(placeOf) }),
+    ...(taken === undefined ? {} : { taken: taken.map(inboxPositionOf) }),
     ...(losses === undefined ? {} : { losses: losses.map(([until, to]) => ({ until, to })) }),
   }
   return {
     ...rest,
     whole(before, log) {
-      const whole = recordsIn(records).map(({ bytes, index, persistSnapshot }, at) => {
+      const unpacked = recordsIn(records).map(({ bytes, index, persistSnapshot }, at) => {
         const digest = digests.get(at)
         const record = digest === undefined ? unpackRecord(bytes) : recordOn(bytes, digest, before, log)
         return { record, index, persistSnapshot }
       })
-      const commit: Commit = { ...rest, records: whole, ...removalsIn(records, whole.length) }
+      const commit: Commit = { ...rest, records: unpacked, ...removalsIn(records, unpacked.length) }
       keepPacked(commit, { entries, records })
       return commit
     },
@@ -170,17 +170,17 @@ function lossRows({ losses }: Commit): unknown[] {
   return losses === undefined ? [] : [losses.map(({ until, to }) => [until, to])]
 }
 
-function placeRow({ inbox, sequence, hash, index }: InboxPosition): unknown[] {
+function inboxPositionRow({ inbox, sequence, hash, index }: InboxPosition): unknown[] {
   return index === undefined ? [inbox, sequence, hash] : [inbox, sequence, hash, index]
 }
 
-function placeOf([inbox, sequence, hash, index]: unknown[]): InboxPosition {
+function inboxPositionOf([inbox, sequence, hash, index]: unknown[]): InboxPosition {
   return { inbox, sequence, hash, ...(index === undefined ? {} : { index }) } as InboxPosition
 }
 
 interface Chain {
   /** Size of the full state at the start of the chain. */
-  readonly wholeBytes: number
+  readonly fullBytes: number
   patches: number
   patchBytes: number
 }
@@ -197,15 +197,15 @@ class PatchChains {
   /** Whether the actor's next record may be a patch. */
   mayProceed(address: Address): boolean {
     const chain = this.#chains.get(address)
-    return chain !== undefined && chain.patches < limits.logPatchesMax && chain.patchBytes < chain.wholeBytes
+    return chain !== undefined && chain.patches < limits.logPatchesMax && chain.patchBytes < chain.fullBytes
   }
 
-  wroteWhole(address: Address, bytes: number): void {
+  wroteFull(address: Address, bytes: number): void {
     // Evicts the oldest chain if the map is full.
     this.#chains.delete(address)
     if (this.#chains.size >= limits.logPatchedActorsMax)
       this.#chains.delete(this.#chains.keys().next().value!)
-    this.#chains.set(address, { wholeBytes: bytes, patches: 0, patchBytes: 0 })
+    this.#chains.set(address, { fullBytes: bytes, patches: 0, patchBytes: 0 })
   }
 
   wrotePatch(address: Address, bytes: number): void {

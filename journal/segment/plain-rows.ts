@@ -31,7 +31,7 @@ import {
 } from './fields.js'
 
 /** Spare capacity of a buffer. Bytes dropped from the front are reclaimed only when the end is reached. */
-const ROOM_FACTOR = 2
+const CAPACITY_FACTOR = 2
 
 interface Window {
   commands: readonly RecentCommand[]
@@ -63,7 +63,7 @@ export class RecentWindows {
   write(to: PlainWriter, address: Address, commands: readonly RecentCommand[]): boolean {
     if (commands.length < limits.keptWindowCommandsMin) return this.#writeNew(to, commands, 0)
     const window = this.#windows.get(address)
-    const gone = window === undefined ? -1 : goneSince(window, commands)
+    const gone = window === undefined ? -1 : droppedSince(window, commands)
     if (window === undefined || gone === -1) return this.#begin(to, address, commands)
     to.writeBytes(window.bytes.subarray(window.starts[gone]!, window.end))
     const start = to.length
@@ -105,7 +105,7 @@ export class RecentWindows {
 }
 
 /** Number of commands dropped from the front of the window; -1 if the rest is not a prefix of `commands`. */
-function goneSince({ commands: known }: Window, commands: readonly RecentCommand[]): number {
+function droppedSince({ commands: known }: Window, commands: readonly RecentCommand[]): number {
   const gone = known.indexOf(commands[0]!)
   const last = known.length - 1
   return gone !== -1 && commands[last - gone] === known[last] ? gone : -1
@@ -122,7 +122,7 @@ function append(window: Window, to: PlainWriter, start: number): void {
 function makeSpace(window: Window, length: number): void {
   const first = window.starts[0]!
   const held = window.end - first
-  const needed = (held + length) * ROOM_FACTOR
+  const needed = (held + length) * CAPACITY_FACTOR
   const bytes = needed <= window.bytes.length ? window.bytes : Buffer.allocUnsafeSlow(needed)
   window.bytes.copy(bytes, 0, first, window.end)
   window.bytes = bytes
@@ -192,15 +192,15 @@ function resultLength(command: ResultCommand): number {
 }
 
 function writeToken(to: PlainWriter, token: InvocationToken, target: string): boolean {
-  const isTargets = token.actor === target
-  to.list(isTargets ? tokenFields.length - 1 : tokenFields.length)
+  const isOfTarget = token.actor === target
+  to.list(isOfTarget ? tokenFields.length - 1 : tokenFields.length)
   return (
     to.number(token.incarnation) &&
     to.text(token.id) &&
     to.number(token.epoch) &&
     to.number(token.task) &&
     to.number(token.attempt) &&
-    (isTargets || to.text(token.actor))
+    (isOfTarget || to.text(token.actor))
   )
 }
 

@@ -197,7 +197,7 @@ export function patchedSeq(bytes: Buffer): number {
 }
 
 /** Replaces the patch in a record with the full state. */
-export function wholeRecord(bytes: Buffer, state: Uint8Array): Buffer {
+export function withFullState(bytes: Buffer, state: Uint8Array): Buffer {
   const whole = Buffer.concat([bytes.subarray(0, stateAt(bytes)), state])
   whole.writeUInt32LE(stateAt(bytes) - RECORD_HEAD_BYTES, 0)
   return whole
@@ -275,12 +275,12 @@ function unpack(names: readonly string[], row: Row): Record<string, unknown> {
   return value
 }
 
-// Decodes the first items of a stored list without reading the rest, such as the address of a record. Handles only
-// strings and numbers as `PlainWriter` encodes them; otherwise the caller must decode the whole list.
-
 type Item = string | number
 
-/** Undefined unless the bytes at `from` are a list that begins with `count` strings or numbers. */
+/**
+ * Decodes the first items of a stored list without reading the rest. Undefined unless they are `count` strings or
+ * numbers as `PlainWriter` encodes them; the caller must then decode the whole list.
+ */
 function leadingItems(bytes: Buffer, count: number, from = 0): readonly Item[] | undefined {
   reader.begin(bytes, from)
   if (reader.listLength() < count) return undefined

@@ -33,12 +33,10 @@ import {
   writeRecord,
 } from './rows.js'
 
-// Joins several buffers into one, with random access to each part.
-
 const COUNT_BYTES = 4
 const END_BYTES = 4
 
-/** Layout: the number of parts, the end offset of each, then the parts. */
+/** Joins buffers into one, with random access. Layout: the number of parts, the end offset of each, then the parts. */
 export class FrameWriter {
   readonly to = plainWriter()
   #ends = 0
@@ -182,7 +180,7 @@ export function keepPacked(commit: Commit, bytes: PackedCommit): void {
 }
 
 /**
- * Encodes entries and records into one buffer, `whole`: two more large allocations made packing 10% slower.
+ * Encodes entries and records into one buffer, `buffer`: two more large allocations made packing 10% slower.
  * @param headroom bytes reserved at the start for the caller's header.
  * @throws UnserialisableError if a value in the commit cannot be serialized.
  */
@@ -190,12 +188,12 @@ export function packCommit(
   commit: Commit,
   statesBefore?: StatesBefore,
   headroom = 0,
-): PackedCommit & { readonly whole: Buffer } {
+): PackedCommit & { readonly buffer: Buffer } {
   writeEntries(entryFrames, commit)
   writeRecords(recordFrames, commit, statesBefore)
-  const whole = Buffer.allocUnsafeSlow(headroom + entryFrames.to.length + recordFrames.to.length)
-  const entries = entryFrames.finishIn(whole, headroom)
-  return { entries, records: recordFrames.finishIn(whole, headroom + entries.length), whole }
+  const buffer = Buffer.allocUnsafeSlow(headroom + entryFrames.to.length + recordFrames.to.length)
+  const entries = entryFrames.finishIn(buffer, headroom)
+  return { entries, records: recordFrames.finishIn(buffer, headroom + entries.length), buffer }
 }
 
 const entryFrames = new FrameWriter()
@@ -291,16 +289,16 @@ const noneBefore: StatesBefore = () => undefined
 
 /** Computes a segment's hashes. `before` is the chain hash of the previous segment. */
 export function sealSegment(packed: PackedSegment, before: Buffer): Segment {
-  const facts = {
+  const fields = {
     ...packed,
     entriesHash: sha256(packed.entries),
     recordsHash: sha256(packed.records),
   }
-  return { ...facts, hash: chainHash(before, facts) }
+  return { ...fields, hash: chainHash(before, fields) }
 }
 
-export function chainHash(before: Buffer, facts: Omit<SegmentStub, 'hash'>): Buffer {
-  const { number, first, last, at, entriesHash, recordsHash } = facts
+export function chainHash(before: Buffer, fields: Omit<SegmentStub, 'hash'>): Buffer {
+  const { number, first, last, at, entriesHash, recordsHash } = fields
   return sha256(
     Buffer.concat([before, Buffer.from(`${number} ${first} ${last} ${at}`), entriesHash, recordsHash]),
   )

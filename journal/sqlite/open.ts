@@ -9,7 +9,7 @@ import type { JournalMetadata } from '../common/journal-metadata.js'
 import { checkpoint, connect, type Durability, translating } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
 import { readHighWater } from '../files/high-water.js'
-import { type Hold, type Holder, holdDirectory } from '../files/lock.js'
+import { type DirectoryLock, type Holder, lockDirectory } from '../files/lock.js'
 import type { PackedSegment } from '../segment/segment.js'
 import { checkHighWater } from './memtable/load.js'
 import { type OpenedFiles, SqliteJournal } from './sqlite-journal.js'
@@ -59,24 +59,24 @@ export interface ReaderOptions extends CommonOptions {
  */
 export function openJournal(options: WriterOptions | ReaderOptions): SqliteJournal {
   const files = journalFiles(options.path)
-  const closing = new Closing()
+  const cleanup = new CleanupStack()
   try {
     return translating(files.journal, () => {
-      const journal = new SqliteJournal(openFiles(files, options, closing))
-      closing.isWhole = true
+      const journal = new SqliteJournal(openFiles(files, options, cleanup))
+      cleanup.isOpened = true
       return journal
     })
   } catch (error) {
-    closing.close()
+    cleanup.close()
     throw error
   }
 }
 
 /** Closes resources in reverse order of opening. */
-class Closing {
+class CleanupStack {
   readonly #steps: (() => void)[] = []
   /** Whether the journal was opened successfully. */
-  isWhole = false
+  isOpened = false
 
   add(step: () => void): void {
     this.#steps.push(step)
@@ -97,7 +97,7 @@ class Closing {
 function openFiles(
   files: JournalFiles,
   options: WriterOptions | ReaderOptions,
-  closing: Closing,
+  cleanup: CleanupStack,
 ): OpenedFiles {
   const readOnly = 'readOnly' in options
   const durability = readOnly ? 'full' : (options.durability ?? 'full')
@@ -105,14 +105,14 @@ function openFiles(
     throw new SetupError('JournalMissing', `there is no journal in ${files.directory} to read`, {
       directory: files.directory,
     })
-  const hold: Hold | undefined = readOnly ? undefined : holdDirectory(files, options.holder)
-  if (hold !== undefined) closing.add(() => hold.release(closing.isWhole))
+  const lock: DirectoryLock | undefined = readOnly ? undefined : lockDirectory(files, options.holder)
+  if (lock !== undefined) cleanup.add(() => lock.release(cleanup.isOpened))
   // Read before the database: a later mark could belong to a commit made in between.
   const mark = readHighWater(files.highWater)
   const open = () =>
     connect(files.journal, { readOnly, durability, bytesMax: readOnly ? undefined : options.bytesMax })
   let db = open()
-  closing.add(() => db.close())
+  cleanup.add(() => db.close())
   migrate(db, files.journal, readOnly)
   const segments = new SegmentTable(db, files.journal)
   const bounds = { ...limits, ...options.limits }
@@ -139,12 +139,12 @@ function openFiles(
       db.pragma('query_only = ON')
       return db
     },
-    wasKilled: hold?.wasKilled ?? false,
+    wasKilled: lock?.wasKilled ?? false,
     isCopy: hasThread && durability === 'normal',
     limits: bounds,
     begin,
     onDamage: options.onDamage ?? (() => {}),
-    close: () => closing.close(),
+    close: () => cleanup.close(),
   }
 }
 

@@ -38,7 +38,7 @@ import type {
 import { backupJournal, type CopyOptions } from '../backup/backup.js'
 import { checkCommit } from '../common/commit-check.js'
 import { emptyMetadata, type JournalMetadata, metadataAfter } from '../common/journal-metadata.js'
-import { atOnce } from '../common/query.js'
+import { runToCompletion } from '../common/query.js'
 import { replaceByCopy } from '../compaction/compact-copy.js'
 import { Compaction } from '../compaction/compaction.js'
 import { type Connection, translating } from '../files/database.js'
@@ -57,7 +57,7 @@ import { CopyLag } from './copy-lag.js'
 import { endOf, readMaterialized } from './memtable/load.js'
 import type { DueKind } from './memtable/memtables.js'
 import { ActorsWithWork } from './query/actors-with-work.js'
-import { keptCommits, Tables } from './query/readers.js'
+import { Readers, storedCommits } from './query/readers.js'
 import type { Damage } from './tables/actor-table.js'
 import type { JournalLimits } from './writer/backlog.js'
 import type { JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
@@ -99,7 +99,7 @@ export class SqliteJournal implements Journal {
   readonly #opened: OpenedFiles
   readonly #writing: JournalWriter | undefined
   readonly #compaction: Compaction | undefined
-  #tables: Tables
+  #readers: Readers
   #end: Omit<HighWaterMark, 'hash'> = endOf(undefined)
   #pendingCommit: PendingCommit | undefined
   readonly #lag: CopyLag
@@ -114,8 +114,8 @@ export class SqliteJournal implements Journal {
   constructor(opened: OpenedFiles) {
     this.#opened = opened
     const { db, files, limits, onDamage } = opened
-    this.#tables = new Tables(db, onDamage, limits)
-    this.historyFrom = (this.#tables.segments.base()?.last ?? 0) + 1
+    this.#readers = new Readers(db, onDamage, limits)
+    this.historyFrom = (this.#readers.segments.base()?.last ?? 0) + 1
     this.#lag = new CopyLag(limits)
     // One transaction, because a writer may be committing while a reader opens the file.
     db.transaction(() => this.#load())()
@@ -127,7 +127,7 @@ export class SqliteJournal implements Journal {
         limits,
         writing: this.#writing,
         end: () => this.#end.number,
-        space: () => fileSpace(this.#tables.db),
+        space: () => fileSpace(this.#readers.db),
         hasErasure: () => this.hasErasure,
         materialize: () => this.materialize(),
         replace: (directory, replaced) => this.#replaceFile(directory, replaced),
@@ -181,22 +181,22 @@ export class SqliteJournal implements Journal {
     writing.commit(prepared.segment, prepared.metadata, true)
     this.#lag.sent(prepared.segment)
     this.#makeVisible(prepared)
-    if (this.#tables.memTables.statesBytes >= this.#opened.limits.unsettledStatesBytesMax) writing.write()
+    if (this.#readers.memTables.statesBytes >= this.#opened.limits.unsettledStatesBytesMax) writing.write()
   }
 
   #prepare(commit: Commit, at: LogPosition | undefined): PreparedCommit {
     if (this.#failure !== undefined) throw this.#failure
-    checkCommit(commit, this.#end.position, id => this.#tables.letters.find(id) !== undefined)
-    const before = (address: Address) => this.#tables.memTables.find(address)?.stateAt
+    checkCommit(commit, this.#end.position, id => this.#readers.letters.find(id) !== undefined)
+    const before = (address: Address) => this.#readers.memTables.find(address)?.stateAt
     const segment = packSegment(this.#end.number + 1, commit, before)
     return { segment, commit, metadata: metadataAfter(this.#metadata, commit, at) }
   }
 
   pending(): readonly Command[] {
     return this.#read(() => {
-      const newest = this.#tables.memTables.newestSegment()
+      const newest = this.#readers.memTables.newestSegment()
       const bytes =
-        newest === undefined ? readMaterialized(this.#tables.db).pending : pendingBytes(newest.records)
+        newest === undefined ? readMaterialized(this.#readers.db).pending : pendingBytes(newest.records)
       return bytes === undefined ? [] : unpackPending(bytes)
     })
   }
@@ -214,28 +214,28 @@ export class SqliteJournal implements Journal {
   }
 
   read(address: Address): StoredRecord | undefined {
-    return this.#read(() => this.#tables.records.read(address))
+    return this.#read(() => this.#readers.records.read(address))
   }
 
   stateOf(address: Address) {
-    return this.#read(() => this.#tables.records.stateOf(address))
+    return this.#read(() => this.#readers.records.stateOf(address))
   }
 
   due(kind: DueKind, until: number, limit: number): readonly DueActor[] {
-    return this.#read(() => this.#tables.due.upTo(kind, until, limit))
+    return this.#read(() => this.#readers.due.upTo(kind, until, limit))
   }
 
   nextDueAt(kind: DueKind): number | undefined {
-    return this.#read(() => this.#tables.due.earliest(kind))
+    return this.#read(() => this.#readers.due.earliest(kind))
   }
 
   pendingWork(from: Address = ''): WorkCursor {
-    let [tables, after] = [this.#tables, from]
-    const open = () => new ActorsWithWork(tables.actors, tables.records, () => tables.memTables, after)
+    let [readers, after] = [this.#readers, from]
+    const open = () => new ActorsWithWork(readers.actors, readers.records, () => readers.memTables, after)
     let cursor = this.#read(open)
     const next = (limit: number) => {
-      if (tables !== this.#tables) {
-        tables = this.#tables
+      if (readers !== this.#readers) {
+        readers = this.#readers
         cursor = open()
       }
       const page = cursor.next(limit)
@@ -246,35 +246,35 @@ export class SqliteJournal implements Journal {
   }
 
   entries(address: Address, after: number, limit: number, bytesMax = limits.pageBytesMax) {
-    return this.#read(() => this.#tables.history.entries(address, after, limit, bytesMax))
+    return this.#read(() => this.#readers.history.entries(address, after, limit, bytesMax))
   }
 
   recordAt(address: Address, seq: number): ActorRecord | undefined {
-    return this.#read(() => this.#tables.records.recordAt(address, seq))
+    return this.#read(() => this.#readers.records.recordAt(address, seq))
   }
 
   list(query: ListQuery): readonly ListedActor[] {
-    return this.#read(() => atOnce(this.#tables.lists.listing(query)))
+    return this.#read(() => runToCompletion(this.#readers.lists.listing(query)))
   }
 
   count(query: ListFilter): number {
-    return this.#readInTransaction(() => atOnce(this.#tables.lists.counting(query)))
+    return this.#readInTransaction(() => runToCompletion(this.#readers.lists.counting(query)))
   }
 
   listing(query: ListQuery): TimeSliced<readonly ListedActor[]> {
-    return this.#inShares(() => this.#tables.lists.listing(query))
+    return this.#timeSliced(() => this.#readers.lists.listing(query))
   }
 
   counting(query: ListFilter): TimeSliced<number> {
-    return this.#inShares(() => this.#tables.lists.counting(query))
+    return this.#timeSliced(() => this.#readers.lists.counting(query))
   }
 
   counts(): readonly ActorCount[] {
-    return this.#readInTransaction(() => this.#tables.lists.counts())
+    return this.#readInTransaction(() => this.#readers.lists.counts())
   }
 
   attributesEntered(type: string, version: string): AttributesEntered | undefined {
-    return this.#read(() => this.#tables.attributePlace.read(type, version))
+    return this.#read(() => this.#readers.attributeProgress.read(type, version))
   }
 
   enterAttributes(entry: AttributesEntry): void {
@@ -283,59 +283,59 @@ export class SqliteJournal implements Journal {
   }
 
   deadLetters(after: string | undefined, limit: number): readonly StoredDeadLetter[] {
-    return this.#read(() => this.#tables.letters.page(after, limit))
+    return this.#read(() => this.#readers.letters.page(after, limit))
   }
 
   deadLetter(id: string): StoredDeadLetter | undefined {
-    return this.#read(() => this.#tables.letters.find(id))
+    return this.#read(() => this.#readers.letters.find(id))
   }
 
   countDeadLetters(): number {
-    return this.#readInTransaction(() => this.#tables.letters.count())
+    return this.#readInTransaction(() => this.#readers.letters.count())
   }
 
   commits(after: number): IterableIterator<StoredCommit> {
-    return keptCommits(this.#walk(after, stub => this.#tables.segments.kept(stub)))
+    return storedCommits(this.#walk(after, stub => this.#readers.segments.kept(stub)))
   }
 
   published(after: number): IterableIterator<CommitEvents> {
     return this.#walk(after, stub => {
-      const entries = this.#tables.segments.readEntries(stub)
+      const entries = this.#readers.segments.readEntries(stub)
       return { last: stub.last, published: entries === undefined ? [] : tailOf(entries).published }
     })
   }
 
-  /** Reads each kept segment that reaches past a position. */
+  /** Reads each retained segment that ends after a position. */
   *#walk<Item>(after: number, read: (stub: SegmentStub) => Item): IterableIterator<Item> {
     this.flush()
     let stub = this.#read(() =>
-      this.#tables.segments.next(this.#tables.segments.at(after)?.number ?? Number.MAX_SAFE_INTEGER),
+      this.#readers.segments.next(this.#readers.segments.at(after)?.number ?? Number.MAX_SAFE_INTEGER),
     )
     // A commit may be in the file before the writer has reported it. It must stay invisible until then.
     while (stub !== undefined && stub.number <= this.#end.number) {
       const current = stub
       if (stub.first > after || stub.last > after) yield this.#read(() => read(current))
-      stub = this.#read(() => this.#tables.segments.next(current.number + 1))
+      stub = this.#read(() => this.#readers.segments.next(current.number + 1))
     }
   }
 
   fingerprint(type: string, version: string, found: string): string {
-    const before = this.#read(() => this.#tables.fingerprints.find(type, version))
+    const before = this.#read(() => this.#readers.fingerprints.find(type, version))
     if (before !== undefined || this.#writing === undefined) return before ?? found
     this.#run({ kind: 'fingerprint', type, version, fingerprint: found })
     return found
   }
 
   ended(type: string, until: number, limit: number, from = Number.NEGATIVE_INFINITY): readonly EndedActor[] {
-    return this.#read(() => this.#tables.lists.ended(type, until, limit, from))
+    return this.#read(() => this.#readers.lists.ended(type, until, limit, from))
   }
 
   get hasErasure(): boolean {
-    return this.#read(() => this.#tables.memTables.hasErasure || hasErasureMark(this.#tables.db))
+    return this.#read(() => this.#readers.memTables.hasErasure || hasErasureMark(this.#readers.db))
   }
 
   get removedSince(): number {
-    return this.#read(() => this.#tables.memTables.removedSince(readRemovalMark(this.#tables.db)))
+    return this.#read(() => this.#readers.memTables.removedSince(readRemovalMark(this.#readers.db)))
   }
 
   async compact(): Promise<Compacted> {
@@ -347,8 +347,10 @@ export class SqliteJournal implements Journal {
     const { files, onDamage, limits } = this.#opened
     this.flush()
     if (!this.#lag.isNone)
-      throw new SetupError('JournalFull', `not enough disk space to compact ${files.journal}`, { file: files.journal })
-    let { db } = this.#tables
+      throw new SetupError('JournalFull', `not enough disk space to compact ${files.journal}`, {
+        file: files.journal,
+      })
+    let { db } = this.#readers
     try {
       this.#writer().reopen?.(() => {
         try {
@@ -359,8 +361,8 @@ export class SqliteJournal implements Journal {
       })
     } finally {
       // The writer opens the file at the same time.
-      if (db !== this.#tables.db) {
-        this.#tables = new Tables(db, onDamage, limits)
+      if (db !== this.#readers.db) {
+        this.#readers = new Readers(db, onDamage, limits)
         db.transaction(() => this.#load())()
       }
     }
@@ -372,8 +374,8 @@ export class SqliteJournal implements Journal {
 
   /** Verifies every retained commit against the hash chain. Returns the last position. */
   verifyChain(): number {
-    let last = this.#tables.segments.base()?.last ?? 0
-    const segments = this.#tables.segments.walkFrom(1)
+    let last = this.#readers.segments.base()?.last ?? 0
+    const segments = this.#readers.segments.walkFrom(1)
     for (;;) {
       const { value, done } = this.#read(() => segments.next())
       if (done) return last
@@ -382,7 +384,7 @@ export class SqliteJournal implements Journal {
   }
 
   backlog() {
-    return this.#read(() => this.#tables.memTables.load())
+    return this.#read(() => this.#readers.memTables.load())
   }
 
   backup(directory: string, options?: CopyOptions): Promise<BackedUp> {
@@ -425,10 +427,10 @@ export class SqliteJournal implements Journal {
         this.#failure ??= this.#lag.refused(report.error)
         return this.#failCommit(report.error)
       case 'begun':
-        return this.#tables.memTables.close()
+        return this.#readers.memTables.close()
       case 'materialized':
-        this.#tables.memTables.drop(report.number)
-        return this.#tables.due.reset()
+        this.#readers.memTables.drop(report.number)
+        return this.#readers.due.reset()
       case 'freed':
         return this.#compaction?.runIfDue()
       case 'cleaned':
@@ -451,14 +453,14 @@ export class SqliteJournal implements Journal {
     this.#makeVisible(pendingCommit)
     // A compaction does not wait for idle time. A writer in this thread has already materialized on request.
     const isAwaited = this.#writing?.reopen !== undefined && this.#compaction!.materializesUpTo > 0
-    if (isAwaited && this.#tables.memTables.firstNumber <= this.#compaction!.materializesUpTo)
+    if (isAwaited && this.#readers.memTables.firstNumber <= this.#compaction!.materializesUpTo)
       this.materialize()
     pendingCommit.resolve()
   }
 
   #makeVisible({ segment, commit, metadata }: PreparedCommit): void {
-    this.#tables.memTables.add(segment, commit)
-    this.#tables.records.noteCommit(commit)
+    this.#readers.memTables.add(segment, commit)
+    this.#readers.records.noteCommit(commit)
     this.#end = { number: segment.number, position: segment.last }
     this.#metadata = metadata
     if (commit.removals?.isErasure === true) this.#compaction?.runIfDue()
@@ -477,15 +479,15 @@ export class SqliteJournal implements Journal {
     try {
       return writing.run(maintenanceTask)
     } finally {
-      this.#tables.due.reset()
+      this.#readers.due.reset()
     }
   }
 
   #load(): void {
-    this.#tables.load()
-    this.#end = endOf(this.#tables.segments.newest())
-    this.#metadata = this.#tables.metadataRow.read()
-    this.#dataVersion = this.#tables.db.pragma('data_version', { simple: true })
+    this.#readers.load()
+    this.#end = endOf(this.#readers.segments.newest())
+    this.#metadata = this.#readers.metadataRow.read()
+    this.#dataVersion = this.#readers.db.pragma('data_version', { simple: true })
   }
 
   /**
@@ -502,9 +504,9 @@ export class SqliteJournal implements Journal {
   #readInTransaction<T>(work: () => T): T {
     this.#assertOpen()
     return translating(this.#opened.files.journal, () =>
-      this.#tables.db.transaction(() => {
+      this.#readers.db.transaction(() => {
         const isReader = this.#writing === undefined
-        if (isReader && this.#tables.db.pragma('data_version', { simple: true }) !== this.#dataVersion)
+        if (isReader && this.#readers.db.pragma('data_version', { simple: true }) !== this.#dataVersion)
           this.#load()
         return work()
       })(),
@@ -512,11 +514,11 @@ export class SqliteJournal implements Journal {
   }
 
   /** Begins again when the file was replaced meanwhile. */
-  *#inShares<Result>(begin: () => TimeSliced<Result>): TimeSliced<Result> {
-    for (let tables = this.#tables, shares = begin(); ; ) {
-      if (tables !== this.#tables) [tables, shares] = [this.#tables, begin()]
-      const share = this.#readInTransaction(() => shares.next())
-      if (share.done === true) return share.value
+  *#timeSliced<Result>(begin: () => TimeSliced<Result>): TimeSliced<Result> {
+    for (let readers = this.#readers, slices = begin(); ; ) {
+      if (readers !== this.#readers) [readers, slices] = [this.#readers, begin()]
+      const slice = this.#readInTransaction(() => slices.next())
+      if (slice.done === true) return slice.value
       yield
     }
   }

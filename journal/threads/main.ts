@@ -4,7 +4,7 @@ import type { ThreadData } from './start-thread.js'
 
 const jobs = {
   write: () => import('../sqlite/writer/thread.js'),
-  image: () => import('../checkpoint/worker.js'),
+  checkpoint: () => import('../checkpoint/worker.js'),
   copy: () => import('../backup/worker.js'),
 }
 

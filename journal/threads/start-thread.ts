@@ -1,15 +1,15 @@
-/** Starts journal threads, whether the package is installed, bundled or run under Yarn PnP. */
+/** Starts journal threads, whether the package is installed, bundled or run under Yarn PnP, and runs tasks in them. */
 import { createRequire } from 'node:module'
 import { Worker } from 'node:worker_threads'
 import { SetupError } from '../../actors/errors/errors.js'
 import { here } from '../../actors/util/here.js'
 import { program } from './program.js'
-import { type CommandOutcome, outcomeOf } from './result.js'
+import { type TaskResult, unwrapResult } from './result.js'
 
 /** A thread's `workerData`. */
 export interface ThreadData {
-  /** `write` writes journals, `image` packs and unpacks images, `copy` copies a journal. */
-  readonly job: 'write' | 'image' | 'copy'
+  /** `write` writes journals, `checkpoint` packs and unpacks checkpoints, `copy` copies a journal. */
+  readonly job: 'write' | 'checkpoint' | 'copy'
   readonly task?: unknown
 }
 
@@ -31,7 +31,7 @@ export function startThread(data: ThreadData): Worker {
  */
 function prelude(): string {
   const { resolve } = createRequire(here)
-  const place = `__filename=${JSON.stringify(here)};require=require('node:module').createRequire(__filename);`
+  const setup = `__filename=${JSON.stringify(here)};require=require('node:module').createRequire(__filename);`
   try {
     resolve('better-sqlite3')
   } catch (error) {
@@ -44,14 +44,13 @@ function prelude(): string {
     )
   }
   return process.versions.pnp === undefined
-    ? place
-    : `require(${JSON.stringify(resolve('pnpapi'))}).setup();${place}`
+    ? setup
+    : `require(${JSON.stringify(resolve('pnpapi'))}).setup();${setup}`
 }
 
-// Runs one task in a new worker thread.
-
 /**
- * @param job a job that posts exactly one answer.
+ * Runs one task in a new worker thread.
+ * @param job a job that posts exactly one result.
  * @param what names the task in error messages.
  * @throws the task's `SetupError`, or the signal's reason. The thread has stopped writing by then.
  */
@@ -67,8 +66,8 @@ export async function inWorker<Done>(
     return await new Promise<Done>((resolve, reject) => {
       stop = () => reject(signal?.reason)
       signal?.addEventListener('abort', stop)
-      worker.once('message', (answer: CommandOutcome<Done>) => {
-        const outcome = outcomeOf(answer, what)
+      worker.once('message', (result: TaskResult<Done>) => {
+        const outcome = unwrapResult(result, what)
         if ('error' in outcome) reject(outcome.error)
         else resolve(outcome.done)
       })

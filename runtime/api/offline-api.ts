@@ -12,7 +12,7 @@ import type { Limits } from '../../actors/limits/limits.js'
 import { idOf } from '../../actors/model/address.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import { atOnce } from '../../journal/index.js'
+import { runToCompletion } from '../../journal/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { answeredBy } from './common/answered-by.js'
 import { offlineView } from './common/offline-view.js'
@@ -38,7 +38,7 @@ export function offlineApi(deps: OfflineDeps): Api {
   const { journal, path, limits, bindings } = deps
   const rows = (limit = limits.pageRowsMax) => Math.min(limit, limits.pageRowsMax)
   // Nobody else has anything to do here.
-  const listing: ListingDeps = { ...deps, scan: async shares => atOnce(shares) }
+  const listing: ListingDeps = { ...deps, scan: async shares => runToCompletion(shares) }
   const reads: Partial<Api> = {
     describe: async () => ({
       perdure: deps.perdure,

@@ -1,8 +1,9 @@
 /**
- * The inspector's server: its page at `/`, Stately's inspector in a frame at `/stately`, and the WebSocket for both and for
- * `createWebSocketReceiver`. It listens on this machine only, unless configured otherwise.
+ * The inspector's server: its page at `/`, Stately's inspector in a frame at `/stately`, and the WebSocket for both and
+ * for `createWebSocketReceiver`. It listens on this machine only, unless configured otherwise.
  *
- * Any web page may try to open a WebSocket to this machine, so the origin is checked. Programs other than browsers send none.
+ * Any web page may try to open a WebSocket to this machine, so the origin is checked. Programs other than browsers send
+ * none.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { type AddressInfo, isIP } from 'node:net'
@@ -34,7 +35,7 @@ export async function serveInspector(
     maxPayload: messageBytesMax,
     perMessageDeflate: false,
   })
-  const server = http.createServer(answer)
+  const server = http.createServer(servePage)
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     // Node removes its own listener from an upgraded socket; without one, a client that is gone would end the process.
     socket.on('error', () => socket.destroy())
@@ -76,7 +77,7 @@ function listening(server: Server, port: number, host: string): Promise<void> {
   })
 }
 
-function answer(request: IncomingMessage, response: ServerResponse): void {
+function servePage(request: IncomingMessage, response: ServerResponse): void {
   const page = pages.get((request.url ?? '/').split('?', 1)[0]!)
   if (page === undefined || (request.method !== 'GET' && request.method !== 'HEAD')) {
     response.writeHead(404, { 'content-type': 'text/plain' }).end('not found: the pages are / and /stately\n')
@@ -92,14 +93,17 @@ function answer(request: IncomingMessage, response: ServerResponse): void {
     .end(page.html)
 }
 
-/** Allowed are pages on this machine, of stately.ai, of configured origins, and of this server when it is addressed by a number. */
+/**
+ * Allowed are pages on this machine, of stately.ai, of configured origins, and of this server when it is addressed by
+ * IP address.
+ */
 function isAllowed({ headers }: IncomingMessage, origins: readonly string[]): boolean {
   const { origin, host } = headers
   if (origin === undefined || origins.includes(origin)) return true
   if (!URL.canParse(origin)) return false
   const { protocol, hostname } = new URL(origin)
   if (['localhost', '127.0.0.1', '[::1]'].includes(hostname)) return true
-  // A host name could be made to point to this machine after its page was loaded (DNS rebinding), a number could not.
+  // A host name could be made to point to this machine after its page was loaded (DNS rebinding), an IP address could not.
   if (origin === `http://${host}` && isIP(hostname.replace(/[[\]]/g, '')) !== 0) return true
   return protocol === 'https:' && (hostname === 'stately.ai' || hostname.endsWith('.stately.ai'))
 }

@@ -1,5 +1,5 @@
 /**
- * Shows selected actors of a running runtime to connected viewers. Each viewer first gets the present states, then every change, in order.
+ * Shows selected actors of a running runtime to connected viewers. Each viewer first gets the current states, then every change, in order.
  *
  * Invariants
  * 1. Without viewers nothing is read, followed or kept.
@@ -16,7 +16,7 @@ import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { entriesOf, instanceAfter, instanceAt } from '../engine/step/history.js'
 import type { HostLogger } from '../util/default-logger.js'
-import { leavingMessages, messagesOf, presentMessages, type ShownEntry } from './messages.js'
+import { currentStateMessages, type InspectedStep, leavingMessages, messagesOf } from './messages.js'
 import type { Inspection, InspectSource } from './options.js'
 import { isMessage, type Message } from './protocol.js'
 import { Redactor } from './redactor.js'
@@ -47,12 +47,12 @@ export class Inspector {
   constructor(inspection: Inspection, deps: InspectDeps) {
     this.#inspection = inspection
     this.#deps = deps
-    this.#redactor = new Redactor(inspection, deps.limits.inspectMessageBytesMax, (facts, message) =>
-      deps.logger.warn(facts, message),
+    this.#redactor = new Redactor(inspection, deps.limits.inspectMessageBytesMax, (fields, message) =>
+      deps.logger.warn(fields, message),
     )
   }
 
-  /** Adds a viewer: it gets the present states, then all changes, until its socket closes. */
+  /** Adds a viewer: it gets the current states, then all changes, until its socket closes. */
   join(socket: WebSocket): void {
     const { limits, logger } = this.#deps
     if (this.#viewers.size >= limits.inspectViewersMax) {
@@ -101,12 +101,12 @@ export class Inspector {
   }
 
   #onStep(step: FollowedStep): void {
-    const seen = this.#visibleActors?.note(step)
-    if (seen === undefined) return
+    const change = this.#visibleActors?.note(step)
+    if (change === undefined) return
     const messages =
-      'arrived' in seen
-        ? seen.arrived.flatMap(instance => presentMessages(instance, this.#redactor, false))
-        : messagesOf({ ...step, before: seen.before, past: false }, this.#redactor)
+      'arrived' in change
+        ? change.arrived.flatMap(instance => currentStateMessages(instance, this.#redactor, false))
+        : messagesOf({ ...step, before: change.before, past: false }, this.#redactor)
     this.#broadcast(messages)
   }
 
@@ -134,26 +134,26 @@ export class Inspector {
     )
     return [
       ...histories.flatMap(({ from }) =>
-        from === undefined ? [] : presentMessages(from, this.#redactor, true),
+        from === undefined ? [] : currentStateMessages(from, this.#redactor, true),
       ),
       ...histories
         .flatMap(({ steps }) => steps)
         .sort((a, b) => a.entry.position - b.entry.position)
-        .flatMap(shown => messagesOf(shown, this.#redactor)),
+        .flatMap(step => messagesOf(step, this.#redactor)),
     ]
   }
 
   /** The last entries of an actor; undefined when they are not kept any more. */
   #recentSteps({
     record,
-  }: ActorInstance): { from: ActorInstance | undefined; steps: readonly ShownEntry[] } | undefined {
+  }: ActorInstance): { from: ActorInstance | undefined; steps: readonly InspectedStep[] } | undefined {
     const { source, bindings, limits } = this.#deps
     const journal = source.journalOf(record.address)
     if (journal === undefined) return undefined
     const base = Math.max(0, record.seq - this.#inspection.history)
     const from = base === 0 ? undefined : instanceAt(record.address, base, journal, bindings, limits)
     if (base > 0 && from?.record.seq !== base) return undefined
-    const steps: ShownEntry[] = []
+    const steps: InspectedStep[] = []
     let instance = from
     for (const entry of entriesOf(journal, record.address, base, limits)) {
       const before = entry.seq === 1 ? undefined : instance
@@ -166,7 +166,7 @@ export class Inspector {
 
   #catchUp(viewer: Viewer, missed: number): void {
     for (const instance of this.#visibleActors?.all() ?? [])
-      for (const message of presentMessages(instance, this.#redactor, false))
+      for (const message of currentStateMessages(instance, this.#redactor, false))
         viewer.show(this.#redactor.text({ ...message, perdure: { ...message.perdure, missed } }))
   }
 
@@ -188,8 +188,8 @@ function parsed(text: string): unknown {
 }
 
 /**
- * A connected viewer, with a bounded queue. A viewer that is too slow misses messages; once its queue is empty it gets the present states and
- * the number of messages it has missed. Nobody waits for a viewer.
+ * A connected viewer, with a bounded queue. A viewer that is too slow misses messages; once its queue is empty it gets
+ * the current states and the number of messages it has missed. Nobody waits for a viewer.
  */
 class Viewer {
   readonly #socket: WebSocket
@@ -197,7 +197,7 @@ class Viewer {
   readonly #catchUp: (missed: number) => void
   #missed = 0
 
-  /** @param catchUp sends the present states to a viewer that has missed messages. */
+  /** @param catchUp sends the current states to a viewer that has missed messages. */
   constructor(socket: WebSocket, bytesMax: number, catchUp: (missed: number) => void) {
     this.#socket = socket
     this.#bytesMax = bytesMax
@@ -209,7 +209,7 @@ class Viewer {
     if (this.#missed > 0 || !this.#push(text)) this.#missed++
   }
 
-  /** Sends a part of the present state. If the queue is full it is dropped, otherwise catching up might never end. */
+  /** Sends a part of the current state. If the queue is full it is dropped, otherwise catching up might never end. */
   show(text: string): void {
     this.#push(text)
   }
@@ -217,11 +217,11 @@ class Viewer {
   #push(text: string): boolean {
     const socket = this.#socket
     if (socket.readyState !== WebSocket.OPEN || socket.bufferedAmount >= this.#bytesMax) return false
-    socket.send(text, () => this.#taken())
+    socket.send(text, () => this.#onSent())
     return true
   }
 
-  #taken(): void {
+  #onSent(): void {
     if (this.#missed === 0 || this.#socket.bufferedAmount > 0) return
     const missed = this.#missed
     this.#missed = 0

@@ -1,6 +1,9 @@
 /**
- * Translates an entry of an actor's history into messages for an inspector, in XState's order: invocations that ended, the event with its
- * sender, the new state, invocations that began.
+ * Translates actors and the entries of their histories into inspector messages, in XState's order: invocations that
+ * ended, the event with its sender, the new state, invocations that began.
+ *
+ * The session of an actor is its address. To XState an invocation (an activity, an ask, an `each`) is an actor too; its
+ * session is the address, `@`, the id and the epoch: `order/o-1@0%2Echarging.7`.
  */
 
 import type { ErrorValue } from '../../actors/errors/errors.js'
@@ -21,10 +24,10 @@ import { configView } from '../../machines/statechart/diagram/config-view.js'
 import { machineOf } from '../../machines/statechart/machine-of.js'
 import { type ActorInstance, snapshotOf } from '../engine/step/actor-instance.js'
 import { isStartEntry } from '../engine/step/history.js'
-import { type ActorMessage, headOf, type Message, type ShownSnapshot } from './protocol.js'
+import { type ActorMessage, headOf, type InspectorSnapshot, type Message } from './protocol.js'
 import type { Redactor } from './redactor.js'
 
-export interface ShownEntry {
+export interface InspectedStep {
   /** The actor before the entry; absent if the entry created it. */
   readonly before: ActorInstance | undefined
   readonly entry: JournalEntry
@@ -33,42 +36,42 @@ export interface ShownEntry {
   readonly past: boolean
 }
 
-export function messagesOf(shown: ShownEntry, redactor: Redactor): Message[] {
-  const { before, entry, instance, past } = shown
+export function messagesOf(step: InspectedStep, redactor: Redactor): Message[] {
+  const { before, entry, instance, past } = step
   const event = eventOf(entry, before, instance)
-  const visible = event && commandAsEvent(event, entry.address, redactor)
-  const heard =
+  const visible = event && redactedEvent(event, entry.address, redactor)
+  const eventMessages =
     visible === undefined
       ? []
       : [
           {
-            ...head(shown, 1),
+            ...head(step, 1),
             type: '@xstate.event' as const,
             sourceId: sourceOf(entry, before),
             event: visible,
           },
           {
-            ...head(shown, 2),
+            ...head(step, 2),
             type: '@xstate.snapshot' as const,
             event: visible,
-            snapshot: shownSnapshot(instance, redactor),
+            snapshot: inspectorSnapshot(instance, redactor),
           },
         ]
   return [
     ...(isStartEntry(entry) ? [actorMessage(instance, redactor, past)] : []),
-    ...endedWork(shown, redactor),
-    ...heard,
-    ...begunWork(shown, redactor),
+    ...endedInvocations(step, redactor),
+    ...eventMessages,
+    ...startedInvocations(step, redactor),
   ]
 }
 
-/** The event inside a delayed one is redacted separately, so that sanitisers recognize it by its own type. */
-function commandAsEvent(event: ActorEvent, address: Address, redactor: Redactor): ActorEvent {
+/** The event inside a delayed one is redacted separately, so that sanitizers recognize it by its own type. */
+function redactedEvent(event: ActorEvent, address: Address, redactor: Redactor): ActorEvent {
   if (event.type !== '$delayed') return redactor.event(event, address)
   return { ...event, event: redactor.event(event.event as ActorEvent, address) }
 }
 
-function head({ entry, instance, past }: ShownEntry, number: number, session: string = entry.address) {
+function head({ entry, instance, past }: InspectedStep, number: number, session: string = entry.address) {
   const { address, seq, position, at, outcome, error } = entry
   return headOf(session, rootOf(address), at, number, {
     address,
@@ -104,7 +107,7 @@ function eventOf(
       return timer?.to === undefined ? (timer?.event ?? { type: '$timer' }) : undefined
     }
     case 'operator':
-      return orderEvent(command.order)
+      return operationEvent(command.order)
   }
 }
 
@@ -122,7 +125,7 @@ function resultEvent(
     : { type: `xstate.error.actor.${id}`, error: outcome.error, actorId: id }
 }
 
-function orderEvent(order: Extract<Command, { kind: 'operator' }>['order']): ActorEvent | undefined {
+function operationEvent(order: Extract<Command, { kind: 'operator' }>['order']): ActorEvent | undefined {
   switch (order.type) {
     case 'spawn':
       return { type: 'xstate.init', input: order.input }
@@ -147,8 +150,8 @@ function sourceOf({ address, command }: JournalEntry, before: ActorInstance | un
   if (command.kind === 'timer') return address
   if (command.kind !== 'result') return command.sender ?? (isSpawn(command) ? parentOf(address) : undefined)
   const { id, epoch } = command.token
-  const isWork = before?.record.invocations.some(one => one.epoch === epoch) === true
-  return isWork ? invocationSession(address, { id, epoch }) : childAddress(address, id)
+  const isInvocation = before?.record.invocations.some(one => one.epoch === epoch) === true
+  return isInvocation ? invocationSession(address, { id, epoch }) : childAddress(address, id)
 }
 
 function isSpawn(command: Command): boolean {
@@ -156,16 +159,16 @@ function isSpawn(command: Command): boolean {
 }
 
 /** Invocations that ended, or that failed and will be repeated. */
-function endedWork(shown: ShownEntry, redactor: Redactor): Message[] {
-  const { before, entry, instance } = shown
+function endedInvocations(step: InspectedStep, redactor: Redactor): Message[] {
+  const { before, entry, instance } = step
   const now = new Map(instance.record.invocations.map(one => [one.epoch, one]))
   return (before?.record.invocations ?? []).flatMap(was => {
     const still = now.get(was.epoch)
-    if (still !== undefined && !hasMoved(was, still)) return []
+    if (still !== undefined && !hasProgressed(was, still)) return []
     const end = still === undefined ? endOf(was, entry) : undefined
     return [
       {
-        ...head(shown, 0, invocationSession(entry.address, was)),
+        ...head(step, 0, invocationSession(entry.address, was)),
         type: '@xstate.snapshot' as const,
         event: { type: end === undefined ? '$attempt' : `$${end.status}` },
         snapshot: invocationSnapshot(entry.address, still ?? was, redactor, end),
@@ -174,7 +177,7 @@ function endedWork(shown: ShownEntry, redactor: Redactor): Message[] {
   })
 }
 
-function hasMoved(was: Invocation, is: Invocation): boolean {
+function hasProgressed(was: Invocation, is: Invocation): boolean {
   return was.tasks.some((task, index) => {
     const next = is.tasks[index]
     return task.attempt !== next?.attempt || task.state !== next.state
@@ -182,7 +185,7 @@ function hasMoved(was: Invocation, is: Invocation): boolean {
 }
 
 /** How an invocation ended that the record no longer has: by the result in this entry, or because its state was left. */
-function endOf(was: Invocation, { command }: JournalEntry): WorkEnd {
+function endOf(was: Invocation, { command }: JournalEntry): InvocationEnd {
   if (command.kind !== 'result' || command.token.epoch !== was.epoch) return { status: 'stopped' }
   const { outcome } = command
   if (outcome.status === 'error') return { status: 'error', error: outcome.error }
@@ -192,16 +195,18 @@ function endOf(was: Invocation, { command }: JournalEntry): WorkEnd {
   }
 }
 
-function begunWork(shown: ShownEntry, redactor: Redactor): Message[] {
-  const { before, entry, instance } = shown
+function startedInvocations(step: InspectedStep, redactor: Redactor): Message[] {
+  const { before, entry, instance } = step
   const known = new Set((before?.record.invocations ?? []).map(one => one.epoch))
   return instance.record.invocations
     .filter(one => !known.has(one.epoch))
-    .map(one => workMessage(instance, one, redactor, head(shown, 3, invocationSession(entry.address, one))))
+    .map(one =>
+      invocationMessage(instance, one, redactor, head(step, 3, invocationSession(entry.address, one))),
+    )
 }
 
 /** Announces an invocation. */
-function workMessage(
+function invocationMessage(
   instance: ActorInstance,
   invocation: Invocation,
   redactor: Redactor,
@@ -218,15 +223,15 @@ function workMessage(
   }
 }
 
-/** The present state of an actor and its invocations, for a viewer that has just connected. */
-export function presentMessages(instance: ActorInstance, redactor: Redactor, past: boolean): Message[] {
+/** The current state of an actor and its invocations, for a viewer that has just connected. */
+export function currentStateMessages(instance: ActorInstance, redactor: Redactor, past: boolean): Message[] {
   const { address, seq, position, at, version, invocations } = instance.record
   return [
     actorMessage(instance, redactor, past),
     ...invocations.map(one => {
       const origin = { address, kind: 'activity' as const, seq, position, version }
       const common = headOf(invocationSession(address, one), rootOf(address), at, 3, origin)
-      return workMessage(instance, one, redactor, common)
+      return invocationMessage(instance, one, redactor, common)
     }),
   ]
 }
@@ -239,19 +244,14 @@ export function leavingMessages(instance: ActorInstance, at: number, redactor: R
     headOf(address, rootOf(address), at, number, { address, kind: 'actor', seq, position, version })
   return [
     { ...head(4), type: '@xstate.event', sourceId: undefined, event },
-    { ...head(5), type: '@xstate.snapshot', event, snapshot: shownSnapshot(instance, redactor) },
+    { ...head(5), type: '@xstate.snapshot', event, snapshot: inspectorSnapshot(instance, redactor) },
   ]
 }
 
-/** The addresses of an actor's present children. */
+/** The addresses of an actor's current children. */
 export function childrenOf({ record }: ActorInstance): Address[] {
   return record.children.map(child => childAddress(record.address, child.id))
 }
-
-// Shows an actor and its invocations to the inspector: name, definition, snapshot.
-//
-// The session of an actor is its address. To XState an invocation (an activity, an ask, an `each`) is an actor too; its session is the
-// address, `@`, the id and the epoch: `order/o-1@0%2Echarging.7`.
 
 const definitions = new WeakMap<object, string>()
 
@@ -265,7 +265,7 @@ function definitionOf({ binding: { logic, behavior } }: ActorInstance): string {
   return text
 }
 
-function shownSnapshot(instance: ActorInstance, redactor: Redactor): ShownSnapshot {
+function inspectorSnapshot(instance: ActorInstance, redactor: Redactor): InspectorSnapshot {
   const { address, children } = instance.record
   const { status, value, context, output, error, tags } = snapshotOf(instance)
   const ended = { output, error }
@@ -275,12 +275,12 @@ function shownSnapshot(instance: ActorInstance, redactor: Redactor): ShownSnapsh
     context: redactor.context(context, address),
     tags: [...tags],
     children: Object.fromEntries(children.map(({ id }) => [id, { sessionId: childAddress(address, id) }])),
-    ...shownEnd(address, ended, redactor),
+    ...redactedEnd(address, ended, redactor),
   }
 }
 
 /** Output and error are redacted as in the corresponding `done` or `error` event. */
-function shownEnd(
+function redactedEnd(
   address: Address,
   { output, error }: { output: unknown; error: unknown },
   redactor: Redactor,
@@ -309,7 +309,7 @@ function actorMessage(instance: ActorInstance, redactor: Redactor, past: boolean
     name: address,
     parentId: parentOf(address),
     definition: definitionOf(instance),
-    snapshot: shownSnapshot(instance, redactor),
+    snapshot: inspectorSnapshot(instance, redactor),
   }
 }
 
@@ -318,7 +318,7 @@ function invocationSession(address: Address, { id, epoch }: { id: string; epoch:
 }
 
 /** How an invocation ended. */
-export interface WorkEnd {
+export interface InvocationEnd {
   readonly status: ActorStatus
   readonly output?: unknown
   readonly error?: ErrorValue
@@ -329,27 +329,27 @@ function invocationSnapshot(
   address: Address,
   { id, tasks }: Invocation,
   redactor: Redactor,
-  end?: WorkEnd,
-): ShownSnapshot {
+  end?: InvocationEnd,
+): InspectorSnapshot {
   const [task] = tasks
   const { attempt, state, error: lastError } = task ?? {}
   const input =
     tasks.length === 1
       ? redactor.event({ type: 'xstate.init', input: task?.input }, address).input
       : undefined
-  const formatError =
+  const redactedError =
     lastError === undefined
       ? undefined
       : redactor.event({ type: `xstate.error.actor.${id}`, error: lastError }, address).error
   const context =
     tasks.length === 1
-      ? { input, attempt, state, lastError: formatError }
+      ? { input, attempt, state, lastError: redactedError }
       : { tasks: tasks.length, ended: tasks.filter(one => ['done', 'failed'].includes(one.state)).length }
   return {
     status: end?.status ?? 'active',
     context,
     ...(end === undefined
       ? {}
-      : shownEnd(`${address}/${encodeToken(id)}`, { output: end.output, error: end.error }, redactor)),
+      : redactedEnd(`${address}/${encodeToken(id)}`, { output: end.output, error: end.error }, redactor)),
   }
 }

@@ -1,4 +1,4 @@
-/** Options of the inspector: what to show, to whom, and what to hide. */
+/** What the inspector is given: its options (what to show, to whom, and what to hide) and its source of actors. */
 
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
@@ -27,7 +27,10 @@ export interface InspectOptions {
   readonly redact?: readonly string[]
   /** Returns what to show of a context. If it throws, nothing is shown. */
   readonly sanitizeContext?: (context: unknown, address: Address) => unknown
-  /** Returns what to show of an event, including those with inputs, outputs and errors. If it throws, only the type is shown. */
+  /**
+   * Returns what to show of an event, including those with inputs, outputs and errors. If it throws, only the type is
+   * shown.
+   */
   readonly sanitizeEvent?: (event: ActorEvent, address: Address) => ActorEvent
 }
 
@@ -81,8 +84,7 @@ function refused(what: string, expected: string, found: string): SetupError {
   })
 }
 
-// Where the inspector finds actors: in the shard of an embedded runtime, or in those that a member owns now.
-
+/** Where the inspector finds actors: in the shard of an embedded runtime, or in those that a member owns now. */
 export interface InspectSource {
   read(address: Address): ActorInstance | undefined
   /** The first root actors that match a query, in order of their addresses. */
@@ -90,11 +92,14 @@ export interface InspectSource {
   /** The journal with an actor's history; undefined when another member has it. */
   journalOf(address: Address): Journal | undefined
   onEveryStep(listener: (step: FollowedStep) => void): () => void
-  /** Called with a function that recognizes the actors whose shard moves to another member: their steps are no longer reported here. */
+  /**
+   * Called with a function that recognizes the actors whose shard moves to another member: their steps are no longer
+   * reported here.
+   */
   onLeave(listener: (hasLeft: (address: Address) => boolean) => void): () => void
 }
 
-/** @param shard returns the present shard; a restart makes a new one. */
+/** @param shard returns the current shard; a restart makes a new one. */
 export function shardSource(shard: () => Shard): InspectSource {
   return {
     read: address => shard().host.read(address),

@@ -46,7 +46,10 @@ pre { margin: 0; padding: .5rem; background: var(--card); border: 1px solid var(
 .empty { color: var(--soft); padding: 2rem; text-align: center }
 `
 
-/** The page's script: draws what the inspector's WebSocket sends. Text from actors is always inserted as text, never as markup. */
+/**
+ * The page's script: draws what the inspector's WebSocket sends. Text from actors is always inserted as text, never as
+ * markup.
+ */
 const script = String.raw`
 'use strict'
 const ROWS_MAX = 500
@@ -54,7 +57,7 @@ const actors = new Map()
 const at = id => document.getElementById(id)
 let chosen = decodeURIComponent(location.hash.slice(1))
 let drawing = false
-let shownPlace = ''
+let scrolledTo = ''
 
 function element(tag, className, ...children) {
   const made = document.createElement(tag)
@@ -98,7 +101,7 @@ function actorOf(id, rootId) {
   return actor
 }
 
-function hear(message) {
+function receive(message) {
   const { type, sessionId, rootId } = message
   if (typeof type !== 'string' || !type.startsWith('@xstate.')) return
   const actor = actorOf(sessionId, rootId)
@@ -167,9 +170,9 @@ function draw() {
       : element('p', 'empty', actor.kind === 'activity' ? 'An activity has no states.' : 'This actor has no states.'),
   )
   drawLog(actor)
-  const place = chosen + JSON.stringify(value)
-  if (place !== shownPlace) at('chart').querySelector('.here.leaf')?.scrollIntoView({ block: 'nearest' })
-  shownPlace = place
+  const selection = chosen + JSON.stringify(value)
+  if (selection !== scrolledTo) at('chart').querySelector('.here.leaf')?.scrollIntoView({ block: 'nearest' })
+  scrolledTo = selection
 }
 
 function drawActors() {
@@ -258,9 +261,9 @@ function drawLog(actor) {
     const parts = [row.source && row.source !== row.session ? 'from ' + nameOf(row.source) : '',
       row.session === actor.id ? '' : 'to ' + nameOf(row.session), row.value ? '→ ' + row.value : '',
       row.outcome === 'unhandled' ? 'not handled' : row.outcome === 'held' ? 'held' : '', row.error ? row.error.message : '']
-    const said = parts.filter(Boolean).join('  ')
+    const detail = parts.filter(Boolean).join('  ')
     summary.title = row.event.type
-    if (said) summary.append(element('span', 'from' + (row.error ? ' bad' : ''), said))
+    if (detail) summary.append(element('span', 'from' + (row.error ? ' bad' : ''), detail))
     const details = element('details', row.past ? 'past' : '', summary, element('pre', '', JSON.stringify(row.event, null, 2)))
     details.dataset.key = key
     details.open = open.has(key)
@@ -276,17 +279,17 @@ function nameOf(session) {
 
 function connect() {
   const socket = new WebSocket(location.origin.replace(/^http/, 'ws'))
-  const say = (text, status) => {
+  const setStatus = (text, status) => {
     at('connection').textContent = text
     at('light').className = 'dot ' + status
   }
   socket.onopen = () => {
     actors.clear()
-    say('live', 'active')
+    setStatus('live', 'active')
   }
-  socket.onmessage = ({ data }) => hear(JSON.parse(data))
+  socket.onmessage = ({ data }) => receive(JSON.parse(data))
   socket.onclose = ({ reason }) => {
-    say(reason || 'disconnected', 'error')
+    setStatus(reason || 'disconnected', 'error')
     setTimeout(connect, 2000)
   }
 }

@@ -1,5 +1,6 @@
 /**
- * The messages between an inspected program and its viewers: those of `@statelyai/inspect` 0.7, one JSON text each. Viewers only listen.
+ * The messages between an inspected program and its viewers: those of `@statelyai/inspect` 0.7, one JSON text each.
+ * Viewers only listen.
  *
  * Ours have an additional field `perdure`, which other viewers ignore.
  */
@@ -33,7 +34,7 @@ export interface ActorMessage extends Head {
   readonly parentId: string | undefined
   /** The machine's config as JSON text. */
   readonly definition: string | undefined
-  readonly snapshot: ShownSnapshot
+  readonly snapshot: InspectorSnapshot
 }
 
 /** The actor got an event. */
@@ -47,10 +48,10 @@ export interface EventMessage extends Head {
 export interface SnapshotMessage extends Head {
   readonly type: '@xstate.snapshot'
   readonly event: ActorEvent
-  readonly snapshot: ShownSnapshot
+  readonly snapshot: InspectorSnapshot
 }
 
-export interface ShownSnapshot {
+export interface InspectorSnapshot {
   readonly status: ActorStatus
   readonly value?: unknown
   readonly context?: unknown
@@ -71,7 +72,7 @@ interface Origin {
   readonly error?: ErrorValue
   /** Whether it is about the past, for a viewer that has just connected. */
   readonly past?: true
-  /** How many messages this viewer has missed because it was too slow; the message shows the present state. */
+  /** How many messages this viewer has missed because it was too slow; the message shows the current state. */
   readonly missed?: number
 }
 

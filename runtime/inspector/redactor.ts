@@ -1,7 +1,7 @@
 /**
  * Hides what viewers must not see, and writes messages as text. Everything sent to a viewer passes here.
  *
- * Invariant: if a sanitiser fails, less is shown, never more.
+ * Invariant: if a sanitizer fails, less is shown, never more.
  */
 
 import { toErrorValue, toJson } from '../../actors/codec/codec.js'
@@ -16,9 +16,9 @@ const REDACTED = '[redacted]'
 export class Redactor {
   readonly #inspection: Inspection
   readonly #bytesMax: number
-  readonly #warn: (facts: object, message: string) => void
+  readonly #warn: (fields: object, message: string) => void
 
-  constructor(inspection: Inspection, bytesMax: number, warn: (facts: object, message: string) => void) {
+  constructor(inspection: Inspection, bytesMax: number, warn: (fields: object, message: string) => void) {
     this.#inspection = inspection
     this.#bytesMax = bytesMax
     this.#warn = warn
@@ -50,7 +50,10 @@ export class Redactor {
   }
 
   #failed(error: unknown, address: Address): string {
-    this.#warn({ actor: address, error: toErrorValue(error) }, 'an inspector sanitizer threw an error; the value is not shown')
+    this.#warn(
+      { actor: address, error: toErrorValue(error) },
+      'an inspector sanitizer threw an error; the value is not shown',
+    )
     return '[omitted: the sanitizer threw an error]'
   }
 
@@ -66,8 +69,8 @@ export class Redactor {
   #redacted(message: Message): object {
     const { perdure } = message
     const { error } = perdure
-    const formatError = error && this.event({ type: 'xstate.error', error }, perdure.address).error
-    const origin = { ...perdure, error: this.#hidden(formatError) }
+    const redactedError = error && this.event({ type: 'xstate.error', error }, perdure.address).error
+    const origin = { ...perdure, error: this.#hidden(redactedError) }
     const event = 'event' in message ? { event: this.#hidden(message.event) } : {}
     if (message.type === '@xstate.event') return { ...message, ...event, perdure: origin }
     const { context, output, error: failure } = message.snapshot

@@ -1,4 +1,4 @@
-/** Starts the inspector of a runtime. */
+/** Starts the inspector of a runtime: a server of its own, or a client that reports to an external inspector. */
 
 import { WebSocket } from 'ws'
 import { toErrorValue } from '../../actors/codec/codec.js'
@@ -32,8 +32,8 @@ interface ReportDeps {
 }
 
 /**
- * Reports to an inspector in another process: a relay such as `createInspectorServer()` of `@statelyai/inspect`. A lost connection is made
- * again; then the present states are reported first.
+ * Reports to an inspector in another process: a relay such as `createInspectorServer()` of `@statelyai/inspect`. After
+ * a lost connection it reconnects and reports the current states first.
  */
 export function reportTo(
   url: string,
@@ -43,7 +43,7 @@ export function reportTo(
   let socket: WebSocket | undefined
   let cancel = () => {}
   let isClosed = false
-  let isKnownAway = false
+  let isFailureLogged = false
   const connect = () => {
     const attempt = new WebSocket(url, {
       maxPayload: limits.inspectMessageBytesMax,
@@ -51,16 +51,13 @@ export function reportTo(
     })
     socket = attempt
     attempt.on('open', () => {
-      isKnownAway = false
+      isFailureLogged = false
       inspector.join(attempt)
     })
     attempt.on('error', error => {
-      if (!isKnownAway && !isClosed)
-        logger.warn(
-          { url, error: toErrorValue(error) },
-          'cannot connect to the inspector; retrying',
-        )
-      isKnownAway = true
+      if (!isFailureLogged && !isClosed)
+        logger.warn({ url, error: toErrorValue(error) }, 'cannot connect to the inspector; retrying')
+      isFailureLogged = true
     })
     attempt.on('close', () => {
       if (!isClosed) cancel = clock.after(limits.inspectRetryMs, connect)

@@ -1,8 +1,9 @@
 /**
- * Selects the actors that are shown, and remembers each as it was last seen. Places for actors selected by id are reserved; actors that match
- * a query share the others. When no place is free, an actor that has ended is removed, never an active one.
+ * Selects the actors that are shown, and keeps the last state of each. Slots are reserved for actors selected by id;
+ * actors that match a query share the rest. When no slot is free, an actor that has ended is evicted, never an active
+ * one.
  *
- * Children are shown with their root and need no place.
+ * Children are shown with their root and need no slot.
  */
 import { type Address, idOf, rootOf } from '../../actors/model/address.js'
 import { statePaths } from '../../journal/common/query.js'
@@ -31,7 +32,7 @@ export class VisibleActors {
     for (const id of inspection.ids) this.#admit(id, deps.read(id))
     for (const query of inspection.queries)
       for (const address of deps.list(query, deps.actorsMax))
-        if (this.#hasRoom()) this.#admit(address, deps.read(address))
+        if (this.#hasFreeSlot()) this.#admit(address, deps.read(address))
   }
 
   /** All actors that are shown, parents before their children. */
@@ -40,8 +41,8 @@ export class VisibleActors {
   }
 
   /**
-   * Records a step. Returns what viewers must be told: the actor before the step; or, for a root that is shown from now on, its whole tree;
-   * undefined when the actor is not shown.
+   * Records a step. Returns what to send to viewers: the actor before the step; or, for a root that is shown from now
+   * on, its whole tree; undefined when the actor is not shown.
    */
   note({
     entry,
@@ -59,7 +60,7 @@ export class VisibleActors {
       else family.delete(address)
       return { before }
     }
-    if (address !== root || !this.#isWanted(instance) || !this.#makeRoom(address)) return undefined
+    if (address !== root || !this.#isWanted(instance) || !this.#freeSlot(address)) return undefined
     this.#admit(address, instance)
     return entry.seq === 1 ? { before: undefined } : { arrived: [...this.#families.get(root)!.values()] }
   }
@@ -73,7 +74,7 @@ export class VisibleActors {
 
   #isWanted(instance: ActorInstance): boolean {
     const { ids, queries } = this.#inspection
-    return ids.includes(instance.record.address) || queries.some(query => fits(instance, query))
+    return ids.includes(instance.record.address) || queries.some(query => matchesQuery(instance, query))
   }
 
   #admit(address: Address, instance: ActorInstance | undefined): void {
@@ -88,16 +89,16 @@ export class VisibleActors {
     this.#families.set(address, family)
   }
 
-  /** Whether a place is free that is not reserved for an actor selected by id. */
-  #hasRoom(): boolean {
+  /** Whether a slot is free that is not reserved for an actor selected by id. */
+  #hasFreeSlot(): boolean {
     const { ids } = this.#inspection
     const named = ids.filter(id => !this.#families.has(id)).length
     return this.#families.size + named < this.#deps.actorsMax
   }
 
-  #makeRoom(address: Address): boolean {
+  #freeSlot(address: Address): boolean {
     const { ids } = this.#inspection
-    if (ids.includes(address) || this.#hasRoom()) return true
+    if (ids.includes(address) || this.#hasFreeSlot()) return true
     for (const [root, family] of this.#families) {
       if (ids.includes(root) || family.get(root)?.record.status === 'active') continue
       this.#families.delete(root)
@@ -107,7 +108,7 @@ export class VisibleActors {
   }
 }
 
-function fits(instance: ActorInstance, { type, state, tag, status }: InspectQuery): boolean {
+function matchesQuery(instance: ActorInstance, { type, state, tag, status }: InspectQuery): boolean {
   if (idOf(instance.record.address).type !== type) return false
   const { value, tags } = snapshotOf(instance)
   return (

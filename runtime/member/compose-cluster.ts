@@ -32,7 +32,7 @@ import {
   verifyPosition,
   watchDisconnect,
 } from '../../cluster/index.js'
-import { CheckpointFiles, commitForm, type Holder, holdJournals, JournalThread } from '../../journal/index.js'
+import { CheckpointFiles, commitForm, type Holder, JournalThread, lockJournals } from '../../journal/index.js'
 import type { About } from '../api/live-api.js'
 import { clientOf } from '../client/cluster/cluster-api.js'
 import { waitForServers } from '../client/cluster/connect-cluster.js'
@@ -104,7 +104,7 @@ export interface MemberParts {
 export async function createMember(given: MemberParts): Promise<ClusterMember> {
   assertForMember(given.limits)
   assertMode('member', given)
-  const hold = holdJournals(given.path, { ...given.holder, since: given.clock.now() })
+  const hold = lockJournals(given.path, { ...given.holder, since: given.clock.now() })
   // One thread writes the journals of all shards.
   const sharedThread = new JournalThread()
   const release = () => hold.release(true)

@@ -105,7 +105,7 @@ export class MemberLoad {
 const NOTHING: Load = {
   inboxCommands: 0,
   inboxRefused: 0,
-  insideCommands: 0,
+  internalCommands: 0,
   pendingCommands: 0,
   heldCommands: 0,
   deadLetters: 0,
@@ -116,22 +116,22 @@ const NOTHING: Load = {
   cacheMisses: 0,
   journalPosition: 0,
   journalBytes: 0,
-  unsettled: { segments: 0, bytes: 0, since: undefined },
-  unsettledMs: 0,
+  unmaterialized: { segments: 0, bytes: 0, since: undefined },
+  unmaterializedMs: 0,
 }
 
 function added(one: Load, other: Load): Load {
-  const { unsettled, unsettledMs, ...rest } = one
+  const { unmaterialized, unmaterializedMs, ...rest } = one
   const sums = Object.fromEntries(
     (Object.keys(rest) as (keyof typeof rest)[]).map(name => [name, one[name] + other[name]]),
   ) as unknown as typeof rest
   return {
     ...sums,
-    unsettled: {
-      segments: unsettled.segments + other.unsettled.segments,
-      bytes: unsettled.bytes + other.unsettled.bytes,
+    unmaterialized: {
+      segments: unmaterialized.segments + other.unmaterialized.segments,
+      bytes: unmaterialized.bytes + other.unmaterialized.bytes,
       since: undefined,
     },
-    unsettledMs: Math.max(unsettledMs, other.unsettledMs),
+    unmaterializedMs: Math.max(unmaterializedMs, other.unmaterializedMs),
   }
 }

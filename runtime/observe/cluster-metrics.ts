@@ -1,8 +1,9 @@
 /**
- * Prometheus metrics about a member's part in its cluster. Appends to the log are counted as they happen; everything else is read when the
- * metrics are requested. Labels are shards, roles and outcomes, so their number is bounded.
+ * Prometheus metrics about a member's part in its cluster. Appends to the log are counted as they happen; everything
+ * else is read when the metrics are requested. Labels are shards, roles and outcomes, so their number is bounded.
  *
- * To add a metric: define it in `gaugesIn` or `totalsIn`, add its value to `MemberState`, and fill that in runtime/member/member-metrics.ts.
+ * To add a metric: define it in `gaugesIn` or `totalsIn`, add its value to `MemberState`, and fill that in
+ * runtime/member/member-metrics.ts.
  */
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { ClusterObserver, LogAppendReport } from '../../cluster/index.js'
@@ -13,7 +14,7 @@ export interface MemberState {
   readonly members: number
   /** Epochs of owned shards. */
   readonly epochs: ReadonlyMap<number, number>
-  /** For standbys: messages of the log that are still to be applied, as far as the servers tell. */
+  /** For standbys: messages of the log that are still to be applied, as reported by the servers. */
   readonly lags: ReadonlyMap<number, number>
   /** Messages in the inboxes of owned shards. */
   readonly backlog: number
@@ -84,10 +85,18 @@ function appendsIn(registry: Registry) {
       labelNames: ['outcome'],
       registers: [registry],
     }),
-    seconds: histogram('perdure_cluster_flight_seconds', 'Time until the log acknowledged or refused an append', SECONDS),
+    seconds: histogram(
+      'perdure_cluster_flight_seconds',
+      'Time until the log acknowledged or refused an append',
+      SECONDS,
+    ),
     commits: histogram('perdure_cluster_flight_commits', 'Shard commits per append to the log', MESSAGES),
     messages: histogram('perdure_cluster_flight_messages', 'Messages per append to the log', MESSAGES),
-    bytes: histogram('perdure_cluster_flight_bytes', 'Bytes per append to the log', [1e3, 1e4, 1e5, 1e6, 1e7]),
+    bytes: histogram(
+      'perdure_cluster_flight_bytes',
+      'Bytes per append to the log',
+      [1e3, 1e4, 1e5, 1e6, 1e7],
+    ),
   }
 }
 
@@ -120,12 +129,24 @@ function gaugesIn(registry: Registry) {
 function totalsIn(registry: Registry) {
   const counter = <const Label extends string>(name: string, help: string, ...labelNames: Label[]) =>
     new Counter({ name, help, labelNames, registers: [registry] }) as Counter
-  const taken = counter('perdure_cluster_shards_taken_total', 'Shards that this member took over, after a failure (dead) or by a handover (order)', 'from')
+  const taken = counter(
+    'perdure_cluster_shards_taken_total',
+    'Shards that this member took over, after a failure (dead) or by a handover (order)',
+    'from',
+  )
   return [
     ['takenFromDead', { from: 'dead' }, taken],
     ['takenInOrder', { from: 'order' }, taken],
-    ['given', {}, counter('perdure_cluster_shards_given_total', 'Shards that this member handed over gracefully')],
-    ['lost', {}, counter('perdure_cluster_shards_lost_total', 'Shards that this member lost, or that failed on it')],
+    [
+      'given',
+      {},
+      counter('perdure_cluster_shards_given_total', 'Shards that this member handed over gracefully'),
+    ],
+    [
+      'lost',
+      {},
+      counter('perdure_cluster_shards_lost_total', 'Shards that this member lost, or that failed on it'),
+    ],
     ['reconnects', {}, counter('perdure_cluster_reconnects_total', 'Reconnections to NATS')],
     ['leaseLosses', {}, counter('perdure_cluster_lease_losses_total', 'Leases that were lost')],
     [

@@ -1,11 +1,11 @@
 /**
  * Prometheus metrics about the engine, in a registry of the runtime.
  *
- * Events are counted when they are durable; levels (queues, caches, the journal) are read when the metrics are requested. Labels are names of
- * definitions and of what they invoke, never keys, so their number is bounded.
+ * Events are counted when they are durable; levels (queues, caches, the journal) are read when the metrics are
+ * requested. Labels are names of definitions and of what they invoke, never keys, so their number is bounded.
  *
- * To add a metric: a counter or histogram goes into `countersIn` or `histogramsIn` and is updated in `committed` or `attemptEnded`; a gauge
- * goes into `gaugesIn` and `levelsOf`, with its value in `Load` (load.ts).
+ * To add a metric: a counter or histogram goes into `countersIn` or `histogramsIn` and is updated in `committed` or
+ * `attemptEnded`; a gauge goes into `gaugesIn` and `levelsOf`, with its value in `Load` (load.ts).
  */
 
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
@@ -131,13 +131,19 @@ function countersIn(registry: Registry) {
     ),
     cacheHits: counter('perdure_cache_hits_total', 'Actor lookups served from memory'),
     cacheMisses: counter('perdure_cache_misses_total', 'Actor lookups that read the journal'),
-    verifiedEntries: counter('perdure_verified_entries_total', 'Journal entries replayed by background verification'),
+    verifiedEntries: counter(
+      'perdure_verified_entries_total',
+      'Journal entries replayed by background verification',
+    ),
     differences: counter(
       'perdure_verify_differences_total',
       'Actors whose replayed state differed from the committed state',
       'type',
     ),
-    inboxRefused: counter('perdure_inbox_refused_total', 'External commands rejected because the inbox was full'),
+    inboxRefused: counter(
+      'perdure_inbox_refused_total',
+      'External commands rejected because the inbox was full',
+    ),
   }
 }
 
@@ -156,12 +162,12 @@ function histogramsIn(registry: Registry) {
       'Commands per batch',
       [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000],
     ),
-    batchBytes: histogram(
-      'perdure_batch_bytes',
-      'Estimated bytes per batch',
-      [1e3, 1e4, 1e5, 1e6, 1e7],
+    batchBytes: histogram('perdure_batch_bytes', 'Estimated bytes per batch', [1e3, 1e4, 1e5, 1e6, 1e7]),
+    timerLate: histogram(
+      'perdure_timer_late_seconds',
+      'Delay between the due time of a timer and its firing',
+      LONG_SECONDS,
     ),
-    timerLate: histogram('perdure_timer_late_seconds', 'Delay between the due time of a timer and its firing', LONG_SECONDS),
     attempt: histogram(
       'perdure_activity_seconds',
       'Duration of activity attempts',
@@ -185,18 +191,27 @@ function gaugesIn(registry: Registry) {
   const gauge = (name: string, help: string) => new Gauge({ name, help, registers: [registry] })
   return {
     inbox: gauge('perdure_inbox_commands', 'External commands waiting in the inbox'),
-    inside: gauge('perdure_inside_commands', 'Internal commands waiting: activity results, due timers and engine operations'),
+    internal: gauge(
+      'perdure_inside_commands',
+      'Internal commands waiting: activity results, due timers and engine operations',
+    ),
     pending: gauge('perdure_pending_commands', 'Commands sent by actors and not yet processed'),
-    held: gauge('perdure_held_commands', 'Commands held because this runtime lacks the version of their actor'),
+    held: gauge(
+      'perdure_held_commands',
+      'Commands held because this runtime lacks the version of their actor',
+    ),
     deadLetters: gauge('perdure_dead_letters', 'Dead letters that were neither retried nor dropped'),
     running: gauge('perdure_activities_running', 'Activity attempts that are running'),
     waiting: gauge('perdure_activities_waiting', 'Activity attempts waiting for a concurrency slot'),
     actors: gauge('perdure_cache_actors', 'Actors in memory'),
     position: gauge('perdure_journal_position', 'Position of the last journal entry'),
     bytes: gauge('perdure_journal_bytes', 'Bytes of the data directory on disk'),
-    unsettledSegments: gauge('perdure_unsettled_segments', 'Commits not yet materialized into tables'),
-    unsettledBytes: gauge('perdure_unsettled_bytes', 'Bytes of commits not yet materialized into tables'),
-    unsettledSeconds: gauge(
+    unmaterializedSegments: gauge('perdure_unsettled_segments', 'Commits not yet materialized into tables'),
+    unmaterializedBytes: gauge(
+      'perdure_unsettled_bytes',
+      'Bytes of commits not yet materialized into tables',
+    ),
+    unmaterializedSeconds: gauge(
       'perdure_unsettled_seconds',
       'Age of the oldest commit not yet materialized into tables',
     ),
@@ -206,7 +221,7 @@ function gaugesIn(registry: Registry) {
 function levelsOf(load: Load): Readonly<Record<Level, number>> {
   return {
     inbox: load.inboxCommands,
-    inside: load.insideCommands,
+    internal: load.internalCommands,
     pending: load.pendingCommands,
     held: load.heldCommands,
     deadLetters: load.deadLetters,
@@ -215,17 +230,17 @@ function levelsOf(load: Load): Readonly<Record<Level, number>> {
     actors: load.cacheActors,
     position: load.journalPosition,
     bytes: load.journalBytes,
-    unsettledSegments: load.unsettled.segments,
-    unsettledBytes: load.unsettled.bytes,
-    unsettledSeconds: load.unsettledMs / 1000,
+    unmaterializedSegments: load.unmaterialized.segments,
+    unmaterializedBytes: load.unmaterialized.bytes,
+    unmaterializedSeconds: load.unmaterializedMs / 1000,
   }
 }
 
 let processRegistry: Registry | undefined
 
 /**
- * Metrics of the process: memory, garbage collection, lag of the event loop. Their listeners cannot be removed, so all runtimes of a process
- * share them.
+ * Metrics of the process: memory, garbage collection, lag of the event loop. Their listeners cannot be removed, so all
+ * runtimes of a process share them.
  */
 function processMetrics(): Registry {
   if (processRegistry === undefined) {
@@ -235,7 +250,10 @@ function processMetrics(): Registry {
   return processRegistry
 }
 
-/** Prometheus metrics about queued and limited activities, for the shards of this process. Without a queue its label is empty. */
+/**
+ * Prometheus metrics about queued and limited activities, for the shards of this process. The `queue` label is empty if
+ * there is none.
+ */
 export class QueueMetrics {
   readonly #waiting: Gauge
   readonly #running: Gauge
@@ -250,7 +268,9 @@ export class QueueMetrics {
       labelNames: ['queue', 'src'],
       registers: [registry],
     })
-    this.#waiting = new Gauge(metric('perdure_queue_waiting', 'Attempts waiting for a worker, or held back by a limit'))
+    this.#waiting = new Gauge(
+      metric('perdure_queue_waiting', 'Attempts waiting for a worker, or held back by a limit'),
+    )
     this.#running = new Gauge(
       metric('perdure_queue_running', 'Attempts that have left the queue and not ended'),
     )

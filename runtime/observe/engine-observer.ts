@@ -31,8 +31,8 @@ export class EngineObserver implements Observer {
     return new ObservedBatch(this.#deps)
   }
 
-  attempt(order: AttemptRequest): AttemptObserver {
-    return new ObservedAttempt(order, this.#deps)
+  attempt(request: AttemptRequest): AttemptObserver {
+    return new ObservedAttempt(request, this.#deps)
   }
 
   claimed(activity: QueuedActivity, waitedMs: number): void {
@@ -50,7 +50,7 @@ class ObservedBatch implements BatchObserver {
   readonly #spans = new Map<Command, Span>()
   #resumedAt: number
   #steppedMs = 0
-  #departedAt = 0
+  #commitStartedAt = 0
 
   constructor(deps: ObserverDeps) {
     this.#deps = deps
@@ -87,7 +87,7 @@ class ObservedBatch implements BatchObserver {
   }
 
   committing(): void {
-    this.#departedAt = this.#deps.clock.elapsed()
+    this.#commitStartedAt = this.#deps.clock.elapsed()
   }
 
   committed(commit: Commit | undefined, bytes: number): void {
@@ -97,7 +97,7 @@ class ObservedBatch implements BatchObserver {
       counts: this.#counts,
       bytes,
       stepMs: this.#steppedMs,
-      commitMs: this.#deps.clock.elapsed() - this.#departedAt,
+      commitMs: this.#deps.clock.elapsed() - this.#commitStartedAt,
     })
   }
 
@@ -107,15 +107,15 @@ class ObservedBatch implements BatchObserver {
 }
 
 class ObservedAttempt implements AttemptObserver {
-  readonly #order: AttemptRequest
+  readonly #request: AttemptRequest
   readonly #deps: ObserverDeps
   readonly #traced: Traced | undefined
   readonly #beganAt: number
 
-  constructor(order: AttemptRequest, deps: ObserverDeps) {
-    this.#order = order
+  constructor(request: AttemptRequest, deps: ObserverDeps) {
+    this.#request = request
     this.#deps = deps
-    this.#traced = deps.tracing?.attempt(order)
+    this.#traced = deps.tracing?.attempt(request)
     this.#beganAt = deps.clock.elapsed()
   }
 
@@ -131,6 +131,6 @@ class ObservedAttempt implements AttemptObserver {
   ended(outcome: Outcome | 'cancelled'): void {
     const { tracing, metrics, clock } = this.#deps
     if (this.#traced !== undefined) tracing?.endAttempt(this.#traced.span, outcome)
-    metrics?.attemptEnded(this.#order, outcome, clock.elapsed() - this.#beganAt)
+    metrics?.attemptEnded(this.#request, outcome, clock.elapsed() - this.#beganAt)
   }
 }

@@ -6,8 +6,8 @@ export interface Load {
   readonly inboxCommands: number
   /** Commands from outside that were refused because the inbox was full, since the start. */
   readonly inboxRefused: number
-  /** Results, due timers and orders of the engine that are waiting. */
-  readonly insideCommands: number
+  /** Results, due timers and engine operations that are waiting. */
+  readonly internalCommands: number
   /** Commands that actors have sent and no batch has stepped yet. */
   readonly pendingCommands: number
   /** Commands for actors whose version this runtime does not have. */
@@ -21,7 +21,7 @@ export interface Load {
   readonly cacheMisses: number
   readonly journalPosition: number
   readonly journalBytes: number
-  readonly unsettled: Omit<JournalBacklog, 'removed'>
-  /** Age of the oldest unsettled commit in ms; 0 when there is none. */
-  readonly unsettledMs: number
+  readonly unmaterialized: Omit<JournalBacklog, 'removed'>
+  /** Age of the oldest unmaterialized commit in ms; 0 when there is none. */
+  readonly unmaterializedMs: number
 }

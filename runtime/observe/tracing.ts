@@ -1,12 +1,13 @@
 /**
- * OpenTelemetry spans that follow an actor's work across processes and crashes: `send` (a caller waits for its command), `apply` (a step, from
- * its beginning until it is durable), `run` (an attempt of an activity).
+ * OpenTelemetry spans that follow an actor's work across processes and crashes: `send` (a caller waits for its
+ * command), `apply` (a step, from its beginning until it is durable), `run` (an attempt of an activity).
  *
- * The context of an `apply` is put into the command before the step, and the step passes it on to the messages, timers and invocations it
- * makes. So it is stored with them, and any process that continues them continues the trace. Only commands from outside begin a new trace.
+ * The context of an `apply` is put into the command before the step, and the step passes it on to the messages, timers
+ * and invocations it makes. So it is stored with them, and any process that continues them continues the trace. Only
+ * commands from outside begin a new trace.
  *
- * The SDK and its exporter belong to the user. Invariant: if they throw, steps, commits and attempts continue without a span; the first error
- * is reported.
+ * The SDK and its exporter belong to the user. Invariant: if they throw, steps, commits and attempts continue without a
+ * span; the first error is reported.
  */
 import {
   trace as api,
@@ -48,7 +49,10 @@ export class Tracing {
     this.#onFault = onFault
   }
 
-  /** Sends a command from outside, in a span below the caller's active one, or below the context that the command brought. */
+  /**
+   * Sends a command from outside, in a span below the caller's active one, or below the context that the command
+   * brought.
+   */
   async sending(
     command: Command,
     submit: (command: Command) => Promise<AppliedCommand>,
@@ -183,7 +187,7 @@ function contextOf(carried: string | undefined): Context | undefined {
   return parent && api.setSpanContext(ROOT_CONTEXT, parent)
 }
 
-/** The order `recover` concerns everything that an actor had begun; its span is put below the oldest of that. */
+/** The operation `recover` concerns everything that an actor had begun; its span is put below the oldest of that. */
 function recovered(command: Command, before: ActorInstance | undefined): string | undefined {
   if (command.kind !== 'operator' || command.order.type !== 'recover') return undefined
   const { until } = command.order
@@ -216,13 +220,14 @@ function fail(span: Span, message: string): void {
   span.setStatus({ code: SpanStatusCode.ERROR, message })
 }
 
-// W3C trace context as stored in commands: a `traceparent`, and after a space the `tracestate`, if any. An invalid context from outside is
-// ignored.
-
 /** W3C requires that at least 512 characters of `tracestate` are passed on; longer ones are dropped. */
-const CARRIED = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?: ([\x20-\x7e]{1,512}))?$/
+const TRACE_CONTEXT = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?: ([\x20-\x7e]{1,512}))?$/
 
-/** @returns undefined for the context of a span that no tracer has recorded */
+/**
+ * W3C trace context as stored in commands: a `traceparent`, and after a space the `tracestate`, if any. An invalid
+ * context from outside is ignored.
+ * @returns undefined for the context of a span that no tracer has recorded
+ */
 export function formatTrace(of: SpanContext): string | undefined {
   if (!isSpanContextValid(of)) return undefined
   const flags = of.traceFlags.toString(16).padStart(2, '0')
@@ -232,7 +237,7 @@ export function formatTrace(of: SpanContext): string | undefined {
 }
 
 export function parseTrace(carried: string): SpanContext | undefined {
-  const [, traceId, spanId, flags, state] = CARRIED.exec(carried) ?? []
+  const [, traceId, spanId, flags, state] = TRACE_CONTEXT.exec(carried) ?? []
   if (traceId === undefined || spanId === undefined || flags === undefined) return undefined
   const context: SpanContext = {
     traceId,

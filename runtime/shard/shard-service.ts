@@ -331,11 +331,11 @@ export class EmbeddedService implements ActorService {
   load(): Load {
     const { host, inbox, journal } = this.#open()
     const { inside, pending, held } = host.waiting
-    const unsettled = journal.backlog()
+    const unmaterialized = journal.backlog()
     return {
       inboxCommands: inbox.size,
       inboxRefused: inbox.refused,
-      insideCommands: inside,
+      internalCommands: inside,
       pendingCommands: pending.length,
       heldCommands: held,
       deadLetters: journal.countDeadLetters(),
@@ -346,8 +346,9 @@ export class EmbeddedService implements ActorService {
       cacheMisses: host.cache.misses,
       journalPosition: journal.position,
       journalBytes: journal.bytes(),
-      unsettled,
-      unsettledMs: unsettled.since === undefined ? 0 : Math.max(0, this.clock.now() - unsettled.since),
+      unmaterialized,
+      unmaterializedMs:
+        unmaterialized.since === undefined ? 0 : Math.max(0, this.clock.now() - unmaterialized.since),
     }
   }
 

@@ -44,7 +44,10 @@ export interface TestRuntimeOptions {
   /** The start time in ISO 8601. Default: 2026-01-01T00:00:00Z. */
   readonly now?: string
   readonly limits?: Partial<Limits>
-  /** Replacement functions by activity name. Retries and deadlines still apply. A name that no definition has is refused. */
+  /**
+   * Replacement functions by activity name. Retries and deadlines still apply. A name that no definition has is
+   * refused.
+   */
   readonly activities?: ActivityReplacements
   /** As for `createRuntime`. */
   readonly queues?: QueueSettings
@@ -67,7 +70,7 @@ export interface TestRuntime extends Runtime {
   calls<Input = unknown>(src: string): readonly TestCall<Input>[]
 }
 
-const PATIENCE_MS = 1_000
+const ACTIVITY_WAIT_MS = 1_000
 
 export async function createTestRuntime(options: TestRuntimeOptions): Promise<TestRuntime> {
   const logger = options.logger ?? quietLogger()
@@ -94,7 +97,7 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
   readonly #calls: (TestCall & { readonly src: string })[] = []
   readonly #givenUp = new Set<string>()
-  readonly #patienceMs: number
+  readonly #activityWaitMs: number
   readonly #activityNames: ReadonlySet<string>
   readonly #logger: HostLogger
   readonly actor: Runtime['actor']
@@ -110,7 +113,7 @@ export class VirtualTimeRuntime implements TestRuntime {
     if (Number.isNaN(startMs))
       throw new InvalidEventError('createTestRuntime', "'now' as an ISO 8601 time", `'${options.now}'`)
     this.clock = new VirtualClock(startMs, this.#real)
-    this.#patienceMs = options.patienceMs ?? PATIENCE_MS
+    this.#activityWaitMs = options.patienceMs ?? ACTIVITY_WAIT_MS
     const { logger = quietLogger() } = options
     const limits = limitsWith(options.limits, logger)
     this.#logger = logger
@@ -131,7 +134,7 @@ export class VirtualTimeRuntime implements TestRuntime {
           logger,
           holder: thisProcess(),
         }),
-      onAttempt: order => this.#noteCall(order),
+      onAttempt: request => this.#noteCall(request),
     })
     this.actor = this.engine.actor.bind(this.engine)
     this.list = this.engine.list.bind(this.engine)
@@ -144,11 +147,11 @@ export class VirtualTimeRuntime implements TestRuntime {
 
   async advance(ms: number): Promise<void> {
     const until = this.clock.now() + ms
-    await this.#quiet()
-    while (this.clock.ring(until)) await this.#quiet()
+    await this.#untilIdle()
+    while (this.clock.ring(until)) await this.#untilIdle()
     this.clock.moveTo(until)
     this.engine.shard.host.start()
-    await this.#quiet()
+    await this.#untilIdle()
   }
 
   compact(): ReturnType<TestRuntime['compact']> {
@@ -198,8 +201,13 @@ export class VirtualTimeRuntime implements TestRuntime {
         'the name of an activity',
         `'${activity}': did you mean '${meant}'?`,
       )
-    const lacks = `calls: no definition has an activity '${activity}'`
-    warnOnce(lacks, `${lacks}: ${expectedOneOf(activity, this.#activityNames)}`, { activity }, this.#logger)
+    const message = `calls: no definition has an activity '${activity}'`
+    warnOnce(
+      message,
+      `${message}: ${expectedOneOf(activity, this.#activityNames)}`,
+      { activity },
+      this.#logger,
+    )
   }
 
   #noteCall({ token, task, src }: AttemptRequest): void {
@@ -210,7 +218,7 @@ export class VirtualTimeRuntime implements TestRuntime {
   }
 
   /** Waits until nothing is left to step, and running activities have ended or exceeded `patienceMs`. */
-  async #quiet(): Promise<void> {
+  async #untilIdle(): Promise<void> {
     const { host } = this.engine.shard
     const since = this.#real.elapsed()
     for (;;) {
@@ -219,7 +227,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       if (!host.isIdle || host.queues.isScanning || !this.engine.groups.isIdle) continue
       const running = host.runner.runningKeys().filter(key => !this.#givenUp.has(key))
       if (running.length === 0) return
-      if (this.#real.elapsed() - since < this.#patienceMs) {
+      if (this.#real.elapsed() - since < this.#activityWaitMs) {
         await new Promise<void>(resolve => this.#real.after(1, resolve))
         continue
       }

@@ -15,8 +15,8 @@ let shared: HostLogger | undefined
 /** pino is loaded with the first line, so a start that has nothing to report does not wait for it. */
 export function quietLogger(): HostLogger {
   return {
-    warn: (facts, message) => loaded().warn(facts, message),
-    error: (facts, message) => loaded().error(facts, message),
+    warn: (fields, message) => loaded().warn(fields, message),
+    error: (fields, message) => loaded().error(fields, message),
   }
 }
 
@@ -45,7 +45,7 @@ function pinoLogger(): HostLogger | undefined {
       level: 'warn',
       timestamp: () => `,"time":${clock.now()}`,
       // Errors, maps and big integers at any depth are written as in replies.
-      formatters: { log: facts => JSON.parse(toReplyJson(facts)) },
+      formatters: { log: fields => JSON.parse(toReplyJson(fields)) },
       serializers: { err: value => value },
     },
     { write: line => void (isRedirected() ? process.stderr : direct).write(visibleLines(line)) },
@@ -60,14 +60,14 @@ function isRedirected(): boolean {
 /** Writes the same lines as pino. */
 function plainLogger(): HostLogger {
   const clock = new SystemClock()
-  const at = (level: number) => (facts: object, msg: string) => {
+  const at = (level: number) => (fields: object, msg: string) => {
     const head = { level, time: clock.now(), pid: process.pid, hostname: hostname(), name: NAME }
-    process.stderr.write(visibleLines(`${toReplyJson({ ...head, ...facts, msg })}\n`))
+    process.stderr.write(visibleLines(`${toReplyJson({ ...head, ...fields, msg })}\n`))
   }
   return { warn: at(40), error: at(50) }
 }
 
 export interface HostLogger {
-  warn(facts: object, message: string): void
-  error(facts: object, message: string): void
+  warn(fields: object, message: string): void
+  error(fields: object, message: string): void
 }

@@ -5,7 +5,7 @@ import type { Attributes, Where } from '../../actors/model/attributes.js'
 import type { Command } from '../../actors/model/command.js'
 import type { Commit } from '../../actors/model/commit.js'
 import type { Journal, ListFilter } from '../../actors/ports/journal.js'
-import { atOnce } from '../../journal/index.js'
+import { runToCompletion } from '../../journal/index.js'
 import { type Applied, type CommitExtras, CommitMaker, remove, T0 } from '../support/journal-commits.js'
 import { pendingWorkAddresses } from '../support/pending-work-pages.js'
 import { keepingContract } from './journal-keeping.contract.js'
@@ -382,7 +382,7 @@ export function journalContract(name: string, kind: JournalKind): void {
             )
             break
           }
-          assert.equal(atOnce(journal.counting({ type: 'order' })), 700)
+          assert.equal(runToCompletion(journal.counting({ type: 'order' })), 700)
         })
 
         it('lists and counts only roots on request', async () => {

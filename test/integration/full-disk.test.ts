@@ -119,7 +119,11 @@ function assertTold(args: readonly string[], env: NodeJS.ProcessEnv, cause: RegE
 
 test('a file size limit is reached', t => {
   if (spawnSync('prlimit', ['--version']).status !== 0) return t.skip('needs prlimit')
-  assertTold([join(directory(t), 'data')], {}, /^counter\/a: .*not enough disk space for .*journal\.db.*EFBIG/)
+  assertTold(
+    [join(directory(t), 'data')],
+    {},
+    /^counter\/a: .*not enough disk space for .*journal\.db.*EFBIG/,
+  )
 })
 
 test('a disk quota is used up', t => {

@@ -166,7 +166,10 @@ describe('a backup', () => {
     }
     const { journal } = await journalIn(at('data'))
     try {
-      await assert.rejects(journal.backup(join(at('disk'), 'backup')), refusal('JournalFull', /not enough disk space/))
+      await assert.rejects(
+        journal.backup(join(at('disk'), 'backup')),
+        refusal('JournalFull', /not enough disk space/),
+      )
       assert.deepEqual(readdirSync(at('disk')), [])
       await assert.rejects(journal.backup(at('disk')), refusal('DirectoryUnwritable', /mount point/))
     } finally {

@@ -35,10 +35,14 @@ export function checkHighWater(
   }
   if (mark.number === 0) return
   if (mark.number > end.number)
-    throw truncated(files, `it ends at position ${end.position}, but position ${mark.position} was committed`, {
-      from: end.position + 1,
-      to: mark.position,
-    })
+    throw truncated(
+      files,
+      `it ends at position ${end.position}, but position ${mark.position} was committed`,
+      {
+        from: end.position + 1,
+        to: mark.position,
+      },
+    )
   const marked = segments.stub(mark.number)
   if (marked?.hash.equals(mark.hash)) return
   // The mark may lag so far that its commit was removed since. `next` checks that the gap is covered by a hash.
@@ -59,15 +63,15 @@ export interface Materialized {
 }
 
 export function readMaterialized(db: Connection): Materialized {
-  const facts = new Map<string, unknown>()
+  const values = new Map<string, unknown>()
   for (const { name, value } of db.prepare('SELECT name, value FROM fact').all() as FactRow[])
-    facts.set(name, value)
-  const pending = facts.get(materializedFact.pending) as Buffer | undefined
-  if (pending !== undefined && crc32(pending) !== facts.get(materializedFact.pendingCrc))
+    values.set(name, value)
+  const pending = values.get(materializedFact.pending) as Buffer | undefined
+  if (pending !== undefined && crc32(pending) !== values.get(materializedFact.pendingCrc))
     throw new SetupError('JournalCorrupt', `${db.name}: the list of pending commands is damaged`, {
       file: db.name,
     })
-  return { number: (facts.get(materializedFact.number) as number | undefined) ?? 0, pending }
+  return { number: (values.get(materializedFact.number) as number | undefined) ?? 0, pending }
 }
 
 /**
@@ -75,13 +79,14 @@ export function readMaterialized(db: Connection): Materialized {
  * @throws SetupError `JournalCorrupt` if one is damaged.
  */
 export function* unmaterializedSegments(db: Connection, segments: SegmentTable): IterableIterator<Segment> {
-  yield* wholeSegments(segments, readMaterialized(db).number)
+  yield* segmentsWithRecords(segments, readMaterialized(db).number)
 }
 
 /** The commits after the one of that number, with their records. @throws SetupError `JournalCorrupt` */
-export function* wholeSegments(segments: SegmentTable, after: number): IterableIterator<Segment> {
+export function* segmentsWithRecords(segments: SegmentTable, after: number): IterableIterator<Segment> {
   for (const { stub, entries, records } of segments.walkFrom(after + 1)) {
-    if (entries === undefined || records === undefined) throw segments.corrupt(stub, 'its entries or records are missing')
+    if (entries === undefined || records === undefined)
+      throw segments.corrupt(stub, 'its entries or records are missing')
     yield { ...stub, entries, records }
   }
 }

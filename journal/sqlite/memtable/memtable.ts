@@ -13,7 +13,7 @@ import type { RecordIndex, Removals, StateAt } from '../../../actors/model/commi
 import type { DueActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { letterId } from '../../common/query.js'
 import { keptSnapshots } from '../../common/snapshots.js'
-import { isPatched, type RecordHead, stateIn, statePatched, wholeRecord } from '../../segment/rows.js'
+import { isPatched, type RecordHead, stateIn, statePatched, withFullState } from '../../segment/rows.js'
 import {
   baseAt,
   type PackedSegment,
@@ -120,7 +120,7 @@ export class MemTable {
   }
 
   /** Marks the letters for these roots and their children as removed. */
-  settleLettersOf(roots: readonly Address[], letters: Iterable<StoredDeadLetter>): void {
+  removeLettersOf(roots: readonly Address[], letters: Iterable<StoredDeadLetter>): void {
     const removed = new Set(roots)
     for (const { id, command } of letters)
       if (removed.has(rootOf(command.target))) this.settledLetters.add(id)
@@ -130,7 +130,7 @@ export class MemTable {
     for (const [index, { address, seq, position }] of bases.entries())
       this.bases.set(address, { seq, position, record: baseAt(segment.records, recordCount, index) })
     for (const root of roots) this.removed.set(root, segment.last)
-    this.settleLettersOf(roots, this.deadLetters.values())
+    this.removeLettersOf(roots, this.deadLetters.values())
     if (isErasure) {
       this.erasure = segment.number
       this.#removedSince = Number.POSITIVE_INFINITY
@@ -190,7 +190,7 @@ export class MemTableActor implements RecordHead {
   snapshots: readonly KeptRecord[] = []
   readonly #segments: readonly PackedSegment[]
   /** Three numbers per entry: its seq, the index of its segment in the memtable, and its index in the segment. */
-  readonly #places: number[] = []
+  readonly #locations: number[] = []
   #segment: PackedSegment
   #recordAt: number
   /** The full state, if the record holds a patch. */
@@ -235,7 +235,7 @@ export class MemTableActor implements RecordHead {
   }
 
   addEntry(seq: number, segment: number, index: number): void {
-    this.#places.push(seq, segment, index)
+    this.#locations.push(seq, segment, index)
   }
 
   keepSnapshot(): void {
@@ -247,7 +247,7 @@ export class MemTableActor implements RecordHead {
   get record(): Buffer | undefined {
     const bytes = this.#bytes
     if (!isPatched(bytes)) return bytes
-    return this.#state && wholeRecord(bytes, this.#state)
+    return this.#state && withFullState(bytes, this.#state)
   }
 
   /** Undefined if the record is a patch on a damaged base. */
@@ -263,26 +263,27 @@ export class MemTableActor implements RecordHead {
   }
 
   get entryCount(): number {
-    return this.#places.length / NUMBERS_PER_ENTRY
+    return this.#locations.length / NUMBERS_PER_ENTRY
   }
 
   /** The entries with indexes in `[from, to)`, oldest first. */
   entries(from = 0, to = this.entryCount): EntryLocation[] {
-    const places: EntryLocation[] = []
+    const locations: EntryLocation[] = []
     const end = Math.min(to, this.entryCount) * NUMBERS_PER_ENTRY
     for (let at = from * NUMBERS_PER_ENTRY; at < end; at += NUMBERS_PER_ENTRY) {
-      const segment = this.#segments[this.#places[at + 1]!]!
-      places.push({ seq: this.#places[at]!, segment, index: this.#places[at + 2]! })
+      const segment = this.#segments[this.#locations[at + 1]!]!
+      locations.push({ seq: this.#locations[at]!, segment, index: this.#locations[at + 2]! })
     }
-    return places
+    return locations
   }
 }
 
 const NUMBERS_PER_ENTRY = 3
 
-// Min-heap of due times for the actors in a memtable. Deletion is lazy: an updated actor is pushed again, and outdated
-// items are dropped when they reach the top.
-
+/**
+ * Min-heap of due times for the actors in a memtable. Deletion is lazy: an updated actor is pushed again, and outdated
+ * items are dropped when they reach the top.
+ */
 export class DueHeap {
   readonly #items = new TinyQueue<DueActor>([], (a, b) => (isBefore(a, b) ? -1 : 1))
   readonly #isCurrent: (item: DueActor) => boolean

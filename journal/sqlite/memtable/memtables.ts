@@ -40,7 +40,7 @@ export class MemTables {
     current.add(segment, contents)
     if (contents.removals === undefined) return
     const { roots } = contents.removals
-    current.settleLettersOf(roots, this.deadLetters())
+    current.removeLettersOf(roots, this.deadLetters())
     for (const id of this.#rows.lettersOf(roots)) current.settledLetters.add(id)
   }
 

@@ -193,7 +193,7 @@ function rangesOf({ in: these, gt, gte, lt, lte }: Comparison): Omit<IndexRange,
 /** SQLite sorts numbers before text, and text before blobs. */
 const AFTER_ALL_TEXT = Buffer.alloc(0)
 
-/** SQLite may read the decimal digits of a fraction as the neighbouring number. */
+/** SQLite may read the decimal digits of a fraction as the neighboring number. */
 const FRACTION_OFF = 2 ** -50
 
 /** A bound whose end, from where the index's order cannot be relied on, is replaced. */

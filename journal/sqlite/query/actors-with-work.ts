@@ -36,7 +36,7 @@ export class ActorsWithWork {
       const last = found.at(-1)
       if (last === undefined) return []
       this.#after = last.address
-      const page = found.flatMap(({ read }) => whole(read))
+      const page = found.flatMap(({ read }) => readIfIntact(read))
       if (page.length > 0) return page
     }
   }
@@ -71,7 +71,7 @@ export class ActorsWithWork {
 }
 
 /** Skips an unreadable record. Its damage has already been reported. */
-function whole(read: () => StoredRecord): StoredRecord[] {
+function readIfIntact(read: () => StoredRecord): StoredRecord[] {
   try {
     return [read()]
   } catch (error) {

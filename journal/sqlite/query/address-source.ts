@@ -1,29 +1,29 @@
-/** Reads addresses in order, also from an index that is in another order: then all its rows are read for each page. */
+/** Reads addresses in order, a page at a time. An index that is in another order is read completely for each page. */
 
 import type { Address } from '../../../actors/model/address.js'
 import type { SortKey } from '../../../actors/model/list.js'
 import type { TimeSliced } from '../../../actors/ports/journal.js'
 import type { Connection, Statement } from '../../files/database.js'
 
-export interface Stretch {
+export interface AddressPage {
   readonly addresses: readonly Address[]
   /** The page contains all addresses up to this one. Undefined: there are no more. */
   readonly end: Address | undefined
 }
 
 /** Returns the next `length` addresses after one; fewer at the end. */
-export type AddressSource = (after: Address, length: number) => TimeSliced<Stretch>
+export type AddressSource = (after: Address, length: number) => TimeSliced<AddressPage>
 
-/** Rows of an index that are read in one share. */
-const SHARE_ROWS = 512
+/** Rows of an index that are read in one time slice. */
+const SLICE_ROWS = 512
 /** The same when each row is returned. */
 const SORTED_ROWS = 256
 
 /** For an index in address order. */
 export function addressesIn(next: AddressesAfter): AddressSource {
-  // biome-ignore lint/correctness/useYield: one share
+  // biome-ignore lint/correctness/useYield: one time slice
   return function* (after, length) {
-    return stretchOf(next(after, length), length)
+    return addressPageOf(next(after, length), length)
   }
 }
 
@@ -56,7 +56,7 @@ export class SecondaryIndex {
       .pluck()
     this.#after = db.prepare(
       `SELECT ${value} AS value, no FROM ${table}
-       WHERE ${name} = @name AND (${value}, no) > (@value, @no) AND ${value} <= @to ORDER BY ${value}, no LIMIT 1 OFFSET ${SHARE_ROWS}`,
+       WHERE ${name} = @name AND (${value}, no) > (@value, @no) AND ${value} <= @to ORDER BY ${value}, no LIMIT 1 OFFSET ${SLICE_ROWS}`,
     )
     const rows = `SELECT ${value} AS value, no, address FROM ${table} WHERE ${name} = @name`
     this.#ascending = db.prepare(
@@ -89,7 +89,7 @@ export class SecondaryIndex {
     return (after, length) => this.#first(ranges, after, length)
   }
 
-  /** The rows of a range in the order of their values, a share at a time. */
+  /** The rows of a range in the order of their values, one time slice at a time. */
   *byValue(range: IndexRange, isDescending: boolean): Generator<readonly SortKey[]> {
     const next = isDescending ? this.#descending : this.#ascending
     let cursor: Cursor | undefined = isDescending
@@ -102,7 +102,7 @@ export class SecondaryIndex {
     }
   }
 
-  *#first(ranges: readonly IndexRange[], after: Address, length: number): TimeSliced<Stretch> {
+  *#first(ranges: readonly IndexRange[], after: Address, length: number): TimeSliced<AddressPage> {
     let first: Address[] = []
     for (const range of ranges)
       for (let cursor: Cursor | undefined = { value: range.from, no: -1 }; cursor !== undefined; ) {
@@ -115,7 +115,7 @@ export class SecondaryIndex {
         cursor = next
         yield
       }
-    return stretchOf(first, length)
+    return addressPageOf(first, length)
   }
 }
 
@@ -130,6 +130,6 @@ export function merged(one: readonly Address[], other: readonly Address[]): Addr
   return all.concat(one.slice(at))
 }
 
-function stretchOf(addresses: readonly Address[], length: number): Stretch {
+function addressPageOf(addresses: readonly Address[], length: number): AddressPage {
   return { addresses, end: addresses.length < length ? undefined : addresses.at(-1) }
 }

@@ -38,11 +38,11 @@ export class Letters {
   }
 
   find(id: string): StoredDeadLetter | undefined {
-    const place = deadLetterLocation(id)
+    const location = deadLetterLocation(id)
     const memTables = this.#memTables()
-    if (place === undefined || memTables.isLetterRemoved(id)) return undefined
-    if (place.commit >= memTables.firstNumber) return memTables.deadLetter(id)
-    return this.#table.find(place)
+    if (location === undefined || memTables.isLetterRemoved(id)) return undefined
+    if (location.commit >= memTables.firstNumber) return memTables.deadLetter(id)
+    return this.#table.find(location)
   }
 
   /** Runs several queries: call it within a transaction. */
@@ -50,8 +50,8 @@ export class Letters {
     const memTables = this.#memTables()
     const before = memTables.firstNumber
     const gone = [...memTables.settledLetters()].filter(id => {
-      const place = deadLetterLocation(id)
-      return place !== undefined && place.commit < before && this.#table.find(place) !== undefined
+      const location = deadLetterLocation(id)
+      return location !== undefined && location.commit < before && this.#table.find(location) !== undefined
     })
     const kept = memTables.deadLetters().filter(letter => !memTables.isLetterRemoved(letter.id))
     return this.#table.count(before) - gone.length + kept.length
@@ -88,14 +88,14 @@ export class LetterTable {
 
   /** Iterates over the letters after an id whose commit number is below `before`, oldest first. */
   *between(after: string | undefined, before: number): IterableIterator<StoredDeadLetter> {
-    const place = after === undefined ? START : deadLetterLocation(after)
-    if (place === undefined) return
-    for (const row of this.#page.iterate({ ...place, before }) as IterableIterator<LetterRow>)
+    const location = after === undefined ? START : deadLetterLocation(after)
+    if (location === undefined) return
+    for (const row of this.#page.iterate({ ...location, before }) as IterableIterator<LetterRow>)
       yield letterOf(row)
   }
 
-  find(place: DeadLetterLocation): StoredDeadLetter | undefined {
-    const row = this.#find.get(place) as LetterRow | undefined
+  find(location: DeadLetterLocation): StoredDeadLetter | undefined {
+    const row = this.#find.get(location) as LetterRow | undefined
     return row && letterOf(row)
   }
 

@@ -69,7 +69,9 @@ export class HistoryTable {
     const stub = this.#segments.at(position)
     const bytes = stub && this.#segments.entries(stub)
     if (stub === undefined || bytes === undefined)
-      throw new Error(`the entry at position ${position} is listed in a history page, but its segment is missing`)
+      throw new Error(
+        `the entry at position ${position} is listed in a history page, but its segment is missing`,
+      )
     const index = position - stub.first
     into.add(entryAt(bytes, index), entryBytes(bytes, index))
   }

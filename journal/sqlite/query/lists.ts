@@ -1,7 +1,6 @@
 /**
- * Lists and counts actors as of the last commit: those in tables, and those whose commits are not in tables yet. A list
- * made in shares contains each matching actor once. An actor that changes meanwhile is judged by its state when it is
- * read.
+ * Lists and counts actors as of the last commit, from the tables and the memtables. A time-sliced list contains each
+ * matching actor once. An actor that changes meanwhile is matched by its state when it is read.
  */
 
 import { type Address, idOf, parentOf, rootOf } from '../../../actors/model/address.js'
@@ -22,12 +21,12 @@ import { unorderedFrom } from '../tables/attribute-text.js'
 import type { ActorIndex } from './actor-index.js'
 import { merged } from './address-source.js'
 
-/** Number of rows, and of actors that are not in tables yet, that one share reads. */
-const SHARE_ROWS = 48
-const SHARE_MEM_TABLE_ACTORS = 1_024
+/** Number of rows, and of memtable actors, that one time slice reads. */
+const SLICE_ROWS = 48
+const SLICE_MEM_TABLE_ACTORS = 1_024
 /** Number of addresses read at a time; some of them may not match. */
-const STRETCH_MIN = 256
-const STRETCH_MAX = 16_384
+const ADDRESS_PAGE_MIN = 256
+const ADDRESS_PAGE_MAX = 16_384
 
 export class Lists {
   readonly #table: ActorTable
@@ -53,7 +52,7 @@ export class Lists {
       inMemory: yield* this.#matchesInMemTables(filter, ''),
       indexed: this.#index.inOrder(filter, order),
       matching: address => {
-        const actor = this.#now(address)
+        const actor = this.#current(address)
         return actor !== undefined && matches(filter, actor) ? actor : undefined
       },
       eachMatching: take =>
@@ -89,7 +88,7 @@ export class Lists {
       inMemory.length === 0 ? [] : recent.filter(isActiveChild).map(one => rootOf(one.address)),
     )
     const hasActiveChild = (root: Address): boolean =>
-      busy.has(root) || this.#table.activeBelow(root).some(child => this.#now(child)?.status === 'active')
+      busy.has(root) || this.#table.activeBelow(root).some(child => this.#current(child)?.status === 'active')
     return [...inMemory, ...this.#table.ended(type, until, limit, from)]
       .sort((a, b) => a.at - b.at || byAddress(a, b))
       .slice(0, limit)
@@ -109,16 +108,16 @@ export class Lists {
   ): TimeSliced<void> {
     const inMemory = yield* this.#matchesInMemTables(filter, after)
     const rows = this.#index.source(filter, limit)
-    const length = Math.min(STRETCH_MAX, Math.max(STRETCH_MIN, 2 * limit))
-    let [next, looked] = [0, 0]
+    const length = Math.min(ADDRESS_PAGE_MAX, Math.max(ADDRESS_PAGE_MIN, 2 * limit))
+    let [next, scanned] = [0, 0]
     for (let from = after; ; ) {
       const { addresses, end } = yield* rows(from, length)
       const begin = next
       while (next < inMemory.length && (end === undefined || inMemory[next]! <= end)) next++
       for (const address of merged(addresses, inMemory.slice(begin, next))) {
-        const actor = this.#now(address)
+        const actor = this.#current(address)
         if (actor !== undefined && matches(filter, actor) && !take(actor)) return
-        if (++looked % SHARE_ROWS === 0) yield
+        if (++scanned % SLICE_ROWS === 0) yield
       }
       if (end === undefined) return
       from = end
@@ -127,15 +126,15 @@ export class Lists {
 
   *#matchesInMemTables(filter: ListFilter, after: Address): TimeSliced<Address[]> {
     const found: Address[] = []
-    let looked = 0
+    let scanned = 0
     for (const actor of this.#memTables().actors()) {
       if (actor.address > after && matches(filter, listedActor(actor, actor.index))) found.push(actor.address)
-      if (++looked % SHARE_MEM_TABLE_ACTORS === 0) yield
+      if (++scanned % SLICE_MEM_TABLE_ACTORS === 0) yield
     }
     return found.sort()
   }
 
-  #now(address: Address): ListedActor | undefined {
+  #current(address: Address): ListedActor | undefined {
     const inMemory = this.#memTables().find(address)
     if (inMemory !== undefined) return listedActor(inMemory, inMemory.index)
     return this.#memTables().isRemoved(address) ? undefined : this.#table.listed(address)
@@ -184,9 +183,6 @@ function actorCounts(table: ActorTable, memTables: MemTables): ActorCount[] {
   return [...counts.values()].filter(({ count }) => count > 0).sort(byKind)
 }
 
-// Makes a page of a list that is ordered by an attribute. There are two ways: read the attribute's index in order until the page is full,
-// which is fast when many actors match; or sort all that match, which is fast when few do. Both run in turns, and the first to end decides.
-
 export interface OrderedSources {
   /** Rows of the attribute's index in the order of their values; those with equal values in any order. */
   readonly indexed: Iterable<readonly SortKey[]>
@@ -197,9 +193,14 @@ export interface OrderedSources {
   eachMatching(take: (actor: ListedActor) => void): TimeSliced<void>
 }
 
-/** Actors that one share reads. */
-const SHARE_ACTORS = 48
+/** Actors that one time slice reads. */
+const SLICE_ACTORS = 48
 
+/**
+ * Makes a page of a list that is ordered by an attribute. There are two ways: read the attribute's index in order until
+ * the page is full, which is fast when many actors match; or sort all that match, which is fast when few do. Both run
+ * in turns, and the first to finish gives the result.
+ */
 function* orderedPage(
   order: AttributeOrder,
   limit: number,
@@ -209,10 +210,10 @@ function* orderedPage(
   const byIndex = readIndex(order, page, sources)
   const byFilter = sources.eachMatching(actor => page.add(actor))
   // Enough for the index alone if a third of the actors match.
-  const headStart = (3 * limit) / SHARE_ACTORS + 2
-  for (let shares = 0; byIndex.next().done !== true; shares++) {
+  const headStart = (3 * limit) / SLICE_ACTORS + 2
+  for (let slices = 0; byIndex.next().done !== true; slices++) {
     yield
-    if (shares > headStart && byFilter.next().done === true) break
+    if (slices > headStart && byFilter.next().done === true) break
   }
   return page.actors()
 }
@@ -225,7 +226,7 @@ function* readIndex(
   let read = 0
   for (const address of inMemory) {
     page.add(matching(address))
-    if (++read % SHARE_ACTORS === 0) yield
+    if (++read % SLICE_ACTORS === 0) yield
   }
   for (const rows of indexed) {
     for (const row of rows) {
@@ -234,7 +235,7 @@ function* readIndex(
       const isOutside = !order.isAfterPosition(row) || (last !== undefined && order.compare(row, last) > 0)
       if (isOutside && isExact(row)) continue
       page.add(matching(row.address))
-      if (++read % SHARE_ACTORS === 0) yield
+      if (++read % SLICE_ACTORS === 0) yield
     }
     yield
   }
@@ -245,7 +246,7 @@ function isExact({ value }: SortKey): boolean {
   return typeof value === 'string' ? unorderedFrom(value) === -1 : Number.isSafeInteger(value)
 }
 
-/** Whether the index may have the two in another order. It may have a fraction as its neighbouring number. */
+/** Whether the index may have the two in another order. It may have a fraction as its neighboring number. */
 function isNear({ value: one }: SortKey, { value: other }: SortKey): boolean {
   if (typeof one === 'string' && typeof other === 'string') {
     const at = unorderedFrom(one)

@@ -1,4 +1,7 @@
-/** The readers of one connection to a journal. They are made again when a compaction has replaced the file. */
+/**
+ * The readers of one connection to a journal, and the decoding of stored commits. The readers are created again when a
+ * compaction has replaced the file.
+ */
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { StateAt } from '../../../actors/model/commit.js'
@@ -11,7 +14,7 @@ import {
   stateIn,
   statePatched,
   unpackRecord,
-  wholeRecord,
+  withFullState,
 } from '../../segment/rows.js'
 import { contentsOf, entryAt, keptIndexes, recordsIn, tailOf } from '../../segment/segment.js'
 import { unmaterializedSegments } from '../memtable/load.js'
@@ -26,7 +29,7 @@ import { HistoryTable } from './history.js'
 import { Lists } from './lists.js'
 import { Records } from './records.js'
 
-export class Tables {
+export class Readers {
   readonly db: Connection
   readonly segments: SegmentTable
   readonly actors: ActorTable
@@ -37,7 +40,7 @@ export class Tables {
   readonly letters: Letters
   readonly fingerprints: FingerprintTable
   readonly metadataRow: MetadataRow
-  readonly attributePlace: AttributeProgress
+  readonly attributeProgress: AttributeProgress
   readonly #states: MaterializedStates
   memTables: MemTables
 
@@ -60,7 +63,7 @@ export class Tables {
     this.letters = new Letters(new LetterTable(db), memTables)
     this.fingerprints = new FingerprintTable(db)
     this.metadataRow = new MetadataRow(db)
-    this.attributePlace = new AttributeProgress(db)
+    this.attributeProgress = new AttributeProgress(db)
   }
 
   /** Loads the commits that are not yet materialized. Call it within a transaction. */
@@ -73,7 +76,7 @@ export class Tables {
 }
 
 /** Decodes the retained commits of a journal, in order. */
-export function* keptCommits(segments: Iterable<KeptSegment>): IterableIterator<StoredCommit> {
+export function* storedCommits(segments: Iterable<KeptSegment>): IterableIterator<StoredCommit> {
   const walked = new WalkedRecords()
   for (const { stub, entries, records } of segments) {
     if (entries === undefined) continue
@@ -99,7 +102,7 @@ class WalkedRecords {
       const state = isPatched(bytes) ? before && statePatched(bytes, before) : stateIn(bytes)
       if (state === undefined) return []
       this.#states.set(address, { seq, state })
-      return unpackRecord(isPatched(bytes) ? wholeRecord(bytes, state) : bytes)
+      return unpackRecord(isPatched(bytes) ? withFullState(bytes, state) : bytes)
     })
   }
 }

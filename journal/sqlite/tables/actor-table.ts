@@ -54,7 +54,7 @@ interface RecordRow extends StoredRow {
 }
 
 const EVERY_SNAPSHOT = { before: Number.MAX_SAFE_INTEGER, newest: SNAPSHOTS_KEPT }
-/** `hidden` is registered by `SqliteJournal`: whether a memtable shadows the actor's row. */
+/** `hidden` is registered in query/readers.ts: whether a memtable shadows the actor's row. */
 const VISIBLE = 'NOT hidden(address)'
 /** Matches addresses without a child path. */
 const IS_ROOT = "instr(substr(address, instr(address, '/') + 1), '/') = 0"
@@ -123,7 +123,7 @@ export class ActorTable {
   }
 
   #open(row: RecordRow, address: Address): StoredRecord {
-    const record = opened(row, address)
+    const record = decodeRow(row, address)
     if (typeof record !== 'string') return { record }
     const older = this.older(address, row.seq, record)
     // The seq of a damaged row cannot be trusted, so it is taken from the history.
@@ -147,7 +147,7 @@ export class ActorTable {
     const row = this.#record.get(address) as RecordRow | undefined
     if (row === undefined) return undefined
     if (row.seq <= seq) {
-      const record = opened(row, address)
+      const record = decodeRow(row, address)
       if (typeof record !== 'string') return record
       this.#report({ what: 'record', address, seq: row.seq, reason: record })
     }
@@ -181,7 +181,7 @@ export class ActorTable {
   baseAt(address: Address, seq: number): ActorRecord | undefined {
     const sql = `SELECT seq, checksum, record FROM history_base
       WHERE actor = (SELECT no FROM actor WHERE address = ?) AND seq <= ?`
-    return this.#firstWhole(this.#prepare(sql).all(address, seq) as StoredRow[], address)
+    return this.#firstIntact(this.#prepare(sql).all(address, seq) as StoredRow[], address)
   }
 
   /** The kind (actor-index.ts) of each row of these roots and their children. */
@@ -234,12 +234,12 @@ export class ActorTable {
     seq: number,
     { before, newest }: { before: number; newest: number } = EVERY_SNAPSHOT,
   ): ActorRecord | undefined {
-    return this.#firstWhole(this.#snapshots.all({ address, seq, before, newest }) as StoredRow[], address)
+    return this.#firstIntact(this.#snapshots.all({ address, seq, before, newest }) as StoredRow[], address)
   }
 
-  #firstWhole(rows: readonly StoredRow[], address: Address): ActorRecord | undefined {
+  #firstIntact(rows: readonly StoredRow[], address: Address): ActorRecord | undefined {
     for (const row of rows) {
-      const record = opened(row, address)
+      const record = decodeRow(row, address)
       if (typeof record !== 'string') return record
       this.#report({ what: 'snapshot', address, seq: row.seq, reason: record })
     }
@@ -256,7 +256,7 @@ export class ActorTable {
 }
 
 /** Returns the record, or a description of its damage. */
-function opened(row: StoredRow, address: Address): ActorRecord | string {
+function decodeRow(row: StoredRow, address: Address): ActorRecord | string {
   if (crc32(row.record) !== row.checksum) return 'it does not match its checksum'
   const record = unpackRecord(row.record)
   return record.address === address ? record : `it belongs to ${record.address}`

@@ -1,4 +1,7 @@
-/** Stores the journal's metadata in a `fact` row, written with each commit that changes it. */
+/**
+ * Small tables beside commits and actors. `fact` is a key-value table that holds the journal's metadata, the base of a
+ * checkpoint and the progress of backfills; `fingerprint` has a row for each version of a type.
+ */
 
 import type { AttributesEntered } from '../../../actors/ports/journal.js'
 import { emptyMetadata, type JournalMetadata } from '../../common/journal-metadata.js'
@@ -6,6 +9,7 @@ import type { Connection, Statement } from '../../files/database.js'
 
 const METADATA_FACT = 'place'
 
+/** Stores the journal's metadata in a `fact` row, written with each commit that changes it. */
 export class MetadataRow {
   readonly #read: Statement
   readonly #write: Statement
@@ -27,11 +31,9 @@ export class MetadataRow {
   }
 }
 
-// In a journal created from an image, the hash chain starts after the image's last materialized commit.
-
 const CHECKPOINT_FACT = 'image'
 
-/** The number of that commit; 0 if the chain is complete. */
+/** The commit after which the hash chain starts, in a journal created from a checkpoint; 0 if the chain is complete. */
 export function readCheckpointBase(db: Connection): number {
   return (
     (db.prepare('SELECT value FROM fact WHERE name = ?').pluck().get(CHECKPOINT_FACT) as

@@ -200,7 +200,7 @@ const attributesOf = (row: 'new' | 'old') => `
  * Index tables for list queries, maintained by triggers. They are keyed by creation order instead of address, because
  * new actors with scattered addresses would each dirty a different page.
  *
- * Rows of earlier releases have no kind until journal/sqlite/writer/kind-rows.ts reaches them. Meanwhile `actor_count` counts the
+ * Rows of earlier releases have no kind until writer/kind-rows.ts reaches them. Meanwhile `actor_count` counts the
  * roots among them, and the fact `kinds` records the progress.
  */
 const lists = `

@@ -1,8 +1,8 @@
 /**
  * Stores segments, finds them by position and iterates over them. Everything read is verified against its hash.
  *
- * In a journal created from an image, the chain starts at the image's last materialized commit. Only the hash of that
- * commit is stored, and nothing of earlier ones.
+ * In a journal created from a checkpoint, the chain starts at the checkpoint's last materialized commit. Only the hash
+ * of that commit is stored, and nothing of earlier ones.
  *
  * The chain keeps the original hashes of commits. `kept_hash` covers what removal has changed since: the remaining
  * bytes of a segment, or the gap between a segment without entries and the row before it.
@@ -198,8 +198,8 @@ export class SegmentTable {
     const row = this.#entries.get(stub.number) as { bytes: Buffer; keptHash: Buffer | null } | undefined
     if (row === undefined) return undefined
     const { bytes, keptHash } = row
-    const isWhole = keptHash?.equals(remainderHash(stub, bytes)) ?? sha256(bytes).equals(stub.entriesHash)
-    if (!isWhole) throw this.corrupt(stub, 'its entries do not match their hash')
+    const isIntact = keptHash?.equals(remainderHash(stub, bytes)) ?? sha256(bytes).equals(stub.entriesHash)
+    if (!isIntact) throw this.corrupt(stub, 'its entries do not match their hash')
     return bytes
   }
 

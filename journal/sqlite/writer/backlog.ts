@@ -103,7 +103,10 @@ export class Backlog {
     return this.#materializing === undefined && this.#active.segments.length === 0
   }
 
-  /** A generous estimate of the bytes that the rows of both memtables take: a history as JSON is larger than its segments. */
+  /**
+   * A generous estimate of the bytes that the rows of both memtables take: a history as JSON is larger than its
+   * segments.
+   */
   get rowBytes(): number {
     return rowBytesOf(this.#active) + (this.#materializing ? rowBytesOf(this.#materializing.memTable) : 0)
   }

@@ -102,11 +102,11 @@ export class HistoryJson {
     return to.value() && this.#put('}')
   }
 
-  #fieldOrNull(isThere: boolean): boolean {
+  #fieldOrNull(isPresent: boolean): boolean {
     const to = this.#to
     to.literal(',')
-    if (isThere && !to.isUndefined) return to.value()
-    return (!isThere || to.skip(1)) && this.#put('null')
+    if (isPresent && !to.isUndefined) return to.value()
+    return (!isPresent || to.skip(1)) && this.#put('null')
   }
 
   #put(text: string): boolean {
@@ -122,9 +122,9 @@ const KINDS = Object.fromEntries(
 
 function entryJson(entry: JournalEntry): string {
   const { seq, position, at, command, outcome, value, error } = entry
-  const formatValue = value === undefined ? 'null' : toJson(value)
-  const formatError = error === undefined ? 'null' : toJson(error)
-  return `[${seq},${position},${at},"${command.kind}","${outcome}",${toJson(commandAsEvent(command))},${formatValue},${formatError}]`
+  const valueJson = value === undefined ? 'null' : toJson(value)
+  const errorJson = error === undefined ? 'null' : toJson(error)
+  return `[${seq},${position},${at},"${command.kind}","${outcome}",${toJson(commandAsEvent(command))},${valueJson},${errorJson}]`
 }
 
 const FIRST_BYTES = 16 * 1024
@@ -144,8 +144,8 @@ const BACKSLASH = 0x5c
 const TEN_DIGITS = 10_000_000_000
 
 /**
- * Transcodes stored plain values (`actors/codec/plain-writer.ts`) to JSON without creating objects. The output is identical
- * to that of `toJson`.
+ * Transcodes stored plain values (`actors/codec/plain-writer.ts`) to JSON without creating objects. The output is
+ * identical to that of `toJson`.
  *
  * `value` returns false at the first value that is not plain; the caller must then fall back.
  */
@@ -222,13 +222,13 @@ class JsonWriter {
 
   /** Writes ASCII text verbatim. */
   literal(text: string): void {
-    this.#makeRoom(text.length)
+    this.#reserve(text.length)
     for (let index = 0; index < text.length; index++) this.#to[this.#end++] = text.charCodeAt(index)
   }
 
   /** Writes text that is already JSON. */
   json(text: string): void {
-    this.#makeRoom(Buffer.byteLength(text))
+    this.#reserve(Buffer.byteLength(text))
     this.#end += this.#to.write(text, this.#end)
   }
 
@@ -318,7 +318,7 @@ class JsonWriter {
     for (let item = 0; item < count; item++) {
       if (item > 0) this.#to[this.#end++] = COMMA
       if (!this.value()) return false
-      this.#makeRoom(WORD_BYTES)
+      this.#reserve(WORD_BYTES)
     }
     this.literal(']')
     return true
@@ -329,10 +329,10 @@ class JsonWriter {
     for (let field = 0; field < count; field++) {
       if (field > 0) this.#to[this.#end++] = COMMA
       if (!this.#key()) return false
-      this.#makeRoom(WORD_BYTES)
+      this.#reserve(WORD_BYTES)
       this.#to[this.#end++] = COLON
       if (!this.value()) return false
-      this.#makeRoom(WORD_BYTES)
+      this.#reserve(WORD_BYTES)
     }
     this.literal('}')
     return true
@@ -348,7 +348,7 @@ class JsonWriter {
 
   /** A leading `$` in a key is doubled, because `$` keys tag the types that JSON lacks. */
   #text(length: number, isKey: boolean): boolean {
-    this.#makeRoom(length * ESCAPED_BYTES + WORD_BYTES)
+    this.#reserve(length * ESCAPED_BYTES + WORD_BYTES)
     const from = this.#from
     const to = this.#to
     const stop = this.#at + length
@@ -376,7 +376,7 @@ class JsonWriter {
 
   /** `value` must not be negative. */
   #integer(value: number): boolean {
-    this.#makeRoom(WORD_BYTES)
+    this.#reserve(WORD_BYTES)
     if (value < 10) {
       this.#to[this.#end++] = ZERO + value
       return true
@@ -404,7 +404,7 @@ class JsonWriter {
   }
 
   /** Always leaves slack for punctuation. */
-  #makeRoom(length: number): void {
+  #reserve(length: number): void {
     const needed = this.#end + length + WORD_BYTES
     if (needed <= this.#to.length) return
     const larger = Buffer.allocUnsafeSlow(Math.max(needed, this.#to.length * 2))

@@ -26,7 +26,7 @@ interface Running {
   busy: number
   opened: number
   hasEnded: boolean
-  /** False once a journal was not closed in order: the thread may still have its files open. */
+  /** False once a journal was not closed cleanly: the thread may still have its files open. */
   isReusable: boolean
   /** One callback per journal, called with the reason when the thread exits. */
   readonly ends: Set<(reason: string) => void>

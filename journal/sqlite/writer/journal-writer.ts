@@ -31,7 +31,7 @@ export type MaintenanceTask =
   /** Only writes the buffered commits, as happens before every task. */
   | { readonly kind: 'catch-up' }
   | { readonly kind: 'attributes'; readonly entry: AttributesEntry }
-  /** Compacts the file in place. The answer is 0 when a reader kept the write-ahead log from being emptied. */
+  /** Compacts the file in place. The result is 0 when a reader kept the write-ahead log from being emptied. */
   | { readonly kind: 'vacuum'; readonly upTo: number }
   | {
       readonly kind: 'fingerprint'

@@ -42,7 +42,7 @@ export class Materializer {
   readonly #writeFact: Statement
   readonly #removalMark: () => number
   readonly #json = new HistoryJson()
-  #shownValues = new Map<string, ShownValue>()
+  #columnsByValue = new Map<string, ValueColumns>()
 
   constructor(db: Connection, letters: LetterRows, kinds: KindRows) {
     this.removal = new RowRemoval(db, letters)
@@ -106,7 +106,7 @@ export class Materializer {
   #rowOf(actor: MemTableActor): unknown[] {
     const { index, address, status, version } = actor
     const { record, checksum } = recordOf(actor)
-    const { value, states } = this.#shownValue(index.value)
+    const { value, states } = this.#valueColumns(index.value)
     const tags = index.tags.length === 0 ? NO_TAGS : JSON.stringify(index.tags)
     const quarantined = index.quarantined === true ? 1 : 0
     const retrying = index.retrying === true ? 1 : 0
@@ -157,15 +157,15 @@ export class Materializer {
   }
 
   /** Cached, because many actors share a few state values. */
-  #shownValue(value: unknown): ShownValue {
-    if (typeof value !== 'string') return showValue(value)
-    let shown = this.#shownValues.get(value)
-    if (shown === undefined) {
-      shown = showValue(value)
-      if (this.#shownValues.size >= SHOWN_VALUES_MAX) this.#shownValues.clear()
-      this.#shownValues.set(value, shown)
+  #valueColumns(value: unknown): ValueColumns {
+    if (typeof value !== 'string') return valueColumnsOf(value)
+    let columns = this.#columnsByValue.get(value)
+    if (columns === undefined) {
+      columns = valueColumnsOf(value)
+      if (this.#columnsByValue.size >= CACHED_VALUES_MAX) this.#columnsByValue.clear()
+      this.#columnsByValue.set(value, columns)
     }
-    return shown
+    return columns
   }
 }
 
@@ -209,14 +209,14 @@ const NO_RECORD = Buffer.alloc(0)
 /** Never matches a CRC-32. */
 const NO_CHECKSUM = -1
 
-const SHOWN_VALUES_MAX = 1_000
+const CACHED_VALUES_MAX = 1_000
 
-interface ShownValue {
+interface ValueColumns {
   readonly value: string | null
   readonly states: string
 }
 
-function showValue(value: unknown): ShownValue {
+function valueColumnsOf(value: unknown): ValueColumns {
   return {
     value: value === undefined ? null : JSON.stringify(value),
     states: `\n${statePaths(value).join('\n')}\n`,

@@ -47,11 +47,10 @@ export type WriterRequest =
 export type Message =
   | Exclude<Report, { error: unknown }>
   | { readonly kind: 'refused' | 'failed' | 'stalled'; readonly failure: Failure }
-  | { readonly kind: 'answer'; readonly value: number }
-  | { readonly kind: 'answer'; readonly failure: Failure }
+  | { readonly kind: 'reply'; readonly value: number }
+  | { readonly kind: 'reply'; readonly failure: Failure }
 
-// Serializes errors between threads, because structured cloning loses their class and custom fields.
-
+/** Serializes errors between threads, because structured cloning loses their class and custom fields. */
 export interface Failure {
   /** Set for a `SetupError`. */
   readonly code?: SetupErrorCode

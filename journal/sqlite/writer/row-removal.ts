@@ -57,7 +57,7 @@ export class RowRemoval {
        ON CONFLICT DO UPDATE SET last = excluded.last, entries = excluded.entries WHERE excluded.last > last`,
     )
     this.#queue = db.prepare('INSERT OR IGNORE INTO removed_entry SELECT value FROM json_each(?)')
-    // In a journal that began with an image the history may begin later than the owner's.
+    // In a journal that began with a checkpoint the history may begin later than the owner's.
     this.#writeBase = db.prepare(
       `INSERT OR REPLACE INTO history_base SELECT @no, @seq, @checksum, @record
        WHERE EXISTS (SELECT 1 FROM page WHERE actor = @no AND seq = @seq + 1)`,

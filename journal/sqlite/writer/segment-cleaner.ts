@@ -28,7 +28,7 @@ export class SegmentCleaner {
   readonly #takePositions: Statement
   readonly #takeUnchecked: Statement
   readonly #firstPosition: Statement
-  /** The position that the present pass has reached. */
+  /** The position that the current pass has reached. */
   #after = 0
 
   constructor(db: Connection, segments: SegmentTable, report: (damage: Damage) => void) {

@@ -21,7 +21,7 @@ import {
 
 export class ThreadWriter implements JournalWriter {
   readonly #directory: string
-  readonly #answerMsMax: number
+  readonly #replyMsMax: number
   readonly #thread: JournalThread
   /** The thread has timed out and may still be writing. */
   #isUnresponsive = false
@@ -29,7 +29,7 @@ export class ThreadWriter implements JournalWriter {
   readonly #port: MessagePort
   readonly #signal = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
   readonly #notify: (report: Report) => void
-  #answer: Extract<Message, { kind: 'answer' }> | undefined
+  #reply: Extract<Message, { kind: 'reply' }> | undefined
   #failure: Error | undefined
   /** Number of the last commit that was sent. */
   #sent = 0
@@ -39,7 +39,7 @@ export class ThreadWriter implements JournalWriter {
   #isClosed = false
   #isCompacting = false
   /** Number of the last commit that was written or refused. */
-  #answered = 0
+  #lastCompleted = 0
 
   /** @param shared a thread shared with other journals; if absent, a dedicated one is started. */
   constructor(
@@ -48,7 +48,7 @@ export class ThreadWriter implements JournalWriter {
     shared?: JournalThread,
   ) {
     this.#directory = setup.files.directory
-    this.#answerMsMax = setup.limits.writerAnswerMsMax
+    this.#replyMsMax = setup.limits.writerAnswerMsMax
     this.#notify = notify
     this.#thread = shared ?? new JournalThread()
     this.#channel = this.#thread.open({ ...setup, signal: this.#signal }, reason =>
@@ -87,7 +87,7 @@ export class ThreadWriter implements JournalWriter {
   }
 
   run(maintenanceTask: MaintenanceTask): number {
-    return this.#ask({ kind: 'run', maintenanceTask })
+    return this.#request({ kind: 'run', maintenanceTask })
   }
 
   runLater(maintenanceTask: MaintenanceTask): void {
@@ -104,11 +104,11 @@ export class ThreadWriter implements JournalWriter {
   endCompaction(): void {
     this.#isCompacting = false
     if (this.#failure === undefined) this.#send({ kind: 'end-compaction' })
-    if (this.#answered === this.#sent) this.#allowExit()
+    if (this.#lastCompleted === this.#sent) this.#allowExit()
   }
 
   reopen(between: () => void): void {
-    this.#ask({ kind: 'disconnect' })
+    this.#request({ kind: 'disconnect' })
     try {
       between()
     } finally {
@@ -119,7 +119,7 @@ export class ThreadWriter implements JournalWriter {
   close(then: () => void): void {
     try {
       // A failed thread will not reply. The next open materializes what it left.
-      if (this.#failure === undefined) this.#ask({ kind: 'close' })
+      if (this.#failure === undefined) this.#request({ kind: 'close' })
     } finally {
       this.#isClosed = true
       // Before closing the channel: closing the last one terminates the thread without a promise to wait for.
@@ -131,24 +131,24 @@ export class ThreadWriter implements JournalWriter {
   }
 
   /** Sends a request and blocks until its reply. Reports that arrive meanwhile are handled in order. */
-  #ask(request: Exclude<WriterRequest, CommitRequest>): number {
+  #request(request: Exclude<WriterRequest, CommitRequest>): number {
     if (this.#failure !== undefined) throw this.#failure
-    this.#answer = undefined
+    this.#reply = undefined
     // The caller is blocked, so buffered commits are materialized only on close.
     if (!this.#buffer.isEmpty) this.#sendCommits(this.#buffer.take(request.kind === 'close'))
     this.#send(request)
     for (;;) {
-      const seen = Atomics.load(this.#signal, 0)
+      const signalCount = Atomics.load(this.#signal, 0)
       this.#drain()
-      const answer = this.#answer as Extract<Message, { kind: 'answer' }> | undefined
-      if (answer !== undefined) {
-        if ('failure' in answer) throw errorOf(answer.failure)
-        return answer.value
+      const reply = this.#reply as Extract<Message, { kind: 'reply' }> | undefined
+      if (reply !== undefined) {
+        if ('failure' in reply) throw errorOf(reply.failure)
+        return reply.value
       }
       if (this.#failure !== undefined) throw this.#failure
-      if (Atomics.wait(this.#signal, 0, seen, this.#answerMsMax) !== 'timed-out') continue
+      if (Atomics.wait(this.#signal, 0, signalCount, this.#replyMsMax) !== 'timed-out') continue
       this.#isUnresponsive = true
-      this.#fail(this.#lost(`it did not respond within ${this.#answerMsMax} ms`))
+      this.#fail(this.#lost(`it did not respond within ${this.#replyMsMax} ms`))
     }
   }
 
@@ -170,8 +170,8 @@ export class ThreadWriter implements JournalWriter {
 
   #handle(message: Message): void {
     switch (message.kind) {
-      case 'answer':
-        this.#answer = message
+      case 'reply':
+        this.#reply = message
         return
       case 'failed':
         return this.#fail(errorOf(message.failure))
@@ -199,7 +199,7 @@ export class ThreadWriter implements JournalWriter {
 
   /** No write is pending, so the process may exit. */
   #allowExit(): void {
-    this.#answered = this.#sent
+    this.#lastCompleted = this.#sent
     this.#channel.keepAlive(this.#isCompacting)
   }
 
@@ -212,11 +212,6 @@ export class ThreadWriter implements JournalWriter {
   }
 }
 
-// Buffers commits that are already durable in the log, to write them together: only each actor's last record then
-// becomes a row. Bounded in commits, bytes and time.
-//
-// The first interval is shortened by a different amount for each journal, which staggers the writes of one process.
-
 type BufferLimits = Pick<
   Limits,
   'copyHeldCommitsMax' | 'copyHeldBytesMax' | 'copyHeldMs' | 'copyHeldInPauseMs'
@@ -225,6 +220,12 @@ type BufferLimits = Pick<
 /** The fractional parts of its multiples are evenly spread, for any number of journals. */
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2
 
+/**
+ * Buffers commits that are already durable in the log, to write them together: only each actor's last record then
+ * becomes a row. Bounded in commits, bytes and time.
+ *
+ * The first interval is shortened by a different amount for each journal, which staggers the writes of one process.
+ */
 class CommitBuffer {
   readonly #limits: BufferLimits
   readonly #due: () => void

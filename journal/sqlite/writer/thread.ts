@@ -38,7 +38,7 @@ class WrittenJournal {
   /** `mayWait` commits that did not fit on the disk, and the metadata after them. */
   #waiting: PackedSegment[] = []
   #metadata: JournalMetadata | undefined
-  #isOver = false
+  #hasEnded = false
 
   constructor(setup: ThreadSetup) {
     this.#setup = setup
@@ -72,7 +72,7 @@ class WrittenJournal {
   /** Handles this request and all queued ones, then schedules materialization. */
   #handleAll(first: WriterRequest): void {
     this.#handle(first)
-    while (!this.#isOver) {
+    while (!this.#hasEnded) {
       const next = receiveMessageOnPort(this.#port) as { readonly message: WriterRequest } | undefined
       if (next === undefined) return materializeLater(this)
       this.#handle(next.message)
@@ -87,11 +87,11 @@ class WrittenJournal {
         return this.#write()
       case 'materialize':
         this.#write()
-        // It may have been sent while the answer to `disconnect` was awaited.
+        // It may have been sent while the reply to `disconnect` was awaited.
         return this.#db.open ? this.#writer.materialize() : undefined
       case 'run':
         this.#write()
-        return this.#answer(() => this.#writer.run(request.maintenanceTask))
+        return this.#reply(() => this.#writer.run(request.maintenanceTask))
       case 'run-later':
         return this.#ignoringDiskFull(() => this.#writer.run(request.maintenanceTask))
       case 'begin-compaction':
@@ -101,7 +101,7 @@ class WrittenJournal {
       case 'disconnect':
         this.#writer.release()
         this.#db.close()
-        return this.#answer(() => 0)
+        return this.#reply(() => 0)
       case 'connect':
         this.#db = this.#connect()
         this.#writer = this.#newWriter()
@@ -128,7 +128,7 @@ class WrittenJournal {
 
   /** Retries the commits that wait for disk space. */
   #write(): void {
-    if (this.#waiting.length > 0) this.#commit(NOTHING_MORE)
+    if (this.#waiting.length > 0) this.#commit(EMPTY_COMMIT_REQUEST)
   }
 
   #forgetWaiting(): void {
@@ -155,8 +155,8 @@ class WrittenJournal {
 
   #close(): void {
     journals--
-    this.#isOver = true
-    this.#answer(() => {
+    this.#hasEnded = true
+    this.#reply(() => {
       try {
         this.#writer.close()
       } finally {
@@ -172,7 +172,7 @@ class WrittenJournal {
       work()
     } catch (error) {
       journals--
-      this.#isOver = true
+      this.#hasEnded = true
       this.#notify({ kind: 'failed', error })
       flushReports()
       this.#wake()
@@ -193,16 +193,16 @@ class WrittenJournal {
     reports.push({ port: this.#port, message })
   }
 
-  #answer(work: () => number): void {
-    let answer: Message
+  #reply(work: () => number): void {
+    let reply: Message
     try {
-      answer = { kind: 'answer', value: work() }
+      reply = { kind: 'reply', value: work() }
     } catch (error) {
-      answer = { kind: 'answer', failure: failureOf(error, this.#setup.files.journal) }
+      reply = { kind: 'reply', failure: failureOf(error, this.#setup.files.journal) }
     }
     // Earlier reports must arrive before the reply.
     flushReports()
-    this.#port.postMessage(answer)
+    this.#port.postMessage(reply)
     this.#wake()
   }
 
@@ -226,7 +226,7 @@ function packedIn(segments: readonly SentSegment[], bytes: Uint8Array): PackedSe
   }))
 }
 
-const NOTHING_MORE: CommitRequest = {
+const EMPTY_COMMIT_REQUEST: CommitRequest = {
   kind: 'commit',
   segments: [],
   bytes: new Uint8Array(),

@@ -413,7 +413,7 @@ export class Writer {
     }
   }
 
-  /** Adds to an error of a full disk how much free space suffices, for the backlog's rows and the refused commits. */
+  /** Adds to a disk-full error how much free space is needed for the backlog's rows and the refused commits. */
   #withSpaceNeeded(thrown: unknown, refused: readonly PackedSegment[] = []): unknown {
     const { db, journal, limits } = this.#deps
     const error = translated(thrown, journal)

@@ -108,7 +108,7 @@ export class CheckpointKeeper {
       if (this.#stopped.signal.aborted) return
       await this.#loggingFailure(shard.number, () => this.inTurn(() => this.#keep(shard)))
     }
-    this.#deps.files.rest()
+    this.#deps.files.stopIfIdle()
     if (!this.#stopped.signal.aborted) await this.#loggingFailure(undefined, () => this.#forgetSent())
   }
 

@@ -1,4 +1,4 @@
-/** Downloads a pinned official nats-server release and verifies its SHA-256. */
+/** Downloads nats-server: a pinned official release, verified by its SHA-256, or the newest Debian build. */
 import { createHash } from 'node:crypto'
 import { mkdir, readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -17,7 +17,7 @@ const SHA256: Readonly<Record<string, string>> = {
 
 export const releasesUrl = 'https://github.com/nats-io/nats-server/releases/download'
 
-const answerMsMax = 8_000
+const responseMsMax = 8_000
 const downloadMsMax = 180_000
 const archiveBytesMax = 100_000_000
 
@@ -42,27 +42,34 @@ export async function fetchRelease(folder: string, releases: string): Promise<st
 
 async function download(url: string): Promise<Uint8Array> {
   const abort = new AbortController()
-  const timer = setTimeout(() => abort.abort(new Error(`no response within ${answerMsMax} ms`)), answerMsMax)
+  const timer = setTimeout(
+    () => abort.abort(new Error(`no response within ${responseMsMax} ms`)),
+    responseMsMax,
+  )
   const response = await fetch(url, { signal: abort.signal }).finally(() => clearTimeout(timer))
-  const whole = setTimeout(() => abort.abort(new Error(`download not finished within ${downloadMsMax} ms`)), downloadMsMax)
+  const downloadTimer = setTimeout(
+    () => abort.abort(new Error(`download not finished within ${downloadMsMax} ms`)),
+    downloadMsMax,
+  )
   try {
     if (!response.ok) throw new UnavailableError(`${url}: HTTP ${response.status}`)
     const length = Number(response.headers.get('content-length') ?? 0)
-    if (length > archiveBytesMax) throw new UnavailableError(`${url}: the archive has ${length} bytes, expected at most ${archiveBytesMax}`)
+    if (length > archiveBytesMax)
+      throw new UnavailableError(
+        `${url}: the archive has ${length} bytes, expected at most ${archiveBytesMax}`,
+      )
     return new Uint8Array(await response.arrayBuffer())
   } finally {
-    clearTimeout(whole)
+    clearTimeout(downloadTimer)
   }
 }
-
-// Downloads the newest Debian build of nats-server from the mirror that this machine's apt uses. apt's state is kept in
-// a separate folder, and apt verifies signatures with its trusted keys.
 
 const SUITE = 'sid'
 const mirrorsMax = 3
 
 /**
- * Downloads into `folder` and returns the binary's path.
+ * Downloads the newest Debian build from this machine's apt mirror into `folder`, and returns the binary's path. apt's
+ * state is kept in that folder, and apt verifies signatures with its trusted keys.
  * @throws if apt is missing or no mirror has the package.
  */
 export async function fetchDebianBuild(folder: string): Promise<string> {

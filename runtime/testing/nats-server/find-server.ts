@@ -42,7 +42,7 @@ export async function findNatsServer(options: FindOptions = {}): Promise<FoundSe
 
 async function serverGiven(path: string): Promise<FoundServer> {
   const found = await serverAt(path)
-  if (found !== undefined && isRecent(found)) return found
+  if (found !== undefined && isSupported(found)) return found
   const what = found === undefined ? 'no working nats-server' : `version ${found.version}`
   throw new UnavailableError(
     `PERDURE_NATS_SERVER=${path}: expected a nats-server ${oldestVersion} or newer, found ${what}`,
@@ -53,7 +53,7 @@ async function serverOnPath(path: string, tried: string[]): Promise<FoundServer 
   for (const folder of path.split(delimiter).filter(one => one !== '')) {
     const found = await serverAt(join(folder, 'nats-server'))
     if (found === undefined) continue
-    if (isRecent(found)) return found
+    if (isSupported(found)) return found
     tried.push(`${found.path}: version ${found.version} is too old`)
   }
   tried.push('nats-server on PATH: no supported version found')
@@ -108,7 +108,7 @@ export class BinaryCache {
     const found: FoundServer[] = []
     for (const name of names.filter(one => /^nats-server-\d[^/]*$/.test(one))) {
       const server = await serverAt(join(this.folder, name))
-      if (server !== undefined && isRecent(server)) found.push(server)
+      if (server !== undefined && isSupported(server)) found.push(server)
     }
     return found.sort((a, b) => compareVersions(b.version, a.version))[0]
   }
@@ -119,14 +119,14 @@ export class BinaryCache {
    */
   async fill(fetch: (folder: string) => Promise<string | undefined>): Promise<FoundServer | undefined> {
     await mkdir(this.folder, { recursive: true })
-    await this.#take()
+    await this.#acquireLock()
     try {
-      const there = await this.newest()
-      if (there !== undefined) return there
+      const cached = await this.newest()
+      if (cached !== undefined) return cached
       const folder = await mkdtemp(join(this.folder, 'fetching-'))
       try {
         const binary = await fetch(folder)
-        return binary === undefined ? undefined : await this.#place(binary)
+        return binary === undefined ? undefined : await this.#install(binary)
       } finally {
         await rm(folder, { recursive: true, force: true })
       }
@@ -135,16 +135,16 @@ export class BinaryCache {
     }
   }
 
-  async #place(binary: string): Promise<FoundServer | undefined> {
+  async #install(binary: string): Promise<FoundServer | undefined> {
     await chmod(binary, 0o755)
     const server = await serverAt(binary)
-    if (server === undefined || !isRecent(server)) return undefined
+    if (server === undefined || !isSupported(server)) return undefined
     const path = join(this.folder, `nats-server-${server.version}`)
     await rename(binary, path)
     return { path, version: server.version }
   }
 
-  async #take(): Promise<void> {
+  async #acquireLock(): Promise<void> {
     const until = Date.now() + lockMsMax
     for (;;) {
       try {
@@ -175,8 +175,6 @@ export class BinaryCache {
   }
 }
 
-// Reads the version of a nats-server binary and compares it with the oldest supported one.
-
 /** The first version with atomic batches. */
 const OLDEST = [2, 12] as const
 
@@ -193,7 +191,7 @@ async function serverAt(path: string): Promise<FoundServer | undefined> {
   return version === undefined ? undefined : { path, version }
 }
 
-function isRecent({ version }: FoundServer): boolean {
+function isSupported({ version }: FoundServer): boolean {
   return compareVersions(version, OLDEST.join('.')) >= 0
 }
 

@@ -1,6 +1,6 @@
 /**
- * Runs a nats-server with JetStream on 127.0.0.1 as a child process. Neither it nor its directory outlives this
- * process.
+ * Configures and runs a nats-server with JetStream on 127.0.0.1, as a child process on free ports. Neither it nor its
+ * directory outlives this process.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtemp, open, readFile, rm, writeFile } from 'node:fs/promises'
@@ -15,7 +15,7 @@ import { cancelReaping, reapLater } from './reaper.js'
 const portTriesMax = 5
 const readyMsMax = 30_000
 const pollMs = 10
-const answerMsMax = 1_000
+const responseMsMax = 1_000
 const stopMsMax = 5_000
 
 /**
@@ -24,7 +24,7 @@ const stopMsMax = 5_000
  */
 export async function startNatsServer(options: ServerOptions = {}): Promise<NatsServer> {
   const server = await launchNatsServer(options)
-  return await readied(server)
+  return await waitUntilReady(server)
 }
 
 /** Does not wait for readiness, because the servers of a cluster only become ready together. */
@@ -47,7 +47,7 @@ export async function launchNatsServer(options: ServerOptions): Promise<NatsServ
 }
 
 /** Waits until the server and JetStream are healthy. Stops the server if that fails. */
-async function readied(server: NatsServer): Promise<NatsServer> {
+async function waitUntilReady(server: NatsServer): Promise<NatsServer> {
   try {
     await server.ready()
     return server
@@ -57,7 +57,7 @@ async function readied(server: NatsServer): Promise<NatsServer> {
   }
 }
 
-interface TimerSortKey {
+interface ServerSetup {
   readonly path: string
   readonly version: string
   readonly directory: string
@@ -70,17 +70,17 @@ export class NatsServer {
   readonly version: string
   readonly port: number
   readonly storeDir: string
-  readonly #place: TimerSortKey
+  readonly #setup: ServerSetup
   readonly #options: ServerOptions
   #process: ChildProcess | undefined
   #exited: Promise<void> = Promise.resolve()
 
-  constructor(place: TimerSortKey, options: ServerOptions) {
-    this.#place = place
+  constructor(setup: ServerSetup, options: ServerOptions) {
+    this.#setup = setup
     this.#options = options
-    this.version = place.version
-    this.port = place.port
-    this.storeDir = place.storeDir
+    this.version = setup.version
+    this.port = setup.port
+    this.storeDir = setup.storeDir
   }
 
   get url(): string {
@@ -88,7 +88,7 @@ export class NatsServer {
   }
 
   get monitorUrl(): string {
-    return `http://127.0.0.1:${this.#place.monitorPort}`
+    return `http://127.0.0.1:${this.#setup.monitorPort}`
   }
 
   /** @throws if the server is not running. */
@@ -104,9 +104,9 @@ export class NatsServer {
 
   /** Spawns the process. Use `ready` to wait until it serves requests. */
   async start(): Promise<void> {
-    const { directory, path } = this.#place
+    const { directory, path } = this.#setup
     const file = join(directory, 'server.conf')
-    await writeFile(file, configurationOf(this.#options, this.#place))
+    await writeFile(file, configurationOf(this.#options, this.#setup))
     const log = await open(join(directory, 'server.log'), 'a')
     const { cores } = this.#options
     const env = cores === undefined ? process.env : { GOMAXPROCS: String(cores), ...process.env }
@@ -141,7 +141,7 @@ export class NatsServer {
 
   /** Fetches a monitoring endpoint such as `/jsz`. Undefined if the request fails. */
   async monitor(path: string): Promise<Readonly<Record<string, unknown>> | undefined> {
-    const signal = AbortSignal.timeout(answerMsMax)
+    const signal = AbortSignal.timeout(responseMsMax)
     try {
       const response = await fetch(`${this.monitorUrl}${path}`, { signal })
       return (await response.json()) as Readonly<Record<string, unknown>>
@@ -166,11 +166,11 @@ export class NatsServer {
   /** Stops the server and removes its directory. */
   async stop(): Promise<void> {
     await this.#end()
-    await rm(this.#place.directory, { recursive: true, force: true, maxRetries: 5 })
+    await rm(this.#setup.directory, { recursive: true, force: true, maxRetries: 5 })
   }
 
   async logs(): Promise<string> {
-    return await readFile(join(this.#place.directory, 'server.log'), 'utf8').catch(() => '')
+    return await readFile(join(this.#setup.directory, 'server.log'), 'utf8').catch(() => '')
   }
 
   async #end(): Promise<void> {
@@ -193,15 +193,13 @@ export class NatsServer {
   }
 }
 
-function isHealthy(answer: Readonly<Record<string, unknown>> | undefined): boolean {
-  return answer?.status === 'ok'
+function isHealthy(response: Readonly<Record<string, unknown>> | undefined): boolean {
+  return response?.status === 'ok'
 }
 
 function lastLines(log: string): string {
   return log.trimEnd().split('\n').slice(-3).join(' | ') || 'its log is empty'
 }
-
-// The options of a nats-server, and the configuration file generated from them.
 
 export interface ServerOptions {
   /** The server's name in its cluster and its log. */
@@ -245,15 +243,15 @@ export function halfOfTheCores(): number {
   return Math.max(1, Math.floor(availableParallelism() / 2))
 }
 
-export function configurationOf(options: ServerOptions, place: ServerLocation): string {
+export function configurationOf(options: ServerOptions, setup: ServerLocation): string {
   const { name, syncAlways = false, maxPayloadBytes, domain, tls, cluster, jetstream, config = '' } = options
   const lines = [
-    `listen: "127.0.0.1:${place.port}"`,
-    `http: "127.0.0.1:${place.monitorPort}"`,
+    `listen: "127.0.0.1:${setup.port}"`,
+    `http: "127.0.0.1:${setup.monitorPort}"`,
     ...(name === undefined ? [] : [`server_name: ${quoted(name)}`]),
     ...(maxPayloadBytes === undefined ? [] : [`max_payload: ${maxPayloadBytes}`]),
     'jetstream {',
-    `  store_dir: ${quoted(place.storeDir)}`,
+    `  store_dir: ${quoted(setup.storeDir)}`,
     ...(syncAlways ? ['  sync_interval: always'] : []),
     ...(domain === undefined ? [] : [`  domain: ${quoted(domain)}`]),
     ...(jetstream === undefined ? [] : [`  ${jetstream}`]),
@@ -286,11 +284,6 @@ function quoted(text: string): string {
   return JSON.stringify(text)
 }
 
-// Finds free local ports below the ephemeral range. Within that range, a client that keeps reconnecting to a stopped
-// server could be assigned the server's port and connect to itself.
-//
-// A free port may be taken a moment later, so callers must be ready to try another.
-
 const FIRST = 15_000
 const COUNT = 17_000
 /** Spreads the first ports of different processes. */
@@ -298,7 +291,13 @@ const STRIDE = 97
 
 let next = (process.pid * STRIDE) % COUNT
 
-/** @throws if no port in the range is free. */
+/**
+ * Finds free local ports below the ephemeral range. Within that range, a client that keeps reconnecting to a stopped
+ * server could be assigned the server's port and connect to itself.
+ *
+ * A free port may be taken a moment later, so callers must be ready to try another.
+ * @throws if no port in the range is free.
+ */
 export async function freePort(): Promise<number> {
   for (let tries = 0; tries < COUNT; tries++) {
     const port = FIRST + next

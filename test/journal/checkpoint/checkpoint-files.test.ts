@@ -192,9 +192,9 @@ describe('an image', () => {
     const instance = new ActorInstance()
     await instance.commit([{ address: 'order/1' }])
     const packed = files.pack(at('data'), at('first.image'))
-    files.rest()
+    files.stopIfIdle()
     const first = await packed
-    files.rest()
+    files.stopIfIdle()
     assert.deepEqual(await files.pack(at('data'), at('second.image')), first)
     instance.journal.close()
   })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import Database from 'better-sqlite3'
-import { atOnce } from '../../../journal/common/query.js'
+import { runToCompletion } from '../../../journal/common/query.js'
 import { fileBytes } from '../../../journal/files/directory.js'
 import { openJournal, type WriterOptions } from '../../../journal/index.js'
 import { slowTest } from '../../support/effort.js'
@@ -57,7 +57,7 @@ for (const durability of ['full', 'normal'] as const)
       await new Promise(resolve => setTimeout(resolve, 1))
     }
     await done
-    assert.equal(atOnce(listing).length, ROOTS.length - 2)
+    assert.equal(runToCompletion(listing).length, ROOTS.length - 2)
     assert.equal(pendingWork.next(500).length, ROOTS.length - 2)
     assertAlike(journal, model, ROOTS.slice(0, 3))
     journal.close()

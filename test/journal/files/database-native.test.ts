@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { assertFits, openDatabase } from '../../../journal/files/database.js'
+import { assertCompatible, openDatabase } from '../../../journal/files/database.js'
 
 suite('the SQLite binding', () => {
   test('that would crash on this Node is refused before it is loaded, with what to install', () => {
-    assert.throws(() => assertFits('20.20.2', '13.2.0'), {
+    assert.throws(() => assertCompatible('20.20.2', '13.2.0'), {
       code: 'NativeModuleMissing',
       message: /13\.2\.0 does not run on Node 20\.20\.2: use Node 22 or later, or .*better-sqlite3@12/,
     })
@@ -15,7 +15,7 @@ suite('the SQLite binding', () => {
       ['22.0.0', '13.2.0'],
       ['20.20.2', undefined],
     ] as const)
-      assertFits(node, installed)
+      assertCompatible(node, installed)
   })
 })
 

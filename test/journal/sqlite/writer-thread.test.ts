@@ -212,7 +212,10 @@ describe('a writer thread', () => {
     const lost = journal.append(maker.make([{ address: 'order/1' }]))
     await assert.rejects(lost, refusal('JournalFailed', /writer thread .* has failed/))
     await ended
-    await assert.rejects(journal.append(maker.make([])), refusal('JournalFailed', /writer thread .* has failed/))
+    await assert.rejects(
+      journal.append(maker.make([])),
+      refusal('JournalFailed', /writer thread .* has failed/),
+    )
     await assert.rejects(journal.compact(), refusal('JournalFailed', /writer thread .* has failed/))
     assert.equal(journal.read('order/1')?.record.seq, 1, 'what was read before can be read')
     journal.materialize()
@@ -315,7 +318,10 @@ describe('a thread that writes several journals', () => {
     await Promise.all(journals.map(one => one.append(new CommitMaker().make([{ address: 'order/1' }]))))
     await shared.end()
     for (const one of journals) {
-      await assert.rejects(one.append(new CommitMaker().make([])), refusal('JournalFailed', /writer thread .* has failed/))
+      await assert.rejects(
+        one.append(new CommitMaker().make([])),
+        refusal('JournalFailed', /writer thread .* has failed/),
+      )
       one.close()
     }
     const again = openedBeside('a')

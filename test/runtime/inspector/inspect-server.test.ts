@@ -164,7 +164,10 @@ suite('starting a runtime with an inspector', () => {
   test('is refused for invalid inspect options', async () => {
     const cases: [Parameters<typeof InspectedOrders.start>[0], RegExp][] = [
       [{ actors: [] }, /inspect\.actors: expected at least one/],
-      [{ actors: ['ordre/o-1'] }, /inspect\.actors: expected one of the types order, risk-profile, found 'ordre'/],
+      [
+        { actors: ['ordre/o-1'] },
+        /inspect\.actors: expected one of the types order, risk-profile, found 'ordre'/,
+      ],
       [{ actors: [{ type: 'x' }] }, /found 'x'/],
       [{ actors: ['order'] }, /an id like/],
       [{ actors: Array.from({ length: 21 }, (_, n) => `order/o-${n}`) }, /at most 20 ids/],

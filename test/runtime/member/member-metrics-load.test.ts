@@ -6,7 +6,7 @@ import type { Load } from '../../../runtime/observe/load.js'
 const load = (n: number): Load => ({
   inboxCommands: n,
   inboxRefused: n,
-  insideCommands: 0,
+  internalCommands: 0,
   pendingCommands: 0,
   heldCommands: 0,
   deadLetters: n,
@@ -17,12 +17,12 @@ const load = (n: number): Load => ({
   cacheMisses: 0,
   journalPosition: 100 * n,
   journalBytes: n,
-  unsettled: { segments: n, bytes: n, since: undefined },
-  unsettledMs: n,
+  unmaterialized: { segments: n, bytes: n, since: undefined },
+  unmaterializedMs: n,
 })
 
 suite('the load of all shards a member owns', () => {
-  test('is the sum over the shards, except unsettledMs, which is the maximum', () => {
+  test('is the sum over the shards, except unmaterializedMs, which is the maximum', () => {
     const all = new MemberLoad().of(
       new Map([
         ['0 1', load(1)],
@@ -30,7 +30,13 @@ suite('the load of all shards a member owns', () => {
       ]),
     )
     assert.deepEqual(
-      [all.inboxCommands, all.journalPosition, all.cacheHits, all.unsettled.segments, all.unsettledMs],
+      [
+        all.inboxCommands,
+        all.journalPosition,
+        all.cacheHits,
+        all.unmaterialized.segments,
+        all.unmaterializedMs,
+      ],
       [3, 300, 30, 3, 2],
     )
   })
