@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import type { Limits } from '../../actors/limits/limits.js'
 import { connect } from '../../runtime/connect.js'
 import type { AnyDefinition, Client, Runtime } from '../../runtime/index.js'
-import { patient } from '../support/patience.js'
 import { createRuntime } from '../support/runtime-here.js'
+import { testLimits } from '../support/timeouts.js'
 
 export interface ClientWorld extends AsyncDisposable {
   readonly client: Client
@@ -46,7 +46,7 @@ export const localWorld: WorldMaker = async (actors, limits = {}) => {
 /** `crash` stops the runtime and starts another; the client loses its socket and reconnects. */
 export const remoteWorld: WorldMaker = async (actors, given = {}, isLeaving = false) => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-client-'))
-  const patience = isLeaving ? { remoteAwayMsMax: 200 } : patient
+  const patience = isLeaving ? { remoteAwayMsMax: 200 } : testLimits
   const limits = { controlCloseMsMax: 50, ...patience, ...given }
   const start = () => createRuntime({ actors, path, limits })
   let runtime = await start()

@@ -17,16 +17,16 @@ import { type Client, type ConsumerGroup, connect, createRuntime, type Runtime }
 import { ChildProgram } from '../support/child-program.js'
 import { managerOf } from '../support/nats/nats-world.js'
 import { type News, newsroom, publish } from '../support/newsroom.js'
-import { PATIENCE_MS, patient } from '../support/patience.js'
+import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 const common = {
   actors: [newsroom],
-  limits: { ...patient, controlCloseMsMax: 50, leaveMsMax: 100, eventsWaitingMax: 50 },
+  limits: { ...testLimits, controlCloseMsMax: 50, leaveMsMax: 100, eventsWaitingMax: 50 },
   logger: { warn() {}, error() {} },
 }
 /** No lease expires because the machine is busy. */
-const steady = { leaseMs: PATIENCE_MS }
+const steady = { leaseMs: TIMEOUT_MS }
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => n)
 
 /** A runtime behind HTTP, a client of it, and a new group for each test. */

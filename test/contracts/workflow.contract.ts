@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { activity, starts, workflow } from '../../runtime/index.js'
-import { PATIENCE_MS } from '../support/patience.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 import type { WorldMaker } from './client-worlds.js'
 
-const patience = { timeoutMs: PATIENCE_MS }
+const patience = { timeoutMs: TIMEOUT_MS }
 const WAIT_MS = 20
 
 /** Recorded calls of activities, each with the key of its workflow. */

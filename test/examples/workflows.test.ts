@@ -22,8 +22,8 @@ import { subscription } from '../../examples/workflows/subscription.js'
 import { reminder } from '../../examples/workflows/timer.js'
 import type { AnyDefinition } from '../../machines/index.js'
 import { slowTest } from '../support/effort.js'
-import { PATIENCE_MS } from '../support/patience.js'
 import { sourceRoot } from '../support/source-root.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR
@@ -219,7 +219,7 @@ suite('the command of the README', () => {
     slowTest(`runs ${file}`, async () => {
       const { stdout } = await promisify(execFile)(process.execPath, [`dist/examples/workflows/${name}.js`], {
         cwd: root,
-        timeout: PATIENCE_MS,
+        timeout: TIMEOUT_MS,
         env: { ...process.env, FORCE_COLOR: '0' },
       })
       assert.ok(stdout.includes(`result: ${results[name]}`), stdout)

@@ -12,7 +12,7 @@ import { ChildProgram } from '../support/child-program.js'
 import { counter } from '../support/control-child.js'
 import { isSoak } from '../support/effort.js'
 import { historyOf } from '../support/engine-world.js'
-import { PATIENCE_MS, patient } from '../support/patience.js'
+import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 
 const PROGRAM = new URL('../support/control-child.js', import.meta.url)
 const KILLS = 5
@@ -25,7 +25,7 @@ const start = (path: string): Promise<ChildProgram> => ChildProgram.start(PROGRA
 test(`a client survives ${KILLS} kills of its runtime`, async () => {
   const path = mkdtempSync(join(tmpdir(), 'perdure-killed-'))
   let child = await start(path)
-  const client = await connect({ actors: [counter], path, limits: patient })
+  const client = await connect({ actors: [counter], path, limits: testLimits })
   try {
     const c = client.actor(counter, 'c')
     const total = SENDERS * SENDS
@@ -48,7 +48,7 @@ test(`a client survives ${KILLS} kills of its runtime`, async () => {
         if (seq === total + 1) return
       }
     })()
-    const waiting = c.waitFor(s => s.context.n === total, { timeoutMs: PATIENCE_MS })
+    const waiting = c.waitFor(s => s.context.n === total, { timeoutMs: TIMEOUT_MS })
 
     const answers = await Promise.all(
       Array.from({ length: SENDERS }, async (_, sender) => {
@@ -56,7 +56,7 @@ test(`a client survives ${KILLS} kills of its runtime`, async () => {
         for (let n = 0; n < SENDS; n++) {
           const { snapshot } = await c.ask(
             { type: 'ADD', n: 1 },
-            { id: `${sender}-${n}`, timeoutMs: PATIENCE_MS },
+            { id: `${sender}-${n}`, timeoutMs: TIMEOUT_MS },
           )
           seen.push(snapshot.seq)
         }
@@ -86,14 +86,14 @@ for (const round of isSoak ? [1, 2, 3] : [2])
   test(`hundreds of asks to one actor are applied once across a kill, round ${round}`, async () => {
     const path = mkdtempSync(join(tmpdir(), 'perdure-crowd-'))
     let child = await start(path)
-    const client = await connect({ actors: [counter], path, limits: patient })
+    const client = await connect({ actors: [counter], path, limits: testLimits })
     try {
       const c = client.actor(counter, 'c')
       await c.send({ type: 'ADD', n: 0 })
       let answered = 0
       let again: Promise<void> | undefined
       const asks = Array.from({ length: CROWD }, async (_, n) => {
-        await c.ask({ type: 'ADD', n: 1 }, { id: `b${n}`, timeoutMs: PATIENCE_MS })
+        await c.ask({ type: 'ADD', n: 1 }, { id: `b${n}`, timeoutMs: TIMEOUT_MS })
         // Kill it midway, while many asks are in flight and more are queued.
         if (++answered === 20 * round)
           again = child.end().then(async () => {
@@ -115,7 +115,7 @@ test('a client detects a hung runtime, and a resent command is applied once', as
   const path = mkdtempSync(join(tmpdir(), 'perdure-hung-'))
   const child = await start(path)
   const limits = { askTimeoutMs: 300, remoteReplyMsMax: 300, remoteAwayMsMax: 300 }
-  const client = await connect({ actors: [counter], path, limits: patient })
+  const client = await connect({ actors: [counter], path, limits: testLimits })
   const impatient = await connect({ actors: [counter], path, limits })
   try {
     await client.actor(counter, 'c').send({ type: 'ADD', n: 1 })

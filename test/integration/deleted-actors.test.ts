@@ -11,8 +11,8 @@ import { connect, createRuntime, defineActor, workflow } from '../../runtime/ind
 import { startNatsServer } from '../../runtime/testing/nats-server/start-server.js'
 import { engineWorld, gate, listeningLogger } from '../support/engine-world.js'
 import { temporaryDirectory } from '../support/journal-files.js'
-import { patient } from '../support/patience.js'
 import { runningMember } from '../support/running-member.js'
+import { testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 const jobOf = (type: string, retention: { retainMs?: number }) =>
@@ -97,8 +97,8 @@ test('an actor that is deleted while a client is disconnected fails only its own
 
 async function embedded(t: TestContext, isConnected: boolean) {
   const { path, remove } = temporaryDirectory()
-  const runtime = await createRuntime({ actors, path, limits: patient })
-  const client = isConnected ? await connect({ actors, path, limits: patient }) : runtime
+  const runtime = await createRuntime({ actors, path, limits: testLimits })
+  const client = isConnected ? await connect({ actors, path, limits: testLimits }) : runtime
   t.after(async () => {
     await client.close()
     await runtime.stop()
@@ -111,7 +111,7 @@ async function clustered(t: TestContext) {
   const server = await startNatsServer()
   const cluster = { servers: server.url, shards: 2, name: 'deleting' }
   await runningMember(t, actors, cluster)
-  const client = await connect({ ...cluster, actors, limits: patient })
+  const client = await connect({ ...cluster, actors, limits: testLimits })
   t.after(async () => {
     await client.close()
     await server.stop()

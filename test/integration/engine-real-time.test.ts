@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { assign, setup } from 'xstate'
 import { SetupError } from '../../actors/errors/errors.js'
 import { activity, createRuntime, defineActor } from '../../runtime/index.js'
-import { PATIENCE_MS } from '../support/patience.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
 
 let works = 0
 const machine = setup({
@@ -56,12 +56,12 @@ test('timers, retries and activities run on the real clock, and continue in a se
     await first.stop()
 
     const second = await createRuntime({ actors: [job], path })
-    assert.equal(await second.actor(job, 'j').output({ timeoutMs: PATIENCE_MS }), 'worked')
+    assert.equal(await second.actor(job, 'j').output({ timeoutMs: TIMEOUT_MS }), 'worked')
     assert.equal(works, 2)
     await second.stop()
 
     const third = await createRuntime({ actors: [job], path })
-    assert.equal(await third.actor(job, 'j').output({ timeoutMs: PATIENCE_MS }), 'worked')
+    assert.equal(await third.actor(job, 'j').output({ timeoutMs: TIMEOUT_MS }), 'worked')
     assert.equal(works, 2)
     await third.stop()
   } finally {

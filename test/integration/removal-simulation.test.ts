@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EXPECTED } from '../simulation/checks/happenings.js'
+import { EXPECTED } from '../simulation/checks/coverage.js'
 import { simulateRemoval } from '../simulation/removal.js'
 import { replayCommand } from '../simulation/seeds.js'
 

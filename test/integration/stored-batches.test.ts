@@ -7,8 +7,8 @@ import { verifyJournal } from '../../runtime/engine/verify/verify.js'
 import { createRuntime, defineActor } from '../../runtime/index.js'
 import { gate } from '../support/engine-world.js'
 import { temporaryDirectory } from '../support/journal-files.js'
-import { patient } from '../support/patience.js'
 import { sourceRoot } from '../support/source-root.js'
+import { testLimits } from '../support/timeouts.js'
 
 // The archive is a data directory with 210 counters and two batches. One has ended; the other is in its second page.
 test('batches that were stored in format 4 end, and their histories replay', async t => {
@@ -25,7 +25,11 @@ test('batches that were stored in format 4 end, and their histories replay', asy
     schemas: { events: { ADD: { '~standard': { version: 1, vendor: 'test', validate } } } } as never,
     store: { context: { count: 0 }, on: { ADD: ({ count }: { count: number }) => ({ count: count + 1 }) } },
   })
-  await using runtime = (await createRuntime({ actors: [counter], path, limits: patient })) as EmbeddedRuntime
+  await using runtime = (await createRuntime({
+    actors: [counter],
+    path,
+    limits: testLimits,
+  })) as EmbeddedRuntime
   const ended = await runtime.batch('ended', counter, { version: '0' }, { terminate: 'none' })
   assert.deepEqual(await ended.output(), { matched: 0, applied: 0, skipped: 0, failed: 0 })
   await runtime.actor(counter, 'c299').terminate('by hand')

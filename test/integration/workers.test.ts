@@ -18,16 +18,16 @@ import {
   type WorkerOptions,
 } from '../../runtime/index.js'
 import { gate, historyOf, listeningLogger } from '../support/engine-world.js'
-import { PATIENCE_MS, patient } from '../support/patience.js'
 import { hasPython, startPythonWorker } from '../support/python-worker.js'
 import { queuedJob, startJobs, type Work } from '../support/queued-job.js'
+import { TIMEOUT_MS, testLimits } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 async function world(t: TestContext, options: ActivityOptions = {}, own?: Work) {
-  const job = queuedJob({ queue: 'mail', attemptMs: PATIENCE_MS, ...options }, own)
+  const job = queuedJob({ queue: 'mail', attemptMs: TIMEOUT_MS, ...options }, own)
   const path = mkdtempSync(join(tmpdir(), 'perdure-workers-'))
   const logger = listeningLogger()
-  const limits = { ...patient, queueRefreshMs: 50 }
+  const limits = { ...testLimits, queueRefreshMs: 50 }
   const start = (more: Partial<RuntimeOptions> = {}) =>
     createRuntime({ actors: [job], path, queues: 'elsewhere', metrics: true, logger, limits, ...more })
   const server = createServer((request, response) => {
@@ -42,7 +42,7 @@ async function world(t: TestContext, options: ActivityOptions = {}, own?: Work) 
     const common = {
       queue: 'mail',
       activities: { mail: activity(run) },
-      leaseMs: PATIENCE_MS,
+      leaseMs: TIMEOUT_MS,
       logger,
       limits,
     }
@@ -100,7 +100,7 @@ test('a stopping worker hands over attempt and heartbeat; the next survives a ru
     async ({ heartbeat, signal }) => {
       for (const page of [1, 2]) heartbeat(page)
       first.open()
-      await delay(PATIENCE_MS, undefined, { signal })
+      await delay(TIMEOUT_MS, undefined, { signal })
     },
     { graceMs: 0 },
   )
@@ -173,7 +173,7 @@ test('an attempt started by the runtime goes to a worker after a restart with qu
   const begun = gate()
   const w = await world(t, {}, ({ signal }) => {
     begun.open()
-    return delay(PATIENCE_MS, undefined, { signal })
+    return delay(TIMEOUT_MS, undefined, { signal })
   })
   await w.runtime.stop()
   w.runtime = await w.start({ queues: undefined })

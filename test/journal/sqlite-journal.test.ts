@@ -1,7 +1,7 @@
 import { test } from 'node:test'
 import { journalContract } from '../contracts/journal.contract.js'
 import { slow } from '../support/effort.js'
-import { lastingThread, openForTest, temporaryDirectory } from '../support/journal-files.js'
+import { openForTest, sharedWriterThread, temporaryDirectory } from '../support/journal-files.js'
 
 let remove = () => {}
 const dispose = () => remove()
@@ -14,7 +14,7 @@ function open(options: Parameters<typeof openForTest>[1]) {
 
 const writers = [
   { name: 'written by the thread that appends', writer: () => ({}) },
-  { name: 'written by another thread', writer: () => ({ sharedThread: lastingThread() }) },
+  { name: 'written by another thread', writer: () => ({ sharedThread: sharedWriterThread() }) },
 ]
 
 // In a short run only writer-thread.test.ts covers the separate writer thread.

@@ -12,9 +12,9 @@ import type { Attributes } from '../../actors/model/attributes.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { commitForm, openJournal, type SqliteJournal, type WriterOptions } from '../../journal/index.js'
 import { runs } from '../support/effort.js'
-import { assertAlike } from '../support/journal-alike.js'
 import { type Applied, CommitMaker, prune, remove, T0 } from '../support/journal-commits.js'
-import { copyJournal, lastingThread, openForTest, temporaryDirectory } from '../support/journal-files.js'
+import { assertSameAsModel } from '../support/journal-comparison.js'
+import { copyJournal, openForTest, sharedWriterThread, temporaryDirectory } from '../support/journal-files.js'
 import { MemoryJournal } from '../support/memory-journal.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/2/pay', 'stock/a%20b', 'stock/c', 'z/9']
@@ -100,7 +100,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 describe('a SQLite journal and the model in memory', () => {
   for (const hasThread of [false, true])
     it(`agree after random operations, written by ${hasThread ? 'another' : 'this'} thread`, async () => {
-      const writer = hasThread ? { sharedThread: lastingThread() } : {}
+      const writer = hasThread ? { sharedThread: sharedWriterThread() } : {}
       await fc.assert(
         fc.asyncProperty(
           fc.array(step, { minLength: 1, maxLength: 25 }),
@@ -169,7 +169,7 @@ async function live(
         journal = openForTest(home, options)
       }
     }
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
     if (index % 5 === 0) assertReaderAlike(home, model)
   }
   assert.equal(journal.verifyChain(), model.position)
@@ -190,6 +190,6 @@ function commitOf(maker: CommitMaker, step: Extract<Step, { kind: 'commit' }>, m
 
 function assertReaderAlike(path: string, model: Journal): void {
   const reader: SqliteJournal = openJournal({ path, readOnly: true })
-  assertAlike(reader, model, ADDRESSES)
+  assertSameAsModel(reader, model, ADDRESSES)
   reader.close()
 }

@@ -8,8 +8,8 @@ import type { Limits } from '../../actors/limits/limits.js'
 import { type AnyDefinition, connect, defineActor, PerdureError } from '../../runtime/index.js'
 import { counterMachine } from '../support/engine-counter.js'
 import { historyOf } from '../support/engine-world.js'
-import { NEVER_MS } from '../support/patience.js'
 import { createRuntime } from '../support/runtime-here.js'
+import { NEVER_MS } from '../support/timeouts.js'
 import { ended } from '../support/until.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })

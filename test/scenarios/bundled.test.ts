@@ -11,7 +11,7 @@ import { after, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { build } from 'esbuild'
-import { PATIENCE_MS } from '../support/patience.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
 
 const project = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..')
 const run = promisify(execFile)
@@ -64,7 +64,7 @@ suite('a bundled service', () => {
       symlinkSync(join(project, 'node_modules', 'better-sqlite3'), join(modules, 'better-sqlite3'))
       const service = await bundled(file, ['better-sqlite3'])
       const { stdout, stderr } = await run(process.execPath, [service, `${service}-data`], {
-        timeout: PATIENCE_MS,
+        timeout: TIMEOUT_MS,
       })
       assert.equal(stdout, 'green\n')
       assert.match(stderr, /"msg":"[^"]*listener/)
@@ -72,7 +72,7 @@ suite('a bundled service', () => {
 
   test('that includes better-sqlite3 fails, and names the esbuild option that fixes it', async () => {
     const service = await bundled('whole.cjs', [])
-    await assert.rejects(run(process.execPath, [service, `${service}-data`], { timeout: PATIENCE_MS }), {
+    await assert.rejects(run(process.execPath, [service, `${service}-data`], { timeout: TIMEOUT_MS }), {
       code: 1,
       stderr: /NativeModuleMissing.*--external:better-sqlite3/s,
     })

@@ -11,7 +11,7 @@ import { callsTools, says, startModelServer } from '../../examples/agents/model-
 import { haltAfter } from '../support/agent-world.js'
 import { ChildProgram } from '../support/child-program.js'
 import { temporaryDirectory } from '../support/journal-files.js'
-import { PATIENCE_MS } from '../support/patience.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
 
 const QUESTION = 'My tea never came. Please refund order o-1.'
 const ANSWER = 'I have refunded 80 for order o-1. The money will be back on your card within three days.'
@@ -46,7 +46,7 @@ test('after a reload and a kill the page shows the complete answer once', async 
   const url = new URL(await server.ready())
   await using browser = await chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'] })
   const page = await browser.newPage({ viewport: { width: 720, height: 420 } })
-  page.setDefaultTimeout(PATIENCE_MS)
+  page.setDefaultTimeout(TIMEOUT_MS)
   const errors: Error[] = []
   page.on('pageerror', error => errors.push(error))
   const shows = (text: string) => page.getByText(text, { exact: true }).waitFor()

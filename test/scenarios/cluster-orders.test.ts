@@ -18,7 +18,7 @@ import { FileSource, GeneratedSource, type OrderSource } from '../../examples/or
 import { type Client, connect } from '../../runtime/index.js'
 import { isSoak } from '../support/effort.js'
 import { startNatsCluster } from '../support/nats/start-cluster.js'
-import { patient } from '../support/patience.js'
+import { testLimits } from '../support/timeouts.js'
 
 const REAL = join(process.cwd(), '../shared/data/orders.events.ndjson')
 const KILLS = Number(process.env.PERDURE_CLUSTER_KILLS ?? 4)
@@ -111,7 +111,7 @@ test(`orders on ${MEMBERS} members with ${KILLS} kills end as on one runtime wit
       const shape = { members: MEMBERS, shards: SHARDS, replicas: 3 }
       fleet = new MemberFleet({ directory: together, gateway, ...cluster, ...shape })
       await fleet.start()
-      return connect({ actors, ...cluster, limits: patient })
+      return connect({ actors, ...cluster, limits: testLimits })
     },
     async count => {
       const isDue = () => fleet.kills < KILLS && count > ((fleet.kills + 1) * commands) / (KILLS + 1)

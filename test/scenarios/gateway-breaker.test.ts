@@ -15,7 +15,7 @@ import { openOrderWorld } from '../../examples/orders/harness/order-world.js'
 import { createRuntime } from '../../runtime/index.js'
 import { approved, purchased } from '../examples/orders/actors/order-life.js'
 import { gate } from '../support/engine-world.js'
-import { PATIENCE_MS } from '../support/patience.js'
+import { TIMEOUT_MS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 it('orders survive a gateway outage, and few requests are sent during it', async t => {
@@ -60,7 +60,7 @@ it('orders survive a gateway outage, and few requests are sent during it', async
     await gateway.misbehave({ '5xx': 0 })
     const paid = handles.map(({ handle }) =>
       handle.waitFor(({ value }) => JSON.stringify(value).includes('awaitingCarrier'), {
-        timeoutMs: PATIENCE_MS,
+        timeoutMs: TIMEOUT_MS,
       }),
     )
     await Promise.all(paid)

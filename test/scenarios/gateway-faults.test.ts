@@ -23,7 +23,7 @@ import { type Client, connect } from '../../runtime/index.js'
 import { dayMs, hourMs, noon } from '../examples/orders/actors/order-life.js'
 import { ChildProgram } from '../support/child-program.js'
 import { isSoak } from '../support/effort.js'
-import { patient } from '../support/patience.js'
+import { testLimits } from '../support/timeouts.js'
 
 const PROGRAM = new URL('../support/order-program.js', import.meta.url)
 /** For a larger run: PERDURE_GATEWAY_ORDERS=1000. */
@@ -31,7 +31,7 @@ const ORDERS = Number(process.env.PERDURE_GATEWAY_ORDERS ?? (isSoak ? 400 : 150)
 const KILLS = isSoak ? 6 : 3
 const AT_ONCE = isSoak ? 100 : 75
 /** On a busy machine late answers cause more retries, so an order may take minutes. */
-const PATIENCE_MS = 480_000
+const TIMEOUT_MS = 480_000
 const definition = orderV1(noServices)
 
 interface PlannedOrder {
@@ -93,7 +93,7 @@ async function live(client: Client, { key, purchase, isCancelled, cancelAfterMs 
     await say({ type: 'HANDED_TO_CARRIER', at: noon + dayMs })
     await say({ type: 'DELIVERED', at: noon + 5 * dayMs })
   }
-  await order.waitFor(({ status }) => status === 'done', { timeoutMs: PATIENCE_MS })
+  await order.waitFor(({ status }) => status === 'done', { timeoutMs: TIMEOUT_MS })
 }
 
 /** The final state of each order, and how many orders received a CANCEL while they were being charged. */
@@ -129,7 +129,7 @@ async function chargeKeys(ledger: string): Promise<Map<string, Set<string>>> {
 
 test(`${ORDERS} orders, a gateway that charges and times out, ${KILLS} kills`, {
   // Longer than the timeout of an order, so that a failure names the order.
-  timeout: PATIENCE_MS + 120_000,
+  timeout: TIMEOUT_MS + 120_000,
 }, async t => {
   const directory = mkdtempSync(join(tmpdir(), 'perdure-gateway-faults-'))
   const ledger = join(directory, 'ledger.ndjson')
@@ -144,7 +144,7 @@ test(`${ORDERS} orders, a gateway that charges and times out, ${KILLS} kills`, {
     const client = await connect({
       actors: [definition, riskProfileActor],
       path: join(directory, 'journal'),
-      limits: patient,
+      limits: testLimits,
     })
     let ended = 0
     let killing: Promise<void> | undefined

@@ -6,14 +6,14 @@ import type { AnyActorLogic } from 'xstate'
 import { PerdureError } from '../../actors/errors/errors.js'
 import type { ActorHandle } from '../../runtime/client/handle/types.js'
 import type { Runtime } from '../../runtime/client/types.js'
+import { type ClientCommand, commandsFor } from './client-commands.js'
 import type { Definitions } from './definitions.js'
-import { type Order, ordersFor } from './orders.js'
 import type { Plan } from './plan.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
 
 /** The answer to one submission of an order. */
-export interface CommandOutcome {
+export interface ClientReply {
   readonly sentStep: number
   readonly step: number
   readonly process: object
@@ -21,20 +21,20 @@ export interface CommandOutcome {
   readonly duplicate: boolean
   readonly created?: boolean
   /** The state after the command, if the client asked for it. */
-  readonly seen?: Seen
+  readonly seen?: ObservedState
 }
 
-export interface Seen {
+export interface ObservedState {
   readonly seq: number
   readonly value: unknown
   readonly context: unknown
   readonly status: string
 }
 
-export interface Given {
-  readonly order: Order
+export interface Submission {
+  readonly order: ClientCommand
   readonly address: string
-  readonly answers: CommandOutcome[]
+  readonly answers: ClientReply[]
   /** The error code of its final refusal. */
   refused?: string
   /** The client has given up and will not retry. */
@@ -55,7 +55,7 @@ export interface ClientDeps {
   readonly definitions: Definitions
   process(): ClientProcess | undefined
   /** Called for each answer. The entry that it refers to must be durable. */
-  answered(given: Given, answer: CommandOutcome): void
+  answered(given: Submission, answer: ClientReply): void
   trace(what: string): void
   fail(what: string): void
 }
@@ -66,16 +66,16 @@ export const AGAIN: ReadonlySet<string> = new Set(['Unavailable', 'Overloaded', 
 export const REFUSALS: ReadonlySet<string> = new Set(['NotFound', 'NotHandled', 'StepFailed'])
 
 export class Clients {
-  readonly given: Given[]
+  readonly given: Submission[]
   readonly #deps: ClientDeps
   /** Once true, clients no longer abandon orders or repeat answered ones. */
   patient = false
 
   constructor(deps: ClientDeps, plan: Plan) {
     this.#deps = deps
-    this.given = ordersFor(deps.random, plan.orders, plan.poisonous).map(order => ({
+    this.given = commandsFor(deps.random, plan.orders, plan.poisonous).map(order => ({
       order,
-      address: `${order.wish.to}/${order.key}`,
+      address: `${order.intent.to}/${order.key}`,
       answers: [],
       abandoned: false,
       conflicts: 0,
@@ -87,11 +87,11 @@ export class Clients {
   }
 
   /** Orders that are not yet answered, refused or abandoned. */
-  get open(): readonly Given[] {
+  get open(): readonly Submission[] {
     return this.given.filter(one => one.answers.length === 0 && one.refused === undefined && !one.abandoned)
   }
 
-  #later(one: Given): void {
+  #later(one: Submission): void {
     const { scheduler, random } = this.#deps
     if (!this.patient && random.chance(0.1)) {
       one.abandoned = true
@@ -100,7 +100,7 @@ export class Clients {
     scheduler.schedule(random.between(1, 400), () => this.#give(one))
   }
 
-  #give(one: Given): void {
+  #give(one: Submission): void {
     const { scheduler, trace } = this.#deps
     const process = this.#deps.process()
     if (process === undefined) {
@@ -108,7 +108,7 @@ export class Clients {
       return
     }
     const sentStep = scheduler.steps
-    trace(`client: ${one.order.id} to ${one.address} ${JSON.stringify(one.order.wish)}`)
+    trace(`client: ${one.order.id} to ${one.address} ${JSON.stringify(one.order.intent)}`)
     let isGivenUp = false
     // Retry after a timeout: a process that died never answers.
     const stopWaiting = scheduler.schedule(this.#deps.random.between(500, 8_000), () => {
@@ -127,7 +127,7 @@ export class Clients {
     )
   }
 
-  #answered(one: Given, answer: CommandOutcome): void {
+  #answered(one: Submission, answer: ClientReply): void {
     const { random, scheduler, trace } = this.#deps
     trace(`client: ${one.order.id} at ${answer.position}${answer.duplicate ? ' again' : ''}`)
     one.answers.push(answer)
@@ -137,7 +137,7 @@ export class Clients {
     if (random.chance(0.05)) scheduler.schedule(random.between(0, 500), () => this.#misuse(one))
   }
 
-  #failed(one: Given, error: unknown): void {
+  #failed(one: Submission, error: unknown): void {
     const { trace, fail } = this.#deps
     if (!(error instanceof PerdureError)) return fail(`${one.order.id}: ${String(error)}`)
     trace(`client: ${one.order.id}: ${error.code}`)
@@ -149,7 +149,7 @@ export class Clients {
   }
 
   /** Reuses the order's id for another event, or sends a reserved event type. Both must be refused. */
-  #misuse(one: Given): void {
+  #misuse(one: Submission): void {
     const { definitions, random, fail, trace } = this.#deps
     const process = this.#deps.process()
     if (process === undefined || one.answers.at(-1)?.duplicate === undefined) return
@@ -169,31 +169,31 @@ export class Clients {
   }
 }
 
-type Result = Pick<CommandOutcome, 'position' | 'duplicate' | 'created' | 'seen'>
+type Result = Pick<ClientReply, 'position' | 'duplicate' | 'created' | 'seen'>
 
-async function give(runtime: Runtime, definitions: Definitions, order: Order): Promise<Result> {
-  const { id, wish, asks } = order
+async function give(runtime: Runtime, definitions: Definitions, order: ClientCommand): Promise<Result> {
+  const { id, intent, asks } = order
   // The actor's type varies by order, so the handle is untyped; `wish.to` selects the matching definition.
   const handle = handleOf(runtime, definitions, order) as ActorHandle<AnyActorLogic, unknown>
-  if ('start' in wish) {
-    const started = await handle.start(wish.start as never, { id })
+  if ('start' in intent) {
+    const started = await handle.start(intent.start as never, { id })
     const { position, duplicate, created } = started
     return { position, duplicate, created, seen: seenOf(started.snapshot) }
   }
-  const delay = 'delayMs' in wish && wish.delayMs !== undefined ? { delayMs: wish.delayMs } : {}
+  const delay = 'delayMs' in intent && intent.delayMs !== undefined ? { delayMs: intent.delayMs } : {}
   if (!asks || 'delayMs' in delay) {
-    const { position, duplicate } = await handle.send(wish.event as never, { id, ...delay })
+    const { position, duplicate } = await handle.send(intent.event as never, { id, ...delay })
     return { position, duplicate }
   }
-  const { position, duplicate, snapshot } = await handle.ask(wish.event as never, { id })
+  const { position, duplicate, snapshot } = await handle.ask(intent.event as never, { id })
   return { position, duplicate, seen: seenOf(snapshot) }
 }
 
-function handleOf(runtime: Runtime, definitions: Definitions, { wish, key }: Order): unknown {
-  return runtime.actor(definitions[wish.to] as never, key)
+function handleOf(runtime: Runtime, definitions: Definitions, { intent, key }: ClientCommand): unknown {
+  return runtime.actor(definitions[intent.to] as never, key)
 }
 
-function seenOf(snapshot: unknown): Seen {
-  const { seq, value, context, status } = snapshot as Seen
+function seenOf(snapshot: unknown): ObservedState {
+  const { seq, value, context, status } = snapshot as ObservedState
   return { seq, value, context, status }
 }

@@ -4,7 +4,7 @@
  */
 import { limits as defaults, type Limits } from '../../actors/limits/limits.js'
 import type { Random } from './random.js'
-import type { SettleFault, WriteFault } from './simulated-journal.js'
+import type { MaterializeFault, WriteFault } from './simulated-journal.js'
 
 export interface Plan {
   readonly limits: Limits
@@ -18,7 +18,7 @@ export interface Plan {
   readonly busyMs: number
   readonly crashesMax: number
   readonly writeFaults: Readonly<Partial<Record<WriteFault, number>>>
-  readonly settleFaults: Readonly<Partial<Record<SettleFault, number>>>
+  readonly settleFaults: Readonly<Partial<Record<MaterializeFault, number>>>
   /** The probability that the process dies after a task, after an attempt began, and after a commit was dispatched. */
   readonly deathAtTask: number
   readonly deathAtAttempt: number

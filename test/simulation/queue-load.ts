@@ -18,12 +18,12 @@ import type { ActorService } from '../../runtime/client/handle/service.js'
 import { COORDINATOR_SHARD } from '../../runtime/engine/shared/queues.js'
 import { QueueWorker, type WorkerApi } from '../../runtime/features/queues/worker/queue-worker.js'
 import { refusedReport } from '../../runtime/features/queues/worker-verbs.js'
+import type { DurableModel } from './durable-model.js'
 import { MAILING_LIMITS, mailingActivities } from './machines/mailing.js'
 import type { Random } from './random.js'
 import type { RunRecord } from './run-record.js'
 import { type Owner, ProcessClock, type Scheduler } from './scheduler.js'
-import type { Truth } from './truth.js'
-import { type Books, World } from './world.js'
+import { type EffectLedger, World } from './world.js'
 
 const TIMEOUT_MS = 2_000
 /** The share of seeds with queues. */
@@ -32,7 +32,7 @@ const SHARE = 0.3
 interface Network {
   readonly scheduler: Scheduler
   readonly random: Random
-  readonly books: Books
+  readonly books: EffectLedger
 }
 
 /** A request to another process. Until the run is calm, it or its answer may be lost, or arrive after the time-out. */
@@ -61,7 +61,7 @@ export interface QueueLoadDeps extends Network {
   readonly plan: { readonly limits: Limits; readonly busyMs: number }
   readonly record: RunRecord
   /** By shard. */
-  readonly truths: readonly Truth[]
+  readonly durableModels: readonly DurableModel[]
   owner(
     shard: number,
   ): { readonly api: Pick<Api, 'start' | 'poll' | 'report'>; readonly service: ActorService } | undefined
@@ -106,11 +106,11 @@ export class QueueLoad {
   }
 
   #shardOf(address: Address): number {
-    return shardOf(address, this.#deps.truths.length)
+    return shardOf(address, this.#deps.durableModels.length)
   }
 
   #recordOf(address: Address): ActorRecord | undefined {
-    return this.#deps.truths[this.#shardOf(address)]!.records.get(address)
+    return this.#deps.durableModels[this.#shardOf(address)]!.records.get(address)
   }
 
   #startMailing(address: Address, input: number): void {
@@ -188,9 +188,9 @@ export class QueueLoad {
   }
 
   #leased({ actor, token, lease }: LeasedTask): void {
-    const { truths, record } = this.#deps
+    const { durableModels, record } = this.#deps
     const name = `lease ${lease} of ${actor}`
-    const command = truths[this.#shardOf(actor)]!.entries[lease - 1]?.command
+    const command = durableModels[this.#shardOf(actor)]!.entries[lease - 1]?.command
     const isClaimed =
       command?.kind === 'operator' &&
       command.order.type === 'claim' &&

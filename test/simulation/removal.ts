@@ -14,15 +14,15 @@ import { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { Bindings } from '../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../runtime/engine/verify/verify.js'
 import { MemoryJournal } from '../support/memory-journal.js'
-import { filesWith, personWith } from '../support/person.js'
+import { filesWith, noteTakerWith } from '../support/note-taker.js'
 import { FileDisk } from './disk.js'
-import { instead } from './instead.js'
 import { type Plan, planFor } from './plan.js'
 import { Random } from './random.js'
 import { RunRecord } from './run-record.js'
 import { ProcessClock, Scheduler } from './scheduler.js'
 import { simulatedJournal } from './simulated-journal.js'
 import type { SimulationOptions, SimulationResult } from './simulation.js'
+import { withOverrides } from './with-overrides.js'
 
 const START_MS = Date.UTC(2026, 0, 1)
 const BUSY_MS = 2_000
@@ -41,7 +41,7 @@ class RemovalSimulation {
   readonly #plan: Plan
   readonly #disk: FileDisk
   readonly #policy: { readonly retainMs: number; readonly keep: { entries: number; ms: number } }
-  readonly #person: ReturnType<typeof personWith>
+  readonly #person: ReturnType<typeof noteTakerWith>
   readonly #model = new MemoryJournal()
   /** Addresses whose erasure this process was asked for. */
   readonly #erasing = new Set<string>()
@@ -73,7 +73,7 @@ class RemovalSimulation {
       retainMs: random.pick([0, 200]),
       keep: { entries: random.pick([1, 4]), ms: random.pick([0, 300]) },
     }
-    this.#person = personWith(this.#policy)
+    this.#person = noteTakerWith(this.#policy)
   }
 
   async run(seed: number): Promise<SimulationResult> {
@@ -145,7 +145,7 @@ class RemovalSimulation {
     const { trace, fail } = this.#record
     const journal = simulatedJournal(this.#recover(), {
       ...{ scheduler, random, process, trace, disk: this.#disk },
-      truth: {
+      durableModel: {
         add: commit => this.#durable(commit),
         perhaps: commit => {
           this.#torn = commit
@@ -166,7 +166,7 @@ class RemovalSimulation {
       limits: this.#plan.limits,
       logger: { warn: (_, message) => trace(message), error: (_, message) => trace(message) },
       mintId: () => `id-${++this.#ids}`,
-      openJournal: () => instead(journal, { append }),
+      openJournal: () => withOverrides(journal, { append }),
       onFailed: error =>
         error.message.includes('says the simulation')
           ? this.#die('the journal failed')

@@ -43,6 +43,6 @@ export class RunRecord {
 }
 
 /** Formats the fields of a log message for the trace. Omits stack traces, which depend on the simulation's caller. */
-export function factsText(facts: object): string {
+export function formatFields(facts: object): string {
   return JSON.stringify(facts, (key, value) => (key === 'stack' ? undefined : value))
 }

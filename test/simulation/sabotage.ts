@@ -5,8 +5,8 @@
 import type { Commit, InboxPosition } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import { instead } from './instead.js'
 import type { Kind } from './kinds.js'
+import { withOverrides } from './with-overrides.js'
 
 export interface Sabotage {
   readonly name: string
@@ -31,7 +31,7 @@ export const sabotages: readonly Sabotage[] = [
     name: 'commits that are answered before they are durable',
     journal: journal => {
       let last = Promise.resolve()
-      return instead(journal, {
+      return withOverrides(journal, {
         append: commit => {
           last = last.then(() => journal.append(commit))
           last.catch(() => {})
@@ -45,14 +45,18 @@ export const sabotages: readonly Sabotage[] = [
   {
     name: 'pending commands lost',
     likelySeed: 26,
-    journal: journal => instead(journal, { pending: () => [] }),
+    journal: journal => withOverrides(journal, { pending: () => [] }),
   },
-  { name: 'losses forgotten', likelySeed: 5, journal: journal => instead(journal, { losses: () => [] }) },
+  {
+    name: 'losses forgotten',
+    likelySeed: 5,
+    journal: journal => withOverrides(journal, { losses: () => [] }),
+  },
   { name: 'command ids forgotten', journal: journal => reading(journal, () => ({ recent: [] })) },
   { name: 'epochs counted anew', journal: journal => reading(journal, () => ({ epoch: 0 })) },
   {
     name: 'work that is not owed any more',
-    journal: journal => instead(journal, { pendingWork: () => ({ next: () => [] }) }),
+    journal: journal => withOverrides(journal, { pendingWork: () => ({ next: () => [] }) }),
   },
   {
     name: 'a beginning forgotten of what runs once',
@@ -75,7 +79,7 @@ export const sabotages: readonly Sabotage[] = [
   {
     name: 'timers that are never due',
     stalls: true,
-    journal: journal => instead(journal, { due: () => [] }),
+    journal: journal => withOverrides(journal, { due: () => [] }),
   },
   {
     name: 'a record left out of its commit',
@@ -98,7 +102,8 @@ export const sabotages: readonly Sabotage[] = [
   {
     name: 'sent commands sent twice',
     likelySeed: 13,
-    journal: journal => instead(journal, { pending: () => journal.pending().flatMap(one => [one, one]) }),
+    journal: journal =>
+      withOverrides(journal, { pending: () => journal.pending().flatMap(one => [one, one]) }),
   },
   {
     name: 'places of inboxes named a second time, when something is stepped of what was read long before',
@@ -138,7 +143,7 @@ export const sabotages: readonly Sabotage[] = [
   {
     name: 'actors read as they were before',
     journal: journal =>
-      instead(journal, {
+      withOverrides(journal, {
         read: address => {
           const now = journal.read(address)
           const before = now && journal.recordAt(address, now.record.seq - 1)
@@ -149,7 +154,7 @@ export const sabotages: readonly Sabotage[] = [
 ]
 
 function reading(journal: Journal, change: (record: ActorRecord) => Partial<ActorRecord>): Journal {
-  return instead(journal, {
+  return withOverrides(journal, {
     read: address => {
       const stored = journal.read(address)
       return stored && { ...stored, record: { ...stored.record, ...change(stored.record) } }
@@ -158,5 +163,5 @@ function reading(journal: Journal, change: (record: ActorRecord) => Partial<Acto
 }
 
 function committing(journal: Journal, change: (commit: Commit) => Commit): Journal {
-  return instead(journal, { append: commit => journal.append(change(commit)) })
+  return withOverrides(journal, { append: commit => journal.append(change(commit)) })
 }

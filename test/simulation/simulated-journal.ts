@@ -9,22 +9,22 @@ import { SetupError } from '../../actors/errors/errors.js'
 import type { Commit } from '../../actors/model/commit.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import type { Disk } from './disk.js'
-import { instead } from './instead.js'
+import type { DurableModel } from './durable-model.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
-import type { Truth } from './truth.js'
+import { withOverrides } from './with-overrides.js'
 
 export type WriteFault = 'none' | 'before' | 'inside' | 'after' | 'full' | 'errorBefore' | 'errorAfter'
-export type SettleFault = 'none' | 'before' | 'inside' | 'after'
+export type MaterializeFault = 'none' | 'before' | 'inside' | 'after'
 
 export interface JournalDeps {
   readonly scheduler: Scheduler
   readonly random: Random
   readonly process: Owner
   readonly disk: Disk
-  readonly truth: Pick<Truth, 'add' | 'perhaps'>
+  readonly durableModel: Pick<DurableModel, 'add' | 'perhaps'>
   writeFault(): WriteFault
-  settleFault(): SettleFault
+  settleFault(): MaterializeFault
   /** Kills the process. `isDone` means that the disk has already simulated the crash. */
   die(why: string, isDone?: boolean): void
   trace(what: string): void
@@ -32,7 +32,7 @@ export interface JournalDeps {
 
 export function simulatedJournal(inner: Journal, deps: JournalDeps): Journal {
   const writes = new SimulatedWrites(inner, deps)
-  return instead(inner, {
+  return withOverrides(inner, {
     append: commit => writes.append(commit),
     materialize: () => writes.materialize(),
     close: () => {
@@ -71,18 +71,18 @@ class SimulatedWrites {
 
   /** Never settles if the fault kills the process. */
   async #write(commit: Commit, fault: WriteFault): Promise<void> {
-    const { disk, truth } = this.#deps
+    const { disk, durableModel } = this.#deps
     if (fault === 'full') throw new SetupError('JournalFull', 'no room, says the simulation')
     if (fault === 'errorBefore') throw new Error('the disk is gone, says the simulation')
     if (fault === 'inside') {
-      truth.perhaps(commit)
+      durableModel.perhaps(commit)
       await disk.tear(() => this.#inner.append(commit))
       this.#deps.die('inside a commit', true)
       return new Promise(() => {})
     }
     await this.#inner.append(commit)
     disk.synced()
-    truth.add(commit)
+    durableModel.add(commit)
     if (fault === 'errorAfter') throw new Error('the disk went after the write, says the simulation')
     if (fault !== 'after') return
     this.#deps.die('after a commit, before anybody heard')

@@ -10,22 +10,22 @@ import type { Journal } from '../../actors/ports/journal.js'
 import { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import type { AttemptRequest } from '../../runtime/engine/step/attempt-commands.js'
 import { checkAll } from './checks/all.js'
-import { happenings } from './checks/happenings.js'
+import { coveredEvents } from './checks/coverage.js'
 import { checkMaintenance } from './checks/maintenance.js'
-import { Clients, type CommandOutcome, type Given } from './clients.js'
+import { type ClientReply, Clients, type Submission } from './clients.js'
 import { type Definitions, definitionsFor } from './definitions.js'
 import { type Disk, FileDisk, MemoryDisk } from './disk.js'
+import { attemptName, DurableModel } from './durable-model.js'
 import { MAILING_QUEUES } from './machines/mailing.js'
 import { Maintenance } from './maintenance.js'
 import { Operator } from './operator.js'
 import { type Plan, planFor } from './plan.js'
 import { QueueLoad } from './queue-load.js'
 import { Random } from './random.js'
-import { factsText, RunRecord } from './run-record.js'
+import { formatFields, RunRecord } from './run-record.js'
 import type { Sabotage } from './sabotage.js'
 import { ProcessClock, Scheduler } from './scheduler.js'
-import { type SettleFault, simulatedJournal, type WriteFault } from './simulated-journal.js'
-import { attemptName, Truth } from './truth.js'
+import { type MaterializeFault, simulatedJournal, type WriteFault } from './simulated-journal.js'
 import { Watch } from './watch.js'
 import { World } from './world.js'
 
@@ -79,7 +79,7 @@ class Simulation {
   readonly #world: World
   readonly #definitions: Definitions
   readonly #disk: Disk
-  readonly #truth: Truth
+  readonly #durableModel: DurableModel
   readonly #clients: Clients
   readonly #operator: Operator
   readonly #queues: QueueLoad
@@ -117,7 +117,10 @@ class Simulation {
       fail,
     })
     this.#definitions = definitionsFor(this.#world, this.#plan.snapshotEvery, options.sabotage?.impureBody)
-    this.#truth = new Truth({ fail, timerFired: (dueAt, at, what) => this.#timerFired(dueAt, at, what) })
+    this.#durableModel = new DurableModel({
+      fail,
+      timerFired: (dueAt, at, what) => this.#timerFired(dueAt, at, what),
+    })
     this.#disk =
       this.#plan.disk === 'memory'
         ? new MemoryDisk(stream('disk'))
@@ -127,7 +130,7 @@ class Simulation {
             lies: options.sabotage?.diskLies === true,
             onDamage: what => fail(`damage was found: ${what}`),
           })
-    this.#watch = new Watch({ truth: this.#truth, definitions: this.#definitions, trace, fail })
+    this.#watch = new Watch({ durableModel: this.#durableModel, definitions: this.#definitions, trace, fail })
     const random = stream('clients')
     this.#clients = new Clients(
       {
@@ -162,7 +165,7 @@ class Simulation {
       books: this.#world.books,
       plan: this.#plan,
       record: this.#record,
-      truths: [this.#truth],
+      durableModels: [this.#durableModel],
       owner: () => this.#process?.runtime,
     })
   }
@@ -194,7 +197,7 @@ class Simulation {
       seed,
       failure: this.#record.failure,
       steps: this.#scheduler.steps,
-      entries: this.#truth.position,
+      entries: this.#durableModel.position,
       crashes: this.#crashes,
       trace: this.#record.digest(),
       counts: this.#record.counts,
@@ -246,7 +249,7 @@ class Simulation {
     this.#noteCalm()
     let minted = 0
     const complain = (level: string) => (facts: object, message: string) => {
-      if (process.alive) this.#record.trace(`${level}: ${message} ${factsText(facts)}`)
+      if (process.alive) this.#record.trace(`${level}: ${message} ${formatFields(facts)}`)
     }
     const runtime = new EmbeddedRuntime({
       actors: Object.values(this.#definitions),
@@ -276,13 +279,13 @@ class Simulation {
     const journal = this.#disk.open()
     const isLeft = journal.losses().some(({ until, to }) => to === '' && until === journal.position)
     if (isLeft) this.#watch.stopped(String(process.number - 1))
-    this.#truth.recovered(journal)
+    this.#durableModel.recovered(journal)
     const simulated = simulatedJournal(journal, {
       scheduler: this.#scheduler,
       random: this.#faults,
       process,
       disk: this.#disk,
-      truth: this.#truth,
+      durableModel: this.#durableModel,
       writeFault: () => this.#writeFault(),
       settleFault: () => this.#settleFault(),
       die: (why, isDone = false) => {
@@ -299,8 +302,8 @@ class Simulation {
     return fault === 'none' || !this.#mayDie ? 'none' : fault
   }
 
-  #settleFault(): SettleFault {
-    return this.#mayDie ? this.#faults.weighted<SettleFault>(this.#plan.settleFaults) : 'none'
+  #settleFault(): MaterializeFault {
+    return this.#mayDie ? this.#faults.weighted<MaterializeFault>(this.#plan.settleFaults) : 'none'
   }
 
   #die(why: string, isDone = false): void {
@@ -345,7 +348,7 @@ class Simulation {
       this.#record.fail(`${what} fired ${at - dueAt} ms late`)
   }
 
-  #answered(given: Given, answer: CommandOutcome): void {
+  #answered(given: Submission, answer: ClientReply): void {
     this.#record.count(answer.duplicate ? 'answered again' : 'answered')
     this.#watch.answered(given, answer)
   }
@@ -354,8 +357,8 @@ class Simulation {
     const process = this.#process
     if (process === undefined) return this.#record.fail('it came to rest without a runtime')
     const { shard, service, bindings } = process.runtime
-    const here = { journal: shard.journal, service, bindings, truth: this.#truth }
-    for (const what of happenings(here)) this.#record.count(what)
+    const here = { journal: shard.journal, service, bindings, durableModel: this.#durableModel }
+    for (const what of coveredEvents(here)) this.#record.count(what)
     const evidence = {
       shards: [here],
       of: () => here,
@@ -373,6 +376,6 @@ class Simulation {
     if (this.#living !== undefined) this.#living.alive = false
     this.#disk.crash()
     const journal = this.#disk.open()
-    this.#truth.compare(journal)
+    this.#durableModel.compare(journal)
   }
 }

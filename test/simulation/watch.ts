@@ -4,13 +4,13 @@
  */
 import type { ActivityPolicy } from '../../actors/model/logic.js'
 import type { Runtime } from '../../runtime/client/types.js'
-import type { CommandOutcome, Given } from './clients.js'
+import type { ClientReply, Submission } from './clients.js'
 import type { Definitions } from './definitions.js'
+import type { DurableModel } from './durable-model.js'
 import type { Owner } from './scheduler.js'
-import type { Truth } from './truth.js'
 
 export interface WatchDeps {
-  readonly truth: Truth
+  readonly durableModel: DurableModel
   readonly definitions: Definitions
   trace(what: string): void
   fail(what: string): void
@@ -29,18 +29,19 @@ export class Watch {
 
   /** Subscribes to the counters' states and published events, for as long as the process is alive. */
   follow(process: Owner & { readonly runtime: Runtime }): void {
-    const { truth, definitions, fail } = this.#deps
+    const { durableModel, definitions, fail } = this.#deps
     for (const key of ['x', 'y', 'ends', 'poked-r', 'poked-s']) {
       const counter = process.runtime.actor(definitions.counter, key)
       let [lastSeq, lastTold] = [0, -1]
       counter.subscribe(({ seq }) => {
-        if (seq > truth.seqOf(counter.id)) fail(`${counter.id}: told of entry ${seq}, which is not durable`)
+        if (seq > durableModel.seqOf(counter.id))
+          fail(`${counter.id}: told of entry ${seq}, which is not durable`)
         if (lastSeq !== 0 && seq !== lastSeq + 1)
           fail(`${counter.id}: told of entry ${seq} after entry ${lastSeq}`)
         lastSeq = seq
       })
       counter.on('COUNTED', event => {
-        const at = truth.published.findIndex(
+        const at = durableModel.published.findIndex(
           one => one.address === counter.id && JSON.stringify(one.event) === JSON.stringify(event),
         )
         if (at === -1) fail(`${counter.id}: told of ${JSON.stringify(event)}, which is not durable`)
@@ -56,9 +57,9 @@ export class Watch {
 
   /** Checks an activity attempt as it begins. */
   began(process: string, name: string, attempt: number, { once, attempts }: ActivityPolicy): void {
-    const { truth, trace, fail } = this.#deps
+    const { durableModel, trace, fail } = this.#deps
     trace(`begins ${name}`)
-    const owed = truth.owed.get(name)
+    const owed = durableModel.owed.get(name)
     if (owed === undefined) fail(`${name} began, and nothing durable owes it`)
     if (once && owed !== 'started') fail(`${name} began before its beginning was durable`)
     if (attempt > attempts) fail(`${name} began, and ${attempts} attempts are allowed`)
@@ -67,9 +68,9 @@ export class Watch {
     this.#began.set(name, process)
   }
 
-  answered({ order, address }: Given, { position, seen, duplicate }: CommandOutcome): void {
-    const { truth, fail } = this.#deps
-    const entry = truth.entries[position - 1]
+  answered({ order, address }: Submission, { position, seen, duplicate }: ClientReply): void {
+    const { durableModel, fail } = this.#deps
+    const entry = durableModel.entries[position - 1]
     if (entry === undefined)
       return fail(`${order.id} was answered at position ${position}, which is not durable`)
     if (entry.address !== address)

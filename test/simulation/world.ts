@@ -71,7 +71,7 @@ export interface WorldDeps {
 }
 
 /** The record of all effects on the world, shared by all processes. */
-export class Books {
+export class EffectLedger {
   /** By idempotency key. */
   readonly ledger = new Map<string, Effect>()
   readonly declined = new Set<string>()
@@ -85,10 +85,10 @@ export class Books {
 
 /** One process's view of the world. */
 export class World {
-  readonly books: Books
+  readonly books: EffectLedger
   readonly #deps: WorldDeps
 
-  constructor(deps: WorldDeps, books = new Books()) {
+  constructor(deps: WorldDeps, books = new EffectLedger()) {
     this.#deps = deps
     this.books = books
   }

@@ -9,7 +9,7 @@ import { Bindings } from '../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../runtime/engine/verify/verify.js'
 import type { AnyDefinition } from '../../runtime/index.js'
 import { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
-import { PATIENCE_MS } from './patience.js'
+import { TIMEOUT_MS } from './timeouts.js'
 import { until } from './until.js'
 
 export type TestSettings = Omit<Parameters<typeof agent>[0], 'type' | 'model'>
@@ -18,7 +18,7 @@ export type TestSettings = Omit<Parameters<typeof agent>[0], 'type' | 'model'>
 export async function agentWorld(
   script: Script,
   settings: (model: LanguageModel) => TestSettings = () => ({}),
-  { others = [] as AnyDefinition[], patienceMs = PATIENCE_MS } = {},
+  { others = [] as AnyDefinition[], patienceMs = TIMEOUT_MS } = {},
 ) {
   const server = await startModelServer(script)
   const model = modelAt(server.url)

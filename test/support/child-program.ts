@@ -5,7 +5,7 @@ import { createInterface, type Interface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { bundled } from './bundled.js'
 
-const LEAVE_WITH_PARENT = new URL('./leave-with-parent.js', import.meta.url).href
+const EXIT_WITH_PARENT = new URL('./exit-with-parent.js', import.meta.url).href
 const OFTEN_STARTED =
   /((troubled|counter|press|strict|hanging)-member|(till|order|erasing|consumer)-program|-child)\.js$/
 
@@ -28,7 +28,7 @@ export class ChildProgram {
   constructor(program: URL, args: readonly string[], { env = {}, execArgv = [] }: ChildSetting = {}) {
     const path = OFTEN_STARTED.test(program.pathname) ? bundled(program) : fileURLToPath(program)
     this.#name = [path, ...args].join(' ')
-    this.process = spawn(process.execPath, ['--import', LEAVE_WITH_PARENT, ...execArgv, path, ...args], {
+    this.process = spawn(process.execPath, ['--import', EXIT_WITH_PARENT, ...execArgv, path, ...args], {
       // The child exits when its stdin closes, so it ends with the test process even if that is killed.
       stdio: ['pipe', 'pipe', 'inherit'],
       env: { ...process.env, ...env },

@@ -13,7 +13,7 @@ import { waitForStreams } from '../../runtime/client/cluster/connect-cluster.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
 import { CommitMaker } from './journal-commits.js'
 import { managerOf } from './nats/nats-world.js'
-import { looking, patient } from './patience.js'
+import { inspectionLimits, testLimits } from './timeouts.js'
 
 type Ends = Pick<TestContext, 'after'>
 
@@ -36,7 +36,7 @@ export async function connectionFor(
   t: Ends,
   servers: string | string[],
   label = 'test',
-  limits: Partial<Limits> = looking,
+  limits: Partial<Limits> = inspectionLimits,
 ): Promise<ClusterConnection> {
   const connection = await connectCluster({ servers }, label, limitsWith(limits))
   t.after(() => connection.close())
@@ -50,8 +50,8 @@ export async function memberFor(
   member: string,
   options: { readonly name?: string; readonly shape?: ClusterShape; readonly limits?: Partial<Limits> } = {},
 ): Promise<LogMember> {
-  const connection = await connectionFor(t, servers, member, patient)
-  const own = { clock: new SystemClock(), limits: limitsWith({ ...patient, ...options.limits }) }
+  const connection = await connectionFor(t, servers, member, testLimits)
+  const own = { clock: new SystemClock(), limits: limitsWith({ ...testLimits, ...options.limits }) }
   const layout = await waitForStreams(connection, options.name, options.shape ?? { shards: 8 }, own)
   const deps = { connection, layout, form, ...own, member }
   return { ...deps, log: new ClusterCommitLog(deps), jsm: await managerOf(connection.nc) }

@@ -16,7 +16,7 @@ import {
   startNatsServer,
 } from '../../runtime/testing/nats-server/start-server.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
-import { PATIENCE_MS, patient } from './patience.js'
+import { TIMEOUT_MS, testLimits } from './timeouts.js'
 
 export interface OwnerSetting {
   readonly id: string
@@ -63,7 +63,7 @@ export class ShardOwner {
       shards,
       replicas: setting.replicas ?? 1,
       clock: setting.clock ?? new SystemClock(),
-      limits: limitsWith({ ...patient, ...setting.limits }),
+      limits: limitsWith({ ...testLimits, ...setting.limits }),
       about: {
         id,
         program: 'test',
@@ -80,7 +80,7 @@ export class ShardOwner {
   }
 
   static async join(setting: OwnerSetting): Promise<ShardOwner> {
-    const connection = await connectCluster(setting.cluster, setting.id, limitsWith(patient))
+    const connection = await connectCluster(setting.cluster, setting.id, limitsWith(testLimits))
     const owner = new ShardOwner(setting, connection)
     const { membership } = owner
     membership.onChange(() => owner.#act())
@@ -178,7 +178,7 @@ export class OwnersWorld {
 }
 
 /** The period in which a member owned one epoch of a shard, according to the samples. */
-export interface Reign {
+export interface Tenure {
   readonly shard: number
   readonly epoch: number
   readonly member: string
@@ -187,19 +187,19 @@ export interface Reign {
 }
 
 /** @throws AssertionError if two members owned a shard at once, or an epoch had two owners or came out of order. */
-export function reignsOf(samples: readonly OwnSample[]): Reign[] {
-  const reigns = new Map<string, Reign>()
+export function tenuresOf(samples: readonly OwnSample[]): Tenure[] {
+  const tenures = new Map<string, Tenure>()
   for (const { member, atNs, owned } of samples)
     for (const [shard, epoch] of owned) {
-      const reign = reigns.get(`${shard}.${epoch}`)
+      const reign = tenures.get(`${shard}.${epoch}`)
       if (reign === undefined)
-        reigns.set(`${shard}.${epoch}`, { shard, epoch, member, fromNs: atNs, toNs: atNs })
+        tenures.set(`${shard}.${epoch}`, { shard, epoch, member, fromNs: atNs, toNs: atNs })
       else {
         assert.equal(member, reign.member, `epoch ${epoch} of shard ${shard} had two owners`)
         reign.toNs = atNs
       }
     }
-  const ordered = [...reigns.values()].sort((a, b) => a.shard - b.shard || a.epoch - b.epoch)
+  const ordered = [...tenures.values()].sort((a, b) => a.shard - b.shard || a.epoch - b.epoch)
   for (const [index, reign] of ordered.entries()) {
     const before = ordered[index - 1]
     if (before?.shard !== reign.shard) continue
@@ -213,15 +213,15 @@ export function reignsOf(samples: readonly OwnSample[]): Reign[] {
 }
 
 /** The gaps in which a shard had no owner, in ms. */
-export function gapsMs(reigns: readonly Reign[]): number[] {
-  return reigns.flatMap((reign, index) => {
-    const before = reigns[index - 1]
+export function gapsMs(tenures: readonly Tenure[]): number[] {
+  return tenures.flatMap((reign, index) => {
+    const before = tenures[index - 1]
     return before?.shard === reign.shard ? [Number(reign.fromNs - before.toNs) / 1e6] : []
   })
 }
 
 /** Polls until the condition holds. */
 export async function until(what: string, holds: () => boolean): Promise<void> {
-  for (const end = performance.now() + PATIENCE_MS; !holds(); await delay(2))
-    if (performance.now() > end) assert.fail(`${what}: not within ${PATIENCE_MS} ms`)
+  for (const end = performance.now() + TIMEOUT_MS; !holds(); await delay(2))
+    if (performance.now() > end) assert.fail(`${what}: not within ${TIMEOUT_MS} ms`)
 }

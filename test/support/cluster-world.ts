@@ -7,7 +7,7 @@ import { connect } from '../../runtime/connect.js'
 import { createRuntime } from '../../runtime/index.js'
 import type { WorldMaker } from '../contracts/client-worlds.js'
 import { managerOf } from './nats/nats-world.js'
-import { patient } from './patience.js'
+import { testLimits } from './timeouts.js'
 
 /** Few, so that the journals open quickly; more than one, so that messages cross shards. */
 const SHARDS = 3
@@ -27,8 +27,10 @@ async function remove({ servers, name }: { servers: string; name: string }): Pro
 
 export function clusterWorld(servers: () => string): WorldMaker {
   return async (actors, given = {}, isLeaving = false) => {
-    const patience = isLeaving ? { remoteAwayMsMax: 4_000, leaseMs: 1_500 } : { ...patient, leaseMs: 6_000 }
-    const limits = { ...LEAVING, ...patience, ...given }
+    const timeouts = isLeaving
+      ? { remoteAwayMsMax: 4_000, leaseMs: 1_500 }
+      : { ...testLimits, leaseMs: 6_000 }
+    const limits = { ...LEAVING, ...timeouts, ...given }
     const path = mkdtempSync(join(tmpdir(), 'perdure-member-'))
     const cluster = { servers: servers(), name: `world${++clusters}` }
     const start = () =>

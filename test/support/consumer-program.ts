@@ -1,9 +1,9 @@
 /** A consumer of the group `readers` that prints its first event and never acknowledges it. Its argument says where to connect. */
 import { connect } from '../../runtime/index.js'
 import { newsroom } from './newsroom.js'
-import { patient } from './patience.js'
+import { testLimits } from './timeouts.js'
 
-const client = await connect({ ...JSON.parse(process.argv[2]!), actors: [newsroom], limits: patient })
+const client = await connect({ ...JSON.parse(process.argv[2]!), actors: [newsroom], limits: testLimits })
 const group = await client.consumerGroup('readers', newsroom, { events: ['story'] })
 group.consume(
   ({ idempotencyKey }) => {

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { ChildMembers } from './child-members.js'
-import { patient } from './patience.js'
+import { testLimits } from './timeouts.js'
 
 const PROGRAM = new URL('./counter-member.js', import.meta.url)
 
@@ -87,7 +87,7 @@ export function counterMembers(
     start: (member: string, servers: string | readonly string[]) =>
       members.start(member, {
         path: join(members.directory, member),
-        limits: patient,
+        limits: testLimits,
         cluster: { ...cluster, servers, member },
       }),
   }

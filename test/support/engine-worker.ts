@@ -6,7 +6,7 @@ import { defineActor } from '../../runtime/index.js'
 type Run = (call: ActivityArguments<unknown, { type: string }>) => Promise<unknown>
 
 /** The error as a machine sees it. */
-export interface SeenError {
+export interface RecordedError {
   readonly name: string
   readonly message: string
   readonly code?: string
@@ -18,7 +18,7 @@ export function workerOf(run: Run, options?: ActivityOptions) {
   const machine = setup({
     types: {
       input: {} as { arg?: unknown },
-      context: {} as { arg: unknown; result?: unknown; error?: SeenError },
+      context: {} as { arg: unknown; result?: unknown; error?: RecordedError },
       events: {} as { type: 'LEAVE' } | { type: 'AGAIN' } | { type: 'POKE' },
     },
     actors: { work: activity<unknown, unknown, { type: string }>(run, options) },
@@ -33,7 +33,10 @@ export function workerOf(run: Run, options?: ActivityOptions) {
           id: 'work',
           input: ({ context }: { context: { arg: unknown } }) => context.arg,
           onDone: { target: 'done', actions: assign({ result: ({ event }) => event.output }) },
-          onError: { target: 'failed', actions: assign({ error: ({ event }) => event.error as SeenError }) },
+          onError: {
+            target: 'failed',
+            actions: assign({ error: ({ event }) => event.error as RecordedError }),
+          },
         },
         on: { LEAVE: 'left', AGAIN: { target: 'working', reenter: true }, POKE: {} },
       },

@@ -6,7 +6,7 @@
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { createRuntime } from '../../runtime/index.js'
-import { person } from './person.js'
+import { person } from './note-taker.js'
 
 const [path, name, when] = process.argv.slice(2) as [string, 'renameSync', string]
 const runtime = await createRuntime({ actors: [person], path, limits: { compactInPlaceBytesMax: 1 } })

@@ -16,11 +16,11 @@ import { mintCommandId } from '../../runtime/util/command-id.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
 import { parcel, strict } from './http-world.js'
 import { serverFor } from './nats/nats-world.js'
-import { patient } from './patience.js'
+import { testLimits } from './timeouts.js'
 
 /** A single shard, so that a fault in it affects every actor. */
 const SHARDS = 1
-const LIMITS = { ...patient, leaseMs: 1_500, leaveMsMax: 500, shardRetryMs: 100, logRemadeWaitMs: 6_000 }
+const LIMITS = { ...testLimits, leaseMs: 1_500, leaveMsMax: 500, shardRetryMs: 100, logRemadeWaitMs: 6_000 }
 
 export interface Logged {
   readonly message: string

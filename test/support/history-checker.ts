@@ -8,7 +8,7 @@ import { shardOf } from '../../cluster/connection/names.js'
 import { followCommits, type ReaderDeps } from '../../cluster/log/commit-reader.js'
 import { HEADER } from '../../cluster/log/log-message.js'
 import type { Run } from './faults/till.js'
-import type { Acknowledged, Shown } from './faults/till-load.js'
+import type { Acknowledged, ObservedSnapshot } from './faults/till-load.js'
 import { until } from './until.js'
 
 /** An entry, with the shard, member and epoch that committed it. */
@@ -30,7 +30,7 @@ export interface History {
   readonly entries: readonly Placed[]
   readonly byActor: ReadonlyMap<string, readonly Placed[]>
   readonly heard: readonly Heard[]
-  readonly reigns: readonly { readonly shard: number; readonly epoch: number; readonly member: string }[]
+  readonly tenures: readonly { readonly shard: number; readonly epoch: number; readonly member: string }[]
 }
 
 const READS_MAX = 20
@@ -53,7 +53,7 @@ export async function readHistory(deps: ReaderDeps): Promise<History> {
 
 async function readOnce(deps: ReaderDeps): Promise<History> {
   const entries: Placed[] = []
-  const reigns: { shard: number; epoch: number; member: string }[] = []
+  const tenures: { shard: number; epoch: number; member: string }[] = []
   for (let shard = 0; shard < deps.layout.shards; shard++) {
     let position = 0
     let reign: { shard: number; epoch: number; member: string } | undefined
@@ -64,7 +64,7 @@ async function readOnce(deps: ReaderDeps): Promise<History> {
           `shard ${shard}: a claim of epoch ${epoch} after ${reign?.epoch}`,
         )
         reign = { shard, epoch, member }
-        reigns.push(reign)
+        tenures.push(reign)
       }
       assert.deepEqual({ shard, epoch, member }, reign, `shard ${shard}: somebody else commits`)
       if (commit === undefined) return
@@ -82,7 +82,7 @@ async function readOnce(deps: ReaderDeps): Promise<History> {
     const { address } = placed.entry
     byActor.set(address, [...(byActor.get(address) ?? []), placed])
   }
-  return { entries, byActor, heard: await heardOf(deps, addedOf(entries).size), reigns }
+  return { entries, byActor, heard: await heardOf(deps, addedOf(entries).size), tenures }
 }
 
 /** Reads all of the events stream. It is copied from the log with a delay, so this first waits for `countMin` events. */
@@ -147,7 +147,7 @@ export function checkAcknowledged({ byActor }: History, acknowledged: readonly A
 }
 
 /** Each state that a client received equals the fold of the entries up to it. */
-export function checkShown({ byActor }: History, shown: readonly Shown[]): void {
+export function checkSnapshots({ byActor }: History, shown: readonly ObservedSnapshot[]): void {
   const states = new Map<string, number>()
   for (const [address, placed] of byActor) {
     let added = 0
@@ -161,7 +161,7 @@ export function checkShown({ byActor }: History, shown: readonly Shown[]): void 
 }
 
 /** Each ADD published exactly one event, with the right count. */
-export function checkHeard({ entries, heard }: History): void {
+export function checkReceived({ entries, heard }: History): void {
   const said = new Map(heard.map(({ address, seq, added }) => [`${address}@${seq}`, added]))
   assert.equal(heard.length, said.size, 'an event was heard twice')
   assert.deepEqual([...said].sort(), [...addedOf(entries)].sort())

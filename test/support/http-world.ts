@@ -119,7 +119,7 @@ export interface HttpReply {
   readonly body: Record<string, unknown>
 }
 
-export interface Asking {
+export interface RequestOptions {
   readonly method?: string
   readonly body?: unknown
   readonly headers?: Readonly<Record<string, string>>
@@ -129,7 +129,7 @@ export interface Asking {
 /** Sends one request and decodes the response by its content type. */
 export async function ask(
   url: string,
-  { method, body, headers, packed = false }: Asking = {},
+  { method, body, headers, packed = false }: RequestOptions = {},
 ): Promise<HttpReply> {
   const type = packed ? MSGPACK : 'application/json'
   const response = await fetch(url, {
@@ -169,7 +169,7 @@ export class HttpWorld implements AsyncDisposable {
     return new HttpWorld(rt, server)
   }
 
-  ask(path: string, asking?: Asking): Promise<HttpReply> {
+  ask(path: string, asking?: RequestOptions): Promise<HttpReply> {
     return ask(this.url + path, asking)
   }
 

@@ -30,7 +30,7 @@ let lasting: JournalThread | undefined
  * A writer thread shared by all tests in this process, because starting a thread takes longer than a test. A journal
  * that is never closed keeps it alive.
  */
-export function lastingThread(): JournalThread {
+export function sharedWriterThread(): JournalThread {
   if (lasting === undefined) {
     lasting = new JournalThread()
     const { path, remove } = temporaryDirectory()
@@ -46,11 +46,11 @@ export function temporaryDirectory(): { path: string; remove: () => void } {
   return { path, remove: () => rmSync(path, { recursive: true, force: true, maxRetries: 20 }) }
 }
 
-/** With short effort, journals that ask for their own thread use the shared `lastingThread` instead. */
+/** With short effort, journals that ask for their own thread use the shared `sharedWriterThread` instead. */
 export function openForTest(path: string, options: Partial<WriterOptions> = {}): SqliteJournal {
   const { ownThread, ...others } = options
   const isSharing = ownThread === true && !isFull
-  const writer = isSharing ? { sharedThread: lastingThread() } : { ownThread: ownThread === true }
+  const writer = isSharing ? { sharedThread: sharedWriterThread() } : { ownThread: ownThread === true }
   return openJournal({ path, holder: testHolder, ...writer, ...others })
 }
 

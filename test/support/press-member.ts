@@ -2,8 +2,8 @@
 import { join } from 'node:path'
 import type { Limits } from '../../actors/limits/limits.js'
 import { createRuntime } from '../../runtime/index.js'
-import { patient } from './patience.js'
 import { pressOf } from './press.js'
+import { testLimits } from './timeouts.js'
 
 export interface PressProgram {
   /** A directory that all members share, where their side effects are recorded. */
@@ -22,7 +22,7 @@ const runtime = await createRuntime({
   actors: [pressOf(directory, cluster.member)],
   path: join(directory, cluster.member),
   control: false,
-  limits: { ...patient, ...limits },
+  limits: { ...testLimits, ...limits },
   cluster,
 })
 process.stdout.write('ready\n')

@@ -8,7 +8,7 @@ import { PublicService } from '../../cluster/service/public-service.js'
 import { WireService, type WireServiceDeps } from '../../runtime/member/api/wire-service.js'
 import { mintCommandId } from '../../runtime/util/command-id.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
-import { PATIENCE_MS, patient } from './patience.js'
+import { TIMEOUT_MS, testLimits } from './timeouts.js'
 
 export interface WireOptions {
   readonly name: string
@@ -25,7 +25,7 @@ export async function publicWire(
 ): Promise<PublicService> {
   const connection = await connectCluster({ servers }, member)
   const clock = new SystemClock()
-  const limits = limitsWith({ ...patient, ...given })
+  const limits = limitsWith({ ...testLimits, ...given })
   const answerer = new WireService({
     api,
     name,
@@ -52,7 +52,7 @@ export async function publicWire(
   return service
 }
 
-export interface Heard {
+export interface ReceivedReply {
   readonly head: MsgHdrs | undefined
   readonly bytes: Uint8Array
   /** The parsed body of a JSON answer; otherwise empty. */
@@ -64,11 +64,11 @@ export async function requested(
   subject: string,
   body: unknown = undefined,
   fields: Readonly<Record<string, string>> = {},
-): Promise<Heard> {
+): Promise<ReceivedReply> {
   const head = headers()
   for (const [name, value] of Object.entries(fields)) head.set(name, value)
   const bytes = body === undefined ? '' : body instanceof Uint8Array ? body : JSON.stringify(body)
-  const answer = await nc.request(subject, bytes, { headers: head, timeout: PATIENCE_MS })
+  const answer = await nc.request(subject, bytes, { headers: head, timeout: TIMEOUT_MS })
   const isJson = answer.headers?.get('content-type') === 'application/json'
   return { head: answer.headers, bytes: answer.data, body: isJson ? answer.json() : {} }
 }

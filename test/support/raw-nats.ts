@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { PATIENCE_MS } from './patience.js'
+import { TIMEOUT_MS } from './timeouts.js'
 
 export interface RawMessage {
   readonly subject: string
@@ -82,7 +82,7 @@ export class RawNats {
   request(subject: string, body = '', fields: Fields = {}): Promise<RawMessage> {
     const reply = this.inbox()
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error(`${subject}: no answer`)), PATIENCE_MS)
+      const timer = setTimeout(() => reject(new Error(`${subject}: no answer`)), TIMEOUT_MS)
       const sid = this.subscribe(reply, message => {
         clearTimeout(timer)
         this.#listeners.delete(sid)

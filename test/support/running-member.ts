@@ -12,7 +12,7 @@ import type { ClusterMember } from '../../runtime/member/cluster-member.js'
 import { type ClusterSettings, createMember } from '../../runtime/member/compose-cluster.js'
 import { mintCommandId } from '../../runtime/util/command-id.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
-import { patient } from './patience.js'
+import { testLimits } from './timeouts.js'
 
 export async function runningMember(
   t: Pick<TestContext, 'after'>,
@@ -27,7 +27,7 @@ export async function runningMember(
     cluster,
     queues,
     clock: new SystemClock(),
-    limits: limitsWith(patient),
+    limits: limitsWith(testLimits),
     logger: { warn() {}, error() {} },
     about: { perdure: '0.0.1', path, pid: process.pid },
     holder: thisProcess(),

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { directoryBytes } from '../../journal/files/directory.js'
 import { createRuntime } from '../../runtime/index.js'
-import { person } from './person.js'
+import { person } from './note-taker.js'
 import { until } from './until.js'
 
 const { DATA: path, QUOTA: quota } = process.env as { DATA: string; QUOTA: string }

@@ -16,13 +16,13 @@ import {
 import { mintCommandId } from '../../runtime/util/command-id.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
 import { ChildProgram } from './child-program.js'
-import { patient } from './patience.js'
+import { testLimits } from './timeouts.js'
 import { archive, counter, dice, ticker, unborn, worker } from './troubled-actors.js'
 
 const PROGRAM = new URL('./troubled-member.js', import.meta.url)
 
 /** A short lease, so that tests do not wait long for a failover. */
-const SHORT = { ...patient, leaseMs: 1_200, leaseMarginMs: 150 }
+const SHORT = { ...testLimits, leaseMs: 1_200, leaseMarginMs: 150 }
 
 export interface Fleet {
   readonly name: string
@@ -110,14 +110,14 @@ export class TroubledMembers {
       actors: [archive, counter, dice, ticker, unborn, worker],
       servers: this.server.url,
       name: this.#fleet.name,
-      limits: { ...patient, ...limits },
+      limits: { ...testLimits, ...limits },
     })
     this.#closes.push(async () => client[Symbol.asyncDispose]())
     return client
   }
 
   async reach(): Promise<{ api: ClusterApi; reach: ClusterAccess }> {
-    const limits = limitsWith(patient)
+    const limits = limitsWith(testLimits)
     const reach = await reachCluster({
       cluster: { servers: this.server.url, name: this.#fleet.name },
       clock: new SystemClock(),

@@ -1,6 +1,6 @@
 /** Polls for an asynchronous condition. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { PATIENCE_MS } from './patience.js'
+import { TIMEOUT_MS } from './timeouts.js'
 
 /** The polling interval backs off, to leave CPU for the work that is awaited. */
 const LOOK_MS = { first: 2, last: 40, factor: 1.2 }
@@ -15,7 +15,7 @@ export async function until<T extends object | string | number | bigint | true |
   look: () => Promise<T | undefined> | T | undefined,
   seen?: () => string,
 ): Promise<T> {
-  const end = performance.now() + PATIENCE_MS
+  const end = performance.now() + TIMEOUT_MS
   for (let pauseMs = LOOK_MS.first; ; pauseMs = Math.min(LOOK_MS.last, pauseMs * LOOK_MS.factor)) {
     let cause: unknown
     try {

@@ -8,7 +8,7 @@
 import { createInterface } from 'node:readline'
 import type { RuntimeOptions } from '../../runtime/index.js'
 import { KEYS, travelWith } from './journey.js'
-import { PATIENCE_MS } from './patience.js'
+import { TIMEOUT_MS } from './timeouts.js'
 
 export interface VersionedMember {
   /** The URL of that version's `index.js`. */
@@ -34,7 +34,7 @@ process.on('SIGTERM', () => {
 
 /** Takes one step, and retries under the same id if a busy machine answers too slowly. */
 async function walked(key: string, step: number): Promise<number> {
-  const how = { id: `${key}-${step}`, start: { key }, until: 'resting', timeoutMs: PATIENCE_MS } as const
+  const how = { id: `${key}-${step}`, start: { key }, until: 'resting', timeoutMs: TIMEOUT_MS } as const
   for (;;)
     try {
       const { snapshot } = await runtime.actor(journey, key).ask({ type: 'GO', step }, how)

@@ -16,7 +16,7 @@ import { agentsAt } from '../../support/agent-program.js'
 import { haltAfter, StreamReader } from '../../support/agent-world.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { patient } from '../../support/patience.js'
+import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const succeeds: Answer = response => response.end('ok')
@@ -54,7 +54,7 @@ test('only the call that a kill interrupted is repeated, a tool call under the s
     child = await start()
   }
   const [support, coder] = agentsAt(server.url)
-  await using client = await connect({ actors: [support, coder], path, limits: patient })
+  await using client = await connect({ actors: [support, coder], path, limits: testLimits })
   const chat = client.actor(support, 'c')
   await chat.send({ type: 'MESSAGE', message: 'Refund o-1' })
   await client.actor(coder, 'x').start({ prompt: 'Fix the bug' })

@@ -11,7 +11,7 @@ import type { ClusterApi } from '../../../runtime/client/cluster/cluster-api.js'
 import type { Client } from '../../../runtime/index.js'
 import { freeze, thaw } from '../../support/faults/processes.js'
 import { managerOf } from '../../support/nats/nats-world.js'
-import { PATIENCE_MS, stopwatch } from '../../support/patience.js'
+import { stopwatch, TIMEOUT_MS } from '../../support/timeouts.js'
 import { counter, ticker } from '../../support/troubled-actors.js'
 import { TroubledMembers } from '../../support/troubled-members.js'
 import { until } from '../../support/until.js'
@@ -94,7 +94,7 @@ test('a full command stream refuses new commands, applies stored ones, and recov
   // Longer than a busy server takes to acknowledge a command.
   const clusterAnswerMs = 3_000
   // A purge of applied commands would make room while the stream is expected to be full.
-  const limits = { commandsPurgeMs: PATIENCE_MS }
+  const limits = { commandsPurgeMs: TIMEOUT_MS }
   const members = await TroubledMembers.on(t, { name: 'full', shards: 2, limits })
   const member = await members.start('m0')
   const client = await members.client({ clusterAnswerMs })

@@ -7,8 +7,8 @@ import { BATCH_TYPE } from '../../../runtime/features/batches/batch-workflow.js'
 import { activity, connect, defineActor, workflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { gate } from '../../support/engine-world.js'
-import { patient } from '../../support/patience.js'
 import { runningMember } from '../../support/running-member.js'
+import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 4
@@ -41,7 +41,7 @@ test('a batch reaches each actor once across a change of owner, and retries on a
   const members = await Promise.all(
     ['a', 'b'].map(member => runningMember(t, [counter, job], { ...cluster, member })),
   )
-  const client = await connect({ ...cluster, actors: [counter, job], limits: patient })
+  const client = await connect({ ...cluster, actors: [counter, job], limits: testLimits })
   t.after(async () => {
     await client.close()
     await server.stop()
@@ -96,7 +96,7 @@ test('a batch skips actors on all shards that leave its query after they were fo
   const server = await startNatsServer()
   const cluster = { servers: server.url, shards: SHARDS, name: 'skipping' }
   await Promise.all(['a', 'b'].map(member => runningMember(t, [ticket], { ...cluster, member })))
-  const client = await connect({ ...cluster, actors: [ticket], limits: patient })
+  const client = await connect({ ...cluster, actors: [ticket], limits: testLimits })
   t.after(async () => {
     await client.close()
     await server.stop()

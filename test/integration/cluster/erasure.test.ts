@@ -10,7 +10,7 @@ import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { HealingWorld } from '../../support/healing-world.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
-import { filesWith, person, personWith } from '../../support/person.js'
+import { filesWith, noteTakerWith, person } from '../../support/note-taker.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = { shards: 2 }
@@ -77,7 +77,7 @@ test('after an erasure with wait no file of a member or of the server has a byte
 })
 
 test('standbys remove expired actors and old entries as the owner does', async t => {
-  const brief = personWith({ retainMs: 0, keep: { entries: 2 } })
+  const brief = noteTakerWith({ retainMs: 0, keep: { entries: 2 } })
   const world = await HealingWorld.open(t, [brief])
   const start = (id: string) => world.start(id, SHARDS, { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20 })
   const [a, b] = [await start('a'), await start('b')]
@@ -97,7 +97,7 @@ test('standbys remove expired actors and old entries as the owner does', async t
 })
 
 test('the bytes of an expired actor leave the files of its owner and its standby', async t => {
-  const brief = personWith({ retainMs: 0 })
+  const brief = noteTakerWith({ retainMs: 0 })
   const world = await HealingWorld.open(t, [brief])
   const limits = { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20, retentionEraseMs: 100 }
   const [a, b] = [await world.start('a', SHARDS, limits), await world.start('b', SHARDS, limits)]

@@ -10,7 +10,7 @@ import type { Run } from '../../support/faults/till.js'
 import type { TillMember } from '../../support/faults/till-member.js'
 import { TillWorld } from '../../support/faults/till-world.js'
 import { serverFor } from '../../support/nats/nats-world.js'
-import { stopwatch } from '../../support/patience.js'
+import { stopwatch } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const FREEZE_MS = Number(process.env.PERDURE_FREEZE_MS ?? 6_000)

@@ -6,7 +6,7 @@ import { limits } from '../../../actors/limits/limits.js'
 import { between } from '../../support/faults/link.js'
 import { TillWorld } from '../../support/faults/till-world.js'
 import { serverFor } from '../../support/nats/nats-world.js'
-import { stopwatch } from '../../support/patience.js'
+import { stopwatch } from '../../support/timeouts.js'
 
 test('a member partitioned from NATS loses nothing acknowledged, and serves again afterwards', async t => {
   const { url } = await serverFor(t)

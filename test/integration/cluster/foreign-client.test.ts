@@ -7,9 +7,9 @@ import { after, before, type TestContext, test } from 'node:test'
 import { assign, emit, setup } from 'xstate'
 import { activity, defineActor } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
-import { PATIENCE_MS } from '../../support/patience.js'
 import { type RawMessage, RawNats } from '../../support/raw-nats.js'
 import { runningMember } from '../../support/running-member.js'
+import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const order = defineActor({
@@ -137,7 +137,7 @@ test('an order is started, sent events, asked, read and followed in the text pro
   const approve = {
     'Nats-Msg-Id': 'order/o-1/approve-1',
     'Perdure-Until': 'done',
-    'Perdure-Timeout': String(PATIENCE_MS),
+    'Perdure-Timeout': String(TIMEOUT_MS),
   }
   const body = '{"type":"APPROVE","by":"bob"}'
   const asked = answerIn(await raw.request('perdure.ask.order.o-1', body, approve))

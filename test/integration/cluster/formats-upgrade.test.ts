@@ -21,8 +21,8 @@ import * as current from '../../../runtime/index.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { KEYS, travelWith } from '../../support/journey.js'
 import { serverFor } from '../../support/nats/nats-world.js'
-import { patient } from '../../support/patience.js'
 import { sourceRoot } from '../../support/source-root.js'
+import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 import type { VersionedMember } from '../../support/versioned-member.js'
 
@@ -65,7 +65,7 @@ class Mixed {
       options: {
         path: join(this.#directory, member),
         cluster: { servers: this.#servers, shards: SHARDS, member },
-        limits: isOld ? patient : { ...patient, formatWaitMs: 500 },
+        limits: isOld ? testLimits : { ...testLimits, formatWaitMs: 500 },
       },
     }
     const child = new ChildProgram(PROGRAM, [JSON.stringify(setting)])

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { HealingWorld } from '../../support/healing-world.js'
-import { PATIENCE_MS } from '../../support/patience.js'
+import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { counter } from '../../support/troubled-actors.js'
 import { until } from '../../support/until.js'
 
@@ -13,7 +13,7 @@ const LIMITS = { copyHeldCommitsMax: 2, journalFullRetryMs: 20 }
 const NO_ROOM = 'commits cannot be stored at present; they will be tried again'
 
 const adding = (member: ClusterMember, n: number) =>
-  member.actor(counter, 'c').ask({ type: 'ADD', pad: PAD }, { id: `add-${n}`, timeoutMs: PATIENCE_MS })
+  member.actor(counter, 'c').ask({ type: 'ADD', pad: PAD }, { id: `add-${n}`, timeoutMs: TIMEOUT_MS })
 
 const isOwner = (member: ClusterMember) => until(() => member.owned.length === 1 || undefined)
 

@@ -18,12 +18,12 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { createRuntime, PerdureError, type Runtime } from '../../../runtime/index.js'
 import type { NatsServer, ServerOptions } from '../../../runtime/testing/nats-server/start-server.js'
 import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-world.js'
-import { patient } from '../../support/patience.js'
+import { testLimits } from '../../support/timeouts.js'
 import { counter } from '../../support/troubled-actors.js'
 import { until } from '../../support/until.js'
 
 const main = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
-const LIMITS = { ...patient, streamsCheckMs: 100, journalFullRetryMs: 50 }
+const LIMITS = { ...testLimits, streamsCheckMs: 100, journalFullRetryMs: 50 }
 
 const MIB = 1024 ** 2
 const account = (limits: string): ServerOptions => ({

@@ -12,7 +12,7 @@ import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { add, HealingWorld, totalOf } from '../../support/healing-world.js'
 import { strict } from '../../support/http-world.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
-import { NEVER_MS } from '../../support/patience.js'
+import { NEVER_MS } from '../../support/timeouts.js'
 import { ended, until } from '../../support/until.js'
 
 const JOURNAL = 'PERDURE_JOURNAL'

@@ -13,7 +13,7 @@ import { connect, defineActor } from '../../../runtime/index.js'
 import { CounterLoad, counterMembers } from '../../support/counter-load.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-world.js'
-import { patient } from '../../support/patience.js'
+import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 16
@@ -80,7 +80,7 @@ test('scaling from one member to three to two under load: minimal moves, no fail
   await settled('a')
   assert.equal(table.claims, SHARDS)
 
-  const client = await connect({ actors: [counter], servers: server.url, name: NAME, limits: patient })
+  const client = await connect({ actors: [counter], servers: server.url, name: NAME, limits: testLimits })
   t.after(() => client[Symbol.asyncDispose]())
   for (let n = 0; n < COUNTERS; n++) await client.actor(counter, `c-${n}`).start({ from: 0 })
   const load = new CounterLoad(t, { counters: COUNTERS, everyMs: ASK_EVERY_MS, phase: 'one member' })

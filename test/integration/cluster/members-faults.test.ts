@@ -8,10 +8,10 @@ import { openBucket } from '../../../cluster/members/buckets.js'
 import { LeaseCell } from '../../../cluster/members/lease-cell.js'
 import { LeaseRenewal } from '../../../cluster/members/lease-renewal.js'
 import { sessionOf } from '../../../cluster/members/member-record.js'
-import { OwnersWorld, reignsOf, type ShardOwner, until } from '../../support/cluster-member.js'
+import { OwnersWorld, type ShardOwner, tenuresOf, until } from '../../support/cluster-member.js'
 import { between, type Link } from '../../support/faults/link.js'
 import { connectionTo } from '../../support/nats/nats-world.js'
-import { PATIENCE_MS } from '../../support/patience.js'
+import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { until as untilFound } from '../../support/until.js'
 
 const SHARDS = 16
@@ -56,7 +56,7 @@ test('a server outage longer than a lease: leases lapse, then resume with the sa
   t.diagnostic(`all leases hold again ${Math.round(performance.now() - back)} ms after the server is back`)
   await delay(limits.leaseMs + 500)
   assert.deepEqual(epochs(owners), before)
-  reignsOf(world.samples)
+  tenuresOf(world.samples)
 })
 
 test('the bucket of shards is deleted: members rewrite it and keep their shards', async t => {
@@ -77,7 +77,7 @@ test('the bucket of shards is deleted: members rewrite it and keep their shards'
   // A new member learns the owners from the rewritten bucket.
   const c = await world.join('c')
   await settled([...owners, c])
-  reignsOf(world.samples)
+  tenuresOf(world.samples)
 })
 
 test('the bucket of members is deleted: all get a new lease, and no shard changes its owner', async t => {
@@ -97,7 +97,7 @@ test('the bucket of members is deleted: all get a new lease, and no shard change
   const owner = (list: [string, number, number][]): string[] =>
     list.map(([id, shard]) => `${id}/${shard}`).sort()
   assert.deepEqual(owner(epochs(owners)), owner(before))
-  reignsOf(world.samples)
+  tenuresOf(world.samples)
 })
 
 async function linkTo(t: TestContext, url: string): Promise<Link> {
@@ -116,7 +116,7 @@ test('a renewal counts from before its write was sent, and is refused once other
   const deps = {
     kv,
     cell,
-    answerMsMax: PATIENCE_MS,
+    answerMsMax: TIMEOUT_MS,
     onSession: ({ losses }: { losses: number }) => told.push(`session after ${losses}`),
     onLost: (reason: string) => told.push(reason),
   }
@@ -129,13 +129,13 @@ test('a renewal counts from before its write was sent, and is refused once other
   await link.heal()
   assert.equal(await slow, true)
   assert.equal(cell.isFresh(600, 0), false)
-  assert.equal(cell.isFresh(PATIENCE_MS, 0), true)
+  assert.equal(cell.isFresh(TIMEOUT_MS, 0), true)
 
   await kv.purge('a')
   assert.equal(await renewal.beat(), false)
-  assert.equal(cell.isFresh(PATIENCE_MS, cell.losses), false)
+  assert.equal(cell.isFresh(TIMEOUT_MS, cell.losses), false)
   assert.equal(await renewal.beat(), true)
-  assert.equal(cell.isFresh(PATIENCE_MS, 1), true)
+  assert.equal(cell.isFresh(TIMEOUT_MS, 1), true)
   assert.deepEqual(told, [
     'session after 0',
     'its key was removed: other members considered it dead, or the bucket was recreated',
@@ -167,7 +167,7 @@ test('a member whose watch is cut off declares no member dead, and still renews 
   await settled([a, b])
   await delay(limits.leaseMs / 2)
   assert.deepEqual(epochs([a, b]), before)
-  reignsOf(world.samples)
+  tenuresOf(world.samples)
 })
 
 test('a member loses its shards within a lease if only its heartbeats are cut off', async t => {
@@ -184,7 +184,7 @@ test('a member loses its shards within a lease if only its heartbeats are cut of
   assert.deepEqual(b.membership.claimable(), [])
   await link.heal()
   await settled([a, b])
-  reignsOf(world.samples)
+  tenuresOf(world.samples)
 })
 
 test('epochs grow, and each is granted to one member, under concurrent claims', async t => {
@@ -193,7 +193,7 @@ test('epochs grow, and each is granted to one member, under concurrent claims', 
   await settled(owners)
   const claims: { shard: number; epoch: number }[] = []
   const since = performance.now()
-  const isOver = () => claims.length > 50 || performance.now() - since > PATIENCE_MS
+  const isOver = () => claims.length > 50 || performance.now() - since > TIMEOUT_MS
   const race = async (owner: ShardOwner, shard: number): Promise<void> => {
     while (!isOver()) {
       const epoch = await owner.membership.claim(shard)
@@ -213,7 +213,7 @@ test('epochs grow, and each is granted to one member, under concurrent claims', 
   t.diagnostic(`${claims.length} claims won by racing members in ${Math.round(performance.now() - since)} ms`)
   assert.ok(claims.length > 50)
   await settled(owners)
-  reignsOf(world.samples)
+  tenuresOf(world.samples)
 })
 
 test('a new member of an old cluster waits a lease before it trusts an empty shard table', async t => {

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { assign } from '../../../cluster/members/assignment.js'
-import { gapsMs, OwnersWorld, reignsOf, type ShardOwner, until } from '../../support/cluster-member.js'
-import { NEVER_MS, stopwatch } from '../../support/patience.js'
+import { gapsMs, OwnersWorld, type ShardOwner, tenuresOf, until } from '../../support/cluster-member.js'
+import { NEVER_MS, stopwatch } from '../../support/timeouts.js'
 import { ended } from '../../support/until.js'
 
 const SHARDS = 64
@@ -71,7 +71,7 @@ test('one member, three, two: only reassigned shards move, and none waits for a 
     return isDeepStrictEqual(ids.sort(), ['a', 'c'])
   })
 
-  const gaps = gapsMs(reignsOf(world.samples))
+  const gaps = gapsMs(tenuresOf(world.samples))
   assert.equal(gaps.length, released())
   const sorted = gaps.sort((x, y) => x - y)
   const [middle, most] = [sorted[gaps.length >> 1] ?? 0, sorted.at(-1) ?? 0]
@@ -103,6 +103,6 @@ test('the only member leaves without waiting, and the next member owns all shard
   assert.equal(a.membership.isValid(), false)
   const b = await world.join('b')
   await until('b owns all', () => isSettled([b]))
-  const reigns = reignsOf(world.samples)
-  assert.ok(reigns.filter(one => one.member === 'b').every(one => one.epoch === 2))
+  const tenures = tenuresOf(world.samples)
+  assert.ok(tenures.filter(one => one.member === 'b').every(one => one.epoch === 2))
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limits } from '../../../actors/limits/limits.js'
-import { reignsOf, ShardOwner, until } from '../../support/cluster-member.js'
+import { ShardOwner, tenuresOf, until } from '../../support/cluster-member.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
 import { startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until as untilFound } from '../../support/until.js'
@@ -48,5 +48,5 @@ test('no member loses a shard when the leader of the members or shards bucket is
     owners.map(one => [...one.membership.held].sort((a, b) => a[0] - b[0])),
     before,
   )
-  reignsOf(owners.flatMap(one => one.samples))
+  tenuresOf(owners.flatMap(one => one.samples))
 })

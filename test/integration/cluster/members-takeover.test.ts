@@ -11,11 +11,11 @@ import { ChildProgram } from '../../support/child-program.js'
 import {
   OwnersWorld,
   type OwnSample,
-  reignsOf,
   type ShardOwner,
+  tenuresOf,
   until,
 } from '../../support/cluster-member.js'
-import { stopwatch } from '../../support/patience.js'
+import { stopwatch } from '../../support/timeouts.js'
 
 const PROGRAM = new URL('../../support/member-child.js', import.meta.url)
 const SHARDS = 16
@@ -79,7 +79,7 @@ test('the shards of a killed member are taken over, and never have two owners', 
   t.diagnostic(
     `kill -9 to all shards owned by the survivor: ${tookMs.join(', ')} ms (term ${limits.leaseMs} ms)`,
   )
-  reignsOf([...samples, ...world.samples])
+  tenuresOf([...samples, ...world.samples])
 })
 
 test('a frozen member knows on thawing, before anything runs, that it is invalid; it rejoins', async t => {
@@ -96,7 +96,7 @@ test('a frozen member knows on thawing, before anything runs, that it is invalid
   await until('it thawed', () => (longest()?.thawed ?? 0) > limits.leaseMs / 2)
   assert.equal(longest()?.isValid, false)
   child.process.kill('SIGKILL')
-  reignsOf([...child.samples, ...world.samples])
+  tenuresOf([...child.samples, ...world.samples])
 })
 
 test('a freeze shorter than a lease costs no shard', async t => {
@@ -113,7 +113,7 @@ test('a freeze shorter than a lease costs no shard', async t => {
   await until('b goes on', () => child.samples.length > count + 20)
   assert.deepEqual(child.samples.at(-1)?.owned, before)
   child.process.kill('SIGKILL')
-  reignsOf([...child.samples, ...world.samples])
+  tenuresOf([...child.samples, ...world.samples])
 })
 
 for (const [word, offMs] of [

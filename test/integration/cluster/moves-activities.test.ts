@@ -11,8 +11,8 @@ import type { ShardRecord } from '../../../cluster/members/shard-table.js'
 import { connect } from '../../../runtime/index.js'
 import { ChildMembers } from '../../support/child-members.js'
 import { connectionTo, serverFor } from '../../support/nats/nats-world.js'
-import { patient } from '../../support/patience.js'
 import { type PressRun, pressOf, runsIn } from '../../support/press.js'
+import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const PROGRAM = new URL('../../support/press-member.js', import.meta.url)
@@ -51,7 +51,7 @@ async function pressWorld(t: TestContext, limits: Partial<Limits> = {}) {
     })
   await settled('a')
   const press = pressOf(directory, 'client')
-  const client = await connect({ actors: [press], servers: url, name: NAME, limits: patient })
+  const client = await connect({ actors: [press], servers: url, name: NAME, limits: testLimits })
   t.after(() => client[Symbol.asyncDispose]())
   for (const key of KEYS) await client.actor(press, key).start({ key })
   await until(() => runsIn(directory).length === 2 * KEYS.length || undefined)

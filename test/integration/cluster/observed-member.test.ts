@@ -20,8 +20,8 @@ import { Listener } from '../../runtime/inspector/orders.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { ledger, watchedOrder } from '../../support/engine-watched.js'
 import { connectionTo } from '../../support/nats/nats-world.js'
-import { PATIENCE_MS, patient } from '../../support/patience.js'
 import { Scrape } from '../../support/prometheus-text.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const PROGRAM = new URL('../../support/hanging-member.js', import.meta.url)
@@ -51,7 +51,7 @@ function directoryFor(t: TestContext): string {
 }
 
 async function hangingMember(t: TestContext, name: string) {
-  const options = { path: directoryFor(t), cluster: clusterOf(name, 'hanging'), limits: patient }
+  const options = { path: directoryFor(t), cluster: clusterOf(name, 'hanging'), limits: testLimits }
   const child = new ChildProgram(PROGRAM, [JSON.stringify(options)])
   t.after(() => child.end())
   const lines: string[] = []
@@ -72,7 +72,7 @@ async function observedMember(
     metrics: true,
     tracing: provider.getTracer('test'),
     cluster: clusterOf(name, 'watched'),
-    limits: patient,
+    limits: testLimits,
     ...options,
   })
   t.after(() => runtime.stop())
@@ -150,7 +150,7 @@ test('a trace started outside continues across a failover, and metrics count the
   await until(() => (hanging.lines.includes('charging 1') ? true : undefined))
   await hanging.end()
 
-  await member.actor(order, key!).waitFor(snapshot => snapshot.matches('packed'), { timeoutMs: PATIENCE_MS })
+  await member.actor(order, key!).waitFor(snapshot => snapshot.matches('packed'), { timeoutMs: TIMEOUT_MS })
   await until(() => (member.owned.length === SHARDS ? true : undefined))
   await assertTraceContinued()
 
@@ -214,7 +214,7 @@ test("a member's handles trace their commands, and its inspector shows actors of
     await late.until(({ sessionId }) => sessionId.includes(`order/${key}`), `order/${key}, late`)
   // An order that moved before it was packed would change its state after its last snapshot here.
   for (const key of keys)
-    await member.actor(order, key).waitFor(snapshot => snapshot.matches('packed'), { timeoutMs: PATIENCE_MS })
+    await member.actor(order, key).waitFor(snapshot => snapshot.matches('packed'), { timeoutMs: TIMEOUT_MS })
   // The inspector reports exactly the actors that move to another member.
   await observedMember(t, 'shown', { cluster: clusterOf('shown', 'other') })
   await until(() => member.owned.length < SHARDS || undefined)

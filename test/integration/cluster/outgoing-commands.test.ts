@@ -17,12 +17,12 @@ import { freeze, thaw } from '../../support/faults/processes.js'
 import { HealingWorld } from '../../support/healing-world.js'
 import { strict } from '../../support/http-world.js'
 import { eventsFor, type InboxWorld, inboxWorld, numbers } from '../../support/nats/inbox-world.js'
-import { ANSWER_MS, PATIENCE_MS } from '../../support/patience.js'
+import { REQUEST_TIMEOUT_MS, TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 function outgoing(t: TestContext, { connection, layout }: InboxWorld, given: Partial<Limits> = {}) {
   const clock = new SystemClock()
-  const limits = limitsWith({ clusterAckMs: ANSWER_MS, ...given })
+  const limits = limitsWith({ clusterAckMs: REQUEST_TIMEOUT_MS, ...given })
   const requests = new Requests({ nc: connection.nc, answers: 'perdure.r.me', clock, limits })
   t.after(() => requests.close())
   const commands = new OutgoingCommands({ connection, layout, id: 'me', requests, clock, limits })
@@ -162,11 +162,11 @@ test('batches of a restarted member are not taken for duplicates of its earlier 
   // m1 keeps the shard throughout. After a takeover, lost commands would be resent, which would hide the bug.
   await world.start('m1')
   // Longer than the timeout of the asks, so that a batch dropped as a duplicate is not resent in time.
-  const limits = { clusterAnswerMs: 2 * PATIENCE_MS, clusterAnswerMsMax: 2 * PATIENCE_MS }
+  const limits = { clusterAnswerMs: 2 * TIMEOUT_MS, clusterAnswerMsMax: 2 * TIMEOUT_MS }
   for (const total of [1, 2]) {
     const member = await world.start('m2', {}, limits)
     const asked = ['s-1', 's-2'].map(key =>
-      member.actor(strict, key).ask({ type: 'ADD', n: 1 }, { timeoutMs: PATIENCE_MS }),
+      member.actor(strict, key).ask({ type: 'ADD', n: 1 }, { timeoutMs: TIMEOUT_MS }),
     )
     for (const { snapshot } of await Promise.all(asked)) assert.equal(snapshot.context.n, total)
     await world.stop('m2')
@@ -178,7 +178,7 @@ test('closing the client rejects pending commands at once', async t => {
   const { connection, layout } = world
   const client = new ClusterClient({ connection, layout, id: 'me', clock: new SystemClock(), limits: usual })
   const [command] = eventsFor(0, 1)
-  const asked = assert.rejects(client.command(command!, { timeoutMs: PATIENCE_MS }), {
+  const asked = assert.rejects(client.command(command!, { timeoutMs: TIMEOUT_MS }), {
     code: 'Unavailable',
     message: /this client was closed/,
   })

@@ -6,10 +6,10 @@ import type { LeasedTask } from '../../../actors/contract/queues.js'
 import { activity, connect, createWorker } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { gate, listeningLogger } from '../../support/engine-world.js'
-import { PATIENCE_MS, patient } from '../../support/patience.js'
 import { queuedJob, startJobs, type Work } from '../../support/queued-job.js'
 import { RawNats } from '../../support/raw-nats.js'
 import { runningMember } from '../../support/running-member.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const server = await startNatsServer()
@@ -27,7 +27,7 @@ async function world(
     names.map(member => runningMember(t, [job], { ...cluster, shards, member }, 'elsewhere')),
   )
   await until(() => members.every(member => member.owned.length > 0) || undefined)
-  const client = await connect({ ...cluster, actors: [job], limits: patient })
+  const client = await connect({ ...cluster, actors: [job], limits: testLimits })
   t.after(() => client.close())
   return { cluster, members, client }
 }
@@ -69,10 +69,10 @@ test('workers keep their leases, and the limit holds, when the coordinating memb
     queue: 'mail',
     activities: { mail: activity(run) },
     concurrency: 2,
-    leaseMs: PATIENCE_MS,
+    leaseMs: TIMEOUT_MS,
   }
   const start = () =>
-    createWorker({ ...options, limits: { ...patient, queueRefreshMs: 100 }, logger: listeningLogger() })
+    createWorker({ ...options, limits: { ...testLimits, queueRefreshMs: 100 }, logger: listeningLogger() })
   await using _one = await start()
   await using _other = await start()
   const outputs = await startJobs(client, job, 20)

@@ -7,8 +7,8 @@ import { shardOf } from '../../../cluster/connection/names.js'
 import { SCHEDULE_TYPE } from '../../../runtime/features/schedules/schedule-actor.js'
 import { connect, defineActor, workflow } from '../../../runtime/index.js'
 import { startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
-import { patient } from '../../support/patience.js'
 import { runningMember } from '../../support/running-member.js'
+import { testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 4
@@ -24,7 +24,7 @@ test("each tick starts one actor, across a change of the schedule's owner", asyn
   const members = await Promise.all(
     ['a', 'b'].map(member => runningMember(t, [report], { ...cluster, member })),
   )
-  const client = await connect({ ...cluster, actors: [report], limits: patient })
+  const client = await connect({ ...cluster, actors: [report], limits: testLimits })
   t.after(async () => {
     await client.close()
     await server.stop()
@@ -71,7 +71,7 @@ test('a backfill waits for actors of other shards across a change of owner, and 
   const server = await startNatsServer()
   const cluster = { servers: server.url, shards: SHARDS, name: 'waiting' }
   const members = await Promise.all(['a', 'b'].map(member => runningMember(t, [job], { ...cluster, member })))
-  const client = await connect({ ...cluster, actors: [job], limits: patient })
+  const client = await connect({ ...cluster, actors: [job], limits: testLimits })
   const http = createServer(members[0]!.handler)
   await new Promise<void>(resolve => http.listen(0, '127.0.0.1', resolve))
   t.after(async () => {

@@ -9,8 +9,8 @@ import { createRuntime, type Runtime } from '../../../runtime/index.js'
 import type { ClusterSettings } from '../../../runtime/member/compose-cluster.js'
 import type { ServerOptions } from '../../../runtime/testing/nats-server/start-server.js'
 import { managerOf, serverFor } from '../../support/nats/nats-world.js'
-import { patient } from '../../support/patience.js'
 import { talker } from '../../support/talker.js'
+import { testLimits } from '../../support/timeouts.js'
 import { counter } from '../../support/troubled-actors.js'
 
 const MIB = 1024 ** 2
@@ -33,7 +33,7 @@ async function memberOn(
     actors: [counter, talker],
     path,
     control: false,
-    limits: patient,
+    limits: testLimits,
     cluster: { servers: url, ...settings },
     logger: { warn() {}, error() {} },
   })

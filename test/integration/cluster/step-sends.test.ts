@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
-import { PATIENCE_MS } from '../../support/patience.js'
 import { runningMember } from '../../support/running-member.js'
 import { talker } from '../../support/talker.js'
+import { TIMEOUT_MS } from '../../support/timeouts.js'
 
 const SHARDS = 4
 const BYTES = 500_000
@@ -19,17 +19,17 @@ test('a step that sends or emits more than 64 MiB fails', async t => {
   const member = await runningMember(t, [talker], { servers: server.url, shards: SHARDS })
   const one = member.actor(talker, 'one')
   for (const type of ['SEND', 'EMIT'] as const)
-    await assert.rejects(one.ask({ type, times: 150, bytes: BYTES }, { timeoutMs: PATIENCE_MS }), {
+    await assert.rejects(one.ask({ type, times: 150, bytes: BYTES }, { timeoutMs: TIMEOUT_MS }), {
       code: 'StepFailed',
       message: /all that one step sends and emits/,
     })
   // Messages that just fit are delivered, also to other shards.
   const times = 15
-  const said = await one.ask({ type: 'SEND', times, bytes: BYTES }, { timeoutMs: PATIENCE_MS })
+  const said = await one.ask({ type: 'SEND', times, bytes: BYTES }, { timeoutMs: TIMEOUT_MS })
   assert.equal(said.snapshot.context.said, 1)
   for (let to = 0; to < times; to++)
     await member
       .actor(talker, `t-${to}`)
-      .waitFor(({ context }) => context.heard === 1, { timeoutMs: PATIENCE_MS })
+      .waitFor(({ context }) => context.heard === 1, { timeoutMs: TIMEOUT_MS })
   assert.deepEqual([...member.broken], [])
 })

@@ -10,7 +10,7 @@ import type { Command } from '../../../actors/model/command.js'
 import { readReply } from '../../../cluster/wire/reply.js'
 import { eventsFor, type InboxWorld, inboxWorld, keysIn, numbers } from '../../support/nats/inbox-world.js'
 import { startNatsCluster } from '../../support/nats/start-cluster.js'
-import { NEVER_MS } from '../../support/patience.js'
+import { NEVER_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SENT = 'perdure.j.1.3.send.0'

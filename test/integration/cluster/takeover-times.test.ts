@@ -19,7 +19,7 @@ import { isSoak } from '../../support/effort.js'
 import { counterMachine } from '../../support/engine-counter.js'
 import { connectionTo, jetstreamOf, serverFor } from '../../support/nats/nats-world.js'
 import { startNatsCluster } from '../../support/nats/start-cluster.js'
-import { PATIENCE_MS, patient } from '../../support/patience.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SERVERS = Number(process.env.PERDURE_TAKEOVER_SERVERS ?? 1)
@@ -207,12 +207,12 @@ test('owners killed under load: others commit to their shards, and every ask is 
   const observed = await Observed.open(t, await connectionTo(t, servers))
   await observed.settled()
 
-  const client = await connect({ actors: [counter], servers, name: NAME, limits: patient })
+  const client = await connect({ actors: [counter], servers, name: NAME, limits: testLimits })
   t.after(() => client[Symbol.asyncDispose]())
   for (let n = 0; n < COUNTERS; n++) await client.actor(counter, `c-${n}`).start({ from: 0 })
   const load = new CounterLoad(t, { counters: COUNTERS, everyMs: ASK_EVERY_MS, phase: 'calm' })
   const asking = load.run(key =>
-    client.actor(counter, key).ask({ type: 'ADD', n: 1 }, { timeoutMs: PATIENCE_MS }),
+    client.actor(counter, key).ask({ type: 'ADD', n: 1 }, { timeoutMs: TIMEOUT_MS }),
   )
   const pauses: number[] = []
   for (let kill = 0; kill < KILLS; kill++) {

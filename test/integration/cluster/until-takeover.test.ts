@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { connect } from '../../../runtime/index.js'
 import { ChildMembers } from '../../support/child-members.js'
 import { serverFor } from '../../support/nats/nats-world.js'
-import { PATIENCE_MS, patient } from '../../support/patience.js'
 import { pressOf, runsIn } from '../../support/press.js'
+import { TIMEOUT_MS, testLimits } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const PROGRAM = new URL('../../support/press-member.js', import.meta.url)
@@ -21,10 +21,10 @@ test('the next owner answers a waiting caller, and the command is applied once',
   const start = (member: string) => members.start(member, { directory, cluster: { ...cluster, member } })
   await start('a')
   const press = pressOf(directory, 'client')
-  const client = await connect({ actors: [press], servers: url, name: cluster.name, limits: patient })
+  const client = await connect({ actors: [press], servers: url, name: cluster.name, limits: testLimits })
   t.after(() => client[Symbol.asyncDispose]())
   const waiting = KEYS.map(key =>
-    client.actor(press, key).start({ key }, { until: 'plain.over', timeoutMs: PATIENCE_MS }),
+    client.actor(press, key).start({ key }, { until: 'plain.over', timeoutMs: TIMEOUT_MS }),
   )
   await until(() => runsIn(directory).length >= 2 * KEYS.length || undefined)
   await members.end('a', 'SIGKILL')

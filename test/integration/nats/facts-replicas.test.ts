@@ -7,7 +7,7 @@ import { suite, test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import { nuid } from '@nats-io/transport-node'
 import type { NatsServer } from '../../../runtime/testing/nats-server/start-server.js'
-import { type BatchAnswer, commitBatch } from '../../support/nats/atomic-batch.js'
+import { type BatchReply, commitBatch } from '../../support/nats/atomic-batch.js'
 import { connectionTo, managerOf, streamFor } from '../../support/nats/nats-world.js'
 import { type NatsCluster, startNatsCluster } from '../../support/nats/start-cluster.js'
 import { until } from '../../support/until.js'
@@ -26,7 +26,7 @@ suite('three replicas', () => {
     const jsm = await managerOf(nc)
     await streamFor(nc, stream)
 
-    const acknowledged = new Map<string, BatchAnswer>()
+    const acknowledged = new Map<string, BatchReply>()
     let writing = true
     const writer = (async () => {
       while (writing) {

@@ -5,7 +5,7 @@ import { DeliverPolicy, type JetStreamClient, type JetStreamManager } from '@nat
 import type { NatsConnection } from '@nats-io/transport-node'
 import { commitBatch } from '../../support/nats/atomic-batch.js'
 import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-world.js'
-import { PATIENCE_MS } from '../../support/patience.js'
+import { TIMEOUT_MS } from '../../support/timeouts.js'
 
 const SHARDS = 64
 
@@ -125,7 +125,7 @@ suite('reading a journal', () => {
     from: number,
     subjects: string[],
     count: number,
-    expires = PATIENCE_MS,
+    expires = TIMEOUT_MS,
   ): Promise<number[]> {
     const consumer = await js.consumers.get('J', {
       filter_subjects: subjects,
@@ -150,7 +150,7 @@ suite('reading a journal', () => {
       deliver_policy: DeliverPolicy.StartSequence,
       opt_start_seq: 9,
     })
-    const messages = await consumer.fetch({ max_messages: 1, expires: PATIENCE_MS })
+    const messages = await consumer.fetch({ max_messages: 1, expires: TIMEOUT_MS })
     for (let n = 7; n <= 9; n++) await made.js.publish('j.1.commit')
     for await (const { seq } of messages) assert.equal(seq, 9)
   })

@@ -18,7 +18,7 @@ import {
   serverFor,
   streamFor,
 } from '../../support/nats/nats-world.js'
-import { ANSWER_MS } from '../../support/patience.js'
+import { REQUEST_TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 const SKEWED = fileURLToPath(new URL('../../support/faults/skewed-program.js', import.meta.url))
@@ -36,7 +36,7 @@ suite('a link', () => {
     })
     const before = { ...link.bytes }
     const payload = new Uint8Array(300_000).map((_, index) => index % 251)
-    assert.deepEqual((await nc.request('echo', payload, { timeout: ANSWER_MS })).data, payload)
+    assert.deepEqual((await nc.request('echo', payload, { timeout: REQUEST_TIMEOUT_MS })).data, payload)
     assert.ok(link.bytes.toServer - before.toServer > 2 * payload.length)
     assert.ok(link.bytes.toClient - before.toClient > 2 * payload.length)
     assert.equal(link.connections, 1)

@@ -7,8 +7,8 @@ import { runToCompletion } from '../../../journal/common/query.js'
 import { fileBytes } from '../../../journal/files/directory.js'
 import { openJournal, type WriterOptions } from '../../../journal/index.js'
 import { slowTest } from '../../support/effort.js'
-import { assertAlike } from '../../support/journal-alike.js'
 import { CommitMaker, remove } from '../../support/journal-commits.js'
+import { assertSameAsModel } from '../../support/journal-comparison.js'
 import { openForTest, temporaryDirectory } from '../../support/journal-files.js'
 import { MemoryJournal } from '../../support/memory-journal.js'
 import { until } from '../../support/until.js'
@@ -59,10 +59,10 @@ for (const durability of ['full', 'normal'] as const)
     await done
     assert.equal(runToCompletion(listing).length, ROOTS.length - 2)
     assert.equal(pendingWork.next(500).length, ROOTS.length - 2)
-    assertAlike(journal, model, ROOTS.slice(0, 3))
+    assertSameAsModel(journal, model, ROOTS.slice(0, 3))
     journal.close()
     const again = openForTest(join(path, 'data'))
-    assertAlike(again, model, ROOTS.slice(0, 3))
+    assertSameAsModel(again, model, ROOTS.slice(0, 3))
     assert.deepEqual([again.verifyChain(), again.logPosition], [model.position, model.logPosition])
     again.close()
   })

@@ -7,8 +7,8 @@ import type { Command } from '../../../actors/model/command.js'
 import type { Commit, StatesBefore } from '../../../actors/model/commit.js'
 import { commitForm } from '../../../journal/index.js'
 import { runs } from '../../support/effort.js'
-import { assertAlike } from '../../support/journal-alike.js'
 import { type Applied, CommitMaker, remove } from '../../support/journal-commits.js'
+import { assertSameAsModel } from '../../support/journal-comparison.js'
 import { MemoryJournal } from '../../support/memory-journal.js'
 
 const LOG = { stream: 'PERDURE_JOURNAL', shard: 3 }
@@ -58,7 +58,7 @@ suite('a commit as bytes', () => {
       const [here, elsewhere] = [new MemoryJournal(), new MemoryJournal()]
       await here.append(commit)
       await elsewhere.append(found)
-      assertAlike(elsewhere, here, ['order/1'])
+      assertSameAsModel(elsewhere, here, ['order/1'])
       assert.deepEqual(elsewhere.taken(), here.taken())
     })
 
@@ -217,7 +217,7 @@ suite('large states in the log', () => {
               }),
             )
         }
-        assertAlike(pair.standby, pair.owner, ['order/1', 'order/2', 'order/2/child'])
+        assertSameAsModel(pair.standby, pair.owner, ['order/1', 'order/2', 'order/2/child'])
       }),
       { numRuns: runs(600) },
     )

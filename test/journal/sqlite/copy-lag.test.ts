@@ -11,10 +11,10 @@ import type { LogPosition } from '../../../actors/ports/journal.js'
 import { openJournal, type SqliteJournal, type WriterOptions } from '../../../journal/index.js'
 import { CopyLag } from '../../../journal/sqlite/copy-lag.js'
 import { ACTORS_AT_ONCE } from '../../../journal/sqlite/writer/materializer.js'
-import { assertAlike } from '../../support/journal-alike.js'
 import { type Applied, type CommitExtras, CommitMaker } from '../../support/journal-commits.js'
+import { assertSameAsModel } from '../../support/journal-comparison.js'
 import { copyJournal, openForTest, temporaryDirectory } from '../../support/journal-files.js'
-import { journalGround } from '../../support/journal-ground.js'
+import { journalFixture } from '../../support/journal-fixture.js'
 import type { MemoryJournal } from '../../support/memory-journal.js'
 
 const ADDRESSES = ['order/1', 'order/2', 'order/3']
@@ -28,7 +28,7 @@ let model: MemoryJournal
 let maker: CommitMaker
 
 beforeEach(() => {
-  ;({ path, remove, model, maker } = journalGround())
+  ;({ path, remove, model, maker } = journalFixture())
 })
 afterEach(() => {
   journal.close()
@@ -67,7 +67,7 @@ describe('commits that are durable in the log', () => {
       onDisk(reader => reader.position),
       0,
     )
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
     assert.deepEqual(journal.logPosition, logged(COMMITS))
     assert.deepEqual(
       [...journal.commits(0)].map(({ first }) => first),
@@ -79,7 +79,7 @@ describe('commits that are durable in the log', () => {
     open({ limits: { copyHeldMs: 20 } })
     await commitSome(COMMITS)
     while (onDisk(reader => reader.position) < COMMITS) await new Promise(resolve => setTimeout(resolve, 5))
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
   })
 
   it('are materialized when written, with earlier ones, and leave no segment records', async () => {
@@ -104,7 +104,7 @@ describe('commits that are durable in the log', () => {
     assert.equal(shell.prepare('SELECT count(*) FROM segment_records').pluck().get(), 0)
     assert.equal(shell.prepare('SELECT count(*) FROM history').pluck().get(), 4 + COMMITS)
     shell.close()
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
   })
 
   it('update the right rows for any number of new and existing actors', async () => {
@@ -114,7 +114,7 @@ describe('commits that are durable in the log', () => {
       await commit(addresses.map(address => ({ address, index: { value: address } })))
       while (journal.backlog().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
     }
-    assertAlike(journal, model, many)
+    assertSameAsModel(journal, model, many)
   })
 
   it('are written before their states exceed the memory limit', async () => {
@@ -125,7 +125,7 @@ describe('commits that are durable in the log', () => {
       await commit([{ address: ADDRESSES[at % ADDRESSES.length]!, record: { state: new Uint8Array(state) } }])
     }
     while (onDisk(reader => reader.position) === 0) await new Promise(resolve => setTimeout(resolve, 5))
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
   })
 
   it('are written on close and on materialize()', async () => {
@@ -133,11 +133,11 @@ describe('commits that are durable in the log', () => {
     await commitSome(4)
     journal.materialize()
     while (journal.backlog().segments > 0) await new Promise(resolve => setTimeout(resolve, 5))
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
     await commitSome(COMMITS)
     journal.close()
     open()
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
     assert.equal(journal.verifyChain(), 4 + COMMITS)
   })
 
@@ -149,18 +149,18 @@ describe('commits that are durable in the log', () => {
       seen.push(COMMITS - onDisk(reader => reader.position) - (COMMITS - at - 1))
     }
     assert.ok(Math.max(...seen) <= 4, `behind: ${seen}`)
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
   })
 
   it('are materialized in slices while more arrive', async () => {
     open({ limits: { unsettledSegmentsMax: 4, settleSliceEntriesMax: 1, copyHeldCommitsMax: 3 } })
     for (let round = 0; round < 10; round++) {
       await commitSome(COMMITS)
-      assertAlike(journal, model, ADDRESSES)
+      assertSameAsModel(journal, model, ADDRESSES)
     }
     journal.close()
     open()
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
   })
 })
 
@@ -181,7 +181,7 @@ describe('a copy whose process dies', () => {
       const made = again.make([{ address: ADDRESSES[at % ADDRESSES.length]! }])
       if (made.first > position) await later.append(made, logged(made.first))
     }
-    assertAlike(later, model, ADDRESSES)
+    assertSameAsModel(later, model, ADDRESSES)
     later.close()
     crashed.remove()
   })

@@ -10,10 +10,10 @@ import { afterEach, beforeEach, describe, it } from 'node:test'
 import type { Worker } from 'node:worker_threads'
 import { JournalThread, openJournal, type SqliteJournal } from '../../../journal/index.js'
 import { slowTest } from '../../support/effort.js'
-import { assertAlike } from '../../support/journal-alike.js'
 import { type Applied, type CommitExtras, CommitMaker, T0 } from '../../support/journal-commits.js'
+import { assertSameAsModel } from '../../support/journal-comparison.js'
 import { openForTest, testHolder, walSize } from '../../support/journal-files.js'
-import { journalGround } from '../../support/journal-ground.js'
+import { journalFixture } from '../../support/journal-fixture.js'
 import { refusal } from '../../support/journal-refusal.js'
 import { MemoryJournal } from '../../support/memory-journal.js'
 
@@ -27,7 +27,7 @@ let model: MemoryJournal
 let maker: CommitMaker
 
 beforeEach(() => {
-  ;({ path, remove, model, maker } = journalGround())
+  ;({ path, remove, model, maker } = journalFixture())
   journal = openForTest(path, { ownThread: true, limits: { settleSliceEntriesMax: 1 } })
 })
 afterEach(() => {
@@ -69,21 +69,21 @@ describe('rows that the writer thread has not reported yet', () => {
     journal.materialize()
     holdUntil(reader => reader.backlog().segments === 0)
     assert.equal(journal.backlog().segments, 2, 'it has not been told')
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
     await commit([{ address: 'order/1', record: { status: 'done' }, index: { value: 'b' } }])
     await commit([{ address: 'order/2/pay', index: due }], settles(old))
     await commit([{ address: 'order/1' }, { address: 'stock/a' }], { deadLetters: [letter(6)] })
     const young = journal.deadLetters(undefined, 10).at(-1)!.id
     await commit([], settles(young))
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
     journal.materialize()
     holdUntil(reader => reader.backlog().segments === 0)
     assert.ok(journal.backlog().segments > 0, 'it has not been told')
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
     assert.deepEqual(journal.ended('order', T0 + 1_000, 10), model.ended('order', T0 + 1_000, 10))
     journal.fingerprint('order', 'new', 'f')
     assert.equal(journal.backlog().segments, 0)
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
   })
 })
 
@@ -95,12 +95,12 @@ describe('a commit in flight', () => {
     holdUntil(reader => reader.position === 3)
     // Request a materialization too early: nothing of the commit may reach the tables yet.
     journal.materialize()
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
     assert.equal([...journal.commits(0)].length, 1)
     await assert.rejects(journal.append(made), /the commit at 2 is still being written/)
     await landed
     await model.append(made)
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
     assert.equal([...journal.commits(0)].length, 2)
   })
 
@@ -111,7 +111,7 @@ describe('a commit in flight', () => {
     assert.equal(journal.position, 1)
     await landed
     await model.append(made)
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
   })
 
   it('does not prevent a backup, which holds only whole commits', async () => {
@@ -144,7 +144,7 @@ describe('a writer thread', () => {
     journal.materialize()
     while (journal.backlog().segments > 0 || walSize(path) > 0)
       await new Promise(resolve => setTimeout(resolve, 5))
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
   })
 
   it('bounds the unmaterialized commits, however fast commits arrive', async () => {
@@ -177,7 +177,7 @@ describe('a writer thread', () => {
     await assert.rejects(journal.append(made), failed)
     await assert.rejects(journal.compact(), failed)
     assert.throws(() => journal.fingerprint('order', 'new', 'f'), failed)
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
   })
 
   it('is reused for the next journal when its own is closed', async t => {
@@ -193,7 +193,7 @@ describe('a writer thread', () => {
     await reopen()
     await reopen()
     assert.equal(started.mock.callCount(), 0)
-    assertAlike(journal, model, ADDRESSES)
+    assertSameAsModel(journal, model, ADDRESSES)
   })
 
   it('that exits rejects the commit in flight and all later ones with JournalFailed', async () => {
@@ -265,10 +265,10 @@ describe('a thread that writes several journals', () => {
         }),
       )
     for (const side of sides) {
-      assertAlike(side.journal, side.model, ADDRESSES)
+      assertSameAsModel(side.journal, side.model, ADDRESSES)
       side.journal.close()
       const again = openedBeside(side.name)
-      assertAlike(again, side.model, ADDRESSES)
+      assertSameAsModel(again, side.model, ADDRESSES)
       assert.equal(again.verifyChain(), 20)
       again.close()
     }

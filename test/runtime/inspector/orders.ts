@@ -12,8 +12,8 @@ import type { OrderServices } from '../../../examples/orders/actors/order-activi
 import { orderV1, riskProfileActor } from '../../../examples/orders/actors/order-actors.js'
 import type { InspectOptions, Runtime } from '../../../runtime/index.js'
 import type { Message } from '../../../runtime/inspector/protocol.js'
-import { PATIENCE_MS } from '../../support/patience.js'
 import { createRuntime } from '../../support/runtime-here.js'
+import { TIMEOUT_MS } from '../../support/timeouts.js'
 
 export class InspectedOrders implements AsyncDisposable {
   readonly runtime: Runtime
@@ -131,7 +131,7 @@ export class Listener implements Disposable {
     await new Promise<void>((resolve, reject) => {
       const timer = setTimeout(
         () => reject(new Error(`never heard ${what}; heard ${this.heard.map(tellOf).join(', ')}`)),
-        PATIENCE_MS,
+        TIMEOUT_MS,
       )
       this.#check = () => {
         found = this.heard.find(fits)

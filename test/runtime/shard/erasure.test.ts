@@ -10,7 +10,7 @@ import { connect, createRuntime, defineActor, starts } from '../../../runtime/in
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { slowTest } from '../../support/effort.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
-import { filesWith, person } from '../../support/person.js'
+import { filesWith, person } from '../../support/note-taker.js'
 
 const logger = { warn() {}, error: (_: object, message: string) => assert.fail(message) }
 

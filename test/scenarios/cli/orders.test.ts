@@ -9,10 +9,10 @@ import { WebSocket } from 'ws'
 import type { OrderEvent } from '../../../examples/orders/actors/order-events.js'
 import { connect } from '../../../runtime/index.js'
 import { approved, delivered, handedOver, noon, purchased } from '../../examples/orders/actors/order-life.js'
-import { order } from '../../support/willing-orders.js'
+import { order } from '../../support/succeeding-orders.js'
 import { perdure, Running } from './terminal.js'
 
-const module = fileURLToPath(new URL('../../support/willing-orders.js', import.meta.url))
+const module = fileURLToPath(new URL('../../support/succeeding-orders.js', import.meta.url))
 const directory = realpathSync(mkdtempSync(join(tmpdir(), 'perdure-cli-orders-')))
 const data = join(directory, 'data')
 const runs: Running[] = []

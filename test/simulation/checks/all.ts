@@ -4,7 +4,7 @@ import { pendingWorkAddresses } from '../../support/pending-work-pages.js'
 import { checkCounters } from './counters.js'
 import type { Evidence, ShardEvidence } from './evidence.js'
 import { checkMoney } from './money.js'
-import { checkOrders } from './orders.js'
+import { checkReplies } from './replies.js'
 import { checkFamilies, checkReminders } from './timers.js'
 import { checkResults, checkWork } from './work.js'
 
@@ -13,18 +13,18 @@ const EXPECTED: ReadonlySet<string> = new Set(['NotFound', 'NotHandled', 'Invali
 
 export function checkAll(evidence: Evidence): void {
   for (const shard of evidence.shards) checkRest(shard, evidence.fail)
-  checkOrders(evidence)
+  checkReplies(evidence)
   checkCounters(evidence)
   checkMoney(evidence)
   checkReminders(evidence)
   checkFamilies(evidence)
-  for (const { truth } of evidence.shards) checkResults(truth, evidence.fail)
+  for (const { durableModel } of evidence.shards) checkResults(durableModel, evidence.fail)
   checkWork(evidence)
   for (const shard of evidence.shards) checkFold(shard, evidence)
 }
 
 /** No work, command or timer is pending, no dead letter is unexpected, and every listed actor was committed. */
-function checkRest({ journal, truth }: ShardEvidence, fail: Evidence['fail']): void {
+function checkRest({ journal, durableModel }: ShardEvidence, fail: Evidence['fail']): void {
   const all = Number.MAX_SAFE_INTEGER
   const pendingWork = pendingWorkAddresses(journal)
   if (pendingWork.length > 0) fail(`at rest, these still owe work: ${pendingWork.join(', ')}`)
@@ -37,7 +37,7 @@ function checkRest({ journal, truth }: ShardEvidence, fail: Evidence['fail']): v
     if (!EXPECTED.has(error.code ?? '') && error.message !== 'boom' && command.commandId !== 'poison')
       fail(`${command.commandId} to ${command.target} became a dead letter: ${error.message}`)
   for (const { address } of journal.list({ limit: all }))
-    if (!truth.records.has(address)) fail(`${address} is listed, and was never committed`)
+    if (!durableModel.records.has(address)) fail(`${address} is listed, and was never committed`)
 }
 
 /** Replaying the journal gives the stored records. */

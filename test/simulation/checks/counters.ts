@@ -1,12 +1,12 @@
 /** Checks each counter's ids, total, published events and custom actions against its history. */
 import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { DurableModel } from '../durable-model.js'
 import type { CounterContext, CounterEvent } from '../machines/counter.js'
-import type { Truth } from '../truth.js'
 import { actorsOf, type Evidence, entriesOf } from './evidence.js'
 
 export function checkCounters(evidence: Evidence): void {
   const { books, fail } = evidence
-  for (const { id, key, context, truth } of actorsOf<CounterContext>(evidence, 'counter')) {
+  for (const { id, key, context, durableModel } of actorsOf<CounterContext>(evidence, 'counter')) {
     const entries = entriesOf(evidence, id)
     const added = addedBy(id, entries, fail)
     const [ids, total] = [added.map(one => one.id), added.reduce((sum, one) => sum + one.amount, 0)]
@@ -14,13 +14,13 @@ export function checkCounters(evidence: Evidence): void {
       fail(`${id} holds ${context.ids.join()}, its history ${ids.join()}`)
     if (total !== context.total) fail(`${id} counts ${context.total}, its history ${total}`)
     if (new Set(ids).size !== ids.length) fail(`${id} counted something twice: ${ids.join()}`)
-    checkPublished(truth, fail, id, added)
+    checkPublished(durableModel, fail, id, added)
     for (const one of ids)
       if ((books.acted.get(`${key} ${one}`) ?? 0) > 1) fail(`${id} ran the custom action of ${one} twice`)
   }
   for (const about of books.acted.keys()) {
     const [key, id = ''] = about.split(' ')
-    const { published } = evidence.of(`counter/${key}`).truth
+    const { published } = evidence.of(`counter/${key}`).durableModel
     const written = published.some(one => one.address === `counter/${key}` && one.event.id === id)
     if (!written) fail(`a custom action of ${about} ran, and nothing durable wanted it`)
   }
@@ -56,18 +56,23 @@ function addedBy(address: string, entries: readonly JournalEntry[], fail: (what:
   return added
 }
 
-function checkPublished(truth: Truth, fail: Evidence['fail'], address: string, added: readonly Add[]): void {
+function checkPublished(
+  durableModel: DurableModel,
+  fail: Evidence['fail'],
+  address: string,
+  added: readonly Add[],
+): void {
   let total = 0
   const expected = added.map(({ id, amount }) => {
     total += amount
     return `${id} ${total}`
   })
-  const published = truth.published.filter(one => one.address === address)
+  const published = durableModel.published.filter(one => one.address === address)
   const found = published.map(({ event }) => `${event.id} ${event.total}`)
   if (expected.join() !== found.join())
     fail(`${address} published ${found.join()}, its history says ${expected.join()}`)
   for (const { position, seq } of published) {
-    const entry = truth.entries[position - 1]
+    const entry = durableModel.entries[position - 1]
     if (entry?.address !== address || entry.seq !== seq)
       fail(`${address} published at ${position} as of entry ${seq}, which is another`)
   }

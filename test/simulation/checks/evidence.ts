@@ -6,16 +6,16 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { Bindings } from '../../../runtime/engine/step/bindings.js'
 import type { EmbeddedService } from '../../../runtime/shard/shard-service.js'
-import type { Given } from '../clients.js'
-import type { Truth } from '../truth.js'
-import type { Books } from '../world.js'
+import type { Submission } from '../clients.js'
+import type { DurableModel } from '../durable-model.js'
+import type { EffectLedger } from '../world.js'
 
 /** A shard, with the model of its durable state. */
 export interface ShardEvidence {
   readonly journal: Journal
   readonly service: Pick<EmbeddedService, 'seeNow'>
   readonly bindings: Bindings
-  readonly truth: Truth
+  readonly durableModel: DurableModel
 }
 
 export interface Evidence {
@@ -23,8 +23,8 @@ export interface Evidence {
   /** The shard that holds an actor. */
   of(address: Address): ShardEvidence
   readonly limits: Limits
-  readonly given: readonly Given[]
-  readonly books: Books
+  readonly given: readonly Submission[]
+  readonly books: EffectLedger
   fail(what: string): void
 }
 
@@ -34,22 +34,22 @@ export interface CommittedState<Context> {
   readonly context: Context
   readonly value: unknown
   readonly status: string
-  readonly truth: Truth
+  readonly durableModel: DurableModel
 }
 
 /** The current state of every root actor of a type. */
 export function* actorsOf<Context>({ shards }: Evidence, type: string): Generator<CommittedState<Context>> {
-  for (const { journal, service, truth } of shards)
+  for (const { journal, service, durableModel } of shards)
     for (const { address } of journal.list({ type, limit: Number.MAX_SAFE_INTEGER })) {
       const [, key = '', child] = address.split('/')
       const seen = service.seeNow(address)
       if (child !== undefined || seen === undefined) continue
       const { context, value, status } = seen.snapshot
-      yield { id: address, key, context: context as Context, value, status, truth }
+      yield { id: address, key, context: context as Context, value, status, durableModel }
     }
 }
 
 /** An actor's history. */
 export function entriesOf(evidence: Evidence, address: Address): readonly JournalEntry[] {
-  return evidence.of(address).truth.entries.filter(entry => entry.address === address)
+  return evidence.of(address).durableModel.entries.filter(entry => entry.address === address)
 }

@@ -17,8 +17,8 @@ interface Model {
 
 export function checkMaintenance(evidence: Evidence, acknowledged: readonly string[]): void {
   const { shards, fail } = evidence
-  const ids = shards.flatMap(({ truth }) =>
-    truth.entries.filter(one => one.outcome !== 'held').map(one => one.command.commandId),
+  const ids = shards.flatMap(({ durableModel }) =>
+    durableModel.entries.filter(one => one.outcome !== 'held').map(one => one.command.commandId),
   )
   const times = (id: string): number => ids.filter(one => one === id).length
   for (const id of acknowledged) if (times(id) !== 1) fail(`${id} was answered, and has ${times(id)} entries`)
@@ -80,7 +80,9 @@ function modelAfter(evidence: Evidence, model: Model, { address, command }: Jour
 
 /** Only an event or a `rerun` makes a new idempotency key. */
 function checkBills(evidence: Evidence, address: Address): void {
-  const attempts = [...evidence.of(address).truth.owed.keys()].filter(name => name.startsWith(`${address}:`))
+  const attempts = [...evidence.of(address).durableModel.owed.keys()].filter(name =>
+    name.startsWith(`${address}:`),
+  )
   const bills = new Set(attempts.map(name => name.split(' ')[0])).size
   const allowed = entriesOf(evidence, address).filter(({ command, outcome }) => {
     if (command.kind === 'message') return command.event.type === 'BILL' && outcome === 'applied'
@@ -101,7 +103,7 @@ function checkTicks(evidence: Evidence, { after, runs = [] }: ScheduleContext & 
     if (!runs.some(run => at > run.after && at <= run.until)) expected.push(at)
   const started = evidence
     .of(SCHEDULE)
-    .truth.entries.flatMap(({ address, command }) =>
+    .durableModel.entries.flatMap(({ address, command }) =>
       address.startsWith('tick/') && command.kind === 'start' ? (command.input as { at: number }).at : [],
     )
   if (!isDeepStrictEqual(started.sort(), [...expected].sort()))

@@ -1,8 +1,9 @@
 /** The total of all accounts is preserved, and each transfer is applied completely or not at all. */
+
+import { ACCOUNTS, BALANCE } from '../client-commands.js'
 import type { AccountContext } from '../machines/account.js'
 import type { CounterContext } from '../machines/counter.js'
 import type { TransferInput } from '../machines/transfer.js'
-import { ACCOUNTS, BALANCE } from '../orders.js'
 import { actorsOf, type Evidence, entriesOf } from './evidence.js'
 
 export function checkMoney(evidence: Evidence): void {
@@ -10,16 +11,17 @@ export function checkMoney(evidence: Evidence): void {
   const accounts = new Map<string, AccountContext>()
   for (const { key, context } of actorsOf<AccountContext>(evidence, 'account')) accounts.set(key, context)
   const deposits = given.filter(
-    ({ order: { wish, id }, address }) =>
-      wish.to === 'account' &&
-      'event' in wish &&
-      wish.event.type === 'DEPOSIT' &&
+    ({ order: { intent, id }, address }) =>
+      intent.to === 'account' &&
+      'event' in intent &&
+      intent.event.type === 'DEPOSIT' &&
       entriesOf(evidence, address).some(
         ({ command, outcome }) => command.commandId === id && outcome !== 'held',
       ),
   )
   const amounts = deposits.map(
-    ({ order: { wish } }) => ('event' in wish ? (wish.event as { amount: number }) : { amount: 0 }).amount,
+    ({ order: { intent } }) =>
+      ('event' in intent ? (intent.event as { amount: number }) : { amount: 0 }).amount,
   )
   const expected = ACCOUNTS.filter(key => accounts.has(key)).length * BALANCE + sum(amounts)
   const found = sum([...accounts.values()].map(account => account.balance))

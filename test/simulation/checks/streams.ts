@@ -9,8 +9,8 @@ import { type Evidence, entriesOf } from './evidence.js'
 export function checkSends(evidence: Evidence, sent: readonly Sent[]): void {
   const { fail } = evidence
   const stepped = new Map<string, JournalEntry[]>()
-  for (const { truth } of evidence.shards)
-    for (const entry of truth.entries) {
+  for (const { durableModel } of evidence.shards)
+    for (const entry of durableModel.entries) {
       if (entry.command.sender === undefined || entry.outcome === 'held') continue
       const name = nameOf(entry.command)
       stepped.set(name, [...(stepped.get(name) ?? []), entry])
@@ -26,7 +26,9 @@ export function checkSends(evidence: Evidence, sent: readonly Sent[]): void {
     const most = times.get(name) ?? 0
     if (entries.length > most) fail(`${name} was sent ${most} times and stepped ${entries.length} times`)
     const [entry] = entries
-    const isKept = evidence.of(command.target).truth.buried.has(`${command.target} ${command.commandId}`)
+    const isKept = evidence
+      .of(command.target)
+      .durableModel.buried.has(`${command.target} ${command.commandId}`)
     if (entry === undefined && !isKept && isWord(command)) fail(`${name} was sent and never stepped`)
     if (entry === undefined || !isWord(command)) continue
     const pair = `${command.sender} ${command.target}`
@@ -45,13 +47,13 @@ function nameOf({ commandId, sender, target }: Command): string {
 }
 
 /** Every command that wants no reply is stepped or kept as a dead letter. */
-export function checkUnheard(evidence: Evidence): void {
+export function checkNoReply(evidence: Evidence): void {
   for (const { order, address, wantsNoReply } of evidence.given) {
     if (wantsNoReply !== true) continue
     const entries = entriesOf(evidence, address).filter(
       ({ command, outcome }) => command.commandId === order.id && outcome !== 'held',
     )
-    const letters = evidence.of(address).truth.buried.get(`${address} ${order.id}`) ?? 0
+    const letters = evidence.of(address).durableModel.buried.get(`${address} ${order.id}`) ?? 0
     if (entries.length + letters === 0) evidence.fail(`${order.id} to ${address} was stored and lost`)
     const isWhole = entries.some(one => one.outcome !== 'failed' && one.command.redriven === undefined)
     if (isWhole && letters > 0) evidence.fail(`${order.id} to ${address} was stepped, and kept as a letter`)
@@ -64,7 +66,7 @@ export function checkBroken(evidence: Evidence, broken: readonly Broken[]): void
     const { commandId, target } = command
     if (entriesOf(evidence, target).some(entry => entry.command.commandId === commandId))
       evidence.fail(`${commandId} was refused at the door, and stepped`)
-    const letters = evidence.of(target).truth.buried.get(`${target} ${commandId}`) ?? 0
+    const letters = evidence.of(target).durableModel.buried.get(`${target} ${commandId}`) ?? 0
     if (letters !== (wantsNoReply ? 1 : 0)) evidence.fail(`${commandId} is kept ${letters} times`)
     if (wantsNoReply && refused) evidence.fail(`${commandId} was answered, and nobody waited`)
   }

@@ -1,18 +1,18 @@
 /** Checks activities against the outside world's records of their effects, and results against the history. */
 
 import type { InvocationToken } from '../../../actors/model/command.js'
+import { attemptName, type DurableModel } from '../durable-model.js'
 import type { ExcursionContext } from '../machines/excursion.js'
 import type { JobContext, Receipt } from '../machines/job.js'
 import type { MailingContext } from '../machines/mailing.js'
 import type { TourContext, TourEvent } from '../machines/tour.js'
-import { attemptName, type Truth } from '../truth.js'
 import { actorsOf, type CommittedState, type Evidence } from './evidence.js'
 
 /** An attempt, ask or child has at most one result, and no result is applied after a task has succeeded. */
-export function checkResults(truth: Truth, fail: Evidence['fail']): void {
+export function checkResults(durableModel: DurableModel, fail: Evidence['fail']): void {
   const seen = new Set<string>()
   const ended = new Set<string>()
-  for (const { command, outcome } of truth.entries) {
+  for (const { command, outcome } of durableModel.entries) {
     if (command.kind !== 'result' || command.outcome.status === 'snapshot' || outcome === 'held') continue
     const name = attemptName(command.token)
     if (seen.has(name)) fail(`the result of ${name} was applied twice`)
@@ -29,7 +29,7 @@ function taskName(token: InvocationToken): string {
 
 export function checkWork(evidence: Evidence): void {
   const { books, shards, fail } = evidence
-  const names = shards.flatMap(({ truth }) => [...truth.owed.keys()])
+  const names = shards.flatMap(({ durableModel }) => [...durableModel.owed.keys()])
   const owed = new Set(names.map(name => name.replace(/ attempt \d+$/, '')))
   for (const key of [...books.ledger.keys(), ...books.printed.keys()])
     if (!owed.has(key)) fail(`the world did ${key}, which nothing durable ever owed`)
@@ -56,13 +56,13 @@ export function checkWork(evidence: Evidence): void {
 
 function checkTour(
   evidence: Evidence,
-  { id, context, value, status, truth }: CommittedState<TourContext>,
+  { id, context, value, status, durableModel }: CommittedState<TourContext>,
   used: Set<string>,
 ): void {
   const { fail } = evidence
   if (status !== 'done') return fail(`${id} never ended: it is ${JSON.stringify(value)}`)
   checkReceipts(evidence, id, context.receipts, used)
-  const greetings = truth.entries.flatMap(({ address, command, outcome }) =>
+  const greetings = durableModel.entries.flatMap(({ address, command, outcome }) =>
     address === id && command.kind === 'message' && outcome === 'applied'
       ? [(command.event as unknown as TourEvent).id]
       : [],

@@ -8,11 +8,12 @@
 
 import { shardOf } from '../../../cluster/connection/names.js'
 import { checkAll } from '../checks/all.js'
+import { coveredEvents } from '../checks/coverage.js'
 import type { ShardEvidence } from '../checks/evidence.js'
-import { happenings } from '../checks/happenings.js'
 import { checkMaintenance } from '../checks/maintenance.js'
-import { checkBroken, checkSends, checkUnheard } from '../checks/streams.js'
+import { checkBroken, checkNoReply, checkSends } from '../checks/streams.js'
 import { definitionsFor } from '../definitions.js'
+import { attemptName, DurableModel } from '../durable-model.js'
 import { Maintenance } from '../maintenance.js'
 import { Operator } from '../operator.js'
 import { QueueLoad } from '../queue-load.js'
@@ -20,9 +21,8 @@ import { Random } from '../random.js'
 import { RunRecord } from '../run-record.js'
 import { Scheduler } from '../scheduler.js'
 import type { SimulationOptions, SimulationResult } from '../simulation.js'
-import { attemptName, Truth } from '../truth.js'
 import { Watch } from '../watch.js'
-import { Books, World } from '../world.js'
+import { EffectLedger, World } from '../world.js'
 import { type ClusterPlan, clusterPlanFor } from './cluster-plan.js'
 import { Members } from './members.js'
 import { SharedStreams } from './shared-streams.js'
@@ -40,8 +40,8 @@ class ClusterSimulation {
   readonly #options: SimulationOptions
   readonly #plan: ClusterPlan
   readonly #scheduler: Scheduler
-  readonly #books = new Books()
-  readonly #truths: readonly Truth[]
+  readonly #books = new EffectLedger()
+  readonly #truths: readonly DurableModel[]
   readonly #watches: readonly Watch[]
   readonly #streams: SharedStreams
   readonly #members: Members
@@ -62,7 +62,7 @@ class ClusterSimulation {
     this.#record = record
     const { count, trace, fail } = record
     const each = <Item>(make: () => Item) => Array.from({ length: plan.shards }, make)
-    this.#truths = each(() => new Truth({ fail, timerFired: () => {} }))
+    this.#truths = each(() => new DurableModel({ fail, timerFired: () => {} }))
     const world = new World({
       scheduler,
       random: stream('nobody'),
@@ -74,7 +74,7 @@ class ClusterSimulation {
       fail,
     })
     const definitions = definitionsFor(world, plan.snapshotEvery)
-    this.#watches = this.#truths.map(truth => new Watch({ truth, definitions, trace, fail }))
+    this.#watches = this.#truths.map(durableModel => new Watch({ durableModel, definitions, trace, fail }))
     this.#streams = new SharedStreams(plan.shards, (shard, commit) => this.#truths[shard]!.add(commit))
     this.#members = new Members({
       scheduler,
@@ -132,7 +132,7 @@ class ClusterSimulation {
       books: this.#books,
       plan: this.#plan,
       record: this.#record,
-      truths: this.#truths,
+      durableModels: this.#truths,
       owner: shard => this.#members.operated(shard)?.runtime,
     })
   }
@@ -171,7 +171,7 @@ class ClusterSimulation {
       seed,
       failure: this.#record.failure,
       steps: this.#scheduler.steps,
-      entries: this.#truths.reduce((sum, truth) => sum + truth.position, 0),
+      entries: this.#truths.reduce((sum, durableModel) => sum + durableModel.position, 0),
       crashes: this.#members.deaths,
       trace: this.#record.digest(),
       counts: this.#record.counts,
@@ -195,21 +195,21 @@ class ClusterSimulation {
   #check({ acknowledged }: Maintenance): void {
     const { fail } = this.#record
     const shards: ShardEvidence[] = []
-    for (const [number, truth] of this.#truths.entries()) {
+    for (const [number, durableModel] of this.#truths.entries()) {
       const owner = this.#members.ownerOf(number)
       const owned = owner?.shards.get(number)
       if (owned?.service === undefined || owned.journal === undefined)
         return this.#record.fail(`at rest, nobody owns shard ${number}`)
-      shards.push({ journal: owned.journal, service: owned.service, bindings: owner!.bindings, truth })
+      shards.push({ journal: owned.journal, service: owned.service, bindings: owner!.bindings, durableModel })
     }
-    for (const evidence of shards) for (const what of happenings(evidence)) this.#record.count(what)
+    for (const evidence of shards) for (const what of coveredEvents(evidence)) this.#record.count(what)
     const { given, broken } = this.#clients
     const of = (address: string) => shards[this.#shardOf(address)]!
     const evidence = { shards, of, limits: this.#plan.limits, given, books: this.#books, fail }
     checkAll(evidence)
     checkMaintenance(evidence, acknowledged)
     checkSends(evidence, this.#streams.sent)
-    checkUnheard(evidence)
+    checkNoReply(evidence)
     checkBroken(evidence, broken)
     this.#checkCopies(shards)
   }
@@ -220,7 +220,7 @@ class ClusterSimulation {
       for (const [number, { journal }] of member.shards) {
         if (journal === undefined) continue
         const owned = shards[number]!
-        owned.truth.compare(journal)
+        owned.durableModel.compare(journal)
         const [here, there] = [JSON.stringify(journal.taken()), JSON.stringify(owned.journal.taken())]
         if (here !== there)
           this.#record.fail(`${member.name} has read shard ${number} to ${here}, its owner to ${there}`)

@@ -18,13 +18,13 @@ import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { DetachedAttempts } from '../../../runtime/member/shards/detached-attempts.js'
 import { MemberShard } from '../../../runtime/member/shards/member-shard.js'
 import { definitionsFor } from '../definitions.js'
-import { instead } from '../instead.js'
 import { MAILING_QUEUES } from '../machines/mailing.js'
 import { unreliably } from '../queue-load.js'
 import type { Random } from '../random.js'
-import { factsText } from '../run-record.js'
+import { formatFields } from '../run-record.js'
 import { type Owner, ProcessClock, type Scheduler } from '../scheduler.js'
-import { type Books, World } from '../world.js'
+import { withOverrides } from '../with-overrides.js'
+import { type EffectLedger, World } from '../world.js'
 import type { ClusterPlan } from './cluster-plan.js'
 import type { Copy } from './copy.js'
 import { type MemberStreamsDeps, memberStreams } from './member-streams.js'
@@ -35,7 +35,7 @@ export interface MemberDeps extends Omit<MemberStreamsDeps, 'process' | 'member'
   readonly random: Random
   readonly plan: ClusterPlan
   readonly table: Table
-  readonly books: Books
+  readonly books: EffectLedger
   /** The random stream of the outside world. */
   readonly worldly: Random
   readonly offsetMs: number
@@ -99,7 +99,7 @@ export class Member implements Owner {
 
   get #logger() {
     const say = (level: string) => (facts: object, message: string) => {
-      if (this.alive) this.#deps.trace(`${this.name} ${level}: ${message} ${factsText(facts)}`)
+      if (this.alive) this.#deps.trace(`${this.name} ${level}: ${message} ${formatFields(facts)}`)
     }
     return { warn: say('warning'), error: say('error') }
   }
@@ -157,7 +157,7 @@ export class Member implements Owner {
     const { scheduler, random, copyFault } = this.#deps
     const copy = this.#deps.copyOf(number)
     let isClosed = false
-    return instead(copy.journal, {
+    return withOverrides(copy.journal, {
       append: async (commit, at) => {
         if (!this.alive) return new Promise(() => {})
         const fault = copyFault()

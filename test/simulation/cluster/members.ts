@@ -15,7 +15,7 @@ import type { Operated } from '../operator.js'
 import type { Random } from '../random.js'
 import type { Sabotage } from '../sabotage.js'
 import type { Owner, Scheduler } from '../scheduler.js'
-import type { Books } from '../world.js'
+import type { EffectLedger } from '../world.js'
 import type { ClusterPlan } from './cluster-plan.js'
 import { Copy } from './copy.js'
 import { Member } from './member.js'
@@ -29,7 +29,7 @@ export interface MembersDeps {
   /** The random stream of the outside world. */
   readonly worldly: Random
   readonly plan: ClusterPlan
-  readonly books: Books
+  readonly books: EffectLedger
   readonly streams: SharedStreams
   readonly sabotage: Sabotage | undefined
   count(what: string): void

@@ -6,8 +6,8 @@
 import { InvalidEventError } from '../../../actors/errors/errors.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { CommandOutcome as Reply } from '../../../actors/ports/inbox.js'
-import { AGAIN, type CommandOutcome, type Given, REFUSALS } from '../clients.js'
-import { type Order, ordersFor } from '../orders.js'
+import { type ClientCommand, commandsFor } from '../client-commands.js'
+import { AGAIN, type ClientReply, REFUSALS, type Submission } from '../clients.js'
 import type { Random } from '../random.js'
 import type { Scheduler } from '../scheduler.js'
 import type { ClusterPlan } from './cluster-plan.js'
@@ -17,7 +17,7 @@ export interface StreamClientsDeps {
   readonly scheduler: Scheduler
   readonly random: Random
   readonly streams: SharedStreams
-  answered(given: Given, answer: CommandOutcome): void
+  answered(given: Submission, answer: ClientReply): void
   trace(what: string): void
   fail(what: string): void
 }
@@ -30,19 +30,19 @@ export interface Broken {
 }
 
 export class StreamClients {
-  readonly given: Given[]
+  readonly given: Submission[]
   readonly broken: Broken[]
   readonly #deps: StreamClientsDeps
   #tries = 0
   /** For each order, the number of published copies that are not yet answered. */
-  readonly #copies = new Map<Given, number>()
+  readonly #copies = new Map<Submission, number>()
 
   constructor(deps: StreamClientsDeps, plan: ClusterPlan) {
     const { random, scheduler } = deps
     this.#deps = deps
-    this.given = ordersFor(random, plan.orders, plan.poisonous).map(order => ({
+    this.given = commandsFor(random, plan.orders, plan.poisonous).map(order => ({
       order,
-      address: `${order.wish.to}/${order.key}`,
+      address: `${order.intent.to}/${order.key}`,
       answers: [],
       abandoned: false,
       conflicts: 0,
@@ -67,18 +67,18 @@ export class StreamClients {
   }
 
   /** Orders that want a reply and are not yet answered, refused or abandoned. */
-  get open(): readonly Given[] {
+  get open(): readonly Submission[] {
     return this.given.filter(
       ({ wantsNoReply, answers, refused, abandoned }) =>
         wantsNoReply !== true && answers.length === 0 && refused === undefined && !abandoned,
     )
   }
 
-  #give(one: Given): void {
+  #give(one: Submission): void {
     const { scheduler, random, streams, trace } = this.#deps
     const { id } = one.order
     trace(
-      `client: ${id} to ${one.address} ${JSON.stringify(one.order.wish)}${one.wantsNoReply ? ', unheard' : ''}`,
+      `client: ${id} to ${one.address} ${JSON.stringify(one.order.intent)}${one.wantsNoReply ? ', unheard' : ''}`,
     )
     const command = commandOf(one.order, one.address)
     if (one.wantsNoReply) {
@@ -105,7 +105,7 @@ export class StreamClients {
     streams.publish(`${id}#${++this.#tries}`, { command, reply })
   }
 
-  #unheard(one: Given): number {
+  #unheard(one: Submission): number {
     return this.#copies.get(one) ?? 0
   }
 
@@ -125,7 +125,7 @@ export class StreamClients {
     })
   }
 
-  #hear(one: Given, reply: Reply, asked: Pick<CommandOutcome, 'sentStep' | 'process'>): void {
+  #hear(one: Submission, reply: Reply, asked: Pick<ClientReply, 'sentStep' | 'process'>): void {
     const { scheduler, random, trace, fail } = this.#deps
     const { id } = one.order
     if (reply.ok) {
@@ -138,7 +138,7 @@ export class StreamClients {
         step: scheduler.steps,
         position,
         duplicate,
-        ...('start' in one.order.wish ? { created } : {}),
+        ...('start' in one.order.intent ? { created } : {}),
         seen: { seq, value, context, status },
       }
       // An earlier copy was refused before the actor existed; this one succeeded.
@@ -158,8 +158,8 @@ export class StreamClients {
   }
 }
 
-function commandOf({ id: commandId, wish }: Order, target: string): Command {
-  if ('start' in wish) return { kind: 'start', commandId, target, input: wish.start }
-  const delay = 'delayMs' in wish && wish.delayMs !== undefined ? { delayMs: wish.delayMs } : {}
-  return { kind: 'message', commandId, target, event: wish.event, ...delay }
+function commandOf({ id: commandId, intent }: ClientCommand, target: string): Command {
+  if ('start' in intent) return { kind: 'start', commandId, target, input: intent.start }
+  const delay = 'delayMs' in intent && intent.delayMs !== undefined ? { delayMs: intent.delayMs } : {}
+  return { kind: 'message', commandId, target, event: intent.event, ...delay }
 }

@@ -7,7 +7,7 @@
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { freePort } from '../../../runtime/testing/nats-server/start-server.js'
-import { PATIENCE_MS } from '../patience.js'
+import { TIMEOUT_MS } from '../timeouts.js'
 import { Lane } from './lane.js'
 
 const silenceMs = 50
@@ -80,7 +80,7 @@ export class Link {
     this.#flow()
     for (const client of this.#waiting) this.#join(client)
     this.#waiting.clear()
-    await this.#answers(PATIENCE_MS)
+    await this.#answers(TIMEOUT_MS)
   }
 
   /** Delays all further traffic by `delayMs` in each direction. */
@@ -88,7 +88,7 @@ export class Link {
     this.#delayMs = delayMs
     this.#flow()
     const begun = performance.now()
-    const answered = await this.#answers(PATIENCE_MS + delayMs)
+    const answered = await this.#answers(TIMEOUT_MS + delayMs)
     const tookMs = performance.now() - begun
     if (answered && tookMs < delayMs - 1)
       throw new Error(`the link ${this.#port} took ${tookMs} ms, expected at least ${delayMs}`)

@@ -1,5 +1,5 @@
 /**
- * Skews the wall clock of a child process. The child calls `honourSkew` before anything else reads the time; the parent
+ * Skews the wall clock of a child process. The child calls `applySkew` before anything else reads the time; the parent
  * sets the skew with `skewClock`, any number of times. Only `Date.now` is affected, not the monotonic clock, as when a
  * machine's clock is set.
  */
@@ -17,7 +17,7 @@ interface Skewed {
   readonly now: number
 }
 
-export function honourSkew(): void {
+export function applySkew(): void {
   const wall = Date.now.bind(Date)
   let skewMs = Number(process.env[VARIABLE] ?? 0)
   Date.now = () => wall() + skewMs

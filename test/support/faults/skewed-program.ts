@@ -1,8 +1,8 @@
 /** A program that reports its time on request, from a clock that may be skewed. */
 import { SystemClock } from '../../../runtime/util/system-clock.js'
-import { honourSkew } from './skewed-clock.js'
+import { applySkew } from './skewed-clock.js'
 
-honourSkew()
+applySkew()
 const clock = new SystemClock()
 process.on('message', (message: unknown) => {
   if (message === 'now?') process.send?.({ now: clock.now(), elapsed: clock.elapsed() })

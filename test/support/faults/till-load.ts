@@ -26,7 +26,7 @@ export interface Acknowledged {
 }
 
 /** A state that a client read. */
-export interface Shown {
+export interface ObservedSnapshot {
   readonly address: string
   readonly seq: number
   readonly added: number
@@ -34,7 +34,7 @@ export interface Shown {
 
 export class TillLoad {
   readonly acknowledged: Acknowledged[] = []
-  readonly shown: Shown[] = []
+  readonly shown: ObservedSnapshot[] = []
   /** The error codes that clients received. A failed command is retried under the same id. */
   readonly troubles: string[] = []
   readonly #client: Client

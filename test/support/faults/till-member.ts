@@ -2,20 +2,20 @@
 import type { ChildProcess } from 'node:child_process'
 import type { TestContext } from 'node:test'
 import { ChildProgram } from '../child-program.js'
-import type { TillProgram, TillSaid } from './till-program.js'
+import type { TillOutput, TillProgram } from './till-program.js'
 
 const PROGRAM = new URL('./till-program.js', import.meta.url)
 
 export class TillMember {
   readonly id: string
   /** All lines it has printed so far. */
-  readonly said: TillSaid[] = []
+  readonly said: TillOutput[] = []
   readonly #child: ChildProgram
 
   private constructor(program: TillProgram) {
     this.id = program.cluster.member
     this.#child = new ChildProgram(PROGRAM, [JSON.stringify(program)])
-    this.#child.output.on('line', line => this.said.push(JSON.parse(line) as TillSaid))
+    this.#child.output.on('line', line => this.said.push(JSON.parse(line) as TillOutput))
   }
 
   /** Resolves once the member has joined. */

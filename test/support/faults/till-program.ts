@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { Membership } from '../../../cluster/index.js'
 import { createRuntime } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
-import { patientOfFaults } from '../patience.js'
+import { faultTestLimits } from '../timeouts.js'
 import { tally, tillOf } from './till.js'
 
 export interface TillProgram {
@@ -22,7 +22,7 @@ export interface TillProgram {
   }
 }
 
-export interface TillSaid {
+export interface TillOutput {
   readonly owned?: readonly number[]
   readonly isBlind?: true
   readonly level?: 'warn' | 'error'
@@ -34,7 +34,7 @@ export interface TillSaid {
 }
 
 const { directory, cluster } = JSON.parse(process.argv[2] ?? '{}') as TillProgram
-const say = (said: TillSaid) => writeSync(1, `${JSON.stringify(said)}\n`)
+const say = (said: TillOutput) => writeSync(1, `${JSON.stringify(said)}\n`)
 
 /** After SIGUSR2 it assumes that it still owns its shards and defers membership changes, until the log fences it. */
 const trust = { isBlind: false, unheard: [] as (() => void)[] }
@@ -54,7 +54,7 @@ function see() {
   for (const listener of trust.unheard.splice(0)) listener()
 }
 
-const log = (level: 'warn' | 'error') => (facts: NonNullable<TillSaid['facts']>, message: string) => {
+const log = (level: 'warn' | 'error') => (facts: NonNullable<TillOutput['facts']>, message: string) => {
   say({ level, facts, message })
   if (facts.error?.name === 'FencedError') see()
 }
@@ -63,7 +63,7 @@ const runtime = (await createRuntime({
   path: join(directory, cluster.member),
   logger: { warn: log('warn'), error: log('error') },
   control: false,
-  limits: patientOfFaults,
+  limits: faultTestLimits,
   cluster,
 })) as ClusterMember
 

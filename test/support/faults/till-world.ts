@@ -15,14 +15,14 @@ import { connect } from '../../../runtime/connect.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import {
   checkAcknowledged,
-  checkHeard,
+  checkReceived,
   checkRuns,
   checkSent,
-  checkShown,
+  checkSnapshots,
   type History,
   readHistory,
 } from '../history-checker.js'
-import { patientOfFaults } from '../patience.js'
+import { faultTestLimits } from '../timeouts.js'
 import { until } from '../until.js'
 import { type Run, runsIn, tally, tillOf } from './till.js'
 import { TillLoad } from './till-load.js'
@@ -73,7 +73,7 @@ export class TillWorld {
       actors: [tillOf(), tally],
       servers: clientServers,
       name: NAME,
-      limits: patientOfFaults,
+      limits: faultTestLimits,
     })
     const load = new TillLoad(client)
     t.after(async () => {
@@ -134,18 +134,18 @@ export class TillWorld {
     const connection = await connectCluster(
       { servers: this.#servers },
       'checker',
-      limitsWith(patientOfFaults),
+      limitsWith(faultTestLimits),
     )
     try {
-      const own = { clock: new SystemClock(), limits: limitsWith(patientOfFaults) }
+      const own = { clock: new SystemClock(), limits: limitsWith(faultTestLimits) }
       // After a partition the servers may briefly have no leader.
       const history = await until(async () => {
         const layout = await waitForStreams(connection, NAME, { mustExist: true }, own)
         return readHistory({ connection, layout, form: commitForm, ...own })
       })
       checkAcknowledged(history, load.acknowledged)
-      checkShown(history, [...load.acknowledged, ...load.shown])
-      checkHeard(history)
+      checkSnapshots(history, [...load.acknowledged, ...load.shown])
+      checkReceived(history)
       checkSent(history, SHARDS)
       checkRuns(history, this.runs)
       assert.ok(load.acknowledged.length > 0 && runs.length > 0)

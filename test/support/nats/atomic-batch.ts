@@ -3,7 +3,7 @@
  * are sent without waiting; one answer accepts or refuses the whole batch.
  */
 import { headers, type NatsConnection, nuid } from '@nats-io/transport-node'
-import { ANSWER_MS } from '../patience.js'
+import { REQUEST_TIMEOUT_MS } from '../timeouts.js'
 
 export interface BatchMessage {
   readonly subject: string
@@ -13,7 +13,7 @@ export interface BatchMessage {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-export interface BatchAnswer {
+export interface BatchReply {
   /** The stream sequence of the batch's last message; the others directly precede it. */
   readonly seq: number
   readonly count?: number
@@ -31,8 +31,8 @@ export interface BatchPart {
 export async function commitBatch(
   nc: NatsConnection,
   messages: readonly BatchMessage[],
-  { id = nuid.next(), from = 1, timeoutMs = ANSWER_MS }: BatchPart = {},
-): Promise<BatchAnswer> {
+  { id = nuid.next(), from = 1, timeoutMs = REQUEST_TIMEOUT_MS }: BatchPart = {},
+): Promise<BatchReply> {
   const last = messages.length - 1
   for (const [index, message] of messages.entries()) {
     const marked = marks(id, from + index, message)
@@ -41,7 +41,7 @@ export async function commitBatch(
     else {
       marked.set('Nats-Batch-Commit', '1')
       const answer = await nc.request(message.subject, data, { headers: marked, timeout: timeoutMs })
-      return answer.json<BatchAnswer>()
+      return answer.json<BatchReply>()
     }
   }
   throw new Error('a batch has at least one message')
@@ -52,10 +52,10 @@ export async function openBatch(
   nc: NatsConnection,
   id: string,
   message: BatchMessage,
-): Promise<BatchAnswer['error']> {
-  const options = { headers: marks(id, 1, message), timeout: ANSWER_MS }
+): Promise<BatchReply['error']> {
+  const options = { headers: marks(id, 1, message), timeout: REQUEST_TIMEOUT_MS }
   const answer = await nc.request(message.subject, message.data ?? '', options)
-  return answer.data.length === 0 ? undefined : answer.json<BatchAnswer>().error
+  return answer.data.length === 0 ? undefined : answer.json<BatchReply>().error
 }
 
 function marks(id: string, number: number, message: BatchMessage): ReturnType<typeof headers> {

@@ -17,7 +17,7 @@ import { commandMessage, type Sending, type WireMessage } from '../../../cluster
 import { waitForStreams } from '../../../runtime/client/cluster/connect-cluster.js'
 import type { NatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
-import { patient } from '../patience.js'
+import { testLimits } from '../timeouts.js'
 import { until } from '../until.js'
 import { jetstreamOf, managerOf, serverFor } from './nats-world.js'
 import type { NatsCluster } from './start-cluster.js'
@@ -49,7 +49,7 @@ export async function inboxWorld(
   const connection = await connectCluster(
     { servers: server.url },
     'inbox',
-    limitsWith({ ...patient, clusterAckMs: 4_000 }),
+    limitsWith({ ...testLimits, clusterAckMs: 4_000 }),
   )
   t.after(() => connection.nc.close())
   const shape = { shards: SHARDS, replicas: cluster?.servers.length ?? 1 }

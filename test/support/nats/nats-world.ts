@@ -15,7 +15,7 @@ import {
   type ServerOptions,
   startNatsServer,
 } from '../../../runtime/testing/nats-server/start-server.js'
-import { ANSWER_MS } from '../patience.js'
+import { REQUEST_TIMEOUT_MS } from '../timeouts.js'
 import { until } from '../until.js'
 
 export async function serverFor(
@@ -44,12 +44,12 @@ export async function reconnected(connection: NatsConnection): Promise<void> {
 
 /** A JetStream client with a timeout long enough for a busy machine. Not for tests that expect a timeout. */
 export function jetstreamOf(nc: NatsConnection): JetStreamClient {
-  return jetstream(nc, { timeout: ANSWER_MS })
+  return jetstream(nc, { timeout: REQUEST_TIMEOUT_MS })
 }
 
 /** A JetStream manager with the same timeout. Waits until JetStream is available. */
 export function managerOf(nc: NatsConnection): Promise<JetStreamManager> {
-  return until(() => jetstreamManager(nc, { timeout: ANSWER_MS }))
+  return until(() => jetstreamManager(nc, { timeout: REQUEST_TIMEOUT_MS }))
 }
 
 /** Creates a stream and waits until it has a leader and current replicas, which takes a while with several servers. */

@@ -13,7 +13,7 @@ import { snapshotOf } from '../../../../runtime/engine/step/actor-instance.js'
 import { VirtualClock } from '../../../../runtime/testing/test-runtime.js'
 import { quietLogger } from '../../../../runtime/util/default-logger.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
-import { instead } from '../../../simulation/instead.js'
+import { withOverrides } from '../../../simulation/with-overrides.js'
 import { MemoryJournal } from '../../../support/memory-journal.js'
 import { noon } from './order-life.js'
 import { type Move, purchaseBy } from './pipeline-moves.js'
@@ -183,7 +183,7 @@ class Mortal implements Driven {
       logger: { ...quietLogger(), warn() {} },
       mintId: sequentialIds('test'),
       openJournal: () =>
-        instead(this.#journal, {
+        withOverrides(this.#journal, {
           wasKilled: this.hasDied,
           append: commit => this.#append(commit),
           close: () => {},

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { type SeenError, workerOf } from '../../../support/engine-worker.js'
+import { type RecordedError, workerOf } from '../../../support/engine-worker.js'
 import { assertRefolds, engineWorld, gate, historyOf } from '../../../support/engine-world.js'
 
 type Worker = ReturnType<typeof workerOf>
@@ -74,7 +74,7 @@ suite('an activity that throws', () => {
     })
 
   test('a non-error value synchronously fails with that value converted to an error', async () => {
-    const thrown: [unknown, SeenError][] = [
+    const thrown: [unknown, RecordedError][] = [
       ['a string', { name: 'Error', message: 'a string' }],
       [undefined, { name: 'Error', message: 'undefined' }],
       [

@@ -4,13 +4,13 @@ import { test } from 'node:test'
 import { limits } from '../../../../actors/limits/limits.js'
 import { verifyJournal } from '../../../../runtime/engine/verify/verify.js'
 import { engineWorld } from '../../../support/engine-world.js'
-import { personWith } from '../../../support/person.js'
+import { noteTakerWith } from '../../../support/note-taker.js'
 
 const HOUR_MS = 3_600_000
 const address = 'person/ann'
 
 test('only the newest entries stay, and readers continue from there', async () => {
-  const person = personWith({ keep: { entries: 10 } })
+  const person = noteTakerWith({ keep: { entries: 10 } })
   await using rt = await engineWorld([person])
   const ann = rt.actor(person, 'ann')
   for (let seq = 2; seq <= 30; seq++) await ann.send({ type: 'NOTE', text: `${seq}` })
@@ -40,7 +40,7 @@ test('only the newest entries stay, and readers continue from there', async () =
 })
 
 test('entries of an idle actor are removed when they are old, except the newest', async () => {
-  const person = personWith({ keep: { entries: 2, ms: HOUR_MS } })
+  const person = noteTakerWith({ keep: { entries: 2, ms: HOUR_MS } })
   await using rt = await engineWorld([person])
   const firstSeq = async () => (await rt.engine.api.history({ address }))[0]?.seq
   const firstSeqs = []
@@ -54,5 +54,8 @@ test('entries of an idle actor are removed when they are old, except the newest'
 
 test('an empty or invalid `keep` is refused', () => {
   for (const keep of [{}, { entries: 0 }, { ms: -1 }, { days: 3 }, 5, null])
-    assert.throws(() => personWith({ keep: keep as never }), { code: 'InvalidDefinition', message: /keep/ })
+    assert.throws(() => noteTakerWith({ keep: keep as never }), {
+      code: 'InvalidDefinition',
+      message: /keep/,
+    })
 })

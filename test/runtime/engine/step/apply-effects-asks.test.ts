@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { assign, setup } from 'xstate'
 import { asks, defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
-import type { SeenError } from '../../../support/engine-worker.js'
+import type { RecordedError } from '../../../support/engine-worker.js'
 import {
   assertRefolds,
   crashFor,
@@ -45,7 +45,7 @@ function askerOf(type: string, selector: string, options?: { timeoutMs?: number 
   const machine = setup({
     types: {
       input: {} as { key: unknown; event: unknown },
-      context: {} as { key: unknown; event: unknown; answer?: unknown; error?: SeenError },
+      context: {} as { key: unknown; event: unknown; answer?: unknown; error?: RecordedError },
     },
     actors: { ask: asks<{ type: string }, unknown>(type, selector, options) },
   }).createMachine({
@@ -58,7 +58,10 @@ function askerOf(type: string, selector: string, options?: { timeoutMs?: number 
           src: 'ask',
           input: ({ context }: { context: { key: unknown; event: unknown } }) => context as never,
           onDone: { target: 'answered', actions: assign({ answer: ({ event }) => event.output }) },
-          onError: { target: 'refused', actions: assign({ error: ({ event }) => event.error as SeenError }) },
+          onError: {
+            target: 'refused',
+            actions: assign({ error: ({ event }) => event.error as RecordedError }),
+          },
         },
       },
       answered: {},
@@ -161,7 +164,7 @@ suite('circular asks', () => {
   type Dial = { type: 'DIAL'; way: readonly string[] } | { type: 'PING' }
   const machine = setup({
     types: {
-      context: {} as { heard: number; way: readonly string[]; answers: number; error?: SeenError },
+      context: {} as { heard: number; way: readonly string[]; answers: number; error?: RecordedError },
       events: {} as Dial,
     },
     actors: { next: asks<Dial, number>('caller', 'heard') },
@@ -187,7 +190,10 @@ suite('circular asks', () => {
             return { key, event: way.length === 0 ? { type: 'PING' } : { type: 'DIAL', way } }
           },
           onDone: { target: 'idle', actions: assign({ answers: ({ context }) => context.answers + 1 }) },
-          onError: { target: 'idle', actions: assign({ error: ({ event }) => event.error as SeenError }) },
+          onError: {
+            target: 'idle',
+            actions: assign({ error: ({ event }) => event.error as RecordedError }),
+          },
         },
       },
     },

@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { type ActorRefFrom, assign, enqueueActions, sendParent, sendTo, setup, stopChild } from 'xstate'
 import { activity, defineActor } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
-import type { SeenError } from '../../../support/engine-worker.js'
+import type { RecordedError } from '../../../support/engine-worker.js'
 import {
   assertRefolds,
   deadLetters,
@@ -85,7 +85,7 @@ const parentMachine = setup({
       name: string
       heard: readonly string[]
       output?: unknown
-      error?: SeenError
+      error?: RecordedError
       kids: Record<string, ActorRefFrom<typeof kid>>
     },
     events: {} as ParentEvent,
@@ -122,7 +122,7 @@ const parentMachine = setup({
         id: 'kid',
         input: ({ context }) => ({ name: context.name }),
         onDone: { target: 'proud', actions: assign({ output: ({ event }) => event.output }) },
-        onError: { target: 'sad', actions: assign({ error: ({ event }) => event.error as SeenError }) },
+        onError: { target: 'sad', actions: assign({ error: ({ event }) => event.error as RecordedError }) },
       },
       entry: sendTo('kid', { type: 'TELL', what: 'hello' }),
       on: { TO_KID: { actions: sendTo('kid', ({ event }) => event.event) }, LEAVE: 'away' },

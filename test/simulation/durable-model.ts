@@ -18,7 +18,7 @@ interface DurableCommit {
   readonly digest: string
 }
 
-export class Truth {
+export class DurableModel {
   readonly commits: DurableCommit[] = []
   readonly entries: JournalEntry[] = []
   readonly published: PublishedEvent[] = []

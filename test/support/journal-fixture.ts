@@ -4,13 +4,13 @@ import { CommitMaker } from './journal-commits.js'
 import { temporaryDirectory } from './journal-files.js'
 import { MemoryJournal } from './memory-journal.js'
 
-export interface JournalGround {
+export interface JournalFixture {
   readonly path: string
   readonly remove: () => void
   readonly model: MemoryJournal
   readonly maker: CommitMaker
 }
 
-export function journalGround(): JournalGround {
+export function journalFixture(): JournalFixture {
   return { ...temporaryDirectory(), model: new MemoryJournal(), maker: new CommitMaker() }
 }

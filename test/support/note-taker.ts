@@ -45,7 +45,7 @@ const machine = setup({
   },
 })
 
-export function personWith(options: { retainMs?: number; keep?: { entries?: number; ms?: number } } = {}) {
+export function noteTakerWith(options: { retainMs?: number; keep?: { entries?: number; ms?: number } } = {}) {
   return defineActor({
     machine,
     version: '1',
@@ -56,7 +56,7 @@ export function personWith(options: { retainMs?: number; keep?: { entries?: numb
   })
 }
 
-export const person = personWith()
+export const person = noteTakerWith()
 
 /** The files below a directory that contain the text. */
 export function filesWith(directory: string, text: string): string[] {

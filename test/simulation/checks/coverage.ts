@@ -94,15 +94,15 @@ export const EXPECTED: Readonly<Record<Kind, readonly string[]>> = {
   ],
 }
 
-export function* happenings({ truth, service }: ShardEvidence): Generator<string> {
-  for (const { command, outcome, seq } of truth.entries) {
+export function* coveredEvents({ durableModel, service }: ShardEvidence): Generator<string> {
+  for (const { command, outcome, seq } of durableModel.entries) {
     if (command.kind === 'start' && seq > 1) yield 'subscription reopened'
     if (command.kind === 'operator') yield `order ${command.order.type}`
     else if (command.kind === 'result')
       yield `result ${outcome === 'held' ? outcome : command.outcome.status}`
     else yield `${command.kind} ${outcome}`
   }
-  for (const { address } of truth.records.values()) {
+  for (const { address } of durableModel.records.values()) {
     const [type, , child] = address.split('/')
     const seen = service.seeNow(address)?.snapshot
     if (child !== undefined || seen === undefined) continue

@@ -2,13 +2,13 @@
 
 import { digest } from '../../../actors/codec/digest.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
-import type { CommandOutcome, Given } from '../clients.js'
-import type { Truth } from '../truth.js'
+import type { ClientReply, Submission } from '../clients.js'
+import type { DurableModel } from '../durable-model.js'
 import type { Evidence } from './evidence.js'
 
-export function checkOrders(evidence: Evidence): void {
+export function checkReplies(evidence: Evidence): void {
   const applied = new Map<string, JournalEntry[]>()
-  for (const entry of evidence.shards.flatMap(({ truth }) => truth.entries)) {
+  for (const entry of evidence.shards.flatMap(({ durableModel }) => durableModel.entries)) {
     if (entry.command.sender !== undefined || entry.outcome === 'held') continue
     const name = `${entry.address} ${entry.command.commandId}`
     applied.set(name, [...(applied.get(name) ?? []), entry])
@@ -16,17 +16,17 @@ export function checkOrders(evidence: Evidence): void {
   for (const given of evidence.given)
     checkOrder(evidence, given, applied.get(`${given.address} ${given.order.id}`) ?? [])
   checkSequence(evidence)
-  for (const { truth } of evidence.shards) checkRedriven(truth, evidence.fail)
+  for (const { durableModel } of evidence.shards) checkRedriven(durableModel, evidence.fail)
 }
 
 /** A dead letter is redriven at most once, however often that was requested. */
-function checkRedriven(truth: Truth, fail: Evidence['fail']): void {
-  const letters = truth.entries.flatMap(entry => entry.command.redriven ?? [])
+function checkRedriven(durableModel: DurableModel, fail: Evidence['fail']): void {
+  const letters = durableModel.entries.flatMap(entry => entry.command.redriven ?? [])
   for (const [at, letter] of letters.entries())
     if (letters.indexOf(letter) !== at) fail(`letter ${letter} was redriven twice`)
 }
 
-function checkOrder(evidence: Evidence, given: Given, entries: readonly JournalEntry[]): void {
+function checkOrder(evidence: Evidence, given: Submission, entries: readonly JournalEntry[]): void {
   const { fail } = evidence
   const { order, answers, refused, abandoned } = given
   const name = `${order.id} to ${given.address}`
@@ -51,22 +51,22 @@ function checkOrder(evidence: Evidence, given: Given, entries: readonly JournalE
 
 function checkRefusal(
   { of, fail }: Evidence,
-  { order, address, refused }: Given,
+  { order, address, refused }: Submission,
   entries: readonly JournalEntry[],
 ): void {
-  const { wish, id } = order
-  const event = 'event' in wish ? wish.event.type : 'start'
+  const { intent, id } = order
+  const event = 'event' in intent ? intent.event.type : 'start'
   const expected =
     event === 'BOOM' || event === 'KILL'
       ? 'StepFailed'
       : event === 'DANCE' && refused !== 'NotFound'
         ? 'NotHandled'
         : 'NotFound'
-  if (refused !== expected || (expected === 'NotFound' && !['account', 'job', 'tour'].includes(wish.to)))
+  if (refused !== expected || (expected === 'NotFound' && !['account', 'job', 'tour'].includes(intent.to)))
     fail(`${id} (${event}) was refused with ${refused}`)
   if (expected === 'StepFailed') {
     // An actor that was never created has no history: if its first command is given up, only a dead letter remains.
-    const isKept = entries.length === 0 && of(address).truth.buried.has(`${address} ${id}`)
+    const isKept = entries.length === 0 && of(address).durableModel.buried.has(`${address} ${id}`)
     if (!isKept && entries[0]?.outcome !== 'failed') fail(`${id} failed, and the history does not say so`)
   } else if (entries.length > 0) fail(`${id} was refused with ${refused}, and was applied`)
 }
@@ -75,7 +75,7 @@ function checkRefusal(
 function checkSeen(
   { of, fail }: Evidence,
   name: string,
-  answers: readonly CommandOutcome[],
+  answers: readonly ClientReply[],
   [entry]: readonly JournalEntry[],
 ): void {
   const shown = answers.flatMap(answer => answer.seen ?? [])
@@ -93,17 +93,20 @@ function checkSeen(
 
 /** An actor's commands were applied in the order of their answers and, within one process, in the order they were sent. */
 function checkSequence({ given, of, fail }: Evidence): void {
-  const byActor = new Map<string, CommandOutcome[]>()
+  const byActor = new Map<string, ClientReply[]>()
   for (const one of given)
     for (const answer of one.answers)
       if (!answer.duplicate && answer.created !== false)
         byActor.set(one.address, [...(byActor.get(one.address) ?? []), answer])
   for (const [address, answers] of byActor) {
-    const { truth } = of(address)
+    const { durableModel } = of(address)
     for (const a of answers)
       for (const b of answers) {
         if (a.position <= b.position) continue
-        const [first, second] = [truth.entries[b.position - 1]?.seq, truth.entries[a.position - 1]?.seq]
+        const [first, second] = [
+          durableModel.entries[b.position - 1]?.seq,
+          durableModel.entries[a.position - 1]?.seq,
+        ]
         if (a.step < b.step) fail(`${address}: entry ${second} was answered before entry ${first}`)
         if (a.process === b.process && a.sentStep < b.sentStep)
           fail(`${address}: entry ${second} was given before entry ${first}`)

@@ -11,7 +11,7 @@ import type { TourEvent, TourInput } from './machines/tour.js'
 import type { TransferInput } from './machines/transfer.js'
 import type { Random } from './random.js'
 
-export type Wish =
+export type Intent =
   | { readonly to: 'counter'; readonly event: CounterEvent; readonly delayMs?: number }
   | { readonly to: 'account'; readonly event: AccountEvent }
   | { readonly to: 'account'; readonly start: { balance: number } }
@@ -23,11 +23,11 @@ export type Wish =
   | { readonly to: 'tour'; readonly start: TourInput }
   | { readonly to: 'tour'; readonly event: TourEvent }
 
-export interface Order {
+export interface ClientCommand {
   /** The command's id. */
   readonly id: string
   readonly key: string
-  readonly wish: Wish
+  readonly intent: Intent
   /** Whether the client asks for the state after the command. */
   readonly asks: boolean
 }
@@ -38,26 +38,26 @@ export const BALANCE = 100
 const GHOST = 'ghost'
 
 /** Generates the orders of a run, beginning with those that open the accounts. */
-export function ordersFor(random: Random, count: number, poisonous: boolean): Order[] {
+export function commandsFor(random: Random, count: number, poisonous: boolean): ClientCommand[] {
   const opened = ACCOUNTS.map(
-    (key): Order => ({
+    (key): ClientCommand => ({
       id: `open-${key}`,
       key,
-      wish: { to: 'account', start: { balance: BALANCE } },
+      intent: { to: 'account', start: { balance: BALANCE } },
       asks: true,
     }),
   )
   const jobs: string[] = []
   const tours: string[] = []
-  const orders = Array.from({ length: count }, (_, at): Order => {
+  const orders = Array.from({ length: count }, (_, at): ClientCommand => {
     const id = `order-${at + 1}`
-    const { key, wish } = wishFor(random, id, at, { jobs, tours })
-    return { id, key, wish, asks: random.chance(0.5) }
+    const { key, intent } = wishFor(random, id, at, { jobs, tours })
+    return { id, key, intent, asks: random.chance(0.5) }
   })
-  const poison: Order = {
+  const poison: ClientCommand = {
     id: 'poison',
     key: 'x',
-    wish: { to: 'counter', event: { type: 'KILL' } },
+    intent: { to: 'counter', event: { type: 'KILL' } },
     asks: false,
   }
   return [...opened, ...orders, ...(poisonous ? [poison] : [])]
@@ -68,14 +68,19 @@ interface Begun {
   readonly tours: string[]
 }
 
-function wishFor(random: Random, id: string, n: number, { jobs, tours }: Begun): Pick<Order, 'key' | 'wish'> {
+function wishFor(
+  random: Random,
+  id: string,
+  n: number,
+  { jobs, tours }: Begun,
+): Pick<ClientCommand, 'key' | 'intent'> {
   switch (random.weighted({ counter: 6, account: 2, transfer: 5, reminder: 4, family: 2, job: 4, tour: 4 })) {
     case 'counter':
-      return { key: random.pick(['x', 'y']), wish: counterWish(random, id) }
+      return { key: random.pick(['x', 'y']), intent: counterWish(random, id) }
     case 'account':
       return {
         key: random.pick([...ACCOUNTS, ...ACCOUNTS, GHOST]),
-        wish: {
+        intent: {
           to: 'account',
           event: random.chance(0.8)
             ? { type: 'DEPOSIT', id, amount: random.between(1, 30) }
@@ -85,16 +90,16 @@ function wishFor(random: Random, id: string, n: number, { jobs, tours }: Begun):
     case 'transfer': {
       const [from, to] = [random.pick([...ACCOUNTS, GHOST]), random.pick([...ACCOUNTS, GHOST])]
       const amount = random.between(1, 80)
-      return { key: id, wish: { to: 'transfer', start: { id, from, to, amount } } }
+      return { key: id, intent: { to: 'transfer', start: { id, from, to, amount } } }
     }
     case 'reminder':
-      return { key: random.pick(['r', 's']), wish: { to: 'reminder', event: reminderEvent(random, n) } }
+      return { key: random.pick(['r', 's']), intent: { to: 'reminder', event: reminderEvent(random, n) } }
     case 'family': {
       const event: FamilyEvent =
         random.chance(0.7) || n === 0
           ? { type: 'ADOPT', id: String(n) }
           : { type: 'DISMISS', id: String(random.between(0, n - 1)) }
-      return { key: 'f', wish: { to: 'family', event } }
+      return { key: 'f', intent: { to: 'family', event } }
     }
     case 'job':
       return jobWish(random, id, jobs)
@@ -103,7 +108,7 @@ function wishFor(random: Random, id: string, n: number, { jobs, tours }: Begun):
   }
 }
 
-function counterWish(random: Random, id: string): Wish {
+function counterWish(random: Random, id: string): Intent {
   const kind = random.weighted({ add: 8, late: 2, boom: 1, nothing: 1 })
   if (kind === 'boom') return { to: 'counter', event: { type: 'BOOM' } }
   if (kind === 'nothing') return { to: 'counter', event: { type: 'NOTHING' } }
@@ -121,20 +126,20 @@ function reminderEvent(random: Random, n: number): ReminderEvent {
     : { type: 'STOP', n: random.between(0, n - 1) }
 }
 
-function tourWish(random: Random, id: string, tours: string[]): Pick<Order, 'key' | 'wish'> {
+function tourWish(random: Random, id: string, tours: string[]): Pick<ClientCommand, 'key' | 'intent'> {
   if (tours.length > 0 && random.chance(0.6))
-    return { key: random.pick(tours), wish: { to: 'tour', event: { type: 'HELLO', id } } }
+    return { key: random.pick(tours), intent: { to: 'tour', event: { type: 'HELLO', id } } }
   tours.push(id)
   const stops = Array.from({ length: random.between(0, 3) }, () => random.between(1, 9))
-  return { key: id, wish: { to: 'tour', start: { id, stops } } }
+  return { key: id, intent: { to: 'tour', start: { id, stops } } }
 }
 
-function jobWish(random: Random, id: string, jobs: string[]): Pick<Order, 'key' | 'wish'> {
+function jobWish(random: Random, id: string, jobs: string[]): Pick<ClientCommand, 'key' | 'intent'> {
   if (jobs.length === 0 || random.chance(0.6)) {
     jobs.push(id)
     const items = Array.from({ length: random.between(0, 4) }, () => random.between(1, 9))
-    return { key: id, wish: { to: 'job', start: { id, items } } }
+    return { key: id, intent: { to: 'job', start: { id, items } } }
   }
   const event: JobEvent = random.chance(0.75) ? { type: 'REDO' } : { type: 'CANCEL' }
-  return { key: random.pick(jobs), wish: { to: 'job', event } }
+  return { key: random.pick(jobs), intent: { to: 'job', event } }
 }

@@ -6,7 +6,7 @@ import { T0 } from './journal-commits.js'
 import { pendingWorkPages } from './pending-work-pages.js'
 
 /** Runs each kind of query on both and compares the results. */
-export function assertAlike(journal: Journal, model: Journal, addresses: readonly Address[]): void {
+export function assertSameAsModel(journal: Journal, model: Journal, addresses: readonly Address[]): void {
   const same = (ask: (journal: Journal) => unknown) => assert.deepStrictEqual(ask(journal), ask(model))
   same(one => one.position)
   same(one => one.pending())

@@ -1,7 +1,7 @@
 /** Wraps a journal, overriding the members given in `own`. */
 import type { Journal } from '../../actors/ports/journal.js'
 
-export function instead(journal: Journal, own: Partial<Journal>): Journal {
+export function withOverrides(journal: Journal, own: Partial<Journal>): Journal {
   return new Proxy(journal, {
     get(target, name) {
       if (Object.hasOwn(own, name)) return Reflect.get(own, name)
