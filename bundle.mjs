@@ -133,8 +133,8 @@ function replaceModules({ onLoad, onResolve }) {
 
   onLoad({ filter: /demo-program\.ts$/ }, ({ path }) => ({
     contents: readFileSync(path, 'utf8')
-      .replace('../../examples/orders/harness/main.js', './demo.js')
-      .replace('../../examples/orders/actors/definitions.js', './demo-definitions.js'),
+      .replace(/(\.\.\/)+examples\/orders\/harness\/main\.js/, './demo.js')
+      .replace(/(\.\.\/)+examples\/orders\/actors\/definitions\.js/, './demo-definitions.js'),
     loader: 'ts',
   }))
 
