@@ -80,11 +80,11 @@ export function lettersContract(name: string, kind: JournalKind): void {
         const [id] = idsOf()
         const materialize = (...ids: string[]) =>
           commit([], { settledLetters: ids.map(id => ({ id, how: 'dropped' as const })) })
-        await assert.rejects(materialize(id!, id!), /settles dead letter/)
+        await assert.rejects(materialize(id!, id!), /removes dead letter/)
         await assert.rejects(materialize('000000000009-0000'), /000000000009-0000/)
         assert.deepEqual(idsOf(), [id])
         await materialize(id!)
-        await assert.rejects(materialize(id!), /not there/)
+        await assert.rejects(materialize(id!), /does not exist/)
       })
 
       it('are removed with their actor and its descendants, and no others', async () => {
