@@ -1,6 +1,6 @@
 /**
  * Removes bytes from the files of the NATS servers. A purge alone does not: a server keeps messages in block files, and a purged message
- * stays in its block for as long as that holds a live one. So a stream is padded until its present block is closed, and then purged up to
+ * stays in its block for as long as that holds a live one. So a stream is padded until its current block is closed, and then purged up to
  * the end of the padding.
  */
 import type { Address } from '../actors/model/address.js'
@@ -17,6 +17,7 @@ const PADDING_BYTES_MAX = 256 * 1024
 export interface StreamMarks {
   readonly commands: number
   readonly journal: number
+  /** The checkpoint stream. Marks are sent to other members, so the field keeps this name. */
   readonly images: number
   /** The last published event in the log at that time; 0: none that `EVENTS` has yet to copy. */
   readonly event: number
@@ -31,7 +32,7 @@ export class StreamErasure {
     this.#names = names
   }
 
-  /** @param sendCommand sends a command of so many bytes that has no effect: every message of that stream is read by a shard. */
+  /** @param sendCommand sends a command of the given size that has no effect: every message of that stream is read by a shard. */
   async pad(sendCommand: (bytes: number) => Promise<void>): Promise<StreamMarks> {
     const { maxPayload } = this.#connection
     const { js, jsm } = this.#connection.slow
@@ -50,7 +51,7 @@ export class StreamErasure {
     return (await eventsCopiedTo(this.#connection.slow, this.#names)) >= event
   }
 
-  /** Requires that every shard has read past the marks and has an image after them, and that events are copied. */
+  /** Requires that every shard has read past the marks and has a checkpoint after them, and that events are copied. */
   async purge({ commands, journal, images }: StreamMarks): Promise<void> {
     const { streams } = this.#connection.slow.jsm
     await streams.purge(this.#names.checkpointsStream, { seq: images + 1 })

@@ -5,7 +5,7 @@ export { CheckpointStore, ImageDamagedError } from './checkpoints/checkpoint-sto
 export { type LogFloor, LogFloors } from './checkpoints/log-floor.js'
 export { SentRetention } from './checkpoints/sent-retention.js'
 export { ClusterClient, type CommandOptions } from './client/cluster-client.js'
-export type { OwnersFeed, OwnersFeedListener } from './client/owners.js'
+export type { OwnerFeed, OwnerFeedListener } from './client/owners.js'
 export {
   type ClusterConnection,
   clusterOptionsOf,
@@ -19,10 +19,10 @@ export { StreamErasure, type StreamMarks } from './erasure.js'
 export { CommandsRetention } from './inbox/commands-retention.js'
 export { commandsFromStart, positionsAfterNewLog } from './inbox/read-position.js'
 export { StreamInbox } from './inbox/stream-inbox.js'
-export { ClusterCommitLog, sendLate } from './log/commit-log.js'
+export { ClusterCommitLog, sendThroughLog } from './log/commit-log.js'
 export type { CommitForm } from './log/commit-messages.js'
 export { followCommits } from './log/commit-reader.js'
-export type { ClusterObserver, LogAppendReport } from './log/observer.js'
+export type { ClusterObserver, LogAppendReport } from './log/in-flight-commits.js'
 export { type LogSurvey, type LostTail, LostTails, surveyLog } from './log/survey-log.js'
 export { verifyPosition } from './log/verify-position.js'
 export { ClusterNotes } from './members/buckets.js'
@@ -35,7 +35,7 @@ export {
 export type { MemberView } from './members/membership.js'
 export { Membership } from './members/membership.js'
 export type { LastRelease } from './members/shard-table.js'
-export { type Answerer, type PublicReply, PublicService } from './service/public-service.js'
+export { type PublicReply, PublicService, type RequestHandler } from './service/public-service.js'
 export { type PublicMessage, type PublicRequest, readRequest } from './service/read-request.js'
 export {
   type CheckpointRow,
@@ -50,9 +50,9 @@ export { type ClusterTables, type MemberRow, readTables, type ShardRow } from '.
 export {
   type AccountUse,
   accountUse,
-  NOTHING_STORED,
+  CANNOT_STORE,
+  missingStreamsMessage,
   streamInfo,
-  streamsTrouble,
 } from './streams/check-streams.js'
 export { type ClusterShape, DEFAULT_SHARDS, prepareStreams } from './streams/setup.js'
 export type { ClusterLayout } from './streams/stream-plans.js'

@@ -1,8 +1,8 @@
 /**
- * Stores images of shards in a stream of their own: chunks first, then a manifest that completes the image.
+ * Stores checkpoints of shards in a stream of their own: chunks first, then a manifest that completes the checkpoint.
  *
  * Invariants: a manifest is written only if no other was written since its journal was packed, so of two members that make
- * an image at once one gives up, and a newer image never holds an older state; only images older than those kept are
+ * a checkpoint at once one gives up, and a newer checkpoint never holds an older state; only checkpoints older than those kept are
  * dropped; the hash of every chunk is checked when it is read.
  */
 import { createHash } from 'node:crypto'
@@ -23,7 +23,7 @@ export interface CheckpointStoreDeps {
   readonly limits: Limits
 }
 
-/** An image that does not match its manifest. */
+/** A checkpoint that does not match its manifest. */
 export class ImageDamagedError extends Error {
   constructor(shard: number, id: string, expected: string, found: string) {
     super(`checkpoint ${id} of shard ${shard} is damaged: expected ${expected}, found ${found}`)
@@ -41,29 +41,32 @@ export class CheckpointStore {
     this.#deps = deps
   }
 
-  /** The images of a shard, newest first, as many as are kept. */
+  /** The checkpoints of a shard, newest first, as many as are kept. */
   async kept(shard: number): Promise<readonly StoredCheckpoint[]> {
     const { connection, layout, limits } = this.#deps
     const { checkpointsStream: stream } = layout.names
     const subject = layout.names.checkpointManifest(shard)
-    const images: StoredCheckpoint[] = []
+    const checkpoints: StoredCheckpoint[] = []
     let query: { seq: number } | { last_by_subj: string } = { last_by_subj: subject }
-    while (images.length < limits.imagesKept) {
+    while (checkpoints.length < limits.imagesKept) {
       const found = await connection.jsm.streams.getMessage(stream, query)
-      const image = found?.subject === subject ? readManifest(found.data, found.seq) : undefined
-      if (image === undefined) break
-      images.push(image)
-      if (image.before === 0) break
-      query = { seq: image.before }
+      const checkpoint = found?.subject === subject ? readManifest(found.data, found.seq) : undefined
+      if (checkpoint === undefined) break
+      checkpoints.push(checkpoint)
+      if (checkpoint.before === 0) break
+      query = { seq: checkpoint.before }
     }
-    return images
+    return checkpoints
   }
 
-  /** Those of the images whose chunks are all there. */
-  async whole(shard: number, images: readonly StoredCheckpoint[]): Promise<readonly StoredCheckpoint[]> {
-    if (images.length === 0) return images
+  /** Those of the checkpoints whose chunks are all there. */
+  async complete(
+    shard: number,
+    checkpoints: readonly StoredCheckpoint[],
+  ): Promise<readonly StoredCheckpoint[]> {
+    if (checkpoints.length === 0) return checkpoints
     const counts = await this.#chunkCounts(shard)
-    return images.filter(image => counts.get(image.id) === image.chunks)
+    return checkpoints.filter(checkpoint => counts.get(checkpoint.id) === checkpoint.chunks)
   }
 
   /** Size of every chunk except the last, in bytes. */
@@ -73,26 +76,26 @@ export class CheckpointStore {
   }
 
   /**
-   * Stores an image and drops those older than the ones kept.
+   * Stores a checkpoint and drops those older than the ones kept.
    * @param before sequence of the newest manifest before the journal was packed; 0: there was none.
-   * @param read reads so many bytes of the image from an offset.
-   * @returns false when another member stored an image meanwhile; then nothing of this one remains.
-   * @throws what the servers report, or what `read` throws. Chunks that remain are dropped when the next image is stored.
+   * @param read reads `bytes` bytes of the checkpoint from an offset.
+   * @returns false when another member stored a checkpoint meanwhile; then nothing of this one remains.
+   * @throws what the servers report, or what `read` throws. Chunks that remain are dropped when the next checkpoint is stored.
    */
   async store(
     shard: number,
     {
-      facts,
+      metadata,
       member,
       before,
-    }: { readonly facts: CheckpointMetadata; readonly member: string; readonly before: number },
+    }: { readonly metadata: CheckpointMetadata; readonly member: string; readonly before: number },
     read: (offset: number, bytes: number) => Promise<Uint8Array>,
   ): Promise<boolean> {
     const { connection, layout, clock } = this.#deps
     if (((await this.kept(shard))[0]?.sequence ?? 0) !== before) return false
-    const id = imageId(before, nuid.next())
-    const chunks = await this.#sendChunks(shard, id, facts.bytes, read)
-    const manifest: CheckpointManifest = { ...facts, id, member, at: clock.now(), chunks, before }
+    const id = checkpointId(before, nuid.next())
+    const chunks = await this.#sendChunks(shard, id, metadata.bytes, read)
+    const manifest: CheckpointManifest = { ...metadata, id, member, at: clock.now(), chunks, before }
     try {
       await connection.js.publish(layout.names.checkpointManifest(shard), JSON.stringify(manifest), {
         expect: { lastSubjectSequence: before },
@@ -118,10 +121,10 @@ export class CheckpointStore {
     let chunk = 0
     for (let offset = 0; offset < bytes; chunk++) {
       const body = await read(offset, Math.min(this.chunkBytes, bytes - offset))
-      const own = headers()
-      own.set(CHUNK, `${chunk}`)
-      own.set(HASH, createHash('sha256').update(body).digest('hex'))
-      await connection.js.publish(subject, body, { headers: own })
+      const head = headers()
+      head.set(CHUNK, `${chunk}`)
+      head.set(HASH, createHash('sha256').update(body).digest('hex'))
+      await connection.js.publish(subject, body, { headers: head })
       offset += body.length
       const aheadMs = (offset / limits.imageBytesPerSecond) * 1000 - (clock.elapsed() - since)
       if (aheadMs > 0) await new Promise<void>(resolve => clock.after(aheadMs, resolve))
@@ -130,51 +133,51 @@ export class CheckpointStore {
   }
 
   /**
-   * Passes the chunks of an image to `take`, in order.
+   * Passes the chunks of a checkpoint to `take`, in order.
    * @throws ImageDamagedError when chunks are missing or differ; UnavailableError when they exist but do not arrive.
    */
   async read(
     shard: number,
-    image: StoredCheckpoint,
+    checkpoint: StoredCheckpoint,
     take: (chunk: Uint8Array) => Promise<void>,
   ): Promise<void> {
     const { connection, layout, limits } = this.#deps
     const { checkpointsStream } = layout.names
-    await this.#assertWhole(shard, image)
+    await this.#assertComplete(shard, checkpoint)
     const { name } = await connection.jsm.consumers.add(checkpointsStream, {
       ack_policy: AckPolicy.None,
       deliver_policy: DeliverPolicy.All,
-      filter_subject: layout.names.checkpointChunks(shard, image.id),
+      filter_subject: layout.names.checkpointChunks(shard, checkpoint.id),
       inactive_threshold: nanos(4 * limits.imageSilenceMs),
       mem_storage: true,
       num_replicas: 1,
     })
     const consumer = await connection.js.consumers.get(checkpointsStream, name)
     try {
-      for (let next = 0; next < image.chunks; )
-        next = await this.#readSome(shard, image, consumer, next, take)
+      for (let next = 0; next < checkpoint.chunks; )
+        next = await this.#readSome(shard, checkpoint, consumer, next, take)
     } finally {
       consumer.delete().catch(() => undefined)
     }
   }
 
-  async #assertWhole(shard: number, image: StoredCheckpoint): Promise<void> {
-    if ((await this.whole(shard, [image])).length === 0)
-      throw new ImageDamagedError(shard, image.id, `${image.chunks} chunks`, 'a different number')
+  async #assertComplete(shard: number, checkpoint: StoredCheckpoint): Promise<void> {
+    if ((await this.complete(shard, [checkpoint])).length === 0)
+      throw new ImageDamagedError(shard, checkpoint.id, `${checkpoint.chunks} chunks`, 'a different number')
   }
 
   /** Reads some chunks. Returns the number of the next one. */
   async #readSome(
     shard: number,
-    image: StoredCheckpoint,
+    checkpoint: StoredCheckpoint,
     consumer: Consumer,
     from: number,
     take: (chunk: Uint8Array) => Promise<void>,
   ): Promise<number> {
     const { limits, layout } = this.#deps
-    const { id, chunks } = image
-    const share = await messagesAtOnce(consumer, limits.imageReadAheadBytes / this.chunkBytes)
-    const wanted = Math.min(chunks - from, share)
+    const { id, chunks } = checkpoint
+    const batchMax = await messagesAtOnce(consumer, limits.imageReadAheadBytes / this.chunkBytes)
+    const wanted = Math.min(chunks - from, batchMax)
     let next = from
     for await (const message of await consumer.fetch({
       max_messages: wanted,
@@ -185,34 +188,34 @@ export class CheckpointStore {
       if (next === from + wanted) break
     }
     if (next > from) return next
-    await this.#assertWhole(shard, image)
+    await this.#assertComplete(shard, checkpoint)
     throw new UnavailableError(
       `stream ${layout.names.checkpointsStream}: chunk ${from} of checkpoint ${id} did not arrive within ${limits.imageSilenceMs} ms`,
     )
   }
 
-  #check(shard: number, id: string, { headers: own, data }: JsMsg, chunk: number): void {
-    const found = `chunk ${own?.get(CHUNK)}`
-    if (own?.get(CHUNK) !== `${chunk}`) throw new ImageDamagedError(shard, id, `chunk ${chunk}`, found)
+  #check(shard: number, id: string, { headers: head, data }: JsMsg, chunk: number): void {
+    const found = `chunk ${head?.get(CHUNK)}`
+    if (head?.get(CHUNK) !== `${chunk}`) throw new ImageDamagedError(shard, id, `chunk ${chunk}`, found)
     const hash = createHash('sha256').update(data).digest('hex')
-    if (own.get(HASH) !== hash)
-      throw new ImageDamagedError(shard, id, `${found} with SHA-256 ${own.get(HASH)}`, hash)
+    if (head.get(HASH) !== hash)
+      throw new ImageDamagedError(shard, id, `${found} with SHA-256 ${head.get(HASH)}`, hash)
   }
 
-  /** Drops images older than those kept, and chunks left by members that were killed while storing. */
+  /** Drops checkpoints older than those kept, and chunks left by members that were killed while storing. */
   async #dropOlder(shard: number): Promise<void> {
     const { layout, limits } = this.#deps
     const kept = await this.kept(shard)
     await this.#purge({ filter: layout.names.checkpointManifest(shard), keep: limits.imagesKept })
     const newest = kept[0]?.sequence ?? 0
     for (const id of (await this.#chunkCounts(shard)).keys()) {
-      // Chunks that follow the newest manifest belong to an image in the making.
-      if (followedBy(id) >= newest || kept.some(one => one.id === id)) continue
+      // Chunks that follow the newest manifest belong to a checkpoint in progress.
+      if (predecessorOf(id) >= newest || kept.some(one => one.id === id)) continue
       await this.#purge({ filter: layout.names.checkpointChunks(shard, id) })
     }
   }
 
-  /** Number of chunks by id of the image. */
+  /** Number of chunks by id of the checkpoint. */
   async #chunkCounts(shard: number): Promise<ReadonlyMap<string, number>> {
     const { connection, layout } = this.#deps
     const prefix = layout.names.checkpointChunks(shard, '')
@@ -230,10 +233,9 @@ export class CheckpointStore {
   }
 }
 
-// The description of an image in its stream. It is written after all chunks, so an image with a manifest is complete.
-
+/** The description of a checkpoint in its stream. It is written after all chunks, so a checkpoint with a manifest is complete. */
 export interface CheckpointManifest extends CheckpointMetadata {
-  /** Id of the image: the sequence of the manifest before it, and something unique. */
+  /** Id of the checkpoint: the sequence of the manifest before it, and something unique. */
   readonly id: string
   /** The member that made it, and when, in ms since 1970 by its clock. */
   readonly member: string
@@ -243,19 +245,19 @@ export interface CheckpointManifest extends CheckpointMetadata {
   readonly before: number
 }
 
-/** An image that is in the stream. */
+/** A checkpoint that is in the stream. */
 export interface StoredCheckpoint extends CheckpointManifest {
   /** Sequence of its manifest. */
   readonly sequence: number
 }
 
 /** The id begins with the sequence of the manifest before it, which tells whether chunks without a manifest are left over. */
-export function imageId(before: number, unique: string): string {
+export function checkpointId(before: number, unique: string): string {
   return `${before}-${unique}`
 }
 
 /** The sequence an id begins with; 0 for an invalid id. */
-export function followedBy(id: string): number {
+export function predecessorOf(id: string): number {
   return Number(/^(\d+)-/.exec(id)?.[1] ?? 0)
 }
 
@@ -272,7 +274,7 @@ const NUMBERS = [
   'at',
 ] as const
 
-/** Undefined for what no member wrote. */
+/** Undefined for a malformed manifest. */
 export function readManifest(bytes: Uint8Array, sequence: number): StoredCheckpoint | undefined {
   try {
     const manifest = JSON.parse(Buffer.from(bytes).toString()) as CheckpointManifest

@@ -1,9 +1,9 @@
 /**
- * The floor of a shard's log: everything before it may be purged. It is stored in the bucket of shards before anything is
+ * The floor of a shard's log: everything before it may be purged. It is stored in the shards bucket before anything is
  * purged, so a member that finds the beginning of the log missing can tell since when, and up to where.
  *
- * Invariants: a floor only rises. It is the position of a commit that an image ends with; that commit's message stays in the
- * log, since images are checked against it. So the last message of a shard is never purged.
+ * Invariants: a floor only rises. It is the position of a commit that a checkpoint ends with; that commit's message stays in the
+ * log, since checkpoints are checked against it. So the last message of a shard is never purged.
  */
 import { type KV, Kvm } from '@nats-io/kv'
 import type { LogPosition } from '../../actors/ports/journal.js'

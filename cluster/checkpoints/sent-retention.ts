@@ -16,9 +16,9 @@ export class SentRetention {
   readonly #connection: ClusterConnection
   readonly #layout: Pick<ClusterLayout, 'names'>
   /** Read positions reported in the round before; below, how far each shard was purged. */
-  #given: ReadonlyMap<number, number> = new Map()
+  #reported: ReadonlyMap<number, number> = new Map()
   readonly #purged = new Map<number, number>()
-  #eventsGiven = 0
+  #eventsReported = 0
   #eventsPurged = 0
 
   constructor(connection: ClusterConnection, layout: Pick<ClusterLayout, 'names'>) {
@@ -28,23 +28,23 @@ export class SentRetention {
 
   /**
    * One round for the shards owned here. A shard that was not reported in the round before is left alone.
-   * @param places committed read positions of the shards in what others sent them.
+   * @param positions committed read positions of the shards in what others sent them.
    * @param span how many messages of the log a purge must remove to be worth its cost.
    */
-  async forgetSent(places: ReadonlyMap<number, InboxPosition>, span: number): Promise<void> {
-    const before = this.#given
-    this.#given = new Map([...places].map(([shard, { sequence }]) => [shard, sequence]))
+  async purgeSent(positions: ReadonlyMap<number, InboxPosition>, span: number): Promise<void> {
+    const before = this.#reported
+    this.#reported = new Map([...positions].map(([shard, { sequence }]) => [shard, sequence]))
     for (const [shard, sequence] of before) {
-      if (!places.has(shard) || sequence - (this.#purged.get(shard) ?? 0) < span) continue
+      if (!positions.has(shard) || sequence - (this.#purged.get(shard) ?? 0) < span) continue
       await this.#purge(this.#layout.names.sentTo(shard), sequence)
       this.#purged.set(shard, sequence)
     }
   }
 
   /** One round for the events of all shards. Only one member does this. */
-  async forgetEvents(span: number): Promise<void> {
-    const upTo = this.#eventsGiven
-    this.#eventsGiven = await eventsCopiedTo(this.#connection, this.#layout.names)
+  async purgeEvents(span: number): Promise<void> {
+    const upTo = this.#eventsReported
+    this.#eventsReported = await eventsCopiedTo(this.#connection, this.#layout.names)
     if (upTo - this.#eventsPurged < span) return
     await this.#purge(this.#layout.names.publishedOfAll, upTo)
     this.#eventsPurged = upTo

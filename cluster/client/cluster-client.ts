@@ -2,8 +2,8 @@
  * The client side of a cluster, also used by a member's own handles. Commands are appended to the inbox of their actor's
  * shard; requests to the owner of a shard are in owners.ts.
  *
- * A command whose answer may have been lost is appended again under the same id until its time is over. An actor that knows
- * the id repeats its first answer. Nothing else is retried here.
+ * A command whose reply may have been lost is appended again under the same id until the timeout expires. An actor that knows
+ * the id repeats its first reply. Nothing else is retried here.
  */
 
 import { DeliverPolicy, type StreamInfo } from '@nats-io/jetstream'
@@ -30,11 +30,11 @@ import { HEADER } from '../log/log-message.js'
 import { Requests } from '../requests/requests.js'
 import { isFull, streamGone, streamInfo } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
-import { type WrittenCommand, writtenCommand } from '../wire/command-message.js'
+import { type EncodedCommand, encodeCommand } from '../wire/command-message.js'
 import { readReply } from '../wire/reply.js'
 import { CommandReply, type CommandReplyDeps } from './command-reply.js'
 import { LiveEvents, PublishedEvents } from './events.js'
-import { type Outgoing, OutgoingCommands, type StoreError, type Unstored } from './outgoing-commands.js'
+import { type Outgoing, OutgoingCommands, type StoreError, type StoreFailure } from './outgoing-commands.js'
 import { assertConnected, Owners, OwnershipNotices } from './owners.js'
 import { endOfLog, streamEvents } from './stream-events.js'
 
@@ -45,24 +45,24 @@ export interface ClusterClientDeps {
   readonly id: string
   readonly clock: Clock
   readonly limits: Limits
-  /** Why the servers cannot store anything at present; undefined when they can or when that is not known. */
+  /** Why the servers cannot store anything right now; undefined when they can or when that is not known. */
   readonly noSpace?: () => string | undefined
 }
 
-/** How the answer to a command is waited for. */
+/** How the reply to a command is waited for. */
 export interface CommandOptions {
   readonly timeoutMs: number
   readonly signal?: AbortSignal
   /** A state's path, `#tag` or `done`: the owner may wait for that state before it answers. */
   readonly until?: string
-  /** Whether the answer may hold only value, tags and status of the state, besides its encoded form. */
+  /** Whether the reply may hold only value, tags and status of the state, besides its encoded form. */
   readonly isBare?: boolean
 }
 
 /** How many of an actor's published events are read ahead. */
 const EVENTS_AT_ONCE = 100
 const TOO_LARGE_CODE = 10054
-/** What a stream says that has reached its limit: commands arrive faster than they are processed. */
+/** The error of a stream that has reached its limit: commands arrive faster than they are processed. */
 const WAITING_MAX = /^maximum (bytes|messages) exceeded/
 
 export class ClusterClient {
@@ -72,13 +72,13 @@ export class ClusterClient {
   readonly owners: Owners
   readonly #deps: ClusterClientDeps
   readonly #outgoing: OutgoingCommands
-  readonly #answerDeps: CommandReplyDeps
+  readonly #replyDeps: CommandReplyDeps
   /** Number of the last command sent. Part of the message id, so that the stream stores a repeated command again. */
   #sent: number
   readonly #stalledServer: StalledServer
-  /** Bytes of commands that were sent and have no answer yet. */
-  #unansweredBytes = 0
-  #asked: Promise<StreamInfo | 'gone' | undefined> | undefined
+  /** Bytes of commands that were sent and have no reply yet. */
+  #pendingBytes = 0
+  #infoRequest: Promise<StreamInfo | 'gone' | undefined> | undefined
 
   constructor(deps: ClusterClientDeps) {
     const { connection, layout, id, clock, limits } = deps
@@ -87,14 +87,14 @@ export class ClusterClient {
     this.#stalledServer = new StalledServer(connection, limits.leaseMs, clock.elapsed())
     this.requests = new Requests({
       nc: connection.nc,
-      answers: `${layout.names.name}.r.${id}`,
+      replyPrefix: `${layout.names.name}.r.${id}`,
       clock,
       limits,
     })
     this.#outgoing = new OutgoingCommands({ ...deps, requests: this.requests })
     this.ownershipNotices = new OwnershipNotices(connection.nc, layout.names)
     this.liveEvents = new LiveEvents(connection.nc, layout.names)
-    this.#answerDeps = { requests: this.requests, ownershipNotices: this.ownershipNotices, clock }
+    this.#replyDeps = { requests: this.requests, ownershipNotices: this.ownershipNotices, clock }
     this.owners = new Owners({ ...deps, requests: this.requests, ownershipNotices: this.ownershipNotices })
     connection.onChange(state => {
       if (state === 'disconnected') this.requests.lose()
@@ -121,47 +121,49 @@ export class ClusterClient {
   async command(command: Command, options: CommandOptions): Promise<AppliedCommand> {
     const { clock, limits } = this.#deps
     const { timeoutMs, signal } = options
-    const began = clock.elapsed()
+    const startedMs = clock.elapsed()
     let waitMs = limits.clusterAnswerMs
     let bytes = 0
-    const answer = new CommandReply(this.#answerDeps, command.target, this.shardOf(command.target))
-    const removeAbortListener = signal && onAbort(signal, () => answer.end())
+    const pending = new CommandReply(this.#replyDeps, command.target, this.shardOf(command.target))
+    const removeAbortListener = signal && onAbort(signal, () => pending.end())
     try {
       for (let tries = 0; ; tries++) {
         signal?.throwIfAborted()
-        const leftMs = timeoutMs - (clock.elapsed() - began)
+        const leftMs = timeoutMs - (clock.elapsed() - startedMs)
         if (leftMs <= 0)
           throw new TimeoutError(command.target, `'${command.kind}'`, timeoutMs, command.commandId)
-        const written = this.#written(command, options, answer)
-        if (tries === 0) bytes = this.#admitted(written)
-        const came = await this.#once(written, answer, Math.min(waitMs, leftMs), tries > 0).catch(error => {
-          if (error instanceof UnavailableError) this.#assertRoom(command)
-          throw error
-        })
-        const said = came && readReply(came)
-        if (said === undefined) this.#assertRoom(command)
-        if (said?.ok === false) {
-          if (!isPassing(said.error)) throw said.error
+        const encoded = this.#encoded(command, options, pending)
+        if (tries === 0) bytes = this.#admit(encoded)
+        const received = await this.#sendOnce(encoded, pending, Math.min(waitMs, leftMs), tries > 0).catch(
+          error => {
+            if (error instanceof UnavailableError) this.#assertSpace(command)
+            throw error
+          },
+        )
+        const outcome = received && readReply(received)
+        if (outcome === undefined) this.#assertSpace(command)
+        if (outcome?.ok === false) {
+          if (!isTransient(outcome.error)) throw outcome.error
           await this.#pause()
-        } else if (said !== undefined && 'applied' in said)
-          return tries === 0 ? said.applied : { ...said.applied, duplicate: false }
+        } else if (outcome !== undefined && 'applied' in outcome)
+          return tries === 0 ? outcome.applied : { ...outcome.applied, duplicate: false }
         waitMs = Math.min(2 * waitMs, limits.clusterAnswerMsMax)
       }
     } finally {
-      this.#unansweredBytes -= bytes
-      answer.end()
+      this.#pendingBytes -= bytes
+      pending.end()
       removeAbortListener?.()
     }
   }
 
-  /** For a command without an answer, which the stream may hold nevertheless. @throws JournalFullError */
-  #assertRoom({ target, commandId }: Command): void {
+  /** For a command without a reply, which the stream may hold nevertheless. @throws JournalFullError */
+  #assertSpace({ target, commandId }: Command): void {
     const noSpace = this.#deps.noSpace?.()
     if (noSpace !== undefined) throw new JournalFullError(target, noSpace, commandId)
   }
 
-  #written(command: Command, { until, isBare }: CommandOptions, answer: CommandReply): WrittenCommand {
-    return writtenCommand(command, { replyTo: answer.subject(), repeat: ++this.#sent, until, isBare })
+  #encoded(command: Command, { until, isBare }: CommandOptions, pending: CommandReply): EncodedCommand {
+    return encodeCommand(command, { replyTo: pending.subject(), repeat: ++this.#sent, until, isBare })
   }
 
   /**
@@ -169,40 +171,40 @@ export class ClusterClient {
    * @returns the bytes counted.
    * @throws OverloadedError, TooLargeError, UnavailableError
    */
-  #admitted({ command: { target }, body }: WrittenCommand): number {
+  #admit({ command: { target }, body }: EncodedCommand): number {
     const { connection, limits } = this.#deps
     const { inboxBytesMax, clusterHeadroomBytes } = limits
     const bytes = body.length
-    if (this.#unansweredBytes > 0 && this.#unansweredBytes + bytes > inboxBytesMax)
+    if (this.#pendingBytes > 0 && this.#pendingBytes + bytes > inboxBytesMax)
       throw new OverloadedError("the size in bytes of this client's pending commands", inboxBytesMax, target)
     const bytesMax = connection.maxPayload - clusterHeadroomBytes
     if (bytes > bytesMax) throw new TooLargeError(target, 'the command', bytes, bytesMax)
     assertConnected(connection)
-    this.#unansweredBytes += bytes
+    this.#pendingBytes += bytes
     return bytes
   }
 
-  /** Undefined when no answer came. `isStored`: the stream has the command already; it is sent again only for the answer. */
-  #once(
-    written: WrittenCommand,
-    answer: CommandReply,
+  /** Undefined when no reply came. `isStored`: the stream has the command already; it is sent again only for the reply. */
+  #sendOnce(
+    encoded: EncodedCommand,
+    pending: CommandReply,
     waitMs: number,
     isStored: boolean,
   ): Promise<Uint8Array | undefined> {
     const { clock, connection } = this.#deps
     if (!connection.isConnected) return this.#pause()
     const until = clock.elapsed() + waitMs
-    const outgoing = this.#outgoing.add(this.shardOf(written.command.target), written, answer)
-    return answer.within(waitMs, async why => {
+    const outgoing = this.#outgoing.add(this.shardOf(encoded.command.target), encoded, pending)
+    return pending.within(waitMs, async why => {
       try {
-        answer.stored(await this.#storedAfter(why, written, outgoing, until))
+        pending.stored(await this.#retryStore(why, encoded, outgoing, until))
       } catch (error) {
         // A stored command will be applied. That this copy could not be stored does not change that.
         if (!isStored) throw error
         if (!connection.isConnected) return this.#pause()
-        answer.stored(Number.POSITIVE_INFINITY)
+        pending.stored(Number.POSITIVE_INFINITY)
       }
-      return answer.within(waitMs)
+      return pending.within(waitMs)
     })
   }
 
@@ -213,13 +215,13 @@ export class ClusterClient {
 
   /**
    * Sends the command until the stream has stored it, after the first attempt has failed.
-   * @param until by the steady clock
+   * @param until by the monotonic clock
    * @returns its sequence in the stream.
    * @throws UnavailableError, OverloadedError, TooLargeError
    */
-  async #storedAfter(
-    first: Unstored,
-    { command: { target }, body }: WrittenCommand,
+  async #retryStore(
+    first: StoreFailure,
+    { command: { target }, body }: EncodedCommand,
     outgoing: Outgoing,
     until: number,
   ): Promise<number> {
@@ -261,24 +263,24 @@ export class ClusterClient {
     }
     if (isFull({ err_code: code, description }))
       return new JournalFullError(actor, `NATS has no space left in stream ${stream}: ${description}`)
-    return unstored(description)
+    return appendError(description)
   }
 
   /** No reply: the servers may be busy, or the stream does not exist. */
   async #noReply(thrown: unknown): Promise<PerdureError> {
-    if ((await this.#info()) !== 'gone') return unstored(toErrorValue(thrown).message)
+    if ((await this.#info()) !== 'gone') return appendError(toErrorValue(thrown).message)
     return new UnavailableError(streamGone(this.#deps.layout.names.commandsStream), undefined, false)
   }
 
-  /** The stream of commands. Callers at the same time share one request. */
+  /** The command stream. Callers at the same time share one request. */
   #info(): Promise<StreamInfo | 'gone' | undefined> {
     const { connection, layout } = this.#deps
-    this.#asked ??= streamInfo(connection, layout.names.commandsStream)
+    this.#infoRequest ??= streamInfo(connection, layout.names.commandsStream)
       .catch(() => undefined)
       .finally(() => {
-        this.#asked = undefined
+        this.#infoRequest = undefined
       })
-    return this.#asked
+    return this.#infoRequest
   }
 
   /**
@@ -324,11 +326,11 @@ export class ClusterClient {
   }
 }
 
-function unstored(why: string): UnavailableError {
+function appendError(why: string): UnavailableError {
   return new UnavailableError(`the command could not be appended: ${why}`)
 }
 
 /** Whether the error comes from a member that is shutting down, not from the command. */
-function isPassing({ code, retryable }: PerdureError): boolean {
+function isTransient({ code, retryable }: PerdureError): boolean {
   return code === 'Unavailable' && retryable
 }

@@ -1,8 +1,8 @@
 /**
- * Waits for the answer to one command, which may be sent several times.
+ * Waits for the reply to one command, which may be sent several times.
  *
- * A wait ends with an answer; when the time is over that begins once a copy is stored; when a copy cannot be stored; when the
- * connection is lost; or when a new owner begins that finds this copy already processed: the former owner's answer has
+ * A wait ends with a reply; when the timeout expires that begins once a copy is stored; when a copy cannot be stored; when the
+ * connection is lost; or when a new owner begins that finds this copy already processed: the previous owner's reply has
  * arrived by then, or is lost.
  *
  * One object implements all the listeners, since there is one for each command in progress.
@@ -11,7 +11,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { TimerSortKey } from '../../actors/util/listener-list.js'
 import type { Feed, FeedListener } from '../requests/pending-request.js'
 import type { Requests } from '../requests/requests.js'
-import type { StoreListener, Unstored } from './outgoing-commands.js'
+import type { StoreFailure, StoreListener } from './outgoing-commands.js'
 import type { OwnershipListener, OwnershipNotices } from './owners.js'
 
 export interface CommandReplyDeps {
@@ -20,35 +20,35 @@ export interface CommandReplyDeps {
   readonly clock: Clock
 }
 
-type Came = Uint8Array | undefined | Promise<Uint8Array | undefined>
+type Received = Uint8Array | undefined | Promise<Uint8Array | undefined>
 
-const nothing = () => {}
-const nothingMore: (why: Unstored) => Came = () => undefined
+const noop = () => {}
+const noRetry: (why: StoreFailure) => Received = () => undefined
 
 export class CommandReply implements FeedListener, StoreListener, OwnershipListener {
   readonly #deps: CommandReplyDeps
   readonly #what: string
   readonly #shard: number
-  readonly #place: TimerSortKey<OwnershipListener>
+  readonly #slot: TimerSortKey<OwnershipListener>
   #feed: Feed | undefined
-  #came: Uint8Array | undefined
-  /** Sequence of the copy in the stream once it is stored; `#readTo`: how far the owners before the present one have read. */
+  #received: Uint8Array | undefined
+  /** Sequence of the copy in the stream once it is stored; `#readTo`: how far the owners before the current one have read. */
   #sequence: number | undefined
   #readTo = 0
   #withinMs = 0
-  #cancelAlarm = nothing
-  #onFailed = nothingMore
-  #resolve: ((came: Came) => void) | undefined
+  #cancelTimer = noop
+  #onFailed = noRetry
+  #resolve: ((received: Received) => void) | undefined
 
-  /** @param what whose answer this is, for error messages. */
+  /** @param what whose reply this is, for error messages. */
   constructor(deps: CommandReplyDeps, what: string, shard: number) {
     this.#deps = deps
     this.#what = what
     this.#shard = shard
-    this.#place = deps.ownershipNotices.on(shard, this)
+    this.#slot = deps.ownershipNotices.on(shard, this)
   }
 
-  /** Where the answer to the next copy is to be sent. It stays the same until an answer came, so that none is missed. @throws OverloadedError */
+  /** Where the reply to the next copy is to be sent. It stays the same until a reply came, so that none is missed. @throws OverloadedError */
   subject(): string {
     this.#sequence = undefined
     this.#feed ??= this.#deps.requests.listen(this.#what, this)
@@ -56,15 +56,15 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
   }
 
   /**
-   * Resolves to undefined when no answer came within `ms` after a copy was stored, when it is lost, or after `end`.
+   * Resolves to undefined when no reply came within `ms` after a copy was stored, when it is lost, or after `end`.
    * @param onFailed decides how to continue when the copy could not be stored.
    */
-  within(ms: number, onFailed: (why: Unstored) => Came = nothingMore): Promise<Uint8Array | undefined> {
+  within(ms: number, onFailed: (why: StoreFailure) => Received = noRetry): Promise<Uint8Array | undefined> {
     return new Promise(resolve => {
       this.#resolve = resolve
       this.#onFailed = onFailed
       this.#withinMs = ms
-      if (this.#isOver) this.#settle()
+      if (this.#isOver) this.#finish()
       else if (this.#sequence !== undefined) this.#wait()
     })
   }
@@ -72,14 +72,14 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
   stored(sequence: number): void {
     this.#sequence = sequence
     // Releases the message that was kept to be sent again.
-    this.#onFailed = nothingMore
+    this.#onFailed = noRetry
     if (this.#resolve === undefined) return
-    if (this.#isOver) this.#settle()
+    if (this.#isOver) this.#finish()
     else this.#wait()
   }
 
-  failed(why: Unstored): void {
-    this.#cancelAlarm()
+  failed(why: StoreFailure): void {
+    this.#cancelTimer()
     const resolve = this.#resolve
     this.#resolve = undefined
     resolve?.(this.#onFailed(why))
@@ -87,47 +87,47 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
 
   begins(readTo: number): void {
     this.#readTo = readTo
-    if (this.#isOver) this.#settle()
+    if (this.#isOver) this.#finish()
   }
 
-  next(answer: Uint8Array): void {
-    this.#came = answer
+  next(reply: Uint8Array): void {
+    this.#received = reply
     this.#feed?.end()
     this.#feed = undefined
-    this.#settle()
+    this.#finish()
   }
 
   /** Whether the copy is in the stream is not known yet. */
   lost(): void {
     this.#feed = undefined
-    if (this.#isOver) this.#settle()
+    if (this.#isOver) this.#finish()
   }
 
   /** The caller waits no longer. */
   end(): void {
-    this.#deps.ownershipNotices.forget(this.#shard, this.#place)
+    this.#deps.ownershipNotices.forget(this.#shard, this.#slot)
     this.#feed?.end()
     this.#feed = undefined
-    this.#settle()
+    this.#finish()
   }
 
   get #isOver(): boolean {
-    if (this.#came !== undefined || this.#sequence === undefined) return this.#came !== undefined
+    if (this.#received !== undefined || this.#sequence === undefined) return this.#received !== undefined
     return this.#feed === undefined || this.#sequence <= this.#readTo
   }
 
   #wait(): void {
-    this.#cancelAlarm()
-    this.#cancelAlarm = this.#deps.clock.after(this.#withinMs, () => this.#settle())
+    this.#cancelTimer()
+    this.#cancelTimer = this.#deps.clock.after(this.#withinMs, () => this.#finish())
   }
 
-  #settle(): void {
-    this.#cancelAlarm()
-    this.#cancelAlarm = nothing
+  #finish(): void {
+    this.#cancelTimer()
+    this.#cancelTimer = noop
     const resolve = this.#resolve
     if (resolve === undefined) return
     this.#resolve = undefined
-    resolve(this.#came)
-    this.#came = undefined
+    resolve(this.#received)
+    this.#received = undefined
   }
 }

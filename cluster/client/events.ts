@@ -1,6 +1,5 @@
 /**
- * Reads published events from the stream `EVENTS`, which the servers copy from the log. After a change of its leader some
- * may be copied again; they are recognized by their position in the log and left out.
+ * Events as a client receives them: published events from the stream `EVENTS`, and live events of running activities.
  */
 import type { MsgHdrs, NatsConnection } from '@nats-io/transport-node'
 import { decode, encode } from '../../actors/codec/codec.js'
@@ -13,10 +12,14 @@ import { HEADER } from '../log/log-message.js'
 /** Header written by the server: stream, sequence, filter, transform and subject that the message was copied from. */
 const SOURCE = 'Nats-Stream-Source'
 
+/**
+ * Decodes published events, which the servers copy from the log to `EVENTS`. After a leader change some may be copied again; they are
+ * recognized by their position in the log and skipped.
+ */
 export class PublishedEvents {
   #last: { incarnation: number; sequence: number }
 
-  /** @param after events up to this place in the log are left out. */
+  /** @param after events up to this position in the log are left out. */
   constructor(after = { incarnation: 0, sequence: 0 }) {
     this.#last = after
   }
@@ -27,12 +30,12 @@ export class PublishedEvents {
   }
 
   #isNew(head: MsgHdrs): boolean {
-    const place = sourceOf(head)
-    if (place === undefined) return true
+    const position = sourceOf(head)
+    if (position === undefined) return true
     const last = this.#last
-    if (place.incarnation < last.incarnation) return false
-    if (place.incarnation === last.incarnation && place.sequence <= last.sequence) return false
-    this.#last = place
+    if (position.incarnation < last.incarnation) return false
+    if (position.incarnation === last.incarnation && position.sequence <= last.sequence) return false
+    this.#last = position
     return true
   }
 }
@@ -40,8 +43,8 @@ export class PublishedEvents {
 /** Where in the log a message was copied from. */
 export function sourceOf(head: MsgHdrs): { incarnation: number; sequence: number } | undefined {
   const [, sequence, , , subject] = head.get(SOURCE).split(' ')
-  const place = { incarnation: Number(subject?.split('.')[2]), sequence: Number(sequence) }
-  return Number.isInteger(place.incarnation) && Number.isInteger(place.sequence) ? place : undefined
+  const position = { incarnation: Number(subject?.split('.')[2]), sequence: Number(sequence) }
+  return Number.isInteger(position.incarnation) && Number.isInteger(position.sequence) ? position : undefined
 }
 
 export function eventIn(body: Uint8Array, head: MsgHdrs): ActorEvent {
@@ -49,7 +52,7 @@ export function eventIn(body: Uint8Array, head: MsgHdrs): ActorEvent {
   return (isPacked ? decode(body) : JSON.parse(Buffer.from(body).toString('utf8'))) as ActorEvent
 }
 
-/** Events that running activities emit, as core NATS messages: they reach present subscribers and are not stored. */
+/** Events that running activities emit, as core NATS messages: they reach current subscribers and are not stored. */
 export class LiveEvents {
   readonly #nc: NatsConnection
   readonly #names: Names

@@ -15,13 +15,13 @@ import {
   type BatchedCommand,
   batchedCommand,
   commandBatchAddress,
+  type EncodedCommand,
   itemBytes,
-  loneMessage,
   packCommands,
+  singleMessage,
   type WireMessage,
-  type WrittenCommand,
 } from '../wire/command-message.js'
-import { HEADER, WrittenHeaders } from '../wire/header.js'
+import { EncodedHeaders, HEADER } from '../wire/header.js'
 
 export interface OutgoingCommandsDeps {
   readonly connection: ClusterConnection
@@ -34,13 +34,13 @@ export interface OutgoingCommandsDeps {
 }
 
 /** Why a command is not in the stream, or may not be: what the stream replied, or what was thrown while asking it. */
-export type Unstored = { readonly refusal: StoreError } | { readonly thrown: unknown }
+export type StoreFailure = { readonly refusal: StoreError } | { readonly thrown: unknown }
 
-/** Hears what came of the first sending. */
+/** Receives the outcome of the first publish. */
 export interface StoreListener {
   /** @param sequence in the stream. */
   stored(sequence: number): void
-  failed(why: Unstored): void
+  failed(why: StoreFailure): void
 }
 
 /** The message that holds a command, alone or with others. */
@@ -58,7 +58,7 @@ const TYPES_MAX = 1_000
 type Send = (message: WireMessage) => Promise<StoreReply>
 
 class OutgoingBatch implements Outgoing {
-  readonly first: WrittenCommand
+  readonly first: EncodedCommand
   readonly items: BatchedCommand[] = []
   readonly listeners: StoreListener[] = []
   bytes = 0
@@ -68,13 +68,13 @@ class OutgoingBatch implements Outgoing {
   /** Reply to the sending that is in progress or has succeeded. */
   #stored: Promise<StoreReply> | undefined
 
-  constructor(first: WrittenCommand, send: Send) {
+  constructor(first: EncodedCommand, send: Send) {
     this.first = first
     this.#send = send
   }
 
   /** Sends the message at the end of the turn. */
-  leave(turn: Promise<void>, message: () => WireMessage): void {
+  flushAfter(turn: Promise<void>, message: () => WireMessage): void {
     const sent = this.#sending(
       turn.then(() => {
         this.#message = message()
@@ -99,10 +99,10 @@ class OutgoingBatch implements Outgoing {
 
   #sending(sent: Promise<StoreReply>): Promise<StoreReply> {
     this.#stored = sent
-    const again = () => {
+    const reset = () => {
       this.#stored = undefined
     }
-    sent.then(({ error }) => error && again(), again)
+    sent.then(({ error }) => error && reset(), reset)
     return sent
   }
 }
@@ -115,7 +115,7 @@ export class OutgoingCommands {
    */
   readonly #open = new Map<string, (OutgoingBatch | undefined)[]>()
   #batches = 0
-  #leaving: Promise<void> | undefined
+  #turnEnd: Promise<void> | undefined
   /** When the oldest message was sent that no server has stored yet. */
   #sentAt: number | undefined
 
@@ -123,17 +123,17 @@ export class OutgoingCommands {
     this.#deps = deps
   }
 
-  /** Since when no server has stored anything, by the steady clock. */
+  /** Since when no server has stored anything, by the monotonic clock. */
   get notStoredSince(): number {
     return this.#sentAt ?? this.#deps.clock.elapsed()
   }
 
   /** The command is sent at the end of this turn. */
-  add(shard: number, written: WrittenCommand, listener: StoreListener): Outgoing {
+  add(shard: number, encoded: EncodedCommand, listener: StoreListener): Outgoing {
     const { clusterParcelCommandsMax, clusterParcelBytesMax } = this.#deps.limits
-    const { target } = written.command
+    const { target } = encoded.command
     const type = target.slice(0, target.indexOf('/'))
-    const item = batchedCommand(rootOf(target), written)
+    const item = batchedCommand(rootOf(target), encoded)
     const bytes = itemBytes(item)
     let batch = this.#open.get(type)?.[shard]
     if (
@@ -141,38 +141,38 @@ export class OutgoingCommands {
       batch.items.length >= clusterParcelCommandsMax ||
       batch.bytes + bytes > clusterParcelBytesMax
     )
-      batch = this.#opened(type, shard, written)
+      batch = this.#openBatch(type, shard, encoded)
     batch.items.push(item)
     batch.listeners.push(listener)
     batch.bytes += bytes
     return batch
   }
 
-  #opened(type: string, shard: number, first: WrittenCommand): OutgoingBatch {
+  #openBatch(type: string, shard: number, first: EncodedCommand): OutgoingBatch {
     const batch = new OutgoingBatch(first, this.#send)
     const ofType = this.#open.get(type) ?? []
     ofType[shard] = batch
     this.#open.set(type, ofType)
-    batch.leave(this.#endOfTurn(), () => this.#messageOf(type, shard, batch))
+    batch.flushAfter(this.#endOfTurn(), () => this.#messageOf(type, shard, batch))
     return batch
   }
 
   /** Resolves in the order in which callers began to wait. */
   #endOfTurn(): Promise<void> {
-    this.#leaving ??= new Promise(resolve => {
+    this.#turnEnd ??= new Promise(resolve => {
       this.#deps.clock.soon(() => {
-        this.#leaving = undefined
+        this.#turnEnd = undefined
         if (this.#open.size > TYPES_MAX) this.#open.clear()
         for (const ofType of this.#open.values()) ofType.fill(undefined)
         resolve()
       })
     })
-    return this.#leaving
+    return this.#turnEnd
   }
 
   #messageOf(type: string, shard: number, { first, items }: OutgoingBatch): WireMessage {
     const { layout, id } = this.#deps
-    if (items.length === 1) return loneMessage(first, layout.names)
+    if (items.length === 1) return singleMessage(first, layout.names)
     const address = commandBatchAddress(type, shard, layout.shards)
     return {
       subject: layout.names.command(address),
@@ -186,8 +186,8 @@ export class OutgoingCommands {
     const ack = requests.expect('the command stream', limits.clusterAckMs)
     this.#sentAt ??= clock.elapsed()
     try {
-      connection.nc.publish(subject, body, { headers: new WrittenHeaders(headers), reply: ack.subject })
-      const reply = storeReply(await ack.answer)
+      connection.nc.publish(subject, body, { headers: new EncodedHeaders(headers), reply: ack.subject })
+      const reply = storeReply(await ack.reply)
       if (reply.error === undefined) this.#sentAt = undefined
       return reply
     } catch (error) {
@@ -197,8 +197,7 @@ export class OutgoingCommands {
   }
 }
 
-// A stream's reply to a message that was published to it.
-
+/** A stream's reply to a message that was published to it. */
 export interface StoreReply {
   readonly seq?: number
   readonly error?: StoreError

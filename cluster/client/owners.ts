@@ -1,6 +1,7 @@
 /**
- * Requests to the owner of a shard. The owner subscribes to subjects that hold the shard's number, so a client needs to know
- * no member. While a shard has no owner the next one is waited for, up to `shardAwayMsMax`.
+ * Requests to the owner of a shard, and the notices by which clients learn of a new owner. The owner subscribes to subjects
+ * that contain the shard's number, so a client does not need to know any member. While a shard has no owner, requests wait
+ * for the next one for a limited time.
  */
 
 import type { NatsConnection, Subscription } from '@nats-io/transport-node'
@@ -23,15 +24,15 @@ export interface OwnersDeps {
   readonly ownershipNotices: OwnershipNotices
 }
 
-export interface OwnersFeedListener {
-  next(news: Uint8Array): void
+export interface OwnerFeedListener {
+  next(message: Uint8Array): void
   /** Another owner has taken the shard: this feed has ended, and the new owner is to be asked. */
   moved(): void
   lost(error: unknown): void
 }
 
 /** A subscription to one actor at the owner of its shard. */
-export interface OwnersFeed {
+export interface OwnerFeed {
   /** To be called when the owner has ended the feed. */
   end(): void
   /** Tells the owner that nobody listens any more. */
@@ -47,8 +48,8 @@ export class Owners {
 
   /**
    * Asks the owner of a shard. While the shard has no owner the next one is waited for, within a limit; a request that only
-   * reads is also sent to the next owner when that begins before the former one has answered.
-   * @throws UnavailableError when there is no owner for that long, or no answer in time
+   * reads is also sent to the next owner when that begins before the previous one has answered.
+   * @throws UnavailableError when there is no owner for that long, or no reply in time
    */
   async ask(
     shard: number,
@@ -58,10 +59,10 @@ export class Owners {
   ): Promise<Uint8Array> {
     const { clock, limits, layout } = this.#deps
     const subject = layout.names.owner(shard, verb)
-    const began = clock.elapsed()
+    const startedMs = clock.elapsed()
     for (let waitMs = limits.clusterRetryMs; ; waitMs *= 2) {
       assertConnected(this.#deps.connection)
-      const tookMs = clock.elapsed() - began
+      const tookMs = clock.elapsed() - startedMs
       const next = this.#nextOwner(shard)
       const expected = this.#deps.requests.ask(
         subject,
@@ -72,8 +73,8 @@ export class Owners {
       try {
         // A request without a deadline would wait for a dead owner forever.
         const endsWithOwner = isRead || timeoutMs >= limits.waitMsMax
-        const answer = await (endsWithOwner ? Promise.race([expected.answer, next.begins]) : expected.answer)
-        if (answer !== undefined) return answer
+        const reply = await (endsWithOwner ? Promise.race([expected.reply, next.begins]) : expected.reply)
+        if (reply !== undefined) return reply
         if (!isRead)
           throw new UnavailableError(
             `shard ${shard} moved to another member during '${verb}': retry the request`,
@@ -89,17 +90,17 @@ export class Owners {
     }
   }
 
-  #onBeginning(shard: number, begins: () => void): () => void {
+  #onNewOwner(shard: number, begins: () => void): () => void {
     const { ownershipNotices } = this.#deps
-    const place = ownershipNotices.on(shard, { begins })
-    return () => ownershipNotices.forget(shard, place)
+    const slot = ownershipNotices.on(shard, { begins })
+    return () => ownershipNotices.forget(shard, slot)
   }
 
   /** Resolves when an owner begins with the shard. */
   #nextOwner(shard: number) {
     let forget = () => {}
     const begins = new Promise<undefined>(resolve => {
-      forget = this.#onBeginning(shard, () => resolve(undefined))
+      forget = this.#onNewOwner(shard, () => resolve(undefined))
     })
     const within = (waitMs: number) =>
       new Promise<void>(resolve => {
@@ -116,10 +117,10 @@ export class Owners {
    * Subscribes to an actor at the owner of its shard. While the shard has no owner the next one is waited for, as in `ask`.
    * @throws UnavailableError, OverloadedError when it cannot be asked.
    */
-  follow(shard: number, body: Uint8Array, timeoutMs: number, listener: OwnersFeedListener): OwnersFeed {
+  follow(shard: number, body: Uint8Array, timeoutMs: number, listener: OwnerFeedListener): OwnerFeed {
     const { connection, layout, clock, limits } = this.#deps
     const subject = layout.names.owner(shard, 'follow')
-    const began = clock.elapsed()
+    const startedMs = clock.elapsed()
     let feed: Feed | undefined
     let cancelRetry = () => {}
     const end = () => {
@@ -134,10 +135,11 @@ export class Owners {
     const open = (waitMs: number) => {
       assertConnected(this.#deps.connection)
       feed = this.#deps.requests.feed(subject, `the owner of shard ${shard}`, body, timeoutMs, {
-        next: news => listener.next(news),
+        next: message => listener.next(message),
         lost: (error, hasNoResponder) => {
           feed = undefined
-          if (!hasNoResponder || clock.elapsed() - began + waitMs >= limits.shardAwayMsMax) return lost(error)
+          if (!hasNoResponder || clock.elapsed() - startedMs + waitMs >= limits.shardAwayMsMax)
+            return lost(error)
           cancelRetry = clock.after(waitMs, () => reopen(2 * waitMs))
         },
       })
@@ -154,7 +156,7 @@ export class Owners {
         connection.nc.publish(layout.names.owner(shard, 'unfollow'), feed.subject)
       end()
     }
-    const forget = this.#onBeginning(shard, () => {
+    const forget = this.#onNewOwner(shard, () => {
       leave()
       listener.moved()
     })
@@ -168,21 +170,22 @@ export class Owners {
   }
 }
 
-/** Fails at once instead of waiting for an answer that cannot come. */
+/** Fails at once instead of waiting for a reply that cannot come. */
 export function assertConnected({ isConnected, label }: ClusterConnection): void {
   if (!isConnected) throw new UnavailableError(`the connection '${label}' to NATS is down`)
 }
 
-// Notices that a shard has a new owner, sent to everybody who waits for an answer from that shard. Requests to the former
-// owner, and its answers, may have been lost, so listeners ask again at once.
-//
-// A lost notice does no harm: its listeners wait for their time-outs as they would without it.
-
 export interface OwnershipListener {
-  /** @param readTo sequence in the stream of commands up to which former owners have committed. */
+  /** @param readTo sequence in the command stream up to which previous owners have committed. */
   begins(readTo: number): void
 }
 
+/**
+ * Broadcasts that a shard has a new owner. Requests to the previous owner, and its replies, may have been lost, so listeners
+ * retry immediately.
+ *
+ * A lost notice is harmless: listeners then retry after their timeouts.
+ */
 export class OwnershipNotices {
   readonly #nc: NatsConnection
   readonly #names: Names
@@ -207,7 +210,7 @@ export class OwnershipNotices {
     if (!this.#nc.isClosed()) this.#nc.publish(this.#names.begins(shard), String(readTo))
   }
 
-  /** Ends when the returned place is passed to `forget`. */
+  /** Ends when the returned slot is passed to `forget`. */
   on(shard: number, listener: OwnershipListener): TimerSortKey<OwnershipListener> {
     const known = this.#listeners.get(shard)
     const listeners = known ?? new ListenerList()
@@ -215,8 +218,8 @@ export class OwnershipNotices {
     return listeners.enter(listener)
   }
 
-  forget(shard: number, place: TimerSortKey<OwnershipListener>): void {
-    this.#listeners.get(shard)?.leave(place)
+  forget(shard: number, slot: TimerSortKey<OwnershipListener>): void {
+    this.#listeners.get(shard)?.leave(slot)
   }
 
   close(): void {

@@ -1,6 +1,6 @@
 /**
  * The event log of a cluster, read from the stream `EVENTS`. An offset has four parts. Incarnation and sequence in the commit log give the order, and
- * identify an event that the servers copied twice. The sequence in `EVENTS` says where to read on; it is valid for the stream that was created in the
+ * identify an event that the servers copied twice. The sequence in `EVENTS` says where to continue reading; it is valid for the stream that was created in the
  * second named last. Another stream is read from its beginning.
  */
 import { DeliverPolicy, type JsMsg, type StreamInfo } from '@nats-io/jetstream'
@@ -70,7 +70,7 @@ async function endOffset(deps: Deps): Promise<string> {
   return `${incarnation}.${sequence}.${events.state.last_seq}.${createdOf(events)}`
 }
 
-/** The place of the last message in the commit log. */
+/** The position of the last message in the commit log. */
 export async function endOfLog(deps: Deps): Promise<{ incarnation: number; sequence: number }> {
   const { names, incarnation } = deps.layout
   return { incarnation, sequence: (await infoOf(deps, names.journalStream)).state.last_seq }
@@ -131,13 +131,13 @@ function pageOf(messages: readonly JsMsg[], after: string, created: number): Eve
   let last = eventIdOf(after)
   for (const { headers, data, seq } of messages) {
     const source = headers && sourceOf(headers)
-    const place = source && `${source.incarnation}.${source.sequence}`
-    if (headers === undefined || place === undefined || !isAfter(place, last)) continue
-    last = place
+    const position = source && `${source.incarnation}.${source.sequence}`
+    if (headers === undefined || position === undefined || !isAfter(position, last)) continue
+    last = position
     const address = headers.get(HEADER.address)
     if (parentOf(address) !== undefined) continue
     events.push({
-      offset: `${place}.${seq}.${created}`,
+      offset: `${position}.${seq}.${created}`,
       address,
       seq: Number(headers.get(HEADER.seq)),
       at: Number(headers.get(HEADER.at)),

@@ -33,9 +33,9 @@ export interface Servers {
 }
 
 /** `host:port` of an address, as the client lists its servers. */
-export function placeOf(address: string): string {
-  const place = address.replace(/^[a-z]+:\/\//, '')
-  return /:\d+$/.test(place) ? place : `${place}:${DEFAULT_PORT}`
+export function hostAndPort(address: string): string {
+  const host = address.replace(/^[a-z]+:\/\//, '')
+  return /:\d+$/.test(host) ? host : `${host}:${DEFAULT_PORT}`
 }
 
 /** @throws SetupError `InvalidDefinition` when there is none. */
@@ -48,10 +48,10 @@ export function serversOf(servers: string | readonly string[]): Servers {
       'servers: expected at least one address such as `nats://host:port`, found none',
     )
   const parts = named.map(one => /^([a-z]+:\/\/)?(?:(.*)@)?(.*)$/s.exec(one)!)
-  const addresses = parts.map(([, scheme = '', , place]) => `${scheme}${place}`)
-  const who = parts.find(part => part[2] !== undefined)?.[2]
-  if (who === undefined) return { addresses }
-  const [user = '', ...rest] = who.split(':')
+  const addresses = parts.map(([, scheme = '', , host]) => `${scheme}${host}`)
+  const userInfo = parts.find(part => part[2] !== undefined)?.[2]
+  if (userInfo === undefined) return { addresses }
+  const [user = '', ...rest] = userInfo.split(':')
   return rest.length === 0
     ? { addresses, token: decodeURIComponent(user) }
     : { addresses, user: decodeURIComponent(user), password: decodeURIComponent(rest.join(':')) }

@@ -1,6 +1,6 @@
 /**
- * A connection to the servers of a cluster: makes it, checks the server, and tells listeners when it is lost and restored.
- * Once made it reconnects without limit until it is closed.
+ * The connection to NATS: connects, checks the server, notifies listeners when the connection is lost or restored, and
+ * detects long outages and stalled servers. Once established, it reconnects without limit until it is closed.
  *
  * Does not own the streams (streams/) or what is sent over it.
  */
@@ -20,9 +20,9 @@ import {
   TimeoutError,
 } from '@nats-io/transport-node'
 import { type PerdureError, SetupError, UnavailableError } from '../../actors/errors/errors.js'
-import { type Limits, limits as usual } from '../../actors/limits/limits.js'
+import { limits as defaultLimits, type Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import { type ClusterOptions, given, placeOf, serversOf, settingsOf } from './connection-settings.js'
+import { type ClusterOptions, given, hostAndPort, serversOf, settingsOf } from './connection-settings.js'
 import { messageOf } from './message-of.js'
 
 interface JetStreamClients {
@@ -33,7 +33,7 @@ interface JetStreamClients {
 /** `nc`, `js` and `jsm` are for `cluster/` alone; other folders only pass the connection on. */
 export interface ClusterConnection extends JetStreamClients {
   readonly nc: NatsConnection
-  /** `js` and `jsm` with a long time-out: for work that takes the servers long and is not retried, such as an erasure. */
+  /** `js` and `jsm` with a long timeout: for work that takes the servers long and is not retried, such as an erasure. */
   readonly slow: JetStreamClients
   /** The name under which the servers list this connection. */
   readonly label: string
@@ -49,8 +49,8 @@ export interface ClusterConnection extends JetStreamClients {
   connected(): Promise<void>
   /** Calls the listener at every change, before anything arrives over a new connection. Returns a function that stops it. */
   onChange(listener: (state: 'connected' | 'disconnected' | 'closed') => void): () => void
-  /** Reconnects to another server, if there is one: the present one responds but may be cut off from the leader. */
-  goElsewhere(): void
+  /** Reconnects to another server, if there is one: the current one responds but may be cut off from the leader. */
+  switchServer(): void
   /** Sends first what was published. */
   close(): Promise<void>
 }
@@ -89,7 +89,7 @@ export function clusterOptionsOf(
 export async function connectCluster(
   options: ClusterOptions,
   label: string,
-  limits: Limits = usual,
+  limits: Limits = defaultLimits,
 ): Promise<ClusterConnection> {
   const servers = serversOf(options.servers)
   const settings = await settingsOf(options, servers, label, limits)
@@ -111,7 +111,7 @@ export async function connectCluster(
         throw new UnavailableError(
           `NATS at ${nc.getServer()}: JetStream did not respond: ${found}. The servers may have no leader: check that a majority of them is running`,
         )
-      throw unfit(nc, expected, found, error)
+      throw unsuitable(nc, expected, found, error)
     })
     const slow = await clientsOf(nc, Math.max(limits.clusterAckMs, SLOW_REQUEST_MS))
     return wrap(nc, { ...(await clientsOf(nc, limits.clusterAckMs)), slow, label }, serverChoice)
@@ -148,7 +148,7 @@ function refusal(
       { servers: tried },
       error,
     )
-  // The client may report a missing client certificate as a time-out.
+  // The client may report a missing client certificate as a timeout.
   const mayLackCertificate = error instanceof TimeoutError && tls !== undefined && tls.certFile === undefined
   const hint = mayLackCertificate ? '. It may require a client certificate (NATS_CERT and NATS_KEY)' : ''
   return new UnavailableError(`cannot connect to NATS at ${where}: ${found}${hint}`)
@@ -156,7 +156,7 @@ function refusal(
 
 /**
  * Chooses the server to connect to next. Without it the client may return to the one it has just left. And before its
- * first connection it would try for ever, without a pause: a server that refuses it also advertises those that did so before.
+ * first connection it would try forever, without a pause: a server that refuses it also advertises those that did so before.
  */
 class ServerChoice {
   /** Address of the server to leave, as the client lists it. Avoided once only, since no other may be reachable. */
@@ -190,7 +190,7 @@ class ServerChoice {
 function rememberAll(nc: NatsConnection, given: readonly string[]): void {
   const pool = () => nc.getServers().map(server => server.listen)
   const known = pool()
-  if (given.every(address => known.includes(placeOf(address)))) return
+  if (given.every(address => known.includes(hostAndPort(address)))) return
   nc.setServers([...given])
   nc.setServers([...new Set([...pool(), ...known])])
 }
@@ -200,13 +200,13 @@ function checkServer(nc: NatsConnection, limits: Limits): void {
   const [major = 0, minor = 0] = (info?.version ?? '').split('.').map(Number)
   const [wantedMajor, wantedMinor] = VERSION_MIN
   if (major < wantedMajor || (major === wantedMajor && minor < wantedMinor))
-    throw unfit(nc, `version ${VERSION_MIN.join('.')} or newer`, `${info?.version}`)
+    throw unsuitable(nc, `version ${VERSION_MIN.join('.')} or newer`, `${info?.version}`)
   const bytesMin = limits.payloadBytesMax + limits.clusterHeadroomBytes
   if ((info?.max_payload ?? 0) < bytesMin)
-    throw unfit(nc, `max_payload of at least ${bytesMin} bytes`, `${info?.max_payload}`)
+    throw unsuitable(nc, `max_payload of at least ${bytesMin} bytes`, `${info?.max_payload}`)
 }
 
-function unfit(nc: NatsConnection, expected: string, found: string, cause?: unknown): SetupError {
+function unsuitable(nc: NatsConnection, expected: string, found: string, cause?: unknown): SetupError {
   const server = nc.getServer()
   return new SetupError(
     'ServerUnfit',
@@ -225,10 +225,10 @@ function wrap(
   // The client reports no limit while it is disconnected; then the last one known holds.
   let maxPayload = nc.info?.max_payload ?? 0
   const listeners = new Set<(state: 'connected' | 'disconnected' | 'closed') => void>()
-  const notify = (news: 'connected' | 'disconnected' | 'closed'): void => {
-    state.isConnected = news === 'connected'
-    if (news === 'closed') state.isClosed = true
-    for (const listener of [...listeners]) listener(news)
+  const notify = (next: 'connected' | 'disconnected' | 'closed'): void => {
+    state.isConnected = next === 'connected'
+    if (next === 'closed') state.isClosed = true
+    for (const listener of [...listeners]) listener(next)
   }
   void watch(nc, notify)
   return {
@@ -262,7 +262,7 @@ function wrap(
       listeners.add(listener)
       return () => listeners.delete(listener)
     },
-    goElsewhere() {
+    switchServer() {
       // When disconnected the client already tries other servers.
       if (!state.isConnected) return
       serverChoice.avoided = nc.getServer()
@@ -278,7 +278,7 @@ function wrap(
 
 async function watch(
   nc: NatsConnection,
-  notify: (news: 'connected' | 'disconnected' | 'closed') => void,
+  notify: (next: 'connected' | 'disconnected' | 'closed') => void,
 ): Promise<void> {
   for await (const { type } of nc.status()) {
     if (type === 'disconnect') notify('disconnected')
@@ -286,8 +286,6 @@ async function watch(
   }
   notify('closed')
 }
-
-// Notices when the connection to the servers is lost for longer than a given time.
 
 export interface LongDisconnect {
   /** Resolves once there has been no connection for that long. */
@@ -297,6 +295,7 @@ export interface LongDisconnect {
   cancel(): void
 }
 
+/** Detects a disconnect that lasts longer than `ms`. */
 export function watchDisconnect(connection: ClusterConnection, clock: Clock, ms: number): LongDisconnect {
   let hasLasted = false
   let stopWaiting = () => {}
@@ -304,7 +303,7 @@ export function watchDisconnect(connection: ClusterConnection, clock: Clock, ms:
   const lasted = new Promise<void>(done => {
     resolve = done
   })
-  const look = () => {
+  const check = () => {
     stopWaiting()
     stopWaiting = connection.isConnected
       ? () => {}
@@ -313,8 +312,8 @@ export function watchDisconnect(connection: ClusterConnection, clock: Clock, ms:
           resolve()
         })
   }
-  const stopListening = connection.onChange(look)
-  look()
+  const stopListening = connection.onChange(check)
+  check()
   return {
     lasted,
     get hasLasted() {
@@ -333,9 +332,10 @@ export async function messagesAtOnce(consumer: Consumer, wanted: number): Promis
   return Math.max(1, Math.floor(Math.min(wanted, config.max_batch || wanted)))
 }
 
-// Waits for a reply only while there is a connection: a reply to a lost one never comes.
-
-/** @throws Error when there is no connection, or it is lost before the reply; what `ask` throws. */
+/**
+ * Waits for a reply only while connected, since a reply on a lost connection never arrives.
+ * @throws Error when there is no connection, or it is lost before the reply; what `ask` throws.
+ */
 export async function whileConnected<T>(connection: ClusterConnection, ask: () => Promise<T>): Promise<T> {
   if (!connection.isConnected) throw new Error('there is no connection')
   let end: (() => void) | undefined
@@ -350,35 +350,35 @@ export async function whileConnected<T>(connection: ClusterConnection, ask: () =
 }
 
 /** The longest time a server gets, in terms of `termMs`. */
-const PATIENCE_TERMS_MAX = 4
+const TIMEOUT_TERMS_MAX = 4
 
 /**
  * Leaves a server that responds but completes no work: it may be cut off from the leader. Each further server gets twice as long as
  * the one before, up to four terms, since a leader may have to be elected first.
  */
 export class StalledServer {
-  readonly #connection: Pick<ClusterConnection, 'goElsewhere'>
+  readonly #connection: Pick<ClusterConnection, 'switchServer'>
   readonly #termMs: number
-  #patienceMs: number
+  #timeoutMs: number
   #since: number
 
   /** @param now by the clock that is used for all calls. */
-  constructor(connection: Pick<ClusterConnection, 'goElsewhere'>, termMs: number, now: number) {
+  constructor(connection: Pick<ClusterConnection, 'switchServer'>, termMs: number, now: number) {
     this.#connection = connection
     this.#termMs = termMs
-    this.#patienceMs = termMs
+    this.#timeoutMs = termMs
     this.#since = now
   }
 
-  /** To be called repeatedly while nothing succeeds. @param heardAt when something succeeded last. */
-  leave(now: number, heardAt: number): void {
-    if (heardAt > this.#since) {
-      this.#since = heardAt
-      this.#patienceMs = this.#termMs
+  /** To be called repeatedly while nothing succeeds. @param succeededAt when something succeeded last. */
+  leave(now: number, succeededAt: number): void {
+    if (succeededAt > this.#since) {
+      this.#since = succeededAt
+      this.#timeoutMs = this.#termMs
     }
-    if (now - this.#since < this.#patienceMs) return
+    if (now - this.#since < this.#timeoutMs) return
     this.#since = now
-    this.#patienceMs = Math.min(2 * this.#patienceMs, PATIENCE_TERMS_MAX * this.#termMs)
-    this.#connection.goElsewhere()
+    this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_TERMS_MAX * this.#termMs)
+    this.#connection.switchServer()
   }
 }

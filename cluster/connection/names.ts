@@ -1,5 +1,6 @@
 /**
- * Names of subjects, streams and buckets in NATS. All begin with the name of the cluster, so several clusters fit one account.
+ * Names of subjects, streams and buckets in NATS, and the mapping from actors to shards. All names begin with the cluster's
+ * name, so several clusters can share an account.
  *
  * Invariant: the tokens of an address are used as tokens of a subject without change (`actors/model/address.ts`).
  */
@@ -34,10 +35,10 @@ export interface Names {
   readonly publishedOfAll: string
   /** A published event in the stream `EVENTS`. */
   event(address: Address, eventType: string): string
-  /** All images of a shard; the manifests; the chunks of one image. */
-  images(shard: number): string
+  /** All checkpoints of a shard; the manifests; the chunks of one checkpoint. */
+  checkpoints(shard: number): string
   checkpointManifest(shard: number): string
-  checkpointChunks(shard: number, image: string): string
+  checkpointChunks(shard: number, checkpoint: string): string
   reply(client: string, token: string): string
   /** A request that the owner of a shard answers. */
   owner(shard: number, verb: string): string
@@ -95,9 +96,9 @@ export function namesOf(name = 'perdure'): Names {
       `${name}.j.${incarnation}.${shard}.event.${rootTokens(address)}.${eventToken(eventType)}`,
     publishedOfAll: `${name}.j.*.*.event.>`,
     event: (address, eventType) => `${name}.event.${rootTokens(address)}.${eventToken(eventType)}`,
-    images: shard => `${name}.image.${shard}.>`,
+    checkpoints: shard => `${name}.image.${shard}.>`,
     checkpointManifest: shard => `${name}.image.${shard}.manifest`,
-    checkpointChunks: (shard, image) => `${name}.image.${shard}.chunks.${image}`,
+    checkpointChunks: (shard, checkpoint) => `${name}.image.${shard}.chunks.${checkpoint}`,
     reply: (client, token) => `${name}.r.${client}.${token}`,
     owner: (shard, verb) => `${name}.o.${shard}.${verb}`,
     begins: shard => `${name}.b.${shard}`,

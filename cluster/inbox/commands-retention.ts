@@ -3,7 +3,7 @@
  *
  * Invariants
  * - The message at a shard's read position is never purged: it proves later that the stream is the same.
- * - A position is reported only once the commit that holds it is in the log. The next owner of the shard reads on from that
+ * - A position is reported only once the commit that holds it is in the log. The next owner of the shard continues reading from that
  *   commit, so nothing else has to be stored before a purge.
  * - A position is purged one round after it was reported, since a log may lose what it acknowledged but had not synced.
  */
@@ -22,7 +22,7 @@ export interface CommandsRetentionDeps {
 export class CommandsRetention {
   readonly #deps: CommandsRetentionDeps
   /** Read positions reported in the round before. */
-  #given: ReadonlyMap<number, number> = new Map()
+  #reported: ReadonlyMap<number, number> = new Map()
   /** Sequences up to which messages were purged: of all shards, and of each. */
   #floor = 0
   readonly #purged = new Map<number, number>()
@@ -33,14 +33,14 @@ export class CommandsRetention {
 
   /**
    * One round. A shard that was not reported in the round before is left alone.
-   * @param places committed read positions of the shards owned here.
+   * @param positions committed read positions of the shards owned here.
    * @throws what the servers report; the next round continues.
    */
-  async forget(places: ReadonlyMap<number, InboxPosition>): Promise<void> {
-    const before = this.#given
-    this.#given = new Map([...places].map(([shard, { sequence }]) => [shard, sequence]))
-    const due = new Map([...before].filter(([shard]) => places.has(shard)))
-    await this.#forgetOfAll(due)
+  async forget(positions: ReadonlyMap<number, InboxPosition>): Promise<void> {
+    const before = this.#reported
+    this.#reported = new Map([...positions].map(([shard, { sequence }]) => [shard, sequence]))
+    const due = new Map([...before].filter(([shard]) => positions.has(shard)))
+    await this.#purgeAllShards(due)
     const span = await this.#span()
     for (const [shard, sequence] of due) {
       const from = Math.max(this.#floor, this.#purged.get(shard) ?? 0)
@@ -51,7 +51,7 @@ export class CommandsRetention {
   }
 
   /** Purging one shard's messages makes the server look at those of all shards. Purging the whole stream costs a tenth. */
-  async #forgetOfAll(due: ReadonlyMap<number, number>): Promise<void> {
+  async #purgeAllShards(due: ReadonlyMap<number, number>): Promise<void> {
     if (due.size < this.#deps.layout.shards) return
     const floor = Math.min(...due.values())
     if (floor <= this.#floor) return
@@ -63,8 +63,8 @@ export class CommandsRetention {
   async #span(): Promise<number> {
     const { connection, layout, limits } = this.#deps
     const { config, state } = await connection.jsm.streams.info(layout.names.commandsStream)
-    const isRoomy = config.max_bytes <= 0 || state.bytes < config.max_bytes / 8
-    return isRoomy ? limits.commandsPurgeSpan : 1
+    const hasSpace = config.max_bytes <= 0 || state.bytes < config.max_bytes / 8
+    return hasSpace ? limits.commandsPurgeSpan : 1
   }
 
   async #purge(what: { readonly filter?: string; readonly seq: number }): Promise<void> {

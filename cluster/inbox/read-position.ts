@@ -69,23 +69,23 @@ export class ReadPosition implements InboxPosition {
 /** A position within a message; its hash is that of the message. */
 class PositionWithin implements InboxPosition {
   readonly index: number
-  readonly #whole: ReadPosition
+  readonly #position: ReadPosition
 
-  constructor(whole: ReadPosition, index: number) {
-    this.#whole = whole
+  constructor(position: ReadPosition, index: number) {
+    this.#position = position
     this.index = index
   }
 
   get inbox(): InboxPosition['inbox'] {
-    return this.#whole.inbox
+    return this.#position.inbox
   }
 
   get sequence(): number {
-    return this.#whole.sequence
+    return this.#position.sequence
   }
 
   get hash(): string {
-    return this.#whole.hash
+    return this.#position.hash
   }
 }
 
@@ -150,8 +150,8 @@ export async function assertPosition(
 }
 
 /**
- * Read positions of a shard after the log was recreated. What shards had sent each other is gone with the former log. The
- * position in the stream of commands stays if it still holds, else that stream is read from its beginning.
+ * Read positions of a shard after the log was recreated. What shards had sent each other is gone with the previous log. The
+ * position in the command stream stays if it still holds, else that stream is read from its beginning.
  */
 export async function positionsAfterNewLog(
   taken: readonly InboxPosition[],
@@ -160,7 +160,7 @@ export async function positionsAfterNewLog(
   return [{ inbox: 'sends', sequence: 0, hash: '' }, ...(await commandsFromStart(taken, deps))]
 }
 
-/** The beginning of the stream of commands if the position in it no longer holds, else nothing. */
+/** The beginning of the command stream if the position in it no longer holds, else nothing. */
 export async function commandsFromStart(
   taken: readonly InboxPosition[],
   { connection, layout, shard }: PositionDeps,

@@ -3,7 +3,7 @@
  * engine, within limits, and gives each delivery its position in the stream.
  *
  * Invariants: each message is delivered once, in the stream's order. Before reading starts or continues, the message at the
- * last position must still be in its place, or reading ends with an error. What was committed is not known here: the engine
+ * last position must still be in the stream, or reading ends with an error. What was committed is not known here: the engine
  * passes the position to start after.
  */
 
@@ -29,7 +29,7 @@ import type { ClusterLayout } from '../streams/stream-plans.js'
 import { commandBatchSubject, unpackCommands } from '../wire/command-message.js'
 import { headerFields } from '../wire/header.js'
 import { type ReadDeps, readCommand, type StoredMessage } from '../wire/read-command.js'
-import { answerBytes } from '../wire/reply.js'
+import { encodeReply } from '../wire/reply.js'
 import { firstAfter, ReadPosition, readHeaders } from './read-position.js'
 import { type SessionDeps, StreamSession } from './stream-session.js'
 
@@ -45,14 +45,14 @@ export interface StreamInboxDeps {
    * that is possible.
    */
   admit(command: Command, until: string | undefined): Verdict
-  /** Sends an answer to the subject on which the sender waits. */
+  /** Sends a reply to the subject on which the sender waits. */
   reply(subject: string, bytes: Uint8Array): void
   /** Called once when reading cannot continue: LogMismatchError, or the connection was closed. */
   failed(error: unknown): void
 }
 
 /** Bytes that a server counts for a message besides its body, at the most. */
-const AROUND_BYTES = 64 * 1024
+const OVERHEAD_BYTES = 64 * 1024
 
 export class StreamInbox implements Inbox {
   readonly #deps: StreamInboxDeps
@@ -67,10 +67,10 @@ export class StreamInbox implements Inbox {
   /** How often the connection was lost or restored. */
   #changes = 0
   /** The most commands in one message since messages were last requested. */
-  #itemsMost = 1
+  #largestBatch = 1
   /** Messages in the stream after the last one read. */
   #waiting = 0
-  /** Why nothing can be committed at present. */
+  /** Why nothing can be committed right now. */
   #delay: string | undefined
   #stopListening = () => {}
   #listener: () => void = () => {}
@@ -124,16 +124,16 @@ export class StreamInbox implements Inbox {
   }
 
   /**
-   * Reports that nothing can be committed for want of space. Senders of commands that wait here, or arrive, get an error that
+   * Reports that nothing can be committed for lack of space. Senders of commands that wait here, or arrive, get an error that
    * says so; their commands are kept.
    * @param reason undefined: commits work again.
    */
   delayed(reason: string | undefined): void {
     this.#delay = reason
-    for (const delivery of this.#arrivals.all) this.#tellDelay(delivery)
+    for (const delivery of this.#arrivals.all) this.#reportDelay(delivery)
   }
 
-  #tellDelay({ command, settle }: Delivery): void {
+  #reportDelay({ command, settle }: Delivery): void {
     if (this.#delay === undefined) return
     settle({ ok: false, error: new JournalFullError(command.target, this.#delay, command.commandId) })
   }
@@ -196,13 +196,13 @@ export class StreamInbox implements Inbox {
     const session = this.#session
     if (session === undefined || session.isAsking) return
     const { limits, layout } = this.#deps
-    const share = Math.ceil(limits.clusterInboxCommandsMax / 2)
-    const shareBytes = Math.ceil(limits.clusterInboxBytesMax / 2)
-    if (this.#arrivals.held > share || this.#arrivals.bytes > shareBytes) return
-    const messages = Math.ceil(share / this.#itemsMost)
-    this.#itemsMost = 1
-    // The request must have room for the largest message, or that one would never arrive.
-    session.ask(messages, Math.max(shareBytes, layout.maxPayload + AROUND_BYTES))
+    const half = Math.ceil(limits.clusterInboxCommandsMax / 2)
+    const halfBytes = Math.ceil(limits.clusterInboxBytesMax / 2)
+    if (this.#arrivals.held > half || this.#arrivals.bytes > halfBytes) return
+    const messages = Math.ceil(half / this.#largestBatch)
+    this.#largestBatch = 1
+    // The request must have space for the largest message, or that one would never arrive.
+    session.ask(messages, Math.max(halfBytes, layout.maxPayload + OVERHEAD_BYTES))
   }
 
   #receive(message: Msg, sequence: number): void {
@@ -210,23 +210,23 @@ export class StreamInbox implements Inbox {
     if (before !== undefined && sequence < firstAfter(before)) return
     const { subject, data: body } = message
     const { headers, headersError } = readHeaders(() => message.headers)
-    const place = new ReadPosition(this.#deps.kind, { subject, sequence, body, headers })
-    this.#last = place
+    const position = new ReadPosition(this.#deps.kind, { subject, sequence, body, headers })
+    this.#last = position
     const from = sequence === before?.sequence ? (before.index ?? 0) : 0
-    if (this.#deps.kind === 'sends') return this.#receiveSent(message, place, from)
+    if (this.#deps.kind === 'sends') return this.#receiveSent(message, position, from)
     const wrapped = commandBatchSubject(subject)
     const items = wrapped === undefined ? undefined : unpackCommands(body)
     if (wrapped === undefined || !items?.every(({ key }) => this.#isHere(`${wrapped.type}/${key}`))) {
       return this.#receiveCommand(
         { subject, sequence, fields: headerFields(headers), body, headersError },
-        place,
+        position,
       )
     }
-    this.#itemsMost = Math.max(this.#itemsMost, items.length)
+    this.#largestBatch = Math.max(this.#largestBatch, items.length)
     for (let index = from; index < items.length; index++) {
       const { key, fields, body } = items[index]!
       const command = { subject: wrapped.prefix + key, sequence, item: index, fields, body }
-      this.#receiveCommand(command, index === items.length - 1 ? place : place.upTo(index + 1))
+      this.#receiveCommand(command, index === items.length - 1 ? position : position.upTo(index + 1))
     }
   }
 
@@ -235,20 +235,20 @@ export class StreamInbox implements Inbox {
     return shardOf(root, layout.shards) === shard
   }
 
-  #receiveCommand(message: StoredMessage, place: InboxPosition): void {
+  #receiveCommand(message: StoredMessage, position: InboxPosition): void {
     const { command, refusal, replyTo, until, isBare } = readCommand(message, this.#readDeps)
     const delivery: Delivery = {
       command,
       bytes: message.body.length + message.subject.length,
-      place,
+      place: position,
       wantsNoReply: replyTo === undefined,
       until,
-      settle: answer => {
-        if (replyTo !== undefined) this.#deps.reply(replyTo, answerBytes(answer, isBare))
+      settle: outcome => {
+        if (replyTo !== undefined) this.#deps.reply(replyTo, encodeReply(outcome, isBare))
       },
     }
     this.#arrivals.push(delivery, refusal ?? this.#verdict(command, until))
-    this.#tellDelay(delivery)
+    this.#reportDelay(delivery)
   }
 
   #verdict(command: Command, until: string | undefined): Verdict {
@@ -260,11 +260,11 @@ export class StreamInbox implements Inbox {
   }
 
   /** @param from how many of the message's commands were taken before. */
-  #receiveSent({ subject, data: body }: Msg, place: ReadPosition, from: number): void {
+  #receiveSent({ subject, data: body }: Msg, position: ReadPosition, from: number): void {
     const read = readSentCommands(body)
     if ('found' in read) {
-      const message = { subject, sequence: place.sequence, body }
-      return this.#arrivals.push(unreadable(message, read.found, place), undefined)
+      const message = { subject, sequence: position.sequence, body }
+      return this.#arrivals.push(unreadable(message, read.found, position), undefined)
     }
     const { commands } = read
     const bytes = Math.ceil((body.length + subject.length) / commands.length)
@@ -272,7 +272,7 @@ export class StreamInbox implements Inbox {
       if (index < from) continue
       // A message may be split between two commits, so each command has a position of its own.
       const isLast = index === commands.length - 1
-      const reached = place.fixed(isLast ? undefined : index + 1)
+      const reached = position.fixed(isLast ? undefined : index + 1)
       this.#arrivals.push({ command, bytes, wantsNoReply: true, settle: () => {}, place: reached }, undefined)
     }
   }
@@ -320,22 +320,19 @@ export class StreamInbox implements Inbox {
 function unreadable(
   { subject, sequence, body }: Omit<StoredMessage, 'fields'>,
   found: string,
-  place: InboxPosition,
+  position: InboxPosition,
 ): Delivery {
   const target = `${encodeToken('$sent')}/${sequence}`
   const event = { type: '$unreadable', subject, sequence, body: new Uint8Array(body) }
   return {
     command: { kind: 'message', commandId: `${subject}.${sequence}`, target, event },
     bytes: body.length + subject.length,
-    place,
+    place: position,
     refusal: new InvalidEventError(target, 'a list of commands from another shard', found),
     wantsNoReply: true,
     settle: () => {},
   }
 }
-
-// Deliveries that have arrived and were not taken yet. They are taken in the order of their messages, although the
-// asynchronous checks of some may take longer than others.
 
 /** Result of checking a command: undefined, or the error it is refused with. */
 export type Verdict = PerdureError | undefined | Promise<PerdureError | undefined>
@@ -345,6 +342,10 @@ interface Arrival {
   isChecked: boolean
 }
 
+/**
+ * Buffers deliveries until the engine takes them. They leave in stream order, even when asynchronous validation finishes out
+ * of order.
+ */
 export class Arrivals {
   readonly #onReady: () => void
   #arrived: (Arrival | undefined)[] = []
@@ -430,8 +431,6 @@ function unchecked({ command }: Delivery, error: unknown): PerdureError {
   return new UnavailableError(`the command could not be validated: ${reason}`, command.target)
 }
 
-// Reads a message with commands from another shard, as `log/commit-messages.ts` writes it.
-
 const KINDS: Readonly<Record<Command['kind'], true>> = {
   start: true,
   message: true,
@@ -440,15 +439,19 @@ const KINDS: Readonly<Record<Command['kind'], true>> = {
   operator: true,
 }
 
-/** Never throws. */
+/**
+ * Reads a message with commands from another shard, as `log/commit-messages.ts` writes it.
+ *
+ * Never throws.
+ */
 export function readSentCommands(
   body: Uint8Array,
 ): { readonly commands: readonly Command[] } | { readonly found: string } {
   try {
     const commands = decode(body)
     if (!Array.isArray(commands) || commands.length === 0) return { found: 'no list' }
-    const odd = commands.findIndex(one => !isCommand(one))
-    return odd === -1 ? { commands } : { found: `a list whose item ${odd} is not a command` }
+    const invalid = commands.findIndex(one => !isCommand(one))
+    return invalid === -1 ? { commands } : { found: `a list whose item ${invalid} is not a command` }
   } catch (error) {
     return { found: toErrorValue(error).message }
   }

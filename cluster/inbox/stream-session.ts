@@ -2,7 +2,7 @@
  * Reads messages of one stream on some subjects, in order, through one consumer. The session ends, once, when a message may
  * have been missed: the consumer or a delivery is lost, or the server is silent. The caller then opens another.
  *
- * Invariants: the message at the starting position is found in its place before anything is delivered; only what was requested
+ * Invariants: the message at the starting position is found unchanged before anything is delivered; only what was requested
  * is delivered, and requests are bounded in messages and bytes.
  */
 import { AckPolicy, type ConsumerInfo, DeliverPolicy } from '@nats-io/jetstream'
@@ -50,11 +50,11 @@ export class StreamSession {
   #delivered = 0
   /** Number of the last request. Each is answered on a subject of its own. */
   #requests = 0
-  /** Messages of the present request that are still to come; 0: there is no request. */
+  /** Messages of the current request that are still to come; 0: there is no request. */
   #due = 0
   #isOver = false
   /** Whether anything came from the server since the last check. */
-  #wasHeard = true
+  #hasReceived = true
   #missed = 0
   #cancelWatch: () => void
 
@@ -123,13 +123,13 @@ export class StreamSession {
     const subject = `$JS.API.CONSUMER.MSG.NEXT.${stream}.${this.#consumer}`
     this.#due = messages
     this.#requests++
-    this.#wasHeard = true
+    this.#hasReceived = true
     this.#missed = 0
     if (connection.nc.isClosed()) return this.#lose('the connection is closed')
-    connection.nc.publish(subject, JSON.stringify(request), { reply: this.#answers })
+    connection.nc.publish(subject, JSON.stringify(request), { reply: this.#replySubject })
   }
 
-  get #answers(): string {
+  get #replySubject(): string {
     return `${this.#inbox}.${this.#requests}`
   }
 
@@ -145,7 +145,7 @@ export class StreamSession {
   }
 
   #take(message: Msg): void {
-    this.#wasHeard = true
+    this.#hasReceived = true
     if (this.#isOver) return
     if (message.subject.startsWith(this.#inbox)) return this.#takeStatus(message)
     const { delivery, sequence, waiting } = numbersOf(message.reply ?? '')
@@ -159,7 +159,7 @@ export class StreamSession {
   }
 
   #takeStatus({ subject, headers }: Msg): void {
-    if (this.#due === 0 || subject !== this.#answers) return
+    if (this.#due === 0 || subject !== this.#replySubject) return
     const code = headers?.code
     const description = headers?.description ?? ''
     if (code === HEARTBEAT) {
@@ -173,12 +173,12 @@ export class StreamSession {
     this.#deps.onIdle()
   }
 
-  /** Checks regularly whether the server was heard. A long turn of this process does not count as silence. */
+  /** Checks regularly whether anything arrived from the server. A long turn of this process does not count as silence. */
   #watch(): () => void {
     const { clock, limits } = this.#deps
     return clock.after(limits.clusterInboxHeartbeatMs, () => {
-      this.#missed = this.#wasHeard || !this.isAsking ? 0 : this.#missed + 1
-      this.#wasHeard = false
+      this.#missed = this.#hasReceived || !this.isAsking ? 0 : this.#missed + 1
+      this.#hasReceived = false
       if (this.#missed >= MISSED_MAX) return this.#lose(`${this.#missed} heartbeats missed`)
       this.#cancelWatch = this.#watch()
     })

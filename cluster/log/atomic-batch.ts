@@ -8,10 +8,10 @@ import { nuid } from '@nats-io/transport-node'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
-import type { Expected } from '../requests/pending-request.js'
+import type { AwaitedReply } from '../requests/pending-request.js'
 import type { Requests } from '../requests/requests.js'
 import { isFull } from '../streams/check-streams.js'
-import { WrittenHeaders } from '../wire/header.js'
+import { EncodedHeaders } from '../wire/header.js'
 import { HEADER, type LogMessage } from './log-message.js'
 
 /** A message, and the condition under which it may be written. */
@@ -56,9 +56,9 @@ export async function publishBatch(
 ): Promise<BatchOutcome> {
   if (!connection.isConnected) return { kind: 'unknown', why: 'there is no connection' }
   const batch = messages.length === 1 ? undefined : nuid.next()
-  let answer: Expected | undefined
+  let ack: AwaitedReply | undefined
   try {
-    answer = requests.expect('the log', limits.clusterAckMs)
+    ack = requests.expect('the log', limits.clusterAckMs)
     for (const [index, { message, follows }] of messages.entries()) {
       const isLast = index === messages.length - 1
       const fields = [
@@ -67,21 +67,21 @@ export async function publishBatch(
         ...message.headers,
       ]
       connection.nc.publish(message.subject, message.body, {
-        headers: new WrittenHeaders(fields),
-        ...(isLast ? { reply: answer.subject } : {}),
+        headers: new EncodedHeaders(fields),
+        ...(isLast ? { reply: ack.subject } : {}),
       })
     }
-    return outcomeOf(replyIn(await answer.answer), messages.length)
+    return outcomeOf(replyIn(await ack.reply), messages.length)
   } catch (error) {
-    answer?.cancel()
+    ack?.cancel()
     return { kind: 'unknown', why: messageOf(error) }
   }
 }
 
-function batchFields(batch: string, place: number, isLast: boolean): [string, string][] {
+function batchFields(batch: string, sequence: number, isLast: boolean): [string, string][] {
   const fields: [string, string][] = [
     ['Nats-Batch-Id', batch],
-    ['Nats-Batch-Sequence', `${place}`],
+    ['Nats-Batch-Sequence', `${sequence}`],
   ]
   if (isLast) fields.push(['Nats-Batch-Commit', '1'])
   return fields

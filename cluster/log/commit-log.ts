@@ -2,7 +2,7 @@
  * The cluster's log as one member writes to it: claims of shards, and commits of the shards it has claimed.
  *
  * This is the fence between owners: a commit is accepted only if it follows the last message of its shard's owner. After a
- * claim by another member every append of the former owner fails, whatever its lease says. The server checks the
+ * claim by another member every append of the previous owner fails, whatever its lease says. The server checks the
  * condition, which atomic-batch.ts sets as `Nats-Expected-Last-Subject-Sequence`.
  */
 import { headers, nuid } from '@nats-io/transport-node'
@@ -20,13 +20,13 @@ import {
   type CommitDeps,
   type CommitForm,
   type CommitWriter,
-  claimWriting,
-  commitWriting,
-  type LogWriting,
+  type PreparedAppend,
+  prepareClaim,
+  prepareCommit,
 } from './commit-messages.js'
+import type { ClusterObserver, LogStorage } from './in-flight-commits.js'
 import { type Followed, type InFlightCommit, InFlightCommits } from './in-flight-commits.js'
 import { HEADER, positionOf, type StoredLogMessage } from './log-message.js'
-import type { ClusterObserver, LogStorage } from './observer.js'
 import { type LogDeps, lastMessage, messageAt } from './stream-reads.js'
 import { verifyPosition } from './verify-position.js'
 
@@ -57,7 +57,7 @@ export interface ShardLog {
   readonly claimed: LogPosition
   /**
    * Durable when it resolves. Only one append at a time.
-   * @param before states after the commit before, which every reader has; absent: every record is written whole.
+   * @param before states after the commit before, which every reader has; absent: every record is written in full.
    * @throws FencedError when another member has claimed the shard: nothing was written, nor can be later.
    * CommitTooLargeError: nothing was written. UnavailableError when the shard was released or the connection closed before
    * the outcome was known: only the log can tell it. LogMismatchError when the stream was replaced or truncated.
@@ -74,10 +74,10 @@ export class ClusterCommitLog {
   constructor(deps: CommitLogDeps) {
     this.#deps = deps
     const { connection, layout, member, clock, limits } = deps
-    // Separate from the client's requests, so that these cannot use up all places; unique, so that replies to a former
+    // Separate from the client's requests, so that these cannot use up all slots; unique, so that replies to a previous
     // process with the same member id are not taken for its own.
-    const answers = `${layout.names.name}.r.${member}.${nuid.next()}`
-    const requests = new Requests({ nc: connection.nc, answers, clock, limits })
+    const replyPrefix = `${layout.names.name}.r.${member}.${nuid.next()}`
+    const requests = new Requests({ nc: connection.nc, replyPrefix, clock, limits })
     connection.onChange(state => {
       if (state !== 'connected') requests.lose()
     })
@@ -116,10 +116,10 @@ export class ClusterCommitLog {
       last?.incarnation === this.#deps.layout.incarnation
         ? { sequence: last.sequence + last.chunks - 1, commitId: last.commitId }
         : undefined
-    const writing = claimWriting(this.#deps, shard, epoch, nuid.next())
-    const appendOutcome = await this.#inFlightCommits.append({ writing, follows }).outcome
+    const prepared = prepareClaim(this.#deps, shard, epoch, nuid.next())
+    const appendOutcome = await this.#inFlightCommits.append({ prepared, follows }).outcome
     if (appendOutcome.kind === 'lost') return undefined
-    return new OwnedShard(this.#deps, this.#inFlightCommits, epoch, writing, appendOutcome.sequence)
+    return new OwnedShard(this.#deps, this.#inFlightCommits, epoch, prepared, appendOutcome.sequence)
   }
 
   async #firstChunk(last: StoredLogMessage): Promise<StoredLogMessage> {
@@ -148,7 +148,7 @@ class OwnedShard implements ShardLog {
     deps: CommitLogDeps,
     inFlightCommits: InFlightCommits,
     epoch: number,
-    claim: LogWriting,
+    claim: PreparedAppend,
     sequence: number,
   ) {
     this.#deps = deps
@@ -165,14 +165,14 @@ class OwnedShard implements ShardLog {
     if (this.#inFlightCommit !== undefined)
       throw new Error(`shard ${this.#shard}: a commit is already in flight`)
     const bytes = this.#writer.pack(commit, before)
-    const writing = commitWriting(this.#deps, this.#shard, this.#epoch, nuid.next(), commit, bytes)
+    const prepared = prepareCommit(this.#deps, this.#shard, this.#epoch, nuid.next(), commit, bytes)
     const { incarnation } = this.#deps.layout
     try {
-      this.#inFlightCommit = this.#inFlightCommits.append({ writing, follows: this.#follows })
+      this.#inFlightCommit = this.#inFlightCommits.append({ prepared, follows: this.#follows })
       const appendOutcome = await this.#inFlightCommit.outcome
       if (appendOutcome.kind === 'lost') throw new FencedError(this.#shard, appendOutcome.to, this.#epoch)
-      this.#follows = { sequence: appendOutcome.sequence + writing.chunks - 1, commitId: writing.commitId }
-      return { incarnation, sequence: appendOutcome.sequence, hash: writing.hash }
+      this.#follows = { sequence: appendOutcome.sequence + prepared.chunks - 1, commitId: prepared.commitId }
+      return { incarnation, sequence: appendOutcome.sequence, hash: prepared.hash }
     } catch (error) {
       this.#failure = error instanceof Error ? error : new Error(String(error))
       throw error
@@ -187,12 +187,14 @@ class OwnedShard implements ShardLog {
   }
 }
 
-// Sends results of attempts to a shard that has moved to another owner since they began; also the message that no result will
-// come. They are written to the log as commands from the shard to itself, so the new owner reads them in its second inbox.
-// Sending one twice does no harm: the token tells whether it still counts.
-
-/** Durable when it resolves. @throws UnavailableError */
-export async function sendLate(
+/**
+ * Sends a command to a shard through the log, so that its current owner reads it in the `sends` inbox. Used for results of
+ * attempts whose shard has moved, and for the notice that no result will come. Duplicates are harmless: the attempt's token
+ * decides whether a result still counts.
+ *
+ * Durable when it resolves. @throws UnavailableError
+ */
+export async function sendThroughLog(
   { connection, layout, limits }: LogDeps & { readonly limits: Limits },
   shard: number,
   command: Command,

@@ -18,7 +18,7 @@ export interface CommitDeps {
 }
 
 /** The messages of one append. A position in the log names the first, and the append's condition is checked on it. */
-export interface LogWriting {
+export interface PreparedAppend {
   readonly commitId: string
   readonly shard: number
   readonly messages: readonly LogMessage[]
@@ -33,14 +33,14 @@ export interface LogWriting {
  * @param bytes the encoded commit.
  * @throws CommitTooLargeError when it does not fit one batch.
  */
-export function commitWriting(
+export function prepareCommit(
   deps: CommitDeps,
   shard: number,
   epoch: number,
   commitId: string,
   commit: Commit,
   bytes: Buffer,
-): LogWriting {
+): PreparedAppend {
   const bodyBytesMax = deps.layout.maxPayload - deps.limits.clusterHeadroomBytes
   const chunks = chunksOf(bytes, bodyBytesMax)
   const subject = deps.layout.names.commit(deps.layout.incarnation, shard)
@@ -60,7 +60,12 @@ export function commitWriting(
 }
 
 /** The message by which a member claims a shard. */
-export function claimWriting(deps: CommitDeps, shard: number, epoch: number, commitId: string): LogWriting {
+export function prepareClaim(
+  deps: CommitDeps,
+  shard: number,
+  epoch: number,
+  commitId: string,
+): PreparedAppend {
   const subject = deps.layout.names.commit(deps.layout.incarnation, shard)
   const message = {
     subject,
@@ -88,16 +93,16 @@ function headers(
 
 function checked(
   { limits }: Pick<CommitDeps, 'limits'>,
-  writing: Omit<LogWriting, 'bytes' | 'hash'>,
-): LogWriting {
-  const { shard, messages, commitId } = writing
+  prepared: Omit<PreparedAppend, 'bytes' | 'hash'>,
+): PreparedAppend {
+  const { shard, messages, commitId } = prepared
   const bytes = messages.reduce((sum, message) => sum + message.body.length, 0)
   if (messages.length > limits.clusterBatchMessagesMax)
     throw new CommitTooLargeError(shard, 'messages', messages.length, limits.clusterBatchMessagesMax)
   if (bytes > limits.clusterCommitBytesMax)
     throw new CommitTooLargeError(shard, 'bytes', bytes, limits.clusterCommitBytesMax)
   const first = messages[0]!
-  return { bytes, hash: messageHash(first.subject, first.body, commitId), ...writing }
+  return { bytes, hash: messageHash(first.subject, first.body, commitId), ...prepared }
 }
 
 function chunksOf(bytes: Buffer, max: number): Buffer[] {
@@ -172,8 +177,7 @@ function eventMessage(
   }
 }
 
-// How commits are encoded in the log. Implemented by the journal and passed in by the runtime.
-
+/** How commits are encoded in the log. Implemented by the journal and passed in by the runtime. */
 export interface CommitForm {
   /** A writer for the commits of one shard since a claim, in order. */
   writer(): CommitWriter
@@ -183,7 +187,7 @@ export interface CommitForm {
 
 export interface CommitWriter {
   /**
-   * @param before states that every reader will have; absent: every record is written whole.
+   * @param before states that every reader will have; absent: every record is written in full.
    * @throws UnserialisableError when something in it cannot be restored.
    */
   pack(commit: Commit, before?: StatesBefore): Buffer

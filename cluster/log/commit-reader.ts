@@ -1,6 +1,6 @@
 /**
  * Follows the commits of a shard in the log, for standbys and for taking a shard over. It works in sessions: each checks that
- * the log still holds the last commit that was read, then reads on until the connection or its consumer is lost.
+ * the log still holds the last commit that was read, then continues reading until the connection or its consumer is lost.
  *
  * Invariants: at most one page of messages is read ahead; each commit is passed on once; a commit that does not follow the one
  * before ends the reading with an error.
@@ -90,7 +90,7 @@ class LogCommitReader implements CommitReader {
     await new Promise<void>((resolve, reject) => {
       if (this.#failure !== undefined) return reject(this.#failure.error)
       this.#waiters.add({ sequence, resolve, reject })
-      this.#tellWaiters()
+      this.#notifyWaiters()
     })
   }
 
@@ -100,7 +100,7 @@ class LogCommitReader implements CommitReader {
   }
 
   /** Does nothing until the first session has checked the log. */
-  #tellWaiters(): void {
+  #notifyWaiters(): void {
     for (const waiter of this.#waiters) {
       if (waiter.sequence > this.#assembly.sequence || !this.#isAttached) continue
       this.#waiters.delete(waiter)
@@ -162,7 +162,7 @@ class LogCommitReader implements CommitReader {
     else if (after === undefined) this.#assembly.startAfter(undefined)
     else this.#assembly.startAfter(await verifyPosition(this.#deps, this.#shard, after))
     this.#isAttached = true
-    this.#tellWaiters()
+    this.#notifyWaiters()
   }
 
   async #consumer(): Promise<Consumer> {
@@ -211,7 +211,7 @@ class LogCommitReader implements CommitReader {
     } catch (error) {
       throw new ReadingError(error)
     }
-    this.#tellWaiters()
+    this.#notifyWaiters()
   }
 }
 
@@ -221,10 +221,6 @@ class ReadingError extends Error {
     super('reading cannot continue', { cause })
   }
 }
-
-// Assembles commits from the messages on a shard's commit subject, and checks that each follows the one before.
-//
-// Invariant: nothing is left out between two commits it returns; a message that does not follow the last one is refused.
 
 /** A commit or a claim as read from the log. */
 export interface ReadCommit {
@@ -242,6 +238,11 @@ interface Link {
   readonly sequence: number
 }
 
+/**
+ * Assembles commits from the messages on a shard's commit subject, and checks that each follows the one before.
+ *
+ * Invariant: nothing is left out between two commits it returns; a message that does not follow the last one is refused.
+ */
 export class CommitAssembly {
   readonly #form: CommitForm
   readonly #where: { readonly stream: string; readonly shard: number }
@@ -254,7 +255,7 @@ export class CommitAssembly {
     this.#where = where
   }
 
-  /** Sequence of the last message of the last whole commit; 0 for none. */
+  /** Sequence of the last message of the last complete commit; 0 for none. */
   get sequence(): number {
     return this.#last?.sequence ?? 0
   }
@@ -284,10 +285,10 @@ export class CommitAssembly {
     else this.#checkNext(message)
     this.#chunks.push(message)
     if (message.chunk < message.chunks) return undefined
-    return this.#whole()
+    return this.#assemble()
   }
 
-  #whole(): ReadCommit {
+  #assemble(): ReadCommit {
     const chunks = this.#chunks
     const [first, last] = [chunks[0]!, chunks.at(-1)!]
     this.#chunks = []

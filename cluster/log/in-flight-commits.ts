@@ -13,9 +13,8 @@ import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Requests } from '../requests/requests.js'
 import { type BatchOutcome, type ExpectingMessage, publishBatch } from './atomic-batch.js'
-import type { LogWriting } from './commit-messages.js'
+import type { PreparedAppend } from './commit-messages.js'
 import type { StoredLogMessage } from './log-message.js'
-import type { ClusterObserver, LogStorage } from './observer.js'
 import { type LogDeps, logState, messageAfter, messageAt } from './stream-reads.js'
 import { whyMissing } from './verify-position.js'
 
@@ -30,7 +29,7 @@ export interface Followed {
 }
 
 export interface Append {
-  readonly writing: LogWriting
+  readonly prepared: PreparedAppend
   /** The message it must follow on the commit subject; undefined: it is the first. */
   readonly follows: Followed | undefined
 }
@@ -45,7 +44,7 @@ export interface InFlightCommitsDeps extends LogDeps {
 
 /** An append whose outcome is open or was just reported. */
 export class InFlightCommit implements Append {
-  readonly writing: LogWriting
+  readonly prepared: PreparedAppend
   readonly follows: Followed | undefined
   /**
    * @throws UnavailableError when it was given up, or the connection closed, before the outcome was known;
@@ -59,8 +58,8 @@ export class InFlightCommit implements Append {
   #resolve: (appendOutcome: AppendOutcome) => void = () => {}
   #reject: (error: Error) => void = () => {}
 
-  constructor({ writing, follows }: Append) {
-    this.writing = writing
+  constructor({ prepared, follows }: Append) {
+    this.prepared = prepared
     this.follows = follows
     this.outcome = new Promise((resolve, reject) => {
       this.#resolve = resolve
@@ -80,7 +79,7 @@ export class InFlightCommit implements Append {
 
   /** Reports an error because nobody waits any more. The commit may still be written. */
   giveUp(): void {
-    const { shard } = this.writing
+    const { shard } = this.prepared
     this.fail(new UnavailableError(`shard ${shard} was released while a commit was in flight`))
   }
 }
@@ -122,10 +121,10 @@ export class InFlightCommits {
   /** Sends appends of one message separately. There are never more than shards, since each has one append at a time. */
   #sendAlone(): void {
     if (this.#deps.layout.durability.replicas > 1) return
-    const lone = this.#waiting.filter(({ writing }) => writing.messages.length === 1)
-    if (lone.length > this.#deps.limits.clusterLoneAppendsMax) return
-    this.#waiting = this.#waiting.filter(({ writing }) => writing.messages.length > 1)
-    for (const append of lone) void this.#send([append])
+    const singles = this.#waiting.filter(({ prepared }) => prepared.messages.length === 1)
+    if (singles.length > this.#deps.limits.clusterLoneAppendsMax) return
+    this.#waiting = this.#waiting.filter(({ prepared }) => prepared.messages.length > 1)
+    for (const append of singles) void this.#send([append])
   }
 
   #gather(): InFlightCommit[] {
@@ -133,9 +132,9 @@ export class InFlightCommits {
     let messages = 0
     let bytes = 0
     let count = 0
-    for (const { writing } of this.#waiting) {
-      messages += writing.messages.length
-      bytes += writing.bytes
+    for (const { prepared } of this.#waiting) {
+      messages += prepared.messages.length
+      bytes += prepared.bytes
       if (count > 0 && (messages > clusterBatchMessagesMax || bytes > clusterBatchBytesMax)) break
       count++
     }
@@ -152,7 +151,7 @@ export class InFlightCommits {
 
   async #sendUntilWritten(appends: readonly InFlightCommit[]): Promise<void> {
     const { connection, limits, clock } = this.#deps
-    const oddSince = new Map<Append, number>()
+    const mismatchSince = new Map<Append, number>()
     let open = appends
     for (;;) {
       if (!connection.isConnected) await connection.connected()
@@ -160,29 +159,29 @@ export class InFlightCommits {
       if (open.length === 0) return
       const outcome = await this.#publish(open)
       if (outcome.kind === 'stored') return resolveAll(open, outcome.first)
-      if (outcome.kind === 'impossible') return await this.#apart(open, outcome)
-      const left = await this.#settle(open)
+      if (outcome.kind === 'impossible') return await this.#sendSeparately(open, outcome)
+      const left = await this.#lookUpOutcomes(open)
       if (outcome.kind === 'full') {
-        await this.#waitForRoom(left, outcome.why)
+        await this.#waitForSpace(left, outcome.why)
         // Separately, since a smaller one may still fit.
         if (left.length > 1) return void (await Promise.all(left.map(one => this.#send([one]))))
         open = left
         continue
       }
       const isStuck = left.length === open.length
-      open = isStuck ? await this.#inTheLog(left, oddSince) : left
+      open = isStuck ? await this.#failMismatched(left, mismatchSince) : left
       if (isStuck || outcome.kind === 'unknown')
         await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
     }
   }
 
-  async #waitForRoom(appends: readonly InFlightCommit[], why: string): Promise<void> {
+  async #waitForSpace(appends: readonly InFlightCommit[], why: string): Promise<void> {
     const { clock, limits, layout, storage } = this.#deps
     const reason = `NATS has no space left in stream ${layout.names.journalStream}: ${why}`
     for (const append of appends) {
       if (append.isHeldUp) continue
       append.isHeldUp = true
-      const { shard } = append.writing
+      const { shard } = append.prepared
       storage?.fails('cluster', reason, shard)
       const end = () => storage?.works('cluster', shard)
       append.outcome.then(end, end)
@@ -194,20 +193,20 @@ export class InFlightCommits {
     const { clock, observer } = this.#deps
     const messages = messagesOf(appends)
     if (observer === undefined) return publishBatch(this.#deps, messages)
-    const began = clock.elapsed()
+    const startedMs = clock.elapsed()
     const outcome = await publishBatch(this.#deps, messages)
     observer.appended({
       outcome: outcome.kind,
       commits: appends.length,
       messages: messages.length,
-      bytes: appends.reduce((sum, { writing }) => sum + writing.bytes, 0),
-      ms: clock.elapsed() - began,
+      bytes: appends.reduce((sum, { prepared }) => sum + prepared.bytes, 0),
+      ms: clock.elapsed() - startedMs,
     })
     return outcome
   }
 
   /** Sends each append separately, so that one that can never be written does not stop the others. */
-  async #apart(
+  async #sendSeparately(
     appends: readonly InFlightCommit[],
     { why }: BatchOutcome & { kind: 'impossible' },
   ): Promise<void> {
@@ -218,23 +217,23 @@ export class InFlightCommits {
       only!.fail(
         new SetupError(
           'StreamMismatch',
-          `stream ${stream} rejected a commit of shard ${only!.writing.shard}: ${why}`,
-          { stream, shard: only!.writing.shard, found: why },
+          `stream ${stream} rejected a commit of shard ${only!.prepared.shard}: ${why}`,
+          { stream, shard: only!.prepared.shard, found: why },
         ),
       )
   }
 
   /** Looks up what follows in the log for each append. Returns those whose outcome is still open. */
-  async #settle(appends: readonly InFlightCommit[]): Promise<readonly InFlightCommit[]> {
+  async #lookUpOutcomes(appends: readonly InFlightCommit[]): Promise<readonly InFlightCommit[]> {
     await Promise.all(
       appends.map(async append => {
-        const { writing, follows } = append
-        const next = await messageAfter(this.#deps, writing.shard, follows?.sequence ?? 0).catch(
+        const { prepared, follows } = append
+        const next = await messageAfter(this.#deps, prepared.shard, follows?.sequence ?? 0).catch(
           () => undefined,
         )
         if (next === undefined) return
         append.resolve(
-          next.commitId === writing.commitId
+          next.commitId === prepared.commitId
             ? { kind: 'written', sequence: next.sequence }
             : { kind: 'lost', to: next },
         )
@@ -247,20 +246,20 @@ export class InFlightCommits {
    * For appends that were refused although nothing has taken their place: the stream may have been replaced or truncated. Fails
    * those for which that stays so for `clusterLagMsMax`, since a new leader may not have applied all it holds. Returns the rest.
    */
-  async #inTheLog(
+  async #failMismatched(
     appends: readonly InFlightCommit[],
-    oddSince: Map<Append, number>,
+    mismatchSince: Map<Append, number>,
   ): Promise<readonly InFlightCommit[]> {
     const { clock, limits } = this.#deps
     const kept = await Promise.all(
       appends.map(async append => {
         const mismatch = await this.#mismatch(append).catch(() => undefined)
         if (mismatch === undefined) {
-          oddSince.delete(append)
+          mismatchSince.delete(append)
           return true
         }
-        const since = oddSince.get(append) ?? clock.elapsed()
-        oddSince.set(append, since)
+        const since = mismatchSince.get(append) ?? clock.elapsed()
+        mismatchSince.set(append, since)
         if (clock.elapsed() - since < limits.clusterLagMsMax) return true
         append.fail(mismatch)
         return false
@@ -269,7 +268,7 @@ export class InFlightCommits {
     return appends.filter((_, index) => kept[index])
   }
 
-  async #mismatch({ writing, follows }: Append): Promise<LogMismatchError | undefined> {
+  async #mismatch({ prepared, follows }: Append): Promise<LogMismatchError | undefined> {
     const { names, journalCreated } = this.#deps.layout
     const there = follows === undefined ? undefined : await messageAt(this.#deps, follows.sequence)
     if (follows !== undefined && typeof there === 'object' && there.commitId === follows.commitId)
@@ -280,13 +279,13 @@ export class InFlightCommits {
       follows === undefined
         ? `the stream created at ${journalCreated}`
         : `message ${follows.sequence} of commit ${follows.commitId}`
-    return new LogMismatchError(kind, { stream: names.journalStream, shard: writing.shard }, expected, found)
+    return new LogMismatchError(kind, { stream: names.journalStream, shard: prepared.shard }, expected, found)
   }
 }
 
 function messagesOf(appends: readonly Append[]): ExpectingMessage[] {
-  return appends.flatMap(({ writing, follows }) =>
-    writing.messages.map((message, index) => ({
+  return appends.flatMap(({ prepared, follows }) =>
+    prepared.messages.map((message, index) => ({
       message,
       follows: index === 0 ? (follows?.sequence ?? 0) : undefined,
     })),
@@ -297,6 +296,28 @@ function resolveAll(appends: readonly InFlightCommit[], first: number): void {
   let sequence = first
   for (const append of appends) {
     append.resolve({ kind: 'written', sequence })
-    sequence += append.writing.messages.length
+    sequence += append.prepared.messages.length
   }
+}
+
+/** One message, or atomic batch of several, that was sent to the log, and its outcome. */
+export interface LogAppendReport {
+  readonly outcome: BatchOutcome['kind']
+  /** Commits and claims in it, each of a different shard. */
+  readonly commits: number
+  readonly messages: number
+  readonly bytes: number
+  /** Until the reply, or until the wait for it ended. */
+  readonly ms: number
+}
+
+/** Notified of whether the servers have space for a shard's commits. */
+export interface LogStorage {
+  fails(location: 'cluster', reason: string, shard: number): void
+  works(location: 'cluster', shard: number): void
+}
+
+/** Receives a member's appends to the log, for metrics. Without an observer nothing is measured. */
+export interface ClusterObserver {
+  appended(inFlightCommit: LogAppendReport): void
 }

@@ -68,16 +68,16 @@ export function storedMessage({
   headers,
   body,
 }: RawMessage): StoredLogMessage | undefined {
-  const place = journalSubject(subject)
+  const parts = journalSubject(subject)
   const [chunk, chunks] = (headers?.get(HEADER.chunk) ?? '').split('/').map(Number)
   const kind = headers?.get(HEADER.kind)
-  if (place?.kind !== 'commit' || headers === undefined || !chunk || !chunks) return undefined
+  if (parts?.kind !== 'commit' || headers === undefined || !chunk || !chunks) return undefined
   if (kind !== 'commit' && kind !== 'claim') return undefined
   return {
     sequence,
     subject,
-    incarnation: place.incarnation,
-    shard: place.shard,
+    incarnation: parts.incarnation,
+    shard: parts.shard,
     commitId: headers.get(HEADER.commit),
     kind,
     epoch: Number(headers.get(HEADER.epoch)),

@@ -50,7 +50,7 @@ async function read(
 }
 
 function raw({ connection, layout }: LogDeps, query: MsgRequest): Promise<StoredMsg | null> {
-  return answered(connection, layout.names.journalStream, () =>
+  return request(connection, layout.names.journalStream, () =>
     connection.jsm.streams.getMessage(layout.names.journalStream, query),
   )
 }
@@ -69,14 +69,14 @@ export interface LogState {
 /** Undefined when there is no such stream. */
 export async function logState({ connection, layout }: LogDeps): Promise<LogState | undefined> {
   const stream = layout.names.journalStream
-  const info = await answered(connection, stream, () => connection.jsm.streams.info(stream))
+  const info = await request(connection, stream, () => connection.jsm.streams.info(stream))
   return info === null
     ? undefined
     : { created: info.created, first: info.state.first_seq, last: info.state.last_seq }
 }
 
-/** Null when there is no such stream. @throws UnavailableError when no answer comes. */
-async function answered<T>(
+/** Null when there is no such stream. @throws UnavailableError when no reply comes. */
+async function request<T>(
   connection: ClusterConnection,
   stream: string,
   ask: () => Promise<T | null>,

@@ -1,5 +1,6 @@
 /**
- * Compares a shard's log with a journal that does not match it: where the log begins and ends, and up to where both agree.
+ * Detects lost commits: compares a shard's log with a journal that does not match it, and records which member's journal
+ * holds entries that the log has lost.
  */
 
 import { LogMismatchError } from '../../actors/errors/errors.js'
@@ -91,9 +92,6 @@ class Comparison implements LogSurvey {
   }
 }
 
-// Notes which shards have lost the end of their log while a member's journal still holds it, in the bucket of shards. A member
-// whose journal is shorter than the note says must not continue the shard, or acknowledged commits would be lost silently.
-
 export interface LostTail {
   /** The member that has the lost part. */
   readonly member: string
@@ -104,6 +102,10 @@ export interface LostTail {
 
 const key = (shard: number) => `lost.${shard}`
 
+/**
+ * Records in the shards bucket which shards have lost the end of their log while a member's journal still holds it. A member
+ * with a shorter journal must not continue such a shard, or acknowledged commits would be lost silently.
+ */
 export class LostTails {
   readonly #notes: ClusterNotes
 

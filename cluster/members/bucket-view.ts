@@ -2,7 +2,7 @@
  * A local copy of a bucket, kept up to date by a watch, with the time at which each revision was first seen here. A watch that
  * stops or falls behind is opened again; a bucket that is missing is created again.
  *
- * When a bucket was recreated or truncated, its former values stay here with revision 0 until they are written again.
+ * When a bucket was recreated or truncated, its previous values stay here with revision 0 until they are written again.
  *
  * Invariant: values may be out of date, but were all written by somebody. Decisions based on them must write conditionally.
  */
@@ -12,13 +12,13 @@ import type { NatsConnection, QueuedIterator } from '@nats-io/transport-node'
 import type { Clock } from '../../actors/ports/clock.js'
 import { bucketInfo, openBucket } from './buckets.js'
 
-export interface Seen<Value> {
+export interface BucketEntry<Value> {
   readonly value: Value
-  /** 0 for a value of a former bucket. */
+  /** 0 for a value of a previous bucket. */
   readonly revision: number
   /** When the server stored it, in ms since 1970 by the server's clock. */
   readonly createdMs: number
-  /** When this revision was first seen here, by the steady clock of this process. */
+  /** When this revision was first seen here, by the monotonic clock of this process. */
   readonly observedMs: number
 }
 
@@ -33,10 +33,10 @@ export interface BucketDeps<Value> {
   decode(key: string, bytes: Uint8Array): Value | undefined
   /** Called after each change with its key; without a key after the bucket was opened or read again. */
   onChange(key: string | undefined): void
-  onTrouble(message: string): void
+  onWarning(message: string): void
 }
 
-type Entries<Value> = Map<string, Seen<Value>>
+type Entries<Value> = Map<string, BucketEntry<Value>>
 
 export class BucketView<Value> {
   readonly #deps: BucketDeps<Value>
@@ -44,7 +44,7 @@ export class BucketView<Value> {
   #kv: KV | undefined
   #watch: QueuedIterator<KvWatchEntry> | undefined
   #created = ''
-  #seen = 0
+  #lastRevision = 0
   #isLoaded = false
   #lastChecked = 0
   #opening: Promise<QueuedIterator<KvWatchEntry>> | undefined
@@ -74,7 +74,7 @@ export class BucketView<Value> {
     await this.#opening?.catch(() => {})
   }
 
-  get entries(): ReadonlyMap<string, Seen<Value>> {
+  get entries(): ReadonlyMap<string, BucketEntry<Value>> {
     return this.#entries
   }
 
@@ -90,8 +90,8 @@ export class BucketView<Value> {
   }
 
   /** The highest revision seen. */
-  get seen(): number {
-    return this.#seen
+  get lastRevision(): number {
+    return this.#lastRevision
   }
 
   /** Records a value that this member wrote itself, before the watch delivers it. */
@@ -108,7 +108,7 @@ export class BucketView<Value> {
   /** Compares the watch with the bucket now, and opens it again if it is behind. */
   check(): Promise<void> {
     this.#checking ??= this.#check()
-      .catch((error: unknown) => this.#deps.onTrouble(`bucket ${this.#deps.bucket}: ${String(error)}`))
+      .catch((error: unknown) => this.#deps.onWarning(`bucket ${this.#deps.bucket}: ${String(error)}`))
       .finally(() => {
         this.#checking = undefined
       })
@@ -128,9 +128,9 @@ export class BucketView<Value> {
     const info = await bucketInfo(nc, bucket)
     if (this.#isClosed) return
     const last = info?.state.last_seq ?? 0
-    const isBehind = this.#seen < this.#lastChecked
+    const isBehind = this.#lastRevision < this.#lastChecked
     this.#lastChecked = last
-    const isOther = info === undefined || info.created !== this.#created || last < this.#seen
+    const isOther = info === undefined || info.created !== this.#created || last < this.#lastRevision
     if (isOther || isBehind || !this.#isLoaded) await this.#begin()
   }
 
@@ -150,18 +150,18 @@ export class BucketView<Value> {
     this.#watch = watch
     let cancel = (): void => undefined
     // If the bucket is emptied during the read, its end is never reported: the next check starts again.
-    const patience = new Promise<void>(resolve => {
+    const timeout = new Promise<void>(resolve => {
       cancel = clock.after(checkMs, resolve)
     })
-    await Promise.race([this.#follow(watch, streamInfo), patience])
+    await Promise.race([this.#follow(watch, streamInfo), timeout])
     cancel()
   }
 
-  /** Reads the present values, then follows changes. Resolves once the present values were read. */
+  /** Reads the current values, then follows changes. Resolves once the current values were read. */
   #follow(watch: QueuedIterator<KvWatchEntry>, info: StreamInfo): Promise<void> {
     const loading: Entries<Value> = new Map()
     return new Promise(resolve => {
-      const settle = (): void => {
+      const finishLoading = (): void => {
         this.#adopt(loading, info)
         resolve()
       }
@@ -169,12 +169,12 @@ export class BucketView<Value> {
         for await (const entry of watch) {
           if (this.#watch !== watch || this.#isClosed) return
           this.#apply(this.#isLoaded ? this.#entries : loading, entry)
-          if (!this.#isLoaded && entry.delta === 0) settle()
+          if (!this.#isLoaded && entry.delta === 0) finishLoading()
         }
       }
-      if (info.state.messages === 0) settle()
+      if (info.state.messages === 0) finishLoading()
       follow().catch((error: unknown) =>
-        this.#deps.onTrouble(`bucket ${this.#deps.bucket}: ${String(error)}`),
+        this.#deps.onWarning(`bucket ${this.#deps.bucket}: ${String(error)}`),
       )
     })
   }
@@ -182,7 +182,7 @@ export class BucketView<Value> {
   #apply(entries: Entries<Value>, entry: KvWatchEntry): void {
     const { key, revision, created, operation, value: bytes } = entry
     const isLive = entries === this.#entries
-    if (isLive) this.#seen = Math.max(this.#seen, revision)
+    if (isLive) this.#lastRevision = Math.max(this.#lastRevision, revision)
     const value = operation === 'PUT' ? this.#deps.decode(key, bytes) : undefined
     const before = entries.get(key)
     if (revision <= (before?.revision ?? -1)) return
@@ -199,7 +199,7 @@ export class BucketView<Value> {
 
   /** Replaces the copy. Values that did not change keep the time at which they were first seen; those of another bucket get revision 0. */
   #adopt(loading: Entries<Value>, info: StreamInfo): void {
-    const isSame = info.created === this.#created && info.state.last_seq >= this.#seen
+    const isSame = info.created === this.#created && info.state.last_seq >= this.#lastRevision
     for (const [key, before] of this.#entries) {
       const now = loading.get(key)
       if (now === undefined && !isSame)
@@ -208,7 +208,7 @@ export class BucketView<Value> {
     }
     this.#entries = loading
     this.#created = info.created
-    this.#seen = Math.max(info.state.last_seq, ...[...loading.values()].map(one => one.revision))
+    this.#lastRevision = Math.max(info.state.last_seq, ...[...loading.values()].map(one => one.revision))
     this.#isLoaded = true
     this.#deps.onChange(undefined)
   }

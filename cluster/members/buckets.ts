@@ -1,4 +1,7 @@
-/** Opens the buckets of members and of shards, and creates them when they are missing. */
+/**
+ * The key-value buckets of a cluster: opens them, creates them when they are missing, and stores small shared values in
+ * them.
+ */
 import { JetStreamApiCodes, JetStreamApiError, jetstreamManager, type StreamInfo } from '@nats-io/jetstream'
 import { type KV, Kvm } from '@nats-io/kv'
 import type { NatsConnection } from '@nats-io/transport-node'
@@ -41,7 +44,7 @@ export function isRevisionConflict(error: unknown): boolean {
   return error instanceof JetStreamApiError && codes.includes(error.code)
 }
 
-/** Small JSON values that members share in the bucket of shards, beside the table of owners. Their keys are not numbers. */
+/** Small JSON values that members share in the shards bucket, beside the table of owners. Their keys are not numbers. */
 export class ClusterNotes {
   readonly #connection: ClusterConnection
   readonly #names: Names

@@ -1,5 +1,5 @@
 /**
- * The identity of a cluster, which outlives its streams: a key in the bucket of shards, and a file in each member's directory. A new
+ * The identity of a cluster, which outlives its streams: a key in the shards bucket, and a file in each member's directory. A new
  * cluster derives it from the creation time of its log, so members agree on it also when the streams were created by a release without
  * identities. A recreated log gets it from the first member that brings a directory.
  */

@@ -1,7 +1,7 @@
 /**
- * Which members are alive, and the removal of those that are not. A member is alive while its key is in the bucket of members. If
+ * Which members are alive, and the removal of those that are not. A member is alive while its key is in the members bucket. If
  * a key's revision has not changed for `leaseMs` since it was first seen here, the key is removed on condition that it still has
- * that revision. So a death happens once, in one order for everybody, and the member's next heartbeat is refused
+ * that revision. So a death happens once, in one order foreveryone, and the member's next heartbeat is refused
  * (lease-renewal.ts).
  *
  * Invariant: a member that is cut off removes nobody. Silence counts only while this member's own heartbeats come back through
@@ -10,7 +10,7 @@
 
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import { type BucketDeps, BucketView, type Seen } from './bucket-view.js'
+import { type BucketDeps, type BucketEntry, BucketView } from './bucket-view.js'
 import { isRevisionConflict, REMOVED_FOR } from './buckets.js'
 import { instant } from './lease-cell.js'
 import { beganBy, isOfBucket, type MemberRecord, readMember, sessionOf } from './member-record.js'
@@ -23,7 +23,7 @@ import {
 } from './written-format.js'
 
 export interface FailureDetectorDeps
-  extends Pick<BucketDeps<MemberRecord>, 'nc' | 'bucket' | 'replicas' | 'onTrouble'> {
+  extends Pick<BucketDeps<MemberRecord>, 'nc' | 'bucket' | 'replicas' | 'onWarning'> {
   readonly clock: Clock
   readonly limits: Limits
   /** The id of this member. */
@@ -36,13 +36,13 @@ export interface FailureDetectorDeps
   onOwn(): void
 }
 
-export interface LivingMember {
+export interface LiveMember {
   readonly record: MemberRecord
   readonly session: string
-  /** When its last heartbeat was first seen here, by the steady clock of this process. */
+  /** When its last heartbeat was first seen here, by the monotonic clock of this process. */
   readonly observedMs: number
   /** Whether it may own shards. */
-  readonly isFit: boolean
+  readonly isEligible: boolean
 }
 
 export class FailureDetector {
@@ -51,10 +51,10 @@ export class FailureDetector {
   /** Which format may be written, and who reads it. */
   readonly formats: FormatAgreement
   #lastReported = ''
-  #ownSeenMs = Number.NEGATIVE_INFINITY
-  #fairSinceMs = 0
+  #ownObservedMs = Number.NEGATIVE_INFINITY
+  #connectedSinceMs = 0
   #skewMs = 0
-  #cancelJudge = (): void => undefined
+  #cancelCheck = (): void => undefined
   #isClosed = false
 
   constructor(deps: FailureDetectorDeps) {
@@ -74,35 +74,35 @@ export class FailureDetector {
 
   close(): Promise<void> {
     this.#isClosed = true
-    this.#cancelJudge()
+    this.#cancelCheck()
     return this.#view.close()
   }
 
-  get members(): readonly LivingMember[] {
-    return this.#beating.map(([id, seen]) => this.#member(id, seen))
+  get members(): readonly LiveMember[] {
+    return this.#heartbeats.map(([id, entry]) => this.#member(id, entry))
   }
 
-  get(id: string): LivingMember | undefined {
-    const seen = this.#seen(id)
-    return seen === undefined ? undefined : this.#member(id, seen)
+  get(id: string): LiveMember | undefined {
+    const entry = this.#entry(id)
+    return entry === undefined ? undefined : this.#member(id, entry)
   }
 
-  get #beating(): [string, Seen<MemberRecord>][] {
-    const entries = [...this.#view.entries] as [string, Seen<MemberRecord>][]
+  get #heartbeats(): [string, BucketEntry<MemberRecord>][] {
+    const entries = [...this.#view.entries] as [string, BucketEntry<MemberRecord>][]
     return entries.filter(([key]) => key !== WRITTEN_FORMAT)
   }
 
-  #seen(id: string): Seen<MemberRecord> | undefined {
-    return this.#view.entries.get(id) as Seen<MemberRecord> | undefined
+  #entry(id: string): BucketEntry<MemberRecord> | undefined {
+    return this.#view.entries.get(id) as BucketEntry<MemberRecord> | undefined
   }
 
-  /** Whether that session of the member is over for everybody. Also false when this member cannot know yet. */
+  /** Whether that session of the member is over foreveryone. Also false when this member cannot know yet. */
   isOver(id: string, session: string): boolean {
     if (this.get(id)?.session === session) return false
-    return beganBy(session, this.#view.created, this.#view.seen)
+    return beganBy(session, this.#view.created, this.#view.lastRevision)
   }
 
-  /** Like `isOver`, but also true for a session that began in a former bucket. */
+  /** Like `isOver`, but also true for a session that began in a previous bucket. */
   isPast(id: string, session: string): boolean {
     return (
       this.get(id)?.session !== session &&
@@ -115,31 +115,31 @@ export class FailureDetector {
     return this.#skewMs
   }
 
-  /** When a heartbeat of this member last came back, by the steady clock. */
-  get ownSeenMs(): number {
-    return this.#ownSeenMs
+  /** When a heartbeat of this member last came back, by the monotonic clock. */
+  get ownObservedMs(): number {
+    return this.#ownObservedMs
   }
 
   /** The servers' time, as far as it is known. */
   get serverNowMs(): number | undefined {
-    const own = this.#seen(this.#deps.me)
+    const own = this.#entry(this.#deps.me)
     return own === undefined ? undefined : own.createdMs + this.#deps.clock.elapsed() - own.observedMs
   }
 
-  #member(id: string, { value, revision, observedMs }: Seen<MemberRecord>): LivingMember {
+  #member(id: string, { value, revision, observedMs }: BucketEntry<MemberRecord>): LiveMember {
     const session = value.life ?? sessionOf(this.#view.created, revision)
-    const isFit = mayOwn(value, this.formats.written)
-    return { record: { ...value, id }, session, observedMs, isFit }
+    const isEligible = mayOwn(value, this.formats.written)
+    return { record: { ...value, id }, session, observedMs, isEligible }
   }
 
   #changed(key: string | undefined): void {
     if (this.#isClosed) return
-    const own = this.#seen(this.#deps.me)
+    const own = this.#entry(this.#deps.me)
     if (own !== undefined && own.revision > 0 && (key === this.#deps.me || key === undefined))
-      this.#hearOwn(own)
+      this.#onOwnHeartbeat(own)
     const { formats, members } = this
-    const written = this.#view.entries.get(WRITTEN_FORMAT) as Seen<WrittenFormat> | undefined
-    formats.judge(
+    const written = this.#view.entries.get(WRITTEN_FORMAT) as BucketEntry<WrittenFormat> | undefined
+    formats.update(
       members.map(one => one.record),
       written,
       this.#view.kv,
@@ -150,15 +150,15 @@ export class FailureDetector {
       this.#lastReported = now
       this.#deps.onChange()
     }
-    this.#judgeLater()
+    this.#scheduleCheck()
   }
 
-  #hearOwn({ value, createdMs, observedMs }: Seen<MemberRecord>): void {
+  #onOwnHeartbeat({ value, createdMs, observedMs }: BucketEntry<MemberRecord>): void {
     const { wallMs } = instant()
     // If the clocks agree, the server stored it between the sending of the heartbeat and now.
     this.#skewMs = Math.max(0, value.clock - createdMs) - Math.max(0, createdMs - wallMs)
-    if (observedMs - this.#ownSeenMs > this.#gapMsMax) this.#fairSinceMs = observedMs
-    this.#ownSeenMs = Math.max(this.#ownSeenMs, observedMs)
+    if (observedMs - this.#ownObservedMs > this.#gapMsMax) this.#connectedSinceMs = observedMs
+    this.#ownObservedMs = Math.max(this.#ownObservedMs, observedMs)
     this.#deps.onOwn()
   }
 
@@ -167,35 +167,35 @@ export class FailureDetector {
     return (this.#deps.limits.leaseMs * 2) / 3
   }
 
-  #overdueMs(seen: Seen<MemberRecord>): number {
-    const since = Math.max(seen.observedMs, this.#fairSinceMs)
+  #overdueMs(entry: BucketEntry<MemberRecord>): number {
+    const since = Math.max(entry.observedMs, this.#connectedSinceMs)
     return this.#deps.clock.elapsed() - since - this.#deps.limits.leaseMs
   }
 
-  #judgeLater(waitMsMin = 0): void {
-    this.#cancelJudge()
+  #scheduleCheck(waitMsMin = 0): void {
+    this.#cancelCheck()
     const { me, clock } = this.#deps
-    const waits = this.#beating.filter(([id]) => id !== me).map(([, seen]) => -this.#overdueMs(seen))
+    const waits = this.#heartbeats.filter(([id]) => id !== me).map(([, entry]) => -this.#overdueMs(entry))
     if (waits.length === 0) return
-    this.#cancelJudge = clock.after(Math.max(waitMsMin, Math.min(...waits)), () => {
-      this.#judge().catch((error: unknown) =>
-        this.#deps.onTrouble(`could not remove an unresponsive member: ${String(error)}`),
+    this.#cancelCheck = clock.after(Math.max(waitMsMin, Math.min(...waits)), () => {
+      this.#removeExpired().catch((error: unknown) =>
+        this.#deps.onWarning(`could not remove an unresponsive member: ${String(error)}`),
       )
     })
   }
 
-  async #judge(): Promise<void> {
+  async #removeExpired(): Promise<void> {
     const { me, clock, limits } = this.#deps
     try {
-      if (clock.elapsed() - this.#ownSeenMs > this.#gapMsMax) return
-      for (const [id, seen] of this.#beating)
-        if (id !== me && this.#overdueMs(seen) >= 0) await this.#remove(id, seen)
+      if (clock.elapsed() - this.#ownObservedMs > this.#gapMsMax) return
+      for (const [id, entry] of this.#heartbeats)
+        if (id !== me && this.#overdueMs(entry) >= 0) await this.#remove(id, entry)
     } finally {
-      if (!this.#isClosed) this.#judgeLater(limits.leaseMs / 12)
+      if (!this.#isClosed) this.#scheduleCheck(limits.leaseMs / 12)
     }
   }
 
-  async #remove(id: string, { revision }: Seen<MemberRecord>): Promise<void> {
+  async #remove(id: string, { revision }: BucketEntry<MemberRecord>): Promise<void> {
     if (revision > 0) {
       try {
         await this.#view.kv.purge(id, { previousSeq: revision, ttl: REMOVED_FOR })

@@ -12,7 +12,7 @@ import { messageOf } from '../connection/message-of.js'
 import { openBucket } from './buckets.js'
 import { LeaseCell } from './lease-cell.js'
 import { LeaseRenewal, type MemberSession } from './lease-renewal.js'
-import type { MemberAbout } from './member-record.js'
+import type { MemberInfo } from './member-record.js'
 
 export interface HeartbeatTask {
   readonly cluster: ClusterOptions
@@ -20,15 +20,15 @@ export interface HeartbeatTask {
   readonly replicas: number
   readonly cell: SharedArrayBuffer
   readonly limits: Limits
-  readonly about: MemberAbout
+  readonly about: MemberInfo
 }
 
-/** Orders to the thread. `say` sends a heartbeat with new contents at once; `end` removes the member's key and ends the thread. */
+/** Operations for the thread. `say` sends a heartbeat with new contents at once; `end` removes the member's key and ends the thread. */
 export type HeartbeatOperation =
-  | { readonly kind: 'say'; readonly about: MemberAbout }
+  | { readonly kind: 'say'; readonly about: MemberInfo }
   | { readonly kind: 'end' }
 
-export type HeartbeatNews =
+export type HeartbeatEvent =
   | { readonly kind: 'session'; readonly session: MemberSession }
   | { readonly kind: 'lost'; readonly reason: string }
   | { readonly kind: 'trouble'; readonly message: string }
@@ -39,7 +39,7 @@ export type HeartbeatNews =
 const task = workerData as HeartbeatTask
 const port = parentPort
 if (port === null) throw new Error('heartbeat-worker must run in a worker thread, started by heartbeat.ts')
-const post = (news: HeartbeatNews): void => port.postMessage(news)
+const post = (event: HeartbeatEvent): void => port.postMessage(event)
 
 const { limits } = task
 const everyMs = limits.leaseMs / 3
@@ -48,11 +48,11 @@ let isEnding = false
 let wake: (() => void) | undefined
 let renewal: LeaseRenewal | undefined
 /** When a heartbeat was last acknowledged. */
-let heardMs = Number.NEGATIVE_INFINITY
+let renewedMs = Number.NEGATIVE_INFINITY
 
-port.on('message', (order: HeartbeatOperation) => {
-  if (order.kind === 'end') isEnding = true
-  else about = order.about
+port.on('message', (operation: HeartbeatOperation) => {
+  if (operation.kind === 'end') isEnding = true
+  else about = operation.about
   wake?.()
 })
 
@@ -68,7 +68,7 @@ async function connected(): Promise<ClusterConnection> {
   }
 }
 
-/** Ends early when an order arrives. */
+/** Ends early when an operation arrives. */
 function pause(ms: number): Promise<void> {
   return new Promise(resolve => {
     const timer = setTimeout(done, ms)
@@ -87,13 +87,13 @@ async function beat(connection: ClusterConnection): Promise<boolean> {
       {
         kv: await openBucket(connection.nc, task.bucket, task.replicas),
         cell: new LeaseCell(task.cell),
-        answerMsMax: everyMs,
+        replyTimeoutMs: everyMs,
         onSession: session => post({ kind: 'session', session }),
         onLost: reason => post({ kind: 'lost', reason }),
       },
       about,
     )
-    renewal.say(about)
+    renewal.announce(about)
     return await renewal.beat()
   } catch (error) {
     post({ kind: 'missed', message: messageOf(error) })
@@ -106,11 +106,11 @@ async function run(): Promise<void> {
   const stalledServer = new StalledServer(connection, limits.leaseMs, performance.now())
   while (!isEnding) {
     const begun = performance.now()
-    const said = about
+    const announced = about
     const isRenewed = await beat(connection)
-    if (isRenewed) heardMs = performance.now()
-    else stalledServer.leave(performance.now(), heardMs)
-    if (isEnding || said !== about) continue
+    if (isRenewed) renewedMs = performance.now()
+    else stalledServer.leave(performance.now(), renewedMs)
+    if (isEnding || announced !== about) continue
     const waitMs = isRenewed ? everyMs - (performance.now() - begun) : limits.clusterReconnectMs
     await pause(Math.max(1, waitMs))
   }

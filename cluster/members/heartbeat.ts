@@ -7,10 +7,10 @@ import { Worker } from 'node:worker_threads'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { program } from './heartbeat-program.js'
-import type { HeartbeatNews, HeartbeatOperation, HeartbeatTask } from './heartbeat-worker.js'
+import type { HeartbeatEvent, HeartbeatOperation, HeartbeatTask } from './heartbeat-worker.js'
 import { LeaseCell } from './lease-cell.js'
 import type { MemberSession } from './lease-renewal.js'
-import type { MemberAbout } from './member-record.js'
+import type { MemberInfo } from './member-record.js'
 
 export interface HeartbeatDeps extends Pick<HeartbeatTask, 'cluster' | 'bucket' | 'replicas'> {
   readonly clock: Clock
@@ -18,10 +18,10 @@ export interface HeartbeatDeps extends Pick<HeartbeatTask, 'cluster' | 'bucket' 
   /** The lease is lost, and with it every shard owned under it. Called before a new lease can become valid. */
   onLost(reason: string): void
   onSession(): void
-  onTrouble(message: string): void
+  onWarning(message: string): void
 }
 
-/** Figures about the lease since this process began. */
+/** Lease statistics since this process began. */
 export interface LeaseStats {
   /** Since the last renewal; undefined while there is no lease. */
   readonly ageMs: number | undefined
@@ -33,14 +33,14 @@ export interface LeaseStats {
 export class Heartbeat {
   readonly #deps: HeartbeatDeps
   readonly #cell = new LeaseCell()
-  #about: MemberAbout
+  #about: MemberInfo
   #worker: Worker | undefined
   #session: MemberSession | undefined
   #isEnding = false
   #missed = 0
   #missReported = { message: '', atMs: 0 }
 
-  constructor(deps: HeartbeatDeps, about: MemberAbout) {
+  constructor(deps: HeartbeatDeps, about: MemberInfo) {
     this.#deps = deps
     this.#about = about
   }
@@ -57,8 +57,8 @@ export class Heartbeat {
     }
     const worker = new Worker(program, { workerData: task, eval: typeof program === 'string' })
     this.#worker = worker
-    worker.on('message', (news: HeartbeatNews) => this.#receive(news))
-    worker.on('error', error => this.#deps.onTrouble(`the heartbeat thread failed: ${error.message}`))
+    worker.on('message', (event: HeartbeatEvent) => this.#receive(event))
+    worker.on('error', error => this.#deps.onWarning(`the heartbeat thread failed: ${error.message}`))
     worker.on('exit', code => {
       if (this.#isEnding || worker !== this.#worker) return
       this.#worker = undefined
@@ -89,12 +89,12 @@ export class Heartbeat {
   }
 
   /** Sends a heartbeat with new contents at once. */
-  say(about: MemberAbout): void {
+  announce(about: MemberInfo): void {
     this.#about = about
-    this.#order({ kind: 'say', about })
+    this.#post({ kind: 'say', about })
   }
 
-  /** Removes this member's key and ends the thread. After `withinMs` it is ended anyway; then the lease runs out for others. */
+  /** Removes this member's key and ends the thread. After `withinMs` it is ended anyway; then the lease expires for others. */
   async end(withinMs: number): Promise<void> {
     const worker = this.#worker
     if (this.#isEnding || worker === undefined) return
@@ -106,19 +106,19 @@ export class Heartbeat {
         cancel()
         resolve()
       })
-      this.#order({ kind: 'end' })
+      this.#post({ kind: 'end' })
     })
     await worker.terminate()
     this.#cell.lost()
   }
 
-  #receive(news: HeartbeatNews): void {
+  #receive(event: HeartbeatEvent): void {
     if (this.#isEnding) return
-    if (news.kind === 'trouble') this.#deps.onTrouble(news.message)
-    if (news.kind === 'missed') this.#miss(news.message)
-    if (news.kind === 'lost') this.#lose(news.reason)
-    if (news.kind === 'session') {
-      this.#session = news.session
+    if (event.kind === 'trouble') this.#deps.onWarning(event.message)
+    if (event.kind === 'missed') this.#miss(event.message)
+    if (event.kind === 'lost') this.#lose(event.reason)
+    if (event.kind === 'session') {
+      this.#session = event.session
       this.#deps.onSession()
     }
   }
@@ -130,7 +130,7 @@ export class Heartbeat {
     const now = clock.elapsed()
     if (message === this.#missReported.message && now - this.#missReported.atMs < limits.leaseMs) return
     this.#missReported = { message, atMs: now }
-    this.#deps.onTrouble(message)
+    this.#deps.onWarning(message)
   }
 
   #lose(reason: string): void {
@@ -138,7 +138,7 @@ export class Heartbeat {
     this.#deps.onLost(reason)
   }
 
-  #order(order: HeartbeatOperation): void {
-    this.#worker?.postMessage(order)
+  #post(operation: HeartbeatOperation): void {
+    this.#worker?.postMessage(operation)
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The lease as two threads share it: one renews it, the other asks whether it holds. It is in shared memory, so the answer after
- * a freeze does not wait behind queued messages. It is judged by two clocks: the steady clock, which is the same in all threads,
+ * The lease as two threads share it: one renews it, the other asks whether it holds. It is in shared memory, so the reply after
+ * a freeze does not wait behind queued messages. It is judged by two clocks: the monotonic clock, which is the same in all threads,
  * and the wall clock, which advances while a machine sleeps.
  *
  * Invariant: a thread that sees a renewal also sees every loss before it.

@@ -1,6 +1,6 @@
 /**
- * Renews this member's lease, which is a key in the bucket of members. Each heartbeat is a write on condition that the key still
- * has the revision of the one before; removing a silent member is a conditional write too. So everybody sees one of them first: if
+ * Renews this member's lease, which is a key in the members bucket. Each heartbeat is a write on condition that the key still
+ * has the revision of the one before; removing a silent member is a conditional write too. So everyone sees one of them first: if
  * a heartbeat is acknowledged, nobody has removed the member before, however long it was silent. When to send heartbeats is decided
  * in heartbeat-worker.ts.
  *
@@ -10,7 +10,7 @@ import type { KV } from '@nats-io/kv'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import { isRevisionConflict, REMOVED_FOR } from './buckets.js'
 import { instant, type LeaseCell } from './lease-cell.js'
-import { type MemberAbout, type MemberRecord, readMember, sessionOf } from './member-record.js'
+import { type MemberInfo, type MemberRecord, readMember, sessionOf } from './member-record.js'
 
 /** A session lasts from a member's first heartbeat to the removal of its key. */
 export interface MemberSession {
@@ -23,7 +23,7 @@ export interface RenewalDeps {
   readonly kv: KV
   readonly cell: LeaseCell
   /** How long a reply is waited for. */
-  readonly answerMsMax: number
+  readonly replyTimeoutMs: number
   onSession(session: MemberSession): void
   onLost(reason: string): void
 }
@@ -32,18 +32,18 @@ const STALE_READS_MAX = 3
 
 export class LeaseRenewal {
   readonly #deps: RenewalDeps
-  #about: MemberAbout
+  #about: MemberInfo
   #revision = 0
   #session: string | undefined
   #staleReads = 0
 
-  constructor(deps: RenewalDeps, about: MemberAbout) {
+  constructor(deps: RenewalDeps, about: MemberInfo) {
     this.#deps = deps
     this.#about = about
   }
 
   /** Sets what the next heartbeats announce. */
-  say(about: MemberAbout): void {
+  announce(about: MemberInfo): void {
     this.#about = about
   }
 
@@ -52,14 +52,14 @@ export class LeaseRenewal {
    * @throws UnavailableError when no server replied: the outcome is unknown.
    */
   async beat(): Promise<boolean> {
-    const { kv, cell, answerMsMax } = this.#deps
+    const { kv, cell, replyTimeoutMs } = this.#deps
     const key = this.#about.id
     if (this.#session === undefined) this.#revision = (await kv.get(key))?.revision ?? 0
     const begun = instant()
     try {
       this.#revision = await kv.put(key, this.#bytes(begun.wallMs), {
         previousSeq: this.#revision,
-        timeout: answerMsMax,
+        timeout: replyTimeoutMs,
       })
     } catch (error) {
       if (!isRevisionConflict(error))

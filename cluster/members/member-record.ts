@@ -1,10 +1,10 @@
 /**
- * A member's heartbeat, as stored in the bucket of members. A **session** (field `life`) lasts from a member's first heartbeat to
+ * A member's heartbeat, as stored in the members bucket. A **session** (field `life`) lasts from a member's first heartbeat to
  * the removal of its key; its name is made of the bucket and the revision it began with.
  */
 
 /** What a member announces about itself. */
-export interface MemberAbout {
+export interface MemberInfo {
   readonly id: string
   /** When its process joined, ms since 1970 by its own clock. */
   readonly since: number
@@ -24,7 +24,7 @@ export interface MemberAbout {
   readonly skewed: boolean
 }
 
-export interface MemberRecord extends MemberAbout {
+export interface MemberRecord extends MemberInfo {
   /** Its wall clock when the heartbeat was sent, ms since 1970. */
   readonly clock: number
   /** Name of the session; absent from its first heartbeat, whose revision becomes part of the name. */

@@ -17,9 +17,9 @@ import { type ClusterConnection, StalledServer } from '../connection/connection.
 import type { ClusterOptions } from '../connection/connection-settings.js'
 import type { Names } from '../connection/names.js'
 import { assign, type ShardAssignment } from './assignment.js'
-import { FailureDetector, type LivingMember } from './failure-detector.js'
+import { FailureDetector, type LiveMember } from './failure-detector.js'
 import { Heartbeat, type LeaseStats } from './heartbeat.js'
-import type { MemberAbout } from './member-record.js'
+import type { MemberInfo } from './member-record.js'
 import { OwnedShards, type Released } from './owned-shards.js'
 import { type LastRelease, lastReleaseOf, ShardTable } from './shard-table.js'
 import { type HandOver, ShardTransfers } from './shard-transfers.js'
@@ -34,17 +34,17 @@ export interface MembershipDeps {
   readonly replicas: number
   readonly clock: Clock
   readonly limits: Limits
-  readonly about: Pick<MemberAbout, 'id' | 'program' | 'host' | 'pid' | 'versions' | 'directory'> & {
+  readonly about: Pick<MemberInfo, 'id' | 'program' | 'host' | 'pid' | 'versions' | 'directory'> & {
     readonly weight?: number
     readonly format?: number
   }
   /**
    * When the cluster's log was created, ms since 1970 by the servers' clock. With it the shards of a new cluster can be claimed at
-   * once; otherwise a bucket of shards that was just created is not used before `leaseMs` have passed.
+   * once; otherwise a shards bucket that was just created is not used before `leaseMs` have passed.
    */
   readonly foundedMs?: number
   /** Reports problems that are retried. */
-  onTrouble?(message: string): void
+  onWarning?(message: string): void
 }
 
 export type Validity = { readonly valid: true } | { readonly valid: false; readonly reason: string }
@@ -58,11 +58,11 @@ export class Membership {
   readonly #ownedShards: OwnedShards
   readonly #shardTransfers: ShardTransfers
   readonly #listeners = new Set<() => void>()
-  #about: MemberAbout
+  #about: MemberInfo
   #state: 'new' | 'joining' | 'joined' | 'left' = 'new'
   #lossReason: string | undefined
   #assignments: readonly ShardAssignment[] | undefined
-  #isTelling = false
+  #isNotifying = false
   readonly #stalledServer: StalledServer
   #cancelTick = (): void => undefined
 
@@ -73,10 +73,10 @@ export class Membership {
     const { format = CURRENT_FORMAT } = about
     this.#about = { weight: 1, ...about, format, since: clock.now(), draining: false, skewed: false }
     this.#stalledServer = new StalledServer(connection, limits.leaseMs, clock.elapsed())
-    const onTrouble = (message: string): void => deps.onTrouble?.(message)
+    const onWarning = (message: string): void => deps.onWarning?.(message)
     const onChange = (): void => this.#changed()
     const session = (): string | undefined => (this.isValid() ? this.#heartbeat.sessionName : undefined)
-    const common = { nc: connection.nc, replicas, clock, limits, me: this.id, onTrouble, onChange }
+    const common = { nc: connection.nc, replicas, clock, limits, me: this.id, onWarning, onChange }
     this.#heartbeat = new Heartbeat(
       {
         ...common,
@@ -95,7 +95,7 @@ export class Membership {
         this.#assignments = undefined
         onChange()
       },
-      onOwn: () => this.#heardOwn(),
+      onOwn: () => this.#onOwnHeartbeat(),
     })
     this.#table = new ShardTable({
       ...common,
@@ -126,7 +126,7 @@ export class Membership {
       await Promise.all([this.#failureDetector.open(), this.#table.open()])
       this.#failureDetector.formats.assertRead()
       const { leaseMs, clusterConnectMs } = this.#deps.limits
-      if (!(await this.#until(() => this.#isHeard(), leaseMs + clusterConnectMs)))
+      if (!(await this.#until(() => this.#seesOwnHeartbeat(), leaseMs + clusterConnectMs)))
         throw new UnavailableError(`member ${this.id}: its heartbeat was not confirmed in time`)
       // The format may have been raised just before this member's first heartbeat.
       this.#failureDetector.formats.assertRead()
@@ -138,21 +138,21 @@ export class Membership {
     this.#tick()
   }
 
-  /** Gives its shards to other members. Resolves with whether all were taken before the time was over. */
-  async drain(patienceMs: number = this.#deps.limits.leaveMsMax): Promise<boolean> {
+  /** Gives its shards to other members. Resolves with whether all were taken before the timeout expired. */
+  async drain(timeoutMs: number = this.#deps.limits.leaveMsMax): Promise<boolean> {
     if (this.#state !== 'joined') return this.#ownedShards.held.size === 0
     this.#announce({ draining: true })
     this.#changed()
-    const isAlone = (): boolean => !this.#failureDetector.members.some(one => one.isFit)
-    return await this.#until(() => this.#ownedShards.held.size === 0 || isAlone(), patienceMs).then(
+    const isAlone = (): boolean => !this.#failureDetector.members.some(one => one.isEligible)
+    return await this.#until(() => this.#ownedShards.held.size === 0 || isAlone(), timeoutMs).then(
       () => this.#ownedShards.held.size === 0,
     )
   }
 
   /** Drains, releases what nobody took, and leaves the cluster. The hosts of its shards must have stopped by then. */
-  async leave(patienceMs: number = this.#deps.limits.leaveMsMax): Promise<void> {
+  async leave(timeoutMs: number = this.#deps.limits.leaveMsMax): Promise<void> {
     if (this.#state === 'left') return
-    await this.drain(patienceMs)
+    await this.drain(timeoutMs)
     await new Promise<void>(resolve => {
       const cancel = this.#deps.clock.after(this.#deps.limits.leaseMs, resolve)
       void this.#giveUpAll().then(() => {
@@ -163,12 +163,12 @@ export class Membership {
     await this.#close()
   }
 
-  /** Leaves without telling anybody: the lease runs out. */
+  /** Leaves without telling anybody: the lease expires. */
   async abandon(): Promise<void> {
     if (this.#state !== 'left') await this.#close(0)
   }
 
-  /** The newest format that may be written now (actors/model/formats.ts): every living member reads it. */
+  /** The newest format that may be written now (actors/model/formats.ts): every live member reads it. */
   get format(): number {
     return this.#failureDetector.formats.mayWrite
   }
@@ -225,7 +225,7 @@ export class Membership {
     return this.#table.get(shard) !== undefined
   }
 
-  /** The names of all living members by the ids of their directories. A member without such an id stands under its name. */
+  /** The names of all live members by the ids of their directories. A member without such an id is listed under its name. */
   directories(): Record<string, string> {
     return Object.fromEntries(
       this.#failureDetector.members.map(({ record: { directory, id } }) => [directory ?? id, id]),
@@ -247,10 +247,10 @@ export class Membership {
   claimable(): readonly number[] {
     if (!this.isValid()) return []
     const { own } = this.wanted()
-    const meant = Array.from({ length: this.#deps.shards }, (_, shard) => shard).filter(
+    const assigned = Array.from({ length: this.#deps.shards }, (_, shard) => shard).filter(
       shard => own.has(shard) || this.#ownedShards.isReleasedToMe(shard),
     )
-    return meant.filter(shard => !this.#ownedShards.held.has(shard) && this.#ownedShards.isFree(shard))
+    return assigned.filter(shard => !this.#ownedShards.held.has(shard) && this.#ownedShards.isFree(shard))
   }
 
   /**
@@ -264,12 +264,12 @@ export class Membership {
     return await this.#ownedShards.claim(shard, epochAbove)
   }
 
-  /** Whether the last owner that stepped commands of the shard stopped it in order. */
+  /** Whether the last owner that processed commands of the shard stopped it cleanly. */
   left(shard: number): LastRelease {
     return lastReleaseOf(this.#table.get(shard)?.value)
   }
 
-  /** This member and its present session; undefined while its lease does not hold. */
+  /** This member and its current session; undefined while its lease does not hold. */
   get memberSession(): MemberSession | undefined {
     const session = this.isValid() ? this.#heartbeat.sessionName : undefined
     return session === undefined ? undefined : { member: this.id, life: session }
@@ -280,7 +280,7 @@ export class Membership {
     return this.#heartbeat.lasts(session)
   }
 
-  /** Whether that session of a member has ended for everybody. */
+  /** Whether that session of a member has ended foreveryone. */
   isGone({ member, life: session }: MemberSession): boolean {
     return this.#failureDetector.isPast(member, session)
   }
@@ -299,10 +299,10 @@ export class Membership {
     await this.#ownedShards.release(shard, how)
   }
 
-  /** Reports that this member has caught up with a shard. If it should own the shard, it asks the present owner for it. */
+  /** Reports that this member has caught up with a shard. If it should own the shard, it asks the current owner for it. */
   ready(shard: number): void {
     this.#shardTransfers.ready(shard)
-    void this.#shardTransfers.settle()
+    void this.#shardTransfers.reconcile()
   }
 
   /** Owned shards to drain and release now, each to the member that has asked for it. */
@@ -321,20 +321,20 @@ export class Membership {
   }
 
   #assigned(): readonly ShardAssignment[] {
-    const fit = this.#failureDetector.members
-      .filter(one => one.isFit)
+    const eligible = this.#failureDetector.members
+      .filter(one => one.isEligible)
       .map(({ record: { id, weight } }) => ({ id, weight }))
-    return assign(fit, this.#deps.shards)
+    return assign(eligible, this.#deps.shards)
   }
 
-  #isHeard(): boolean {
+  #seesOwnHeartbeat(): boolean {
     return (
       this.#heartbeat.sessionName !== undefined &&
       this.#failureDetector.get(this.id)?.session === this.#heartbeat.sessionName
     )
   }
 
-  #heardOwn(): void {
+  #onOwnHeartbeat(): void {
     const skewed = Math.abs(this.#failureDetector.skewMs) > this.#deps.limits.clockSkewMsMax
     if (skewed !== this.#about.skewed) this.#announce({ skewed })
     if (skewed) void this.#giveUpAll()
@@ -343,32 +343,32 @@ export class Membership {
 
   /** Failures are corrected later (shard-transfers.ts). */
   async #giveUpAll(): Promise<void> {
-    const { onTrouble } = this.#deps
+    const { onWarning } = this.#deps
     const given = [...this.#ownedShards.held.keys()].map(shard => this.release(shard, { wasKilled: true }))
     for (const one of await Promise.allSettled(given))
-      if (one.status === 'rejected') onTrouble?.(String(one.reason))
+      if (one.status === 'rejected') onWarning?.(String(one.reason))
   }
 
   #lost(reason: string): void {
     this.#lossReason = reason
     this.#ownedShards.drop()
-    this.#deps.onTrouble?.(`member ${this.id} lost its lease: ${reason}`)
+    this.#deps.onWarning?.(`member ${this.id} lost its lease: ${reason}`)
     this.#changed()
   }
 
-  #announce(news: Partial<MemberAbout>): void {
-    this.#about = { ...this.#about, ...news }
-    this.#heartbeat.say(this.#about)
+  #announce(changes: Partial<MemberInfo>): void {
+    this.#about = { ...this.#about, ...changes }
+    this.#heartbeat.announce(this.#about)
   }
 
   #changed(): void {
-    if (this.#isTelling || this.#state === 'left') return
-    this.#isTelling = true
+    if (this.#isNotifying || this.#state === 'left') return
+    this.#isNotifying = true
     this.#deps.clock.soon(() => {
-      this.#isTelling = false
+      this.#isNotifying = false
       if (this.#state === 'left') return
       this.#ownedShards.reconcile()
-      void this.#shardTransfers.settle()
+      void this.#shardTransfers.reconcile()
       for (const listener of [...this.#listeners]) listener()
     })
   }
@@ -376,7 +376,7 @@ export class Membership {
   /** Some conditions change only by the passing of time. */
   #tick(): void {
     this.#cancelTick = this.#deps.clock.after(this.#deps.limits.leaseMs / 3, () => {
-      void this.#shardTransfers.settle()
+      void this.#shardTransfers.reconcile()
       if (this.claimable().length > 0) this.#changed()
       this.#leaveStalledServer()
       this.#tick()
@@ -389,18 +389,18 @@ export class Membership {
    */
   #leaveStalledServer(): void {
     if (this.#state !== 'joined' || this.#heartbeat.sessionName === undefined) return
-    this.#stalledServer.leave(this.#deps.clock.elapsed(), this.#failureDetector.ownSeenMs)
+    this.#stalledServer.leave(this.#deps.clock.elapsed(), this.#failureDetector.ownObservedMs)
   }
 
-  /** Resolves to true once the condition holds, and to false when the time is over before. */
-  #until(holds: () => boolean, patienceMs: number): Promise<boolean> {
+  /** Resolves to true once the condition holds, and to false when the timeout expires before. */
+  #until(holds: () => boolean, timeoutMs: number): Promise<boolean> {
     return new Promise(resolve => {
-      const settle = (answer: boolean): void => {
+      const settle = (result: boolean): void => {
         cancel()
         stop()
-        resolve(answer)
+        resolve(result)
       }
-      const cancel = this.#deps.clock.after(patienceMs, () => settle(holds()))
+      const cancel = this.#deps.clock.after(timeoutMs, () => settle(holds()))
       const stop = this.onChange(() => {
         if (holds()) settle(true)
       })
@@ -416,8 +416,7 @@ export class Membership {
   }
 }
 
-// What people and the command line are shown about members.
-
+/** A member as reported to users and the command line. */
 export interface MemberView {
   readonly id: string
   readonly since: number
@@ -431,12 +430,12 @@ export interface MemberView {
   readonly skewed: boolean
   /** Time since its last heartbeat was seen, in ms. */
   readonly silentMs: number
-  /** The shards it owns according to the table of shards. */
+  /** The shards it owns according to the shard table. */
   readonly shards: readonly number[]
 }
 
-/** @param now by the steady clock. */
-function viewsOf(members: readonly LivingMember[], table: ShardTable, now: number): MemberView[] {
+/** @param now by the monotonic clock. */
+function viewsOf(members: readonly LiveMember[], table: ShardTable, now: number): MemberView[] {
   return members.map(({ record, session, observedMs }) => {
     const { id, since, program, host, pid, versions, weight, draining, skewed } = record
     const shards = Array.from({ length: table.shards }, (_, shard) => shard).filter(shard => {

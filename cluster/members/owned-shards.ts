@@ -1,5 +1,5 @@
 /**
- * The shards that this member owns. It claims a shard that is released, or whose owner's session is over for everybody
+ * The shards that this member owns. It claims a shard that is released, or whose owner's session is over foreveryone
  * (failure-detector.ts).
  *
  * Invariants: a shard claimed in one session is not owned in the next. A shard of a member that is alive is not claimed. The epoch
@@ -23,7 +23,7 @@ export interface OwnedShardsDeps {
   /** This member's session, while its lease holds and it may own shards. */
   session(): string | undefined
   onChange(): void
-  onTrouble(message: string): void
+  onWarning(message: string): void
 }
 
 /** To which member, and in which condition, a shard is released. */
@@ -47,19 +47,19 @@ export class OwnedShards {
   /** Whether nobody owns the shard, as far as is known here, and it is not reserved for another member. */
   isFree(shard: number): boolean {
     const { me, table, failureDetector, clock, limits } = this.#deps
-    const seen = table.get(shard)
+    const entry = table.get(shard)
     if (this.#writing.has(shard)) return false
-    if (seen === undefined) return this.#isNew()
-    const { owner, life: session = '', to } = seen.value
-    const age = clock.elapsed() - seen.observedMs
+    if (entry === undefined) return this.#isNew()
+    const { owner, life: session = '', to } = entry.value
+    const age = clock.elapsed() - entry.observedMs
     if (owner === undefined)
       return to === undefined || to === me || !this.#mayTake(to) || age >= limits.leaseMs
     if (owner === me && !this.#held.has(shard)) return true
     if (failureDetector.get(owner)?.session === session) return false
-    // The owner's session belongs to a former bucket: all that can be done is to wait until its lease has run out.
+    // The owner's session belongs to a previous bucket: all that can be done is to wait until its lease has expired.
     return (
       failureDetector.isOver(owner, session) ||
-      failureDetector.ownSeenMs >= seen.observedMs + 2 * limits.leaseMs
+      failureDetector.ownObservedMs >= entry.observedMs + 2 * limits.leaseMs
     )
   }
 
@@ -70,7 +70,7 @@ export class OwnedShards {
   }
 
   #mayTake(member: string): boolean {
-    return this.#deps.failureDetector.get(member)?.isFit === true
+    return this.#deps.failureDetector.get(member)?.isEligible === true
   }
 
   /**
@@ -90,10 +90,10 @@ export class OwnedShards {
     const { me, table, clock } = this.#deps
     const session = this.#deps.session()
     if (session === undefined || this.#held.has(shard) || !this.isFree(shard)) return undefined
-    const seen = table.get(shard)
-    const epoch = Math.max(seen?.value.epoch ?? 0, this.#highest.get(shard) ?? 0, epochAbove) + 1
+    const entry = table.get(shard)
+    const epoch = Math.max(entry?.value.epoch ?? 0, this.#highest.get(shard) ?? 0, epochAbove) + 1
     const record: ShardRecord = { owner: me, life: session, epoch, since: clock.now() }
-    if (!(await this.#write(shard, () => table.write(shard, record, seen)))) return undefined
+    if (!(await this.#write(shard, () => table.write(shard, record, entry)))) return undefined
     // The lease may have been lost during the write: then the claim belongs to a session that is over.
     if (this.#deps.session() !== session) return undefined
     this.#held.set(shard, epoch)
@@ -116,10 +116,10 @@ export class OwnedShards {
   async giveUp(shard: number, epoch: number, how: Released = {}): Promise<boolean> {
     const { me, table, clock, limits } = this.#deps
     for (let tries = 0; tries < limits.shardWritesMax; tries++) {
-      const seen = table.get(shard)
-      if (seen?.value.owner !== me || seen.value.epoch !== epoch) return true
+      const entry = table.get(shard)
+      if (entry?.value.owner !== me || entry.value.epoch !== epoch) return true
       const record: ShardRecord = { epoch, since: clock.now(), ...how }
-      if (await table.write(shard, record, seen)) return true
+      if (await table.write(shard, record, entry)) return true
     }
     throw new UnavailableError(
       `could not release shard ${shard}: its entry in the shard table changed ${limits.shardWritesMax} times`,
@@ -139,23 +139,23 @@ export class OwnedShards {
   reconcile(): void {
     const { me, table } = this.#deps
     for (let shard = 0; shard < table.shards; shard++) {
-      const seen = table.get(shard)
-      if (seen !== undefined)
-        this.#highest.set(shard, Math.max(seen.value.epoch, this.#highest.get(shard) ?? 0))
+      const entry = table.get(shard)
+      if (entry !== undefined)
+        this.#highest.set(shard, Math.max(entry.value.epoch, this.#highest.get(shard) ?? 0))
       const epoch = this.#held.get(shard)
       if (epoch === undefined) continue
-      if (seen === undefined || seen.revision === 0) this.#writeAgain(shard, epoch)
-      else if (seen.value.owner !== me || seen.value.epoch !== epoch) this.#held.delete(shard)
+      if (entry === undefined || entry.revision === 0) this.#writeAgain(shard, epoch)
+      else if (entry.value.owner !== me || entry.value.epoch !== epoch) this.#held.delete(shard)
     }
   }
 
   #writeAgain(shard: number, epoch: number): void {
-    const { me, table, clock, onTrouble } = this.#deps
+    const { me, table, clock, onWarning } = this.#deps
     const session = this.#deps.session()
     if (session === undefined || this.#writing.has(shard)) return
     const record: ShardRecord = { owner: me, life: session, epoch, since: clock.now() }
     this.#write(shard, () => table.write(shard, record, table.get(shard))).catch((error: unknown) =>
-      onTrouble(String(error)),
+      onWarning(String(error)),
     )
   }
 

@@ -1,11 +1,11 @@
 /**
- * The table of shards: a bucket with one key for each shard that names its owner. Every write is conditional on what was read. The
+ * The shard table: a bucket with one key for each shard that names its owner. Every write is conditional on what was read. The
  * record stays when its owner is gone; owner and session tell whether the shard is free.
  *
  * Invariant: the epoch of a shard only grows.
  */
 import { UnavailableError } from '../../actors/errors/errors.js'
-import { type BucketDeps, BucketView, type Seen } from './bucket-view.js'
+import { type BucketDeps, type BucketEntry, BucketView } from './bucket-view.js'
 import { isRevisionConflict } from './buckets.js'
 import { readObject } from './member-record.js'
 
@@ -21,17 +21,17 @@ export interface ShardRecord {
   readonly wantedBy?: string
   /** The member it was released to. */
   readonly to?: string
-  /** After a release: whether the log says of every running attempt where it continues. */
+  /** After a release: whether the log records where every running attempt continues. */
   readonly isInOrder?: boolean
-  /** After a release: whether the last owner that stepped commands did not stop in order. */
+  /** After a release: whether the last owner that processed commands did not stop cleanly. */
   readonly wasKilled?: boolean
 }
 
-/** In which state the last owner that stepped commands left a shard. Owners that only claimed it do not count. */
+/** In which state the last owner that processed commands left a shard. Owners that only claimed it do not count. */
 export interface LastRelease {
-  /** It did not stop in order. */
+  /** It did not stop cleanly. */
   readonly wasKilled: boolean
-  /** The log says of all its running attempts where they continue. */
+  /** The log records where each of its running attempts continues. */
   readonly isInOrder: boolean
 }
 
@@ -65,7 +65,7 @@ export class ShardTable {
     return this.#view.close()
   }
 
-  get(shard: number): Seen<ShardRecord> | undefined {
+  get(shard: number): BucketEntry<ShardRecord> | undefined {
     return this.#view.entries.get(String(shard))
   }
 
@@ -75,14 +75,18 @@ export class ShardTable {
   }
 
   /**
-   * Writes the record if the entry is still the one in `seen`. Returns whether it did; if not, the present entry was read.
+   * Writes the record if the entry is still the one in `seen`. Returns whether it did; if not, the current entry was read.
    * @throws UnavailableError when no server replied: the record may or may not have been written.
    */
-  async write(shard: number, record: ShardRecord, seen: Seen<ShardRecord> | undefined): Promise<boolean> {
+  async write(
+    shard: number,
+    record: ShardRecord,
+    entry: BucketEntry<ShardRecord> | undefined,
+  ): Promise<boolean> {
     const key = String(shard)
     try {
       const revision = await this.#view.kv.put(key, JSON.stringify(record), {
-        previousSeq: seen?.revision ?? 0,
+        previousSeq: entry?.revision ?? 0,
       })
       this.#view.learn(key, record, revision, this.#deps.clock.now())
       return true

@@ -1,6 +1,6 @@
 /**
- * Planned moves of shards between living members. The new owner first catches up with the shard, then asks for it in the table of
- * shards; the present owner drains the shard and releases it; the new owner claims it. Nobody claims a shard of a living owner.
+ * Planned moves of shards between live members. The new owner first catches up with the shard, then asks for it in the table of
+ * shards; the current owner drains the shard and releases it; the new owner claims it. Nobody claims a shard of a live owner.
  *
  * Invariant: a member asks for, and releases, at most `shardMovesMax` shards at a time.
  */
@@ -25,14 +25,14 @@ export interface ShardTransfersDeps {
   /** Owner and standby that each shard should have now. */
   assignments(): readonly ShardAssignment[]
   session(): string | undefined
-  onTrouble(message: string): void
+  onWarning(message: string): void
 }
 
 export class ShardTransfers {
   readonly #deps: ShardTransfersDeps
   readonly #ready = new Set<number>()
   #leaving = new Map<number, string>()
-  #settling: Promise<void> | undefined
+  #reconciling: Promise<void> | undefined
   #again = false
 
   constructor(deps: ShardTransfersDeps) {
@@ -59,17 +59,17 @@ export class ShardTransfers {
   }
 
   /** Asks for as many shards as allowed, and corrects entries that name this member as the owner of a shard it does not own. */
-  settle(): Promise<void> {
+  reconcile(): Promise<void> {
     this.#again = true
-    this.#settling ??= this.#settle()
-      .catch((error: unknown) => this.#deps.onTrouble(String(error)))
+    this.#reconciling ??= this.#reconcile()
+      .catch((error: unknown) => this.#deps.onWarning(String(error)))
       .finally(() => {
-        this.#settling = undefined
+        this.#reconciling = undefined
       })
-    return this.#settling
+    return this.#reconciling
   }
 
-  async #settle(): Promise<void> {
+  async #reconcile(): Promise<void> {
     while (this.#again) {
       this.#again = false
       const { me, table, limits } = this.#deps
@@ -96,12 +96,13 @@ export class ShardTransfers {
 
   async #ask(shard: number): Promise<boolean> {
     const { me, table, failureDetector } = this.#deps
-    const seen = table.get(shard)
-    const owner = seen?.value.owner
-    if (seen === undefined || owner === undefined || owner === me || seen.value.wantedBy === me) return false
-    if (failureDetector.get(owner)?.session !== seen.value.life || this.#deps.session() === undefined)
+    const entry = table.get(shard)
+    const owner = entry?.value.owner
+    if (entry === undefined || owner === undefined || owner === me || entry.value.wantedBy === me)
       return false
-    return await table.write(shard, { ...seen.value, wantedBy: me }, seen)
+    if (failureDetector.get(owner)?.session !== entry.value.life || this.#deps.session() === undefined)
+      return false
+    return await table.write(shard, { ...entry.value, wantedBy: me }, entry)
   }
 
   #askedBy(shard: number): string | undefined {

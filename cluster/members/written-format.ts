@@ -1,6 +1,6 @@
 /**
  * Which format the members of a cluster may write (actors/model/formats.ts). The newest format that may ever have been written is a key
- * in the bucket of members. It is raised once all living members read more, and may be used once this member sees it there. Since
+ * in the members bucket. It is raised once all live members read more, and may be used once this member sees it there. Since
  * the key is in the same stream as the heartbeats, a member that joins later reads it before its own first heartbeat, and one that
  * joined earlier was counted when it was raised. Members that read less get no shards. Those of the first release do not know the
  * key and join nevertheless.
@@ -11,7 +11,7 @@ import type { KV } from '@nats-io/kv'
 import { SetupError } from '../../actors/errors/errors.js'
 import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import type { Seen } from './bucket-view.js'
+import type { BucketEntry } from './bucket-view.js'
 import { isRevisionConflict } from './buckets.js'
 import { type MemberRecord, readObject } from './member-record.js'
 
@@ -49,16 +49,16 @@ export interface FormatDeps {
   readonly format: number
   readonly clock: Clock
   readonly limits: { readonly formatWaitMs: number }
-  onTrouble(message: string): void
+  onWarning(message: string): void
 }
 
 export class FormatAgreement {
   readonly #deps: FormatDeps
-  readonly #unread = new Set<string>()
-  #seen: Seen<WrittenFormat> | undefined
+  readonly #warned = new Set<string>()
+  #entry: BucketEntry<WrittenFormat> | undefined
   #mayWrite = FIRST_FORMAT
   #allRead: number | undefined
-  #settledAtMs = 0
+  #raiseAtMs = 0
   #isRaising = false
 
   constructor(deps: FormatDeps) {
@@ -72,7 +72,7 @@ export class FormatAgreement {
 
   /** The newest that may ever have been written; undefined while that is the first. */
   get written(): WrittenFormat | undefined {
-    return this.#seen?.value
+    return this.#entry?.value
   }
 
   /** @throws SetupError `JournalTooNew` when this member does not read everything that may have been written. */
@@ -83,44 +83,44 @@ export class FormatAgreement {
   }
 
   /** To be called with each heartbeat, and when a member comes or goes. What fails is retried at the next call. */
-  judge(living: readonly MemberRecord[], seen: Seen<WrittenFormat> | undefined, kv: KV): void {
+  update(live: readonly MemberRecord[], entry: BucketEntry<WrittenFormat> | undefined, kv: KV): void {
     const { format, clock, limits } = this.#deps
-    this.#seen = seen
-    const read = Math.min(format, ...living.map(one => one.format ?? FIRST_FORMAT))
+    this.#entry = entry
+    const read = Math.min(format, ...live.map(one => one.format ?? FIRST_FORMAT))
     // After the bucket was recreated the format must be written again before it counts.
-    const written = seen === undefined || seen.revision === 0 ? FIRST_FORMAT : seen.value.written
+    const written = entry === undefined || entry.revision === 0 ? FIRST_FORMAT : entry.value.written
     this.#mayWrite = Math.min(read, written)
     // A member of an older version that is gone may be restarting.
     if (this.#allRead !== undefined && read > this.#allRead)
-      this.#settledAtMs = clock.elapsed() + limits.formatWaitMs
+      this.#raiseAtMs = clock.elapsed() + limits.formatWaitMs
     this.#allRead = read
-    this.#warn(living)
-    if (read > written && !this.#isRaising && clock.elapsed() >= this.#settledAtMs) void this.#raise(read, kv)
+    this.#warn(live)
+    if (read > written && !this.#isRaising && clock.elapsed() >= this.#raiseAtMs) void this.#raise(read, kv)
   }
 
   async #raise(written: number, kv: KV): Promise<void> {
-    const { me, clock, onTrouble } = this.#deps
+    const { me, clock, onWarning } = this.#deps
     this.#isRaising = true
     const to: WrittenFormat = { written, member: me, at: clock.now() }
     try {
-      await kv.put(WRITTEN_FORMAT, JSON.stringify(to), { previousSeq: this.#seen?.revision ?? 0 })
+      await kv.put(WRITTEN_FORMAT, JSON.stringify(to), { previousSeq: this.#entry?.revision ?? 0 })
     } catch (error) {
       // Otherwise another member has raised it.
       if (!isRevisionConflict(error))
-        onTrouble(`could not enable format ${written}, will retry: ${String(error)}`)
+        onWarning(`could not enable format ${written}, will retry: ${String(error)}`)
     } finally {
       this.#isRaising = false
     }
   }
 
   /** Warns once about each member that gets no shards. */
-  #warn(living: readonly MemberRecord[]): void {
-    for (const member of living) {
-      if (readsAll(member, this.written) || this.#unread.has(member.id)) continue
-      this.#unread.add(member.id)
-      this.#deps.onTrouble(`${this.#reason(member.id, member.format)}. It gets no shards`)
+  #warn(live: readonly MemberRecord[]): void {
+    for (const member of live) {
+      if (readsAll(member, this.written) || this.#warned.has(member.id)) continue
+      this.#warned.add(member.id)
+      this.#deps.onWarning(`${this.#reason(member.id, member.format)}. It gets no shards`)
     }
-    for (const id of this.#unread) if (!living.some(one => one.id === id)) this.#unread.delete(id)
+    for (const id of this.#warned) if (!live.some(one => one.id === id)) this.#warned.delete(id)
   }
 
   #reason(member: string, reads = FIRST_FORMAT): string {

@@ -1,16 +1,16 @@
 /**
- * A request whose answer, or answers, are still to come, and the listener that gets them. Requests are sent and matched with
- * answers in requests.ts.
+ * Requests that await one or more replies, and the encoding of several replies in one message. requests.ts sends requests
+ * and matches replies to them.
  */
 import { UnavailableError } from '../../actors/errors/errors.js'
 
-/** A wait for one answer. */
-export interface Expected {
-  /** Where the answer must be sent. */
+/** A wait for one reply. */
+export interface AwaitedReply {
+  /** Where the reply must be sent. */
   readonly subject: string
-  /** @throws UnavailableError when nobody answers, the time is over, or the client is closed; TooLargeError */
-  readonly answer: Promise<Uint8Array>
-  /** Whether the answer came or the wait ended. */
+  /** @throws UnavailableError when nobody answers, the timeout expires, or the client is closed; TooLargeError */
+  readonly reply: Promise<Uint8Array>
+  /** Whether the reply came or the wait ended. */
   readonly isOver: boolean
   /** Whether the wait ended because nobody serves the subject: then nobody has received the request. */
   readonly hasNoResponder: boolean
@@ -18,54 +18,58 @@ export interface Expected {
   cancel(): void
 }
 
-/** Gets the answers to one request, in order, until it ends the feed. */
+/** Gets the replies to one request, in order, until it ends the feed. */
 export interface FeedListener {
-  next(answer: Uint8Array): void
-  /** No more answers will come. @param error UnavailableError, TooLargeError. @param hasNoResponder nobody serves the subject, so nobody has received the request. */
+  next(reply: Uint8Array): void
+  /** No more replies will come. @param error UnavailableError, TooLargeError. @param hasNoResponder nobody serves the subject, so nobody has received the request. */
   lost(error: unknown, hasNoResponder: boolean): void
 }
 
 export interface Feed {
-  /** Identifies the request for the one who answers. */
+  /** Identifies the request for the responder. */
   readonly subject: string
   /** Ends the feed; `lost` is not called after it. */
   end(): void
 }
 
-const nothing = () => {}
+const noop = () => {}
 
 /** Requests are frequent, so what all have in common is in the class and not in closures. */
-export class Question implements Feed {
+export class PendingRequest implements Feed {
   readonly what: string
   readonly token: string
   readonly subject: string
   /** Index in the list of open requests. It is used again, with another token. */
-  readonly place: number
-  /** Parts received of an answer that is sent in several; undefined while there are none. */
+  readonly slot: number
+  /** Parts received of a reply that is sent in several; undefined while there are none. */
   parts: Uint8Array[] | undefined
   bytes = 0
-  cancelAlarm = nothing
+  cancelTimer = noop
   readonly #listener: FeedListener
-  readonly #onEnd: (question: Question) => void
+  readonly #onEnd: (request: PendingRequest) => void
   #isOver = false
 
-  /** @param answers subject without the token. */
+  /** @param replyPrefix subject without the token. */
   constructor(
     what: string,
-    { answers, token, place }: { readonly answers: string; readonly token: string; readonly place: number },
+    {
+      replyPrefix,
+      token,
+      slot,
+    }: { readonly replyPrefix: string; readonly token: string; readonly slot: number },
     listener: FeedListener,
-    onEnd: (question: Question) => void,
+    onEnd: (request: PendingRequest) => void,
   ) {
     this.what = what
     this.token = token
-    this.place = place
-    this.subject = `${answers}.${token}`
+    this.slot = slot
+    this.subject = `${replyPrefix}.${token}`
     this.#listener = listener
     this.#onEnd = onEnd
   }
 
-  take(answer: Uint8Array): void {
-    this.#listener.next(answer)
+  take(reply: Uint8Array): void {
+    this.#listener.next(reply)
   }
 
   lose(error: unknown, hasNoResponder = false): void {
@@ -76,39 +80,39 @@ export class Question implements Feed {
   end(): void {
     if (this.#isOver) return
     this.#isOver = true
-    this.cancelAlarm()
+    this.cancelTimer()
     this.#onEnd(this)
   }
 }
 
-export class ExpectedReply implements Expected, FeedListener {
-  readonly answer: Promise<Uint8Array>
+export class ExpectedReply implements AwaitedReply, FeedListener {
+  readonly reply: Promise<Uint8Array>
   isOver = false
   hasNoResponder = false
   /** Set right after construction. */
-  feed!: Question
+  feed!: PendingRequest
   readonly #what: string
-  #resolve: (answer: Uint8Array) => void = () => {}
+  #resolve: (reply: Uint8Array) => void = () => {}
   #reject: (error: unknown) => void = () => {}
 
   constructor(what: string) {
     this.#what = what
-    this.answer = new Promise((resolve, reject) => {
+    this.reply = new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
     })
     // After `cancel` nobody handles the rejection.
-    this.answer.catch(() => {})
+    this.reply.catch(() => {})
   }
 
   get subject(): string {
     return this.feed.subject
   }
 
-  next(whole: Uint8Array): void {
+  next(body: Uint8Array): void {
     this.isOver = true
     this.feed.end()
-    this.#resolve(whole)
+    this.#resolve(body)
   }
 
   lost(error: unknown, hasNoResponder: boolean): void {
@@ -118,7 +122,7 @@ export class ExpectedReply implements Expected, FeedListener {
   }
 
   cancel(): void {
-    // Usually the answer is there already; then the cost of creating an error is avoided.
+    // Usually the reply is there already; then the cost of creating an error is avoided.
     if (this.isOver) return
     this.isOver = true
     this.feed.end()
@@ -126,9 +130,10 @@ export class ExpectedReply implements Expected, FeedListener {
   }
 }
 
-// Several small answers to one client in one message, in order, each with the token of its request. A message costs the servers
-// and both ends more than a small answer does.
-
+/**
+ * One of several small replies that are sent to a client in one message, in order. A message costs the servers and both ends
+ * more than a small reply does.
+ */
 export interface BatchedReply {
   readonly token: string
   readonly body: Uint8Array
@@ -142,10 +147,10 @@ export function replyBytes({ token, body }: BatchedReply): number {
 }
 
 /** Tokens are ASCII, at most 255 characters. */
-export function packReplies(answers: readonly BatchedReply[]): Uint8Array {
-  const bytes = Buffer.allocUnsafe(answers.reduce((sum, answer) => sum + replyBytes(answer), 0))
+export function packReplies(replies: readonly BatchedReply[]): Uint8Array {
+  const bytes = Buffer.allocUnsafe(replies.reduce((sum, reply) => sum + replyBytes(reply), 0))
   let at = 0
-  for (const { token, body } of answers) {
+  for (const { token, body } of replies) {
     bytes[at++] = token.length
     at += bytes.write(token, at, 'latin1')
     at = bytes.writeUInt32LE(body.length, at)

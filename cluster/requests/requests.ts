@@ -1,8 +1,8 @@
 /**
- * Requests and answers over core NATS. An answer may be larger than a message: then it is sent in parts. A request may also have
- * several answers (a feed).
+ * Requests and replies over core NATS. A reply may be larger than a message: then it is sent in parts. A request may also have
+ * several replies (a feed).
  *
- * Invariants: an answer is delivered complete or not at all; every request ends with an answer or a typed error in its time;
+ * Invariants: a reply is delivered complete or not at all; every request ends with a reply or a typed error in its time;
  * nothing is retried here, since only the caller knows whether that is safe.
  */
 
@@ -12,13 +12,13 @@ import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { messageOf } from '../connection/message-of.js'
 import {
+  type AwaitedReply,
   type BatchedReply,
-  type Expected,
   ExpectedReply,
   type Feed,
   type FeedListener,
+  PendingRequest,
   packReplies,
-  Question,
   replyBytes,
   unpackReplies,
 } from './pending-request.js'
@@ -28,73 +28,73 @@ const NO_RESPONDERS = 503
 
 export interface RequestsDeps {
   readonly nc: NatsConnection
-  /** Subject for this client's answers, without the token of each. */
-  readonly answers: string
+  /** Subject for this client's replies, without the token of each. */
+  readonly replyPrefix: string
   readonly clock: Clock
   readonly limits: Limits
 }
 
-/** The sender of a request, for the one who answers it. */
-export interface Asker {
-  /** Where to send the answer; identifies the request. Empty when none is expected. */
+/** The sender of a request, for its handler. */
+export interface Requester {
+  /** Where to send the reply; identifies the request. Empty when none is expected. */
   readonly subject: string
-  /** Sends an answer of a feed, which continues. */
-  reply(answer: Uint8Array): void
+  /** Sends a reply of a feed, which continues. */
+  reply(body: Uint8Array): void
 }
 
-export type Handler = (lastToken: string, body: Uint8Array, asker: Asker) => Promise<Uint8Array>
+export type Handler = (lastToken: string, body: Uint8Array, requester: Requester) => Promise<Uint8Array>
 
 export class Requests {
   readonly #deps: RequestsDeps
   /** By the number a token begins with. A map with that many changes leaves garbage that lives long (see `ListenerList`). */
-  readonly #waiting: (Question | undefined)[] = []
-  readonly #freePlaces: number[] = []
+  readonly #waiting: (PendingRequest | undefined)[] = []
+  readonly #freeSlots: number[] = []
   readonly #subscription: Subscription
   readonly #outgoing: OutgoingReplies
   #token = 0
-  #answering = 0
+  #inProgress = 0
   #isClosed = false
 
   constructor(deps: RequestsDeps) {
     this.#deps = deps
-    const { nc, answers, clock } = deps
+    const { nc, replyPrefix, clock } = deps
     this.#outgoing = new OutgoingReplies(nc, clock)
-    this.#subscription = nc.subscribe(`${answers}.*`, {
+    this.#subscription = nc.subscribe(`${replyPrefix}.*`, {
       callback: (error, message) => {
         if (error === null) this.#receive(message)
       },
     })
   }
 
-  /** A subject for one answer, and the wait for it. The caller sends the request itself. @param what who is asked, for errors. */
-  expect(what: string, timeoutMs: number): Expected {
-    return this.#begun(what, timeoutMs)
+  /** A subject for one reply, and the wait for it. The caller sends the request itself. @param what who is asked, for errors. */
+  expect(what: string, timeoutMs: number): AwaitedReply {
+    return this.#expectReply(what, timeoutMs)
   }
 
   /**
-   * A subject for several answers; the caller sends the request itself. The listener gets them until it ends the feed or the time is
+   * A subject for several replies; the caller sends the request itself. The listener gets them until it ends the feed or the time is
    * over. @param what who is asked, for errors.
    */
   listen(what: string, listener: FeedListener, timeoutMs?: number): Feed {
     return this.#wait(what, timeoutMs, listener)
   }
 
-  /** @throws UnavailableError when the request cannot be sent. Without a subscriber, or an answer in time, `answer` is rejected. */
-  ask(subject: string, what: string, body: Uint8Array, timeoutMs: number): Expected {
-    const expected = this.#begun(what, timeoutMs)
+  /** @throws UnavailableError when the request cannot be sent. Without a subscriber, or a reply in time, `reply` is rejected. */
+  ask(subject: string, what: string, body: Uint8Array, timeoutMs: number): AwaitedReply {
+    const expected = this.#expectReply(what, timeoutMs)
     this.#ask(subject, body, expected.feed)
     return expected
   }
 
-  #begun(what: string, timeoutMs: number): ExpectedReply {
+  #expectReply(what: string, timeoutMs: number): ExpectedReply {
     const expected = new ExpectedReply(what)
     expected.feed = this.#wait(what, timeoutMs, expected)
     return expected
   }
 
   /**
-   * Sends a request and gets every answer until `end`.
-   * @param timeoutMs for all answers together; the other side ends the feed earlier.
+   * Sends a request and gets every reply until `end`.
+   * @param timeoutMs for all replies together; the other side ends the feed earlier.
    * @throws UnavailableError, OverloadedError when the request cannot be sent.
    */
   feed(subject: string, what: string, body: Uint8Array, timeoutMs: number, listener: FeedListener): Feed {
@@ -103,7 +103,7 @@ export class Requests {
     return feed
   }
 
-  #ask(subject: string, body: Uint8Array, feed: Question): void {
+  #ask(subject: string, body: Uint8Array, feed: PendingRequest): void {
     try {
       this.#deps.nc.publish(subject, body, { reply: feed.subject })
     } catch (error) {
@@ -114,30 +114,30 @@ export class Requests {
     }
   }
 
-  #wait(what: string, timeoutMs: number | undefined, listener: FeedListener): Question {
+  #wait(what: string, timeoutMs: number | undefined, listener: FeedListener): PendingRequest {
     if (this.#isClosed) throw closed()
-    const { answers, clock, limits } = this.#deps
-    const asked = this.#waiting.length - this.#freePlaces.length
-    if (asked >= limits.remoteRequestsMax)
-      throw new OverloadedError('the open requests of this client', asked)
-    const place = this.#freePlaces.pop() ?? this.#waiting.length
-    const token = `${BATCH_TOKEN}${place}-${(++this.#token).toString(36)}`
-    const waiting = new Question(what, { answers, token, place }, listener, this.#ended)
+    const { replyPrefix, clock, limits } = this.#deps
+    const pending = this.#waiting.length - this.#freeSlots.length
+    if (pending >= limits.remoteRequestsMax)
+      throw new OverloadedError('the open requests of this client', pending)
+    const slot = this.#freeSlots.pop() ?? this.#waiting.length
+    const token = `${BATCH_TOKEN}${slot}-${(++this.#token).toString(36)}`
+    const waiting = new PendingRequest(what, { replyPrefix, token, slot }, listener, this.#ended)
     if (timeoutMs !== undefined)
-      waiting.cancelAlarm = clock.after(timeoutMs, () =>
+      waiting.cancelTimer = clock.after(timeoutMs, () =>
         waiting.lose(new UnavailableError(`${what} did not respond within ${timeoutMs} ms`)),
       )
-    this.#waiting[place] = waiting
+    this.#waiting[slot] = waiting
     return waiting
   }
 
-  readonly #ended = ({ place }: Question) => {
-    this.#waiting[place] = undefined
-    this.#freePlaces.push(place)
+  readonly #ended = ({ slot }: PendingRequest) => {
+    this.#waiting[slot] = undefined
+    this.#freeSlots.push(slot)
   }
 
   /**
-   * Answers requests on a subject whose last token is passed to the handler. Returns a function that ends it. The handler must not
+   * Handles requests on a subject whose last token is passed to the handler. Returns a function that ends it. The handler must not
    * throw. Of several subscribers with the same queue one answers.
    */
   serve(subject: string, handler: Handler, queue?: string): () => void {
@@ -146,28 +146,28 @@ export class Requests {
       queue,
       callback: (error, message) => {
         if (error !== null) return
-        // An ignored request is repeated by its sender after a time-out.
-        if (this.#answering >= limits.remoteRequestsMax) return
-        this.#answering++
+        // An ignored request is repeated by its sender after a timeout.
+        if (this.#inProgress >= limits.remoteRequestsMax) return
+        this.#inProgress++
         const lastToken = message.subject.slice(message.subject.lastIndexOf('.') + 1)
         const to = message.reply ?? ''
-        const reply = (answer: Uint8Array) => {
-          if (to !== '') this.answer(to, answer)
+        const reply = (body: Uint8Array) => {
+          if (to !== '') this.sendReply(to, body)
         }
         void handler(lastToken, message.data, { subject: to, reply })
           .then(reply)
-          .finally(() => this.#answering--)
+          .finally(() => this.#inProgress--)
       },
     })
     return () => subscription.unsubscribe()
   }
 
-  /** Sends an answer, in parts if necessary. Without effect when the client is gone. */
-  answer(subject: string, body: Uint8Array): void {
+  /** Sends a reply, in parts if necessary. Without effect when the client is gone. */
+  sendReply(subject: string, body: Uint8Array): void {
     this.#outgoing.send(subject, body)
   }
 
-  /** Fails all open requests because the connection was lost, and their answers may be with it. Callers may ask again. */
+  /** Fails all open requests because the connection was lost, and their replies may be with it. Callers may ask again. */
   lose(): void {
     for (const waiting of [...this.#waiting])
       waiting?.lose(new UnavailableError('the connection to NATS was lost before the reply arrived'))
@@ -189,19 +189,19 @@ export class Requests {
   }
 
   /** Undefined when nobody waits for it any more. */
-  #waitingFor(token: string): Question | undefined {
+  #waitingFor(token: string): PendingRequest | undefined {
     const waiting = this.#waiting[Number.parseInt(token.slice(BATCH_TOKEN.length), 10)]
     return waiting?.token === token ? waiting : undefined
   }
 
-  #take(waiting: Question, { headers: head, data }: Msg): void {
+  #take(waiting: PendingRequest, { headers: head, data }: Msg): void {
     if (head === undefined) return waiting.take(data)
     if (head.code === NO_RESPONDERS)
       return waiting.lose(new UnavailableError(`${waiting.what}: no responders`), true)
     const count = Number(head.get(PARTS) || 1)
     if (count === 1) return waiting.take(data)
     const part = Number(head.get(PART))
-    // If the sender died half-way, another may send the same answer from its beginning.
+    // If the sender died half-way, another may send the same reply from its beginning.
     if (part === 0 || waiting.parts === undefined) {
       waiting.parts = []
       waiting.bytes = 0
@@ -229,25 +229,26 @@ function lost(what: string, error: unknown): UnavailableError {
   return new UnavailableError(`cannot send a request to ${what}: ${messageOf(error)}`)
 }
 
-// Sends answers. Small ones to one client that are given in one turn are sent as one message, in order. Large ones are sent
-// separately, in parts if necessary, and never before earlier ones.
-//
-// Only clients with our own kind of token can read batches; others get each answer separately.
-
 const PART = 'Perdure-Part'
 const PARTS = 'Perdure-Parts'
 /** First character of the tokens of clients that read batches; alone it is the token for a batch. */
 const BATCH_TOKEN = '+'
 /** Bytes of a message that are left for its headers. */
 const HEADROOM_BYTES = 4_096
-/** Larger answers gain nothing from being sent together. */
+/** Larger replies gain nothing from being sent together. */
 const SMALL_BYTES_MAX = 16 * 1024
 
 interface ReplyBatch {
-  readonly answers: BatchedReply[]
+  readonly replies: BatchedReply[]
   bytes: number
 }
 
+/**
+ * Sends replies. Small replies to one client in one turn are batched into one message, in order. Large ones are sent
+ * separately, in parts if necessary, and never overtake earlier ones.
+ *
+ * Only Perdure's own clients, recognized by their tokens, can read batches; others get each reply separately.
+ */
 class OutgoingReplies {
   readonly #nc: NatsConnection
   readonly #clock: Clock
@@ -275,18 +276,18 @@ class OutgoingReplies {
     this.#gather(to, { token: subject.slice(dot + 1), body })
   }
 
-  #gather(to: string, answer: BatchedReply): void {
-    const bytes = replyBytes(answer)
+  #gather(to: string, reply: BatchedReply): void {
+    const bytes = replyBytes(reply)
     let batch = this.#batches.get(to)
     if (batch !== undefined && batch.bytes + bytes > this.#partBytes) {
       this.#flush(to)
       batch = undefined
     }
     if (batch === undefined) {
-      batch = { answers: [], bytes: 0 }
+      batch = { replies: [], bytes: 0 }
       this.#batches.set(to, batch)
     }
-    batch.answers.push(answer)
+    batch.replies.push(reply)
     batch.bytes += bytes
     if (this.#isDue) return
     this.#isDue = true
@@ -300,9 +301,9 @@ class OutgoingReplies {
     const batch = this.#batches.get(to)
     this.#batches.delete(to)
     if (batch === undefined || this.#nc.isClosed()) return
-    const [only] = batch.answers
-    if (batch.answers.length === 1) this.#nc.publish(`${to}.${only!.token}`, only!.body)
-    else this.#nc.publish(`${to}.${BATCH_TOKEN}`, packReplies(batch.answers))
+    const [only] = batch.replies
+    if (batch.replies.length === 1) this.#nc.publish(`${to}.${only!.token}`, only!.body)
+    else this.#nc.publish(`${to}.${BATCH_TOKEN}`, packReplies(batch.replies))
   }
 
   #sendAlone(subject: string, body: Uint8Array): void {

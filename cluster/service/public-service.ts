@@ -1,6 +1,6 @@
 /**
  * Serves the public requests of a cluster as a NATS micro service: one endpoint for each verb, answered by any member, and
- * `$SRV.PING`, `INFO` and `STATS` for the usual tools. The answers are made elsewhere (`Answerer`).
+ * `$SRV.PING`, `INFO` and `STATS` for the usual tools. The replies are made elsewhere (`RequestHandler`).
  *
  * The service's own statistics measure only how fast requests are accepted. How many are in progress and how many were refused is in
  * the `data` of each endpoint.
@@ -22,8 +22,8 @@ export interface PublicReply {
   readonly error?: { readonly status: number; readonly code: string }
 }
 
-/** Makes the answers, also for failures. Neither function throws. */
-export interface Answerer {
+/** Produces the replies, including error replies. Neither function throws. */
+export interface RequestHandler {
   answer(message: PublicMessage): Promise<PublicReply>
   refuse(message: PublicMessage, error: PerdureError): PublicReply
 }
@@ -36,7 +36,7 @@ export interface PublicServiceDeps {
   /** Version of Perdure, and id of this member. */
   readonly version: string
   readonly member: string
-  readonly answerer: Answerer
+  readonly handler: RequestHandler
 }
 
 /** Members share one queue, so each request is answered by one of them. */
@@ -56,7 +56,7 @@ interface Count {
 export class PublicService {
   readonly #deps: PublicServiceDeps
   readonly #service: Service
-  readonly #answering = new Set<Promise<void>>()
+  readonly #inProgress = new Set<Promise<void>>()
 
   private constructor(deps: PublicServiceDeps, service: Service) {
     this.#deps = deps
@@ -92,27 +92,27 @@ export class PublicService {
   }
 
   #take(verb: PublicVerb, message: Msg, count: Count): void {
-    const { limits, answerer } = this.#deps
+    const { limits, handler } = this.#deps
     if (message.reply === undefined || message.reply === '') return
     const { subject, data: body, headers: head } = message
-    const asked = { verb, subject, headers: head, body }
-    if (this.#answering.size >= limits.remoteRequestsMax) {
+    const request = { verb, subject, headers: head, body }
+    if (this.#inProgress.size >= limits.remoteRequestsMax) {
       count.refused++
       const error = new OverloadedError(
         'the number of requests in progress on this member',
         limits.remoteRequestsMax,
       )
-      respond(message, answerer.refuse(asked, error))
+      respond(message, handler.refuse(request, error))
       return
     }
     count.answering++
-    const answering = answerer.answer(asked).then(answer => {
+    const answering = handler.answer(request).then(answer => {
       if (answer.error !== undefined) count.refused++
       count.answering--
-      this.#answering.delete(answering)
+      this.#inProgress.delete(answering)
       respond(message, answer)
     })
-    this.#answering.add(answering)
+    this.#inProgress.add(answering)
   }
 
   /** Accepts no more requests; other members get them. */
@@ -125,10 +125,10 @@ export class PublicService {
     const { clock, limits } = this.#deps
     await this.retire()
     let cancel = () => {}
-    const patience = new Promise<void>(resolve => {
+    const timeout = new Promise<void>(resolve => {
       cancel = clock.after(limits.stopMsMax, resolve)
     })
-    await Promise.race([patience, Promise.all(this.#answering)])
+    await Promise.race([timeout, Promise.all(this.#inProgress)])
     cancel()
   }
 }
@@ -149,6 +149,6 @@ function respond(message: Msg, { body, contentType, error }: PublicReply): void 
   try {
     message.respond(body, { headers: head })
   } catch {
-    // The connection is closed permanently: the client gets no answer and asks another member.
+    // The connection is closed permanently: the client gets no reply and asks another member.
   }
 }

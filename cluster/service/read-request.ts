@@ -1,5 +1,5 @@
 /**
- * Reads public requests. The body is the content for the actor; options for the one who answers are headers, so a body is the same
+ * Reads public requests. The body is the content for the actor; options for the responder are headers, so a body is the same
  * whether it is sent as a request or published as a command.
  *
  * Commands are read as those of the stream are (wire/read-command.ts).
@@ -14,7 +14,7 @@ import {
   HEADER,
   type HeaderFields,
   headerFields,
-  meantHeader,
+  intendedHeader,
   type RawHeaders,
   readBody,
   textOf,
@@ -121,12 +121,12 @@ export function readRequest(message: PublicMessage, deps: RequestDeps): PublicRe
 /** Refuses a near miss of one of the verb's headers, and a child where the subject names no actor. */
 function assertHeaders({ verb, subject, headers }: PublicMessage, { child, misspelled }: HeaderFields): void {
   if (misspelled !== undefined)
-    throw new InvalidEventError(subject, `the header ${meantHeader(misspelled)}`, `'${misspelled}'`)
+    throw new InvalidEventError(subject, `the header ${intendedHeader(misspelled)}`, `'${misspelled}'`)
   if (child !== undefined && (verb === 'poll' || isAboutAttempt(verb)))
     throw new InvalidEventError(subject, `no ${HEADER.child} with '${verb}'`, `'${child}'`)
   const own: readonly string[] = OPTIONS_OF[verb].map(option => OPTIONS[option])
   for (const [name] of headers ?? []) {
-    const meant = own.includes(name.toLowerCase()) ? undefined : meantHeader(name, own)
+    const meant = own.includes(name.toLowerCase()) ? undefined : intendedHeader(name, own)
     if (meant !== undefined) throw new InvalidEventError(subject, `the header ${meant}`, `'${name}'`)
   }
 }

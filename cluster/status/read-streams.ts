@@ -1,4 +1,6 @@
-/** The state of servers and streams, for the command line. */
+/**
+ * Reads the status of servers, streams, checkpoints and log floors, for the command line.
+ */
 import type { StreamInfo } from '@nats-io/jetstream'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -83,14 +85,12 @@ export async function readTail(
   return last && { sequence: last.sequence, incarnation: last.incarnation, epoch: last.epoch }
 }
 
-// Images and log floors of all shards, for the command line.
-
 export interface CheckpointRow {
   readonly shard: number
   /** Newest first. */
-  readonly images: readonly StoredCheckpoint[]
-  /** Whether all chunks of these images exist. */
-  readonly areWhole: boolean
+  readonly checkpoints: readonly StoredCheckpoint[]
+  /** Whether all chunks of these checkpoints exist. */
+  readonly areComplete: boolean
   /** Absent: nothing of the shard's log was purged. */
   readonly floor?: LogFloor
 }
@@ -106,12 +106,12 @@ export async function readCheckpoints(deps: {
   const floors = new LogFloors(deps.connection, deps.layout)
   return Promise.all(
     Array.from({ length: deps.layout.shards }, async (_, shard): Promise<CheckpointRow> => {
-      const [images, floor] = await Promise.all([store.kept(shard), floors.get(shard)])
-      const whole = await store.whole(shard, images)
+      const [checkpoints, floor] = await Promise.all([store.kept(shard), floors.get(shard)])
+      const complete = await store.complete(shard, checkpoints)
       return {
         shard,
-        images,
-        areWhole: whole.length === images.length,
+        checkpoints,
+        areComplete: complete.length === checkpoints.length,
         floor,
       }
     }),

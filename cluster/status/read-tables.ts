@@ -13,7 +13,7 @@ import { assign } from '../members/assignment.js'
 import { type MemberRecord, readMember, readObject, sessionOf } from '../members/member-record.js'
 import type { ShardRecord } from '../members/shard-table.js'
 import { mayOwn, readsAll, readWrittenFormat, WRITTEN_FORMAT } from '../members/written-format.js'
-import { NOTHING_STORED } from '../streams/check-streams.js'
+import { CANNOT_STORE } from '../streams/check-streams.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 
 export interface MemberRow extends Omit<MemberRecord, 'clock' | 'life'> {
@@ -68,8 +68,8 @@ export async function readTables(
     const time = await serverTime(connection, names.membersBucket, now)
     return { ...tablesOf(members, owners, layout.shards, time.serverNowMs), ...time }
   } catch (error) {
-    const said = messageOf(error)
-    const found = /creating store|no space/.test(said) ? `${said}; ${NOTHING_STORED}` : said
+    const message = messageOf(error)
+    const found = /creating store|no space/.test(message) ? `${message}; ${CANNOT_STORE}` : message
     throw new UnavailableError(`cannot read the cluster's buckets: ${found}`)
   }
 }
@@ -104,17 +104,17 @@ async function serverTime({ jsm }: ClusterConnection, bucket: string, now: () =>
 }
 
 function tablesOf(members: Bucket, owners: Bucket, count: number, serverNowMs: number) {
-  const living = members.entries.flatMap(entry => {
+  const live = members.entries.flatMap(entry => {
     const record = readMember(entry.key, entry.bytes)
     return record === undefined ? [] : [{ record, entry }]
   })
   const sessions = new Map(
-    living.map(({ record, entry }) => [record.id, record.life ?? sessionOf(members.created, entry.revision)]),
+    live.map(({ record, entry }) => [record.id, record.life ?? sessionOf(members.created, entry.revision)]),
   )
   const formats = members.entries.find(({ key }) => key === WRITTEN_FORMAT)
   const written = formats === undefined ? undefined : readWrittenFormat(formats.bytes)
-  const fit = living.map(one => one.record).filter(one => mayOwn(one, written))
-  const assignments = assign(fit, count)
+  const eligible = live.map(one => one.record).filter(one => mayOwn(one, written))
+  const assignments = assign(eligible, count)
   const records = new Map(owners.entries.map(({ key, bytes }) => [key, shardRecord(bytes)]))
   const shards = assignments.map((shardAssignment, shard): ShardRow => {
     const record = records.get(String(shard))
@@ -129,7 +129,7 @@ function tablesOf(members: Bucket, owners: Bucket, count: number, serverNowMs: n
       ...defined({ since: record?.since }),
     }
   })
-  const rows = living.map(({ record: { clock, life: _, ...about }, entry }): MemberRow => {
+  const rows = live.map(({ record: { clock, life: _, ...about }, entry }): MemberRow => {
     const owns = shards.filter(({ owner }) => owner === about.id).map(({ shard }) => shard)
     const standsBy = shards.filter(({ standby }) => standby === about.id).map(({ shard }) => shard)
     const silentMs = Math.max(0, serverNowMs - entry.createdMs)

@@ -49,32 +49,36 @@ export async function accountCapacity(jsm: JetStreamManager, replicas: number): 
 }
 
 /** @throws SetupError `ServerUnfit` when there is too little space for a cluster. */
-export function assertSpace(room: AccountCapacity): void {
-  if (room.bytes < BYTES_MIN)
-    throw unfit('space for streams (max_storage)', `at least ${BYTES_MIN} bytes`, `${Math.floor(room.bytes)}`)
+export function assertSpace(capacity: AccountCapacity): void {
+  if (capacity.bytes < BYTES_MIN)
+    throw unsuitable(
+      'space for streams (max_storage)',
+      `at least ${BYTES_MIN} bytes`,
+      `${Math.floor(capacity.bytes)}`,
+    )
 }
 
 /** Sizes for new streams, which leave space for streams without a bound. */
-export function sizesWithin(room: AccountCapacity, shape: StreamShape): StreamShape {
-  const share = (part: number, most: number) => shareOf(room, part, most)
+export function sizesWithin(capacity: AccountCapacity, shape: StreamShape): StreamShape {
+  const share = (part: number, most: number) => shareOf(capacity, part, most)
   const sizes = {
     ...shape,
     commandBytesMax: share(1 / 8, shape.commandBytesMax),
     eventBytesMax: share(1 / 8, shape.eventBytesMax),
   }
-  if (!room.mustBound) return sizes
-  const journalBytes = Number.isFinite(room.bytes) ? room.bytes : JOURNAL_BYTES
+  if (!capacity.mustBound) return sizes
+  const journalBytes = Number.isFinite(capacity.bytes) ? capacity.bytes : JOURNAL_BYTES
   return {
     ...sizes,
     journalBytesMax: share(1 / 2, journalBytes),
     imageBytesMax: share(1 / 8, journalBytes),
-    ...bucketSize(room),
+    ...bucketSize(capacity),
   }
 }
 
 /** Also for a bucket that is recreated. */
-export function bucketSize(room: AccountCapacity): Pick<StreamShape, 'bucketBytesMax'> {
-  return room.mustBound ? { bucketBytesMax: shareOf(room, 1 / 32, BUCKET_BYTES_MAX) } : {}
+export function bucketSize(capacity: AccountCapacity): Pick<StreamShape, 'bucketBytesMax'> {
+  return capacity.mustBound ? { bucketBytesMax: shareOf(capacity, 1 / 32, BUCKET_BYTES_MAX) } : {}
 }
 
 function shareOf({ bytes, streamBytesMax }: AccountCapacity, part: number, most: number): number {
@@ -95,7 +99,7 @@ export function consumerWarnings({ consumersMax }: AccountCapacity, shards: numb
   if (consumersMax >= wanted) return []
   const advice = `raise max_consumers, or create a cluster with at most ${Math.floor(consumersMax / CONSUMERS_PER_SHARD)} shards`
   if (consumersMax < shards)
-    throw unfit(
+    throw unsuitable(
       'consumers per stream (max_consumers)',
       `${wanted} for ${shards} shards`,
       `${consumersMax}: ${advice}`,
@@ -106,7 +110,7 @@ export function consumerWarnings({ consumersMax }: AccountCapacity, shards: numb
   ]
 }
 
-function unfit(what: string, expected: string, found: string): SetupError {
+function unsuitable(what: string, expected: string, found: string): SetupError {
   return new SetupError(
     'ServerUnfit',
     `the NATS account has too low a limit on ${what}: expected ${expected}, found ${found}`,

@@ -1,6 +1,6 @@
 /**
- * Checks whether the cluster's streams exist and have space. Without it an idle member would not notice that they are gone, nor
- * would one that gets no commands because of it.
+ * Checks whether the cluster's streams exist and have space, and recognizes the errors of full servers. Without these checks
+ * an idle member would not notice that the streams were deleted.
  */
 import { JetStreamApiError, type StreamInfo } from '@nats-io/jetstream'
 import { type ClusterConnection, whileConnected } from '../connection/connection.js'
@@ -8,7 +8,7 @@ import type { ClusterLayout } from './stream-plans.js'
 
 const NOT_FOUND_CODE = 10059
 /** Size of a small commit; an account with less space than that counts as full. */
-const ROOM_BYTES_MIN = 64 * 1024
+const FREE_BYTES_MIN = 64 * 1024
 
 /** @throws the servers' error, or one when they do not reply in time. */
 export async function streamInfo(
@@ -30,8 +30,8 @@ export function streamGone(stream: string): string {
   )
 }
 
-/** Problems with the streams, for people; undefined when there are none. Buckets are not checked: members create them again. */
-export async function streamsTrouble(
+/** Problems with the streams, as a message for users; undefined when there are none. Buckets are not checked: members create them again. */
+export async function missingStreamsMessage(
   connection: ClusterConnection,
   { names }: Pick<ClusterLayout, 'names'>,
 ): Promise<string | undefined> {
@@ -54,20 +54,19 @@ export async function accountUse(connection: ClusterConnection, replicas: number
   const { storage: bytes, limits } = account.tiers?.[`R${replicas}`] ?? account
   const { max_storage: max = -1 } = limits
   if (max < 0) return { bytes, bytesMax: undefined, isFull: false }
-  return { bytes, bytesMax: max, isFull: max - bytes < ROOM_BYTES_MIN }
+  return { bytes, bytesMax: max, isFull: max - bytes < FREE_BYTES_MIN }
 }
-
-// Recognizes the errors for a message that has no space: in the account, on the servers' disks, or in the stream.
 
 const FULL_CODES: readonly number[] = [10002, 10023, 10028, 10047]
 /** Code of any failure to store; the description tells the reason. */
 const FAILED_CODE = 10077
 
 /** Explains servers that answer requests but store no message. */
-export const NOTHING_STORED =
+export const CANNOT_STORE =
   'the NATS servers respond but cannot store messages: check their free disk space. A server whose disk was full must ' +
   'be restarted'
 
+/** Whether a message was refused for lack of space: in the account, on the servers' disks, or in the stream. */
 export function isFull({ err_code: code, description }: StoreRefusal): boolean {
   if (FULL_CODES.includes(code)) return true
   return code === FAILED_CODE && /maximum (bytes|messages)|no space|quota|resource/i.test(description)

@@ -1,6 +1,7 @@
 /**
- * Creates the streams and buckets of a cluster where they are missing, and checks those that exist. Any member may do it at any
- * time, also several at once. What exists is never changed: a stream with other settings than required is refused.
+ * Creates a cluster's missing streams and buckets, validates the existing ones, and determines the log's incarnation and the
+ * servers' batch limit. Any number of members may do this at the same time. Existing streams are never changed: one with the
+ * wrong settings is refused.
  */
 
 import {
@@ -12,7 +13,7 @@ import {
 import { type KV, Kvm } from '@nats-io/kv'
 import { headers } from '@nats-io/transport-node'
 import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
-import { type Limits, limits as usual } from '../../actors/limits/limits.js'
+import { limits as defaultLimits, type Limits } from '../../actors/limits/limits.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
@@ -65,10 +66,10 @@ const SHARDS_MAX = 1_024
 const TAKEN_CODES: readonly number[] = [10058, 10065]
 const NOT_FOUND_CODE = 10059
 /** Code when the server's disk space, or its share for JetStream, is reserved already. */
-const NO_ROOM_CODE = 10047
+const NO_SPACE_CODE = 10047
 const NO_STREAM = 'no such stream'
 /** Codes of servers that have just started: no leader yet, or a peer is missing. Retried by the caller. */
-const PASSING_CODES: readonly number[] = [10005, 10008, 10009]
+const TRANSIENT_CODES: readonly number[] = [10005, 10008, 10009]
 
 /**
  * @throws SetupError `StreamMismatch` with stream, field, expected and found value; UnavailableError when the servers do not reply.
@@ -77,19 +78,19 @@ export async function prepareStreams(
   connection: ClusterConnection,
   clusterName: string | undefined,
   shape: ClusterShape = {},
-  limits: Limits = usual,
+  limits: Limits = defaultLimits,
 ): Promise<ClusterLayout> {
   const names = namesOf(clusterName)
   // Creating a stream takes longer than other requests.
   const jsm = await jetstreamManager(connection.nc, { timeout: limits.clusterConnectMs, checkAPI: false })
-  const [existing, room] = await Promise.all([
+  const [existing, capacity] = await Promise.all([
     infoOf(jsm, names.commandsStream),
     accountCapacity(jsm, shape.replicas ?? DEFAULTS.replicas).catch(error => {
-      throw unanswered(names.commandsStream, error)
+      throw requestFailed(names.commandsStream, error)
     }),
   ])
-  const wanted = wantedShape(shape, existing, room)
-  const crowded = consumerWarnings(room, wanted.shards)
+  const wanted = wantedShape(shape, existing, capacity)
+  const accountWarnings = consumerWarnings(capacity, wanted.shards)
   const infos = new Map<string, StreamInfo>()
   if (shape.mustExist === true) await assertNoneGone(jsm, names)
   for (const plan of streamPlans(names, wanted))
@@ -112,27 +113,27 @@ export async function prepareStreams(
       sync: journal.config.persist_mode === 'async' ? 'asynchronous' : 'unknown',
     },
     batchMessagesMax: await batchMessagesMax(connection, names, limits),
-    warnings: [...crowded, ...[...infos.values()].flatMap(info => warningsOf(info, shape, wanted))],
+    warnings: [...accountWarnings, ...[...infos.values()].flatMap(info => warningsOf(info, shape, wanted))],
   }
 }
 
 function wantedShape(
   shape: ClusterShape,
   existing: StreamInfo | undefined,
-  room: AccountCapacity,
+  capacity: AccountCapacity,
 ): StreamShape {
   const { mustExist, recreatedAbove, ...asked } = shape
   const given = defined(asked)
   const made = existing === undefined ? undefined : shardsOf(existing)
-  const shards = shape.shards ?? made ?? shardsWithin(room, DEFAULTS.shards)
+  const shards = shape.shards ?? made ?? shardsWithin(capacity, DEFAULTS.shards)
   for (const [name, value] of Object.entries({ ...given, shards }))
     if (!Number.isInteger(value) || value < 1)
       throw new SetupError('InvalidDefinition', `${name}: expected a positive integer, found ${value}`)
   if (shards > SHARDS_MAX)
     throw new SetupError('InvalidDefinition', `shards: expected at most ${SHARDS_MAX}, found ${shards}`)
   const wanted = { ...DEFAULTS, ...given, shards }
-  if (existing === undefined) assertSpace(room)
-  return sizesWithin(room, wanted)
+  if (existing === undefined) assertSpace(capacity)
+  return sizesWithin(capacity, wanted)
 }
 
 /** If some of the cluster's streams exist, the missing ones were deleted. @throws SetupError with what to do */
@@ -160,20 +161,20 @@ async function ensure(jsm: JetStreamManager, plan: StreamPlan, mustExist: boolea
       NO_STREAM,
       `stream ${stream} does not exist: check the cluster name, or start a member to create it`,
     )
-  const found = info ?? (await make(jsm, plan))
+  const found = info ?? (await create(jsm, plan))
   const difference = differenceOf(plan, found)
   if (difference === undefined) return found
   const { field, expected, found: is } = difference
   throw mismatch(stream, field, expected, is)
 }
 
-async function make(jsm: JetStreamManager, plan: StreamPlan): Promise<StreamInfo> {
+async function create(jsm: JetStreamManager, plan: StreamPlan): Promise<StreamInfo> {
   const { name: stream, max_bytes: bytes = -1 } = plan.config
   try {
-    return await makeSized(jsm, plan, bytes, plan.bytesAfter ?? 0)
+    return await createSized(jsm, plan, bytes, plan.bytesAfter ?? 0)
   } catch (error) {
-    if (!(error instanceof JetStreamApiError) || PASSING_CODES.includes(error.code))
-      throw unanswered(stream, error)
+    if (!(error instanceof JetStreamApiError) || TRANSIENT_CODES.includes(error.code))
+      throw requestFailed(stream, error)
     const rival = TAKEN_CODES.includes(error.code) ? await infoOf(jsm, stream) : undefined
     if (rival !== undefined) return rival
     const found = `${error.message} (${error.code})`
@@ -185,7 +186,7 @@ async function make(jsm: JetStreamManager, plan: StreamPlan): Promise<StreamInfo
  * Halves the size until the server has space. Space for the streams created after it is requested together with it and released at
  * once, or the first stream would take everything.
  */
-async function makeSized(
+async function createSized(
   jsm: JetStreamManager,
   { config }: StreamPlan,
   bytes: number,
@@ -195,9 +196,9 @@ async function makeSized(
     const made = await jsm.streams.add({ ...config, max_bytes: bytes < 0 ? -1 : bytes + after })
     return after === 0 ? made : await jsm.streams.update(config.name, { max_bytes: bytes })
   } catch (error) {
-    const isNoRoom = error instanceof JetStreamApiError && error.code === NO_ROOM_CODE
-    if (!isNoRoom || bytes < 2 * STREAM_BYTES_MIN) throw error
-    return await makeSized(jsm, { config, fixed: [] }, Math.floor(bytes / 2), Math.floor(after / 2))
+    const isOutOfSpace = error instanceof JetStreamApiError && error.code === NO_SPACE_CODE
+    if (!isOutOfSpace || bytes < 2 * STREAM_BYTES_MIN) throw error
+    return await createSized(jsm, { config, fixed: [] }, Math.floor(bytes / 2), Math.floor(after / 2))
   }
 }
 
@@ -206,7 +207,7 @@ async function infoOf(jsm: JetStreamManager, stream: string): Promise<StreamInfo
     return await jsm.streams.info(stream)
   } catch (error) {
     if (error instanceof JetStreamApiError && error.code === NOT_FOUND_CODE) return undefined
-    throw unanswered(stream, error)
+    throw requestFailed(stream, error)
   }
 }
 
@@ -220,7 +221,7 @@ function mismatch(
   return new SetupError('StreamMismatch', message, { stream, field, expected, found })
 }
 
-function unanswered(stream: string, error: unknown): UnavailableError {
+function requestFailed(stream: string, error: unknown): UnavailableError {
   return new UnavailableError(`request for stream ${stream} failed: ${messageOf(error)}`)
 }
 
@@ -257,8 +258,8 @@ async function batchMessagesMax(
   head.set('Nats-Batch-Sequence', `${PROBE_SEQUENCE}`)
   head.set('Nats-Batch-Commit', '1')
   try {
-    const answer = await nc.request(names.commit(0, 0), '', { headers: head, timeout: clusterAckMs })
-    const { error } = answer.json<{ error?: { err_code: number; description: string } }>()
+    const reply = await nc.request(names.commit(0, 0), '', { headers: head, timeout: clusterAckMs })
+    const { error } = reply.json<{ error?: { err_code: number; description: string } }>()
     const named = error?.err_code === TOO_LARGE_CODE ? /\d+/.exec(error.description)?.[0] : undefined
     return named === undefined ? DEFAULT_BATCH_MESSAGES : Number(named)
   } catch {
@@ -266,9 +267,10 @@ async function batchMessagesMax(
   }
 }
 
-// The incarnation of the log: a number that grows whenever the log's stream was recreated. It is part of every subject of the log
-// and of every position in it. The bucket of shards holds it together with the creation time of its stream.
-
+/**
+ * The incarnation of the log: a number that grows whenever the log's stream was recreated. It is part of every subject of
+ * the log and of every position in it. The shards bucket holds it together with the creation time of its stream.
+ */
 interface LogIncarnation {
   readonly incarnation: number
   /** When the stream was created. */
@@ -295,10 +297,10 @@ async function incarnationOf(
     const entry = await bucket.get(KEY)
     const known = entry === null || entry.operation !== 'PUT' ? undefined : entry.json<LogIncarnation>()
     if (known?.created === journal.created) {
-      const isWhole = recreatedAbove === undefined || recreatedAbove < known.incarnation
-      if (isWhole || (await lastIn(connection, names)) > 0) return known.incarnation
+      const isCurrent = recreatedAbove === undefined || recreatedAbove < known.incarnation
+      if (isCurrent || (await lastIn(connection, names)) > 0) return known.incarnation
     }
-    if (known !== undefined && recreatedAbove === undefined) throw remade(names, known, journal)
+    if (known !== undefined && recreatedAbove === undefined) throw recreatedError(names, known, journal)
     const last = known?.incarnation ?? (await lastIn(connection, names))
     const isForgotten = last === 0 && recreatedAbove !== undefined
     const above = Math.max(recreatedAbove ?? 0, isForgotten ? aboveAll(journal) : 0)
@@ -339,7 +341,7 @@ async function lastIn(connection: ClusterConnection, names: Names): Promise<numb
   return last === null ? 0 : (journalSubject(last.subject)?.incarnation ?? 0)
 }
 
-function remade(names: Names, known: LogIncarnation, journal: StreamInfo): SetupError {
+function recreatedError(names: Names, known: LogIncarnation, journal: StreamInfo): SetupError {
   return new SetupError(
     'StreamMismatch',
     `stream ${names.journalStream}: expected the stream created at ${known.created} (log ${known.incarnation}), found one created at ${journal.created}: it was deleted and recreated, or restored from another backup`,

@@ -17,7 +17,7 @@ export interface ClusterLayout {
   readonly maxPayload: number
   /** Incarnation of the log, from 1. */
   readonly incarnation: number
-  /** When the streams were created, as the servers say it. Identifies them. */
+  /** When the streams were created, as reported by the servers. Identifies them. */
   readonly commandsCreated: string
   readonly journalCreated: string
   /** Age of the log's stream by the servers' clock when it was checked. */
@@ -26,11 +26,11 @@ export interface ClusterLayout {
   readonly durability: Durability
   /** How many messages the servers accept in an atomic batch. */
   readonly batchMessagesMax: number
-  /** Differences from the requested settings that are accepted, for people. */
+  /** Differences from the requested settings that are accepted, as messages for users. */
   readonly warnings: readonly string[]
 }
 
-/** Which failures an acknowledged write survives, as far as the servers tell. */
+/** Which failures an acknowledged write survives, as far as the servers report. */
 export interface Durability {
   /** Replicas of the log. */
   readonly replicas: number
@@ -49,7 +49,7 @@ export interface StreamShape {
   /** Published events are kept for that long, and up to that many bytes. */
   readonly eventAgeMsMax: number
   readonly eventBytesMax: number
-  /** Bytes of the log, of images and of a bucket, if the account requires bounds; absent: no bound. */
+  /** Bytes of the log, of checkpoints and of a bucket, if the account requires bounds; absent: no bound. */
   readonly journalBytesMax?: number
   readonly imageBytesMax?: number
   readonly bucketBytesMax?: number
@@ -194,15 +194,15 @@ function eventsTransform({ name }: Names): { src: string; dest: string } {
 /** The first field of an existing stream that differs from the plan. */
 export function differenceOf(plan: StreamPlan, info: StreamInfo): Difference | undefined {
   for (const field of plan.fixed) {
-    const expected = shown(plan.config[field])
-    const found = shown(info.config[field])
+    const expected = formatSetting(plan.config[field])
+    const found = formatSetting(info.config[field])
     if (expected !== found) return { field, expected, found }
   }
   return undefined
 }
 
 /** Server versions differ in whether they leave out values that are false, zero or unlimited. */
-function shown(value: unknown): string {
+function formatSetting(value: unknown): string {
   if (value === undefined || value === false || value === 0 || value === -1) return 'none'
   return JSON.stringify(sorted(value))
 }

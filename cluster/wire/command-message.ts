@@ -1,6 +1,6 @@
 /**
- * Turns a command into the message that is published for it; `read-command.ts` reads it back. Bodies are MessagePack in our stored
- * form, which keeps what JSON lacks (dates, maps, bytes). Other clients may write JSON.
+ * Encodes commands as NATS messages, singly or in batches; `read-command.ts` decodes them. Bodies are MessagePack in
+ * Perdure's storage encoding, which preserves dates, maps and bytes. Other clients may send JSON.
  */
 
 import { encode } from '../../actors/codec/codec.js'
@@ -10,32 +10,32 @@ import type { Command } from '../../actors/model/command.js'
 import { type Names, shardOf } from '../connection/names.js'
 import { fieldsIn, HEADER, type HeaderFields, headerText, MSGPACK_TYPE } from './header.js'
 
-type WrittenHeader = readonly [name: string, value: string]
+type Header = readonly [name: string, value: string]
 
 /** A message to be published. */
 export interface WireMessage {
   readonly subject: string
-  readonly headers: readonly WrittenHeader[]
+  readonly headers: readonly Header[]
   readonly body: Uint8Array
 }
 
 /** A command encoded for a message of its own or a batch. */
-export interface WrittenCommand {
+export interface EncodedCommand {
   readonly command: Command
   /** How often it was sent before. */
   readonly repeat: number
-  readonly headers: readonly WrittenHeader[]
+  readonly headers: readonly Header[]
   readonly body: Uint8Array
 }
 
 export interface Sending {
-  /** Subject on which the answer is expected; absent: no answer. */
+  /** Subject on which the reply is expected; absent: no reply. */
   readonly replyTo?: string
   /** How often it was sent before. It becomes part of the message id, so that the stream stores the command again and it is answered again. */
   readonly repeat?: number
-  /** The state that the answer may wait for. */
+  /** The state that the reply may wait for. */
   readonly until?: string | undefined
-  /** Whether the answer may hold only value, tags and status of the state. */
+  /** Whether the reply may hold only value, tags and status of the state. */
   readonly isBare?: boolean | undefined
 }
 
@@ -43,10 +43,10 @@ export interface Sending {
  * @throws InvalidEventError for a command that clients cannot send; InvalidKeyError for an id that has no UTF-8 form;
  * UnserialisableError.
  */
-export function writtenCommand(
+export function encodeCommand(
   command: Command,
   { replyTo, repeat = 0, until, isBare }: Sending = {},
-): WrittenCommand {
+): EncodedCommand {
   const { commandId, target, trace } = command
   if (!commandId.isWellFormed())
     throw new InvalidKeyError('command id', 'well-formed Unicode', 'a lone surrogate', target)
@@ -64,15 +64,15 @@ export function writtenCommand(
 }
 
 /** The command as a message of its own. */
-export function loneMessage({ command, repeat, headers, body }: WrittenCommand, names: Names): WireMessage {
+export function singleMessage({ command, repeat, headers, body }: EncodedCommand, names: Names): WireMessage {
   const { target, commandId } = command
   const id = [HEADER.messageId, messageId(target, commandId, repeat)] as const
   return { subject: names.command(target), headers: [id, ...headers], body }
 }
 
-/** @throws as `writtenCommand` does. */
+/** @throws as `encodeCommand` does. */
 export function commandMessage(command: Command, names: Names, sending: Sending = {}): WireMessage {
-  return loneMessage(writtenCommand(command, sending), names)
+  return singleMessage(encodeCommand(command, sending), names)
 }
 
 function pushTrace(headers: [name: string, value: string][], trace: string): void {
@@ -107,14 +107,6 @@ function split(text: string, at: string): [string, string] {
 function isHeader(text: string): boolean {
   return /^[ -~]+$/.test(text) && text === text.trim()
 }
-
-// Encodes several commands for one shard as one message, since a message costs its sender, the servers and the owner more than a
-// small command does.
-//
-// Its subject looks like that of a command, but its key begins with `+`, as no actor's key can, and is chosen so that the servers'
-// partition leads to the right shard. All commands in it are of the subject's type, since permissions in NATS may be given by type.
-// Each has the headers it would have in a message of its own, except the message id. Anybody may publish such a message: the reader
-// checks that all commands belong to its shard.
 
 /** First character of the key in a batch's subject. */
 const BATCH_MARK = '+'
@@ -162,7 +154,7 @@ export interface BatchedCommand {
 /** @param root address of the actor's root. */
 export function batchedCommand(
   root: Address,
-  { headers, body }: WireMessage | WrittenCommand,
+  { headers, body }: WireMessage | EncodedCommand,
 ): BatchedCommand {
   let head = ''
   for (const [name, value] of headers) if (name !== HEADER.messageId) head += `${name}:${value}\n`
@@ -173,7 +165,17 @@ export function itemBytes({ key, head, body }: BatchedCommand): number {
   return LENGTH_BYTES + key.length + head.length + body.length
 }
 
-/** Keys and headers are ASCII. */
+/**
+ * Encodes several commands for one shard as one message, since a message costs its sender, the servers and the owner more
+ * than a small command does.
+ *
+ * Its subject looks like that of a command, but its key begins with `+`, as no actor's key can, and is chosen so that the
+ * servers' partition leads to the right shard. All commands in it are of the subject's type, since permissions in NATS may
+ * be given by type. Each has the headers it would have in a message of its own, except the message id. Anybody may publish
+ * such a message: the reader checks that all commands belong to its shard.
+ *
+ * Keys and headers are ASCII.
+ */
 export function packCommands(items: readonly BatchedCommand[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(items.reduce((sum, item) => sum + itemBytes(item), 0))
   let at = 0

@@ -1,6 +1,7 @@
 /**
- * Headers of commands in the wire protocol (docs/reference/wire-protocol.md), and how text is written in them: everything but printable ASCII,
- * and `%`, is percent-encoded as UTF-8. Names are read in any case, because some clients change it.
+ * Headers and bodies of commands in the wire protocol (docs/reference/wire-protocol.md). In header values, `%` and
+ * everything but printable ASCII is percent-encoded as UTF-8. Header names are case-insensitive, because some clients change
+ * their case.
  *
  * To add a header: name it here, write it in `command-message.ts`, read it in `read-command.ts`.
  */
@@ -16,11 +17,11 @@ export const HEADER = {
   commandId: 'Perdure-Command-Id',
   /** The path of a child below its root. */
   child: 'Perdure-Child',
-  /** Subject for the answer. */
+  /** Subject for the reply. */
   reply: 'Perdure-Reply',
   /** A state's path, `#tag` or `done`: the owner may wait for that state before it answers. */
   until: 'Perdure-Until',
-  /** Only Perdure's own clients send it: they decode the state themselves, so the answer need not show its contents. */
+  /** Only Perdure's own clients send it: they decode the state themselves, so the reply need not show its contents. */
   bare: 'Perdure-Bare',
   /** Milliseconds. */
   delay: 'Perdure-Delay',
@@ -72,14 +73,14 @@ function put(fields: Fields, name: string, value: string): void {
   const field = FIELDS.get(name) ?? FIELDS.get(name.toLowerCase())
   if (value === '') return
   if (field !== undefined) fields[field] ??= value
-  else if (meantHeader(name) !== undefined) fields.misspelled ??= name
+  else if (intendedHeader(name) !== undefined) fields.misspelled ??= name
 }
 
 const PREFIX = 'perdure-'
 const OWN_HEADERS = Object.values(HEADER).filter(name => name.toLowerCase().startsWith(PREFIX))
 
 /** The header that `Perdure-…` is a near miss of. Only what follows the prefix is compared. */
-export function meantHeader(name: string, known: readonly string[] = OWN_HEADERS): string | undefined {
+export function intendedHeader(name: string, known: readonly string[] = OWN_HEADERS): string | undefined {
   if (!/^perdure[-_].{1,64}$/i.test(name)) return undefined
   const rest = (header: string) => header.slice(PREFIX.length).toLowerCase().replaceAll('-', '_')
   const names = known.map(rest)
@@ -107,7 +108,7 @@ export function textOf(header: string): string | undefined {
  *
  * Only for sending. Values must be printable ASCII without line breaks.
  */
-export class WrittenHeaders extends MsgHdrsImpl {
+export class EncodedHeaders extends MsgHdrsImpl {
   readonly #bytes: Uint8Array
 
   constructor(fields: readonly (readonly [name: string, value: string])[]) {
@@ -122,13 +123,11 @@ export class WrittenHeaders extends MsgHdrsImpl {
   }
 }
 
-// Reads a body, or an input in a header, according to its content type.
-
 export type Read =
   /** The value as it will be read back after storing; `bytes`: its encoded size. */
   { readonly value: unknown; readonly bytes: number } | { readonly expected: string; readonly found: string }
 
-/** @param type content type; absent: JSON. */
+/** Decodes a body, or an input in a header. @param type content type; absent: JSON. */
 export function readBody(bytes: Uint8Array, type: string = JSON_TYPE): Read {
   const media = type === MSGPACK_TYPE ? type : type.split(';', 1)[0]!.trim().toLowerCase()
   if (media !== JSON_TYPE && media !== MSGPACK_TYPE)

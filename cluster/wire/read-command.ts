@@ -1,5 +1,5 @@
 /**
- * Reads the messages in the stream of commands, which any client may have published. What cannot be read is refused with what was
+ * Reads the messages in the command stream, which any client may have published. What cannot be read is refused with what was
  * expected and found; its bytes are kept with the refusal, as a dead letter.
  *
  * Invariants: never throws; every command it returns can be stored, refused or not.
@@ -14,7 +14,7 @@ import {
 import { DELAY_MS_MAX, type Limits } from '../../actors/limits/limits.js'
 import { type Address, decodeToken, encodeToken } from '../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../actors/model/command.js'
-import { type HeaderFields, JSON_TYPE, MSGPACK_TYPE, meantHeader, readBody, textOf } from './header.js'
+import { type HeaderFields, intendedHeader, JSON_TYPE, MSGPACK_TYPE, readBody, textOf } from './header.js'
 
 /** A message as the stream stores it. */
 export interface StoredMessage {
@@ -41,11 +41,11 @@ export interface ReadCommand {
   /** If refused, it only holds what was sent. */
   readonly command: Command
   readonly refusal?: PerdureError
-  /** Subject for the answer; absent: no answer is expected. */
+  /** Subject for the reply; absent: no reply is expected. */
   readonly replyTo?: string
-  /** The state that the answer may wait for. */
+  /** The state that the reply may wait for. */
   readonly until?: string
-  /** Whether the answer may hold only value, tags and status of the state. */
+  /** Whether the reply may hold only value, tags and status of the state. */
   readonly isBare?: boolean
 }
 
@@ -64,26 +64,31 @@ const UNREADABLE = '$unreadable'
 export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand {
   const { fields } = message
   const target = targetOf(message.subject, fields, deps)
-  const address = isWrong(target) ? standIn(message.subject, deps.limits) : target
+  const address = isRefusal(target) ? placeholderAddress(message.subject, deps.limits) : target
   const id = commandIdOf(address, fields, message, deps)
   const replyTo = replyToOf(address, fields, deps)
   const until = untilOf(address, fields)
   const replyOptions =
-    isWrong(replyTo) || replyTo === undefined ? NO_REPLY : replyOptionsOf(replyTo, until, fields)
-  const commandId = isWrong(id) ? mintedId(message, deps) : id
-  const refusal = firstWrong(target, id, replyTo, until) ?? headersRefusal(address, message)
+    isRefusal(replyTo) || replyTo === undefined ? NO_REPLY : replyOptionsOf(replyTo, until, fields)
+  const commandId = isRefusal(id) ? mintedId(message, deps) : id
+  const refusal = firstRefusal(target, id, replyTo, until) ?? headersRefusal(address, message)
   const command = refusal ?? commandOf(message.body, fields, { commandId, target: address }, deps)
-  if (!isWrong(command)) return { command: traced(command, fields), ...replyOptions }
-  const standing: Command = { kind: 'message', commandId, target: address, event: unread(message) }
-  return { command: traced(standing, fields), refusal: command, ...replyOptions }
+  if (!isRefusal(command)) return { command: traced(command, fields), ...replyOptions }
+  const placeholder: Command = {
+    kind: 'message',
+    commandId,
+    target: address,
+    event: unreadableEvent(message),
+  }
+  return { command: traced(placeholder, fields), refusal: command, ...replyOptions }
 }
 
-function isWrong(part: unknown): part is PerdureError {
+function isRefusal(part: unknown): part is PerdureError {
   return part instanceof PerdureError
 }
 
-function firstWrong(...parts: readonly unknown[]): PerdureError | undefined {
-  return parts.find(isWrong)
+function firstRefusal(...parts: readonly unknown[]): PerdureError | undefined {
+  return parts.find(isRefusal)
 }
 
 function traced(command: Command, { traceparent, tracestate }: HeaderFields): Command {
@@ -113,7 +118,7 @@ export function targetOf(
       ? `a type, a key and at most ${limits.childDepthMax} levels of children`
       : `A–Z a–z 0–9 _ - ~ : and all else percent-encoded, at most ${limits.addressTokenBytesMax} bytes`
   const found = wrong === undefined ? `'${subject}' with child '${child ?? ''}'` : `'${wrong}'`
-  return new InvalidKeyError(what, expected, found, standIn(subject, limits))
+  return new InvalidKeyError(what, expected, found, placeholderAddress(subject, limits))
 }
 
 /** Whether the token is the one valid encoding of its text. */
@@ -128,7 +133,7 @@ function isToken(token: string, limits: Limits): boolean {
 }
 
 /** The address named by a subject. For an invalid subject, an address that shows it and that no actor can have. */
-function standIn(subject: string, limits: Limits): Address {
+function placeholderAddress(subject: string, limits: Limits): Address {
   const [type = '', ...key] = subject.split('.').slice(3)
   return [type, key.join('.')]
     .map(token => (isToken(token, limits) ? token : encodeToken(token.toWellFormed())))
@@ -141,7 +146,7 @@ function headersRefusal(
 ): PerdureError | undefined {
   const { misspelled } = fields
   if (misspelled !== undefined)
-    return new InvalidEventError(address, `the header ${meantHeader(misspelled)}`, `'${misspelled}'`)
+    return new InvalidEventError(address, `the header ${intendedHeader(misspelled)}`, `'${misspelled}'`)
   return found === undefined ? undefined : new InvalidEventError(address, 'valid NATS headers', found)
 }
 
@@ -166,7 +171,7 @@ function mintedId({ sequence, item }: StoredMessage, { identity }: ReadDeps): st
   return item === undefined ? `${identity}.${sequence}` : `${identity}.${sequence}.${item}`
 }
 
-/** Accepts only subjects for answers: otherwise a client could make a member publish where the client itself may not. */
+/** Accepts only subjects for replies: otherwise a client could make a member publish where the client itself may not. */
 function replyToOf(address: Address, { reply }: HeaderFields, { name }: ReadDeps): Part<string | undefined> {
   const prefix = `${name}.r.`
   if (
@@ -193,7 +198,7 @@ function replyOptionsOf(
 ): ReplyOptions {
   return {
     replyTo,
-    ...(isWrong(until) || until === undefined ? NO_REPLY : { until }),
+    ...(isRefusal(until) || until === undefined ? NO_REPLY : { until }),
     ...(bare === undefined ? NO_REPLY : { isBare: true }),
   }
 }
@@ -221,15 +226,15 @@ function commandOf(
   if (isOwn && fields.delay === undefined && fields.start === undefined)
     return { kind: 'message', commandId, target, event: value }
   const delay = delayOf(target, fields)
-  if (isWrong(delay)) return delay
+  if (isRefusal(delay)) return delay
   const start = startOf(target, fields, deps)
-  if (isWrong(start)) return start
+  if (isRefusal(start)) return start
   const extras = { ...start, ...delay }
   if (isOwn) return { kind: 'message', commandId, target, event: value, ...extras }
-  if (value.type === '$start') return birthOf(value, envelope, extras, fields)
+  if (value.type === '$start') return startCommandOf(value, envelope, extras, fields)
   if (Object.keys(extras).length > 0)
     return new InvalidEventError(target, `no delay and no start with '${value.type}'`, 'one')
-  if (value.type === '$terminate') return endOf(value, envelope)
+  if (value.type === '$terminate') return terminateCommandOf(value, envelope)
   return new InvalidEventError(
     target,
     "an event type of the machine's own, '$start' or '$terminate'",
@@ -237,10 +242,10 @@ function commandOf(
   )
 }
 
-const BIRTH_KEYS: readonly string[] = ['type', 'input', 'event']
+const START_KEYS: readonly string[] = ['type', 'input', 'event']
 
 /** `{ type: '$start', input }`; with `event`, a message that creates the actor first if necessary. */
-function birthOf(
+function startCommandOf(
   body: ActorEvent,
   { commandId, target }: Envelope,
   { start, delayMs }: { start?: unknown; delayMs?: number },
@@ -248,7 +253,7 @@ function birthOf(
 ): Part<Command> {
   const { type, input, event } = body
   const refused = (expected: string, found: string) => new InvalidEventError(target, expected, found)
-  const unknown = Object.keys(body).find(key => !BIRTH_KEYS.includes(key))
+  const unknown = Object.keys(body).find(key => !START_KEYS.includes(key))
   if (unknown !== undefined) return refused(`'input' and 'event' with '${type}'`, `'${unknown}'`)
   if (start !== undefined) return refused(`one input with '${type}'`, 'another in Perdure-Start')
   if (event !== undefined) {
@@ -262,7 +267,7 @@ function birthOf(
   return { kind: 'start', commandId, target, input }
 }
 
-function endOf({ type, reason, ...more }: ActorEvent, envelope: Envelope): Part<Command> {
+function terminateCommandOf({ type, reason, ...more }: ActorEvent, envelope: Envelope): Part<Command> {
   const [unknown] = Object.keys(more)
   if (typeof reason === 'string' && reason.trim() !== '' && unknown === undefined)
     return { ...envelope, kind: 'operator', order: { type: 'terminate', reason } }
@@ -294,8 +299,8 @@ function startOf(
   return new TooLargeError(target, 'Perdure-Start', read.bytes, limits.payloadBytesMax)
 }
 
-/** What was sent, for people who look at the dead letter. */
-function unread({ subject, sequence, fields, body }: StoredMessage): ActorEvent {
+/** What was sent, for whoever inspects the dead letter. */
+function unreadableEvent({ subject, sequence, fields, body }: StoredMessage): ActorEvent {
   const headers = Object.fromEntries(
     Object.entries(fields).map(([field, value]) => [field, value.toWellFormed()]),
   )

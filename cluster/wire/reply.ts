@@ -1,6 +1,6 @@
 /**
  * Encodes the result of a command for the subject on which its sender waits, and decodes it. This form is complete and used between
- * members and our own clients; answers in the public protocol are made in runtime/member/api/wire-service.ts.
+ * members and our own clients; replies in the public protocol are made in runtime/member/api/wire-service.ts.
  */
 import { decode, encode, toErrorValue } from '../../actors/codec/codec.js'
 import { OutcomeUnknownError, PerdureError, UnavailableError } from '../../actors/errors/errors.js'
@@ -8,7 +8,7 @@ import { fromWireError, toWireError, type WireError } from '../../actors/errors/
 import type { ActorSnapshot } from '../../actors/model/logic.js'
 import type { AppliedCommand, CommandOutcome, LetterReceipt } from '../../actors/ports/inbox.js'
 
-/** First item of an answer: its kind. */
+/** First item of a reply: its kind. */
 const APPLIED = 1
 const LETTER = 2
 const ERROR = 3
@@ -18,16 +18,16 @@ const HANDLED = 2
 const CREATED = 4
 
 /** Values of the user, by name, so that an error names the one that cannot be encoded. Undefined ones are left out. */
-type Shown = Partial<Pick<ActorSnapshot, 'value' | 'context' | 'output' | 'error'>>
+type SnapshotFields = Partial<Pick<ActorSnapshot, 'value' | 'context' | 'output' | 'error'>>
 
 /**
  * Never throws: if the reply cannot be encoded, the result is an error that says so.
  * @param isBare whether only value, tags and status of the state are included besides its encoded form.
  */
-export function answerBytes(answer: CommandOutcome, isBare = false): Uint8Array {
+export function encodeReply(outcome: CommandOutcome, isBare = false): Uint8Array {
   try {
-    if (!answer.ok) return packFrame([ERROR, passingOf(answer.error)])
-    return 'letter' in answer ? packFrame([LETTER, answer.letter]) : appliedBytes(answer.applied, isBare)
+    if (!outcome.ok) return packFrame([ERROR, wireErrorOf(outcome.error)])
+    return 'letter' in outcome ? packFrame([LETTER, outcome.letter]) : appliedBytes(outcome.applied, isBare)
   } catch (error) {
     const { message } = toErrorValue(error)
     const internalError = new UnavailableError(`the reply cannot be encoded: ${message}`, undefined, false)
@@ -36,7 +36,7 @@ export function answerBytes(answer: CommandOutcome, isBare = false): Uint8Array 
 }
 
 /** `Unavailable` makes clients ask again with the same id, which is right while the outcome is unknown to this owner. */
-function passingOf(error: PerdureError): WireError {
+function wireErrorOf(error: PerdureError): WireError {
   const wire = toWireError(error)
   return error instanceof OutcomeUnknownError ? { ...wire, code: 'Unavailable' } : wire
 }
@@ -45,11 +45,11 @@ function passingOf(error: PerdureError): WireError {
 export function readReply(bytes: Uint8Array): CommandOutcome {
   try {
     const { head, state } = readFrame(bytes)
-    const [kind, ...facts] = head as [number, ...unknown[]]
-    if (kind === APPLIED) return { ok: true, applied: appliedIn(facts, state) }
-    if (kind === LETTER) return { ok: true, letter: facts[0] as LetterReceipt }
-    const { code } = facts[0] as WireError
-    const error = fromWireError(facts[0])
+    const [kind, ...fields] = head as [number, ...unknown[]]
+    if (kind === APPLIED) return { ok: true, applied: appliedIn(fields, state) }
+    if (kind === LETTER) return { ok: true, letter: fields[0] as LetterReceipt }
+    const { code } = fields[0] as WireError
+    const error = fromWireError(fields[0])
     if (error instanceof PerdureError) return { ok: false, error }
     throw new Error(`an error of code '${code}'`)
   } catch (error) {
@@ -63,20 +63,20 @@ function appliedBytes(applied: AppliedCommand, isBare: boolean): Uint8Array {
   const { commandId, position, seq, version, at, state, durability, duplicate, handled, created } = applied
   const { value, context, status, output, error, tags } = applied.snapshot
   const flags = (duplicate ? DUPLICATE : 0) + (handled ? HANDLED : 0) + (created ? CREATED : 0)
-  const shown: Record<string, unknown> = {}
-  if (value !== undefined) shown.value = value
+  const data: Record<string, unknown> = {}
+  if (value !== undefined) data.value = value
   if (!isBare) {
-    if (context !== undefined) shown.context = context
-    if (output !== undefined) shown.output = output
-    if (error !== undefined) shown.error = error
+    if (context !== undefined) data.context = context
+    if (output !== undefined) data.output = output
+    if (error !== undefined) data.error = error
   }
-  const head: unknown[] = [APPLIED, commandId, position, seq, version, at, flags, status, [...tags], shown]
+  const head: unknown[] = [APPLIED, commandId, position, seq, version, at, flags, status, [...tags], data]
   if (durability !== undefined) head.push(durability)
   return packFrame(head, state)
 }
 
-function appliedIn(facts: readonly unknown[], state: Uint8Array): AppliedCommand {
-  const [commandId, position, seq, version, at, flags, status, tags, shown, durability] = facts as [
+function appliedIn(fields: readonly unknown[], state: Uint8Array): AppliedCommand {
+  const [commandId, position, seq, version, at, flags, status, tags, data, durability] = fields as [
     string,
     number,
     number,
@@ -85,10 +85,10 @@ function appliedIn(facts: readonly unknown[], state: Uint8Array): AppliedCommand
     number,
     ActorSnapshot['status'],
     readonly string[],
-    Shown,
+    SnapshotFields,
     AppliedCommand['durability'] | undefined,
   ]
-  const { value, context, output, error } = shown
+  const { value, context, output, error } = data
   return {
     commandId,
     position,
@@ -104,9 +104,10 @@ function appliedIn(facts: readonly unknown[], state: Uint8Array): AppliedCommand
   }
 }
 
-// Encodes facts about an actor together with its encoded state. The state follows them as raw bytes, since bytes inside a MessagePack
-// value are slow to write and read.
-
+/**
+ * Metadata about an actor, followed by its encoded state as raw bytes: bytes inside a MessagePack value are slow to write
+ * and read.
+ */
 export interface StateFrame {
   readonly head: unknown
   /** A view of the bytes that were read. */

@@ -76,7 +76,7 @@ export async function admitDirectory(deps: AdmissionDeps): Promise<AdmittedDirec
   const notes = new ClusterNotes(connection, layout.names)
   const id = await waitForServers(deps, async () => {
     await assertSameLog(found, layout)
-    // A recreated log waits for the identity in a directory of the former one.
+    // A recreated log waits for the identity in a directory of the previous one.
     return agreeOnIdentity(
       notes,
       file?.cluster ?? (layout.incarnation === 1 ? identityFromLog(layout) : undefined),
@@ -140,9 +140,9 @@ function shardsFor(found: Found): number | undefined {
   const asked = cluster.shards ?? stored.shards
   // Refused with the settings of the streams.
   if (stored.shards !== undefined && asked !== stored.shards) return asked
-  const isFit =
+  const isConsistent =
     file === undefined ? fitsShards(found, asked ?? DEFAULT_SHARDS) : (asked ?? file.shards) === file.shards
-  if (isFit) return asked ?? file?.shards
+  if (isConsistent) return asked ?? file?.shards
   const expected = file?.shards ?? 'another number of'
   const advice =
     stored.shards === undefined

@@ -8,6 +8,7 @@
 
 import type { Api } from '../../actors/contract/contract.js'
 import { UnavailableError } from '../../actors/errors/errors.js'
+import type { Clock } from '../../actors/ports/clock.js'
 import type {
   ClusterCommitLog,
   ClusterConnection,
@@ -35,8 +36,7 @@ import { type RecreatedLog, ShardFailures, type ShardRepair } from './repair/sha
 import type { CheckpointKeeper } from './shards/checkpoint-keeper.js'
 import { DetachedAttempts } from './shards/detached-attempts.js'
 import { type LogEnd, MemberShard, type MemberShardDeps } from './shards/member-shard.js'
-import { OpeningOrder } from './shards/opening-order.js'
-import { purgeCommands } from './streams.js'
+import { purgeCommands } from './stream-maintenance.js'
 
 export interface ClusterMemberDeps
   extends Omit<
@@ -57,7 +57,7 @@ export interface ClusterMemberDeps
   readonly membership: Membership
   readonly log: ClusterCommitLog
   readonly retention: CommandsRetention
-  readonly healing: ShardRepair
+  readonly repair: ShardRepair
   readonly coldStart: ColdStart
   readonly keeper: CheckpointKeeper
   readonly service: RemoteService
@@ -93,7 +93,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
   readonly #failures: ShardFailures
   readonly #endpoints: Endpoint[] = []
   readonly #detachedAttempts: DetachedAttempts
-  readonly #openings: OpeningOrder
+  readonly #openings: JournalOpenQueue
   readonly #poisonLock = new PoisonLock()
   readonly #suspectsLock = new PoisonLock()
   readonly #commitScheduler: CommitScheduler
@@ -112,7 +112,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
     this.actors = this.#shardEndpoints.actors
     this.#failures = new ShardFailures(deps, number => this.#drop(number))
     this.#commitScheduler = new CommitScheduler(deps.clock, deps.limits)
-    this.#openings = new OpeningOrder(deps.clock)
+    this.#openings = new JournalOpenQueue(deps.clock)
     this.#detachedAttempts = new DetachedAttempts({
       ...deps,
       lasts: session => deps.membership.lasts(session),
@@ -197,7 +197,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
     this.#endpoints.push(endpoint)
   }
 
-  /** Starts the next step for every shard that is not as it should be. */
+  /** Starts the next step forevery shard that is not as it should be. */
   #reconcile(): void {
     if (this.#isStopping) return
     this.#noteSessions()
@@ -223,7 +223,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
 
   #stepOf(
     number: number,
-    meant: { isWanted: boolean; isOwn: boolean; claimable: Set<number>; leaving: Map<number, string> },
+    wanted: { isWanted: boolean; isOwn: boolean; claimable: Set<number>; leaving: Map<number, string> },
   ): Step | undefined {
     const { membership, recreatedLog } = this.#deps
     const shard = this.#shards.get(number)
@@ -231,15 +231,15 @@ export class ClusterMember extends RemoteClient implements Runtime {
     if (shard?.isOwned) {
       // Owned again in a new epoch: it must restart.
       if (membership.held.get(number) !== shard.epoch) return () => this.#drop(number)
-      const to = meant.leaving.get(number)
+      const to = wanted.leaving.get(number)
       return to === undefined ? undefined : () => this.#handOver(number, to)
     }
-    if (meant.claimable.has(number)) return () => this.#takeOver(number)
+    if (wanted.claimable.has(number)) return () => this.#takeOver(number)
     if (isOrphan && recreatedLog.mayContinue(number)) return () => this.#continueIfLongest(number)
-    if (!meant.isWanted) return shard === undefined ? undefined : () => this.#drop(number)
+    if (!wanted.isWanted) return shard === undefined ? undefined : () => this.#drop(number)
     if (shard === undefined) return () => this.#standby(number)
-    if (!meant.isOwn || isOrphan || shard.isReady || shard.isOfEarlierLog) return undefined
-    return () => this.#makeReady(number)
+    if (!wanted.isOwn || isOrphan || shard.isReady || shard.isOfEarlierLog) return undefined
+    return () => this.#requestHandOver(number)
   }
 
   #do(number: number, step: Step): void {
@@ -289,11 +289,11 @@ export class ClusterMember extends RemoteClient implements Runtime {
     return shard
   }
 
-  /** Asks the living owner of a shard for it. Only when it could be taken over at once and no other shard must be opened first. */
-  async #makeReady(number: number): Promise<boolean> {
+  /** Asks the live owner of a shard for it. Only when it could be taken over at once and no other shard must be opened first. */
+  async #requestHandOver(number: number): Promise<boolean> {
     const shard = await this.#standby(number)
     // Until the longest journal has written to a recreated log, an empty one looks complete.
-    if (shard.journal?.position === 0 && (await this.#deps.healing.lostTail(number)) !== undefined)
+    if (shard.journal?.position === 0 && (await this.#deps.repair.lostTail(number)) !== undefined)
       return false
     await shard.caughtUp()
     await this.#openings.over()
@@ -314,21 +314,21 @@ export class ClusterMember extends RemoteClient implements Runtime {
     return !(await this.#deps.recreatedLog.hasLongest(number)) || (await this.#takeOver(number))
   }
 
-  /** Reads the end of the log and claims the shard in the table at the same time: the shard stands still meanwhile. */
+  /** Reads the end of the log and claims the shard in the table at the same time: the shard is unavailable meanwhile. */
   async #takeOverAt(number: number, shard: MemberShard): Promise<boolean> {
     const { membership } = this.#deps
-    const looking = this.#lookUp(number, shard)
-    looking.catch(() => {})
+    const lookup = this.#lookUp(number, shard)
+    lookup.catch(() => {})
     // If this standby has read nothing yet, only the log knows the last epoch.
-    const epochAbove = shard.epochRead || ((await looking)?.epoch ?? 0)
+    const epochAbove = shard.epochRead || ((await lookup)?.epoch ?? 0)
     const left = membership.left(number)
     const epoch = await membership.claim(number, epochAbove)
     if (epoch === undefined) return false
     try {
-      const end = await looking
+      const end = await lookup
       const { isOfEarlierLog } = shard
       if ((end?.epoch ?? 0) < epoch && (await shard.own(epoch, left, end))) {
-        if (isOfEarlierLog) this.#deps.healing.continued(number)
+        if (isOfEarlierLog) this.#deps.repair.continued(number)
         this.counts.taken(left.wasKilled)
         this.#shardEndpoints.open(number, shard)
         return true
@@ -343,12 +343,12 @@ export class ClusterMember extends RemoteClient implements Runtime {
 
   /** Resolves with the end of the shard's log once the journal here holds all of it and nothing is missing. */
   async #lookUp(number: number, shard: MemberShard): Promise<LogEnd | undefined> {
-    const { log, healing } = this.#deps
-    const [end, tail] = await Promise.all([log.last(number), healing.lostTail(number)])
+    const { log, repair } = this.#deps
+    const [end, tail] = await Promise.all([log.last(number), repair.lostTail(number)])
     await shard.caughtUp(end === undefined ? 0 : end.sequence + end.chunks - 1)
     // A journal that has caught up and is still empty, or of the earlier log, has read nothing but claims.
     const isEmpty = end === undefined || shard.isOfEarlierLog || shard.journal?.logPosition === undefined
-    await healing.assertWhole(number, { position: shard.journal?.position ?? 0, isEmpty, tail })
+    await repair.assertComplete(number, { position: shard.journal?.position ?? 0, isEmpty, tail })
     return end
   }
 
@@ -414,7 +414,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
   /** Hands over all shards, ends what is running, and leaves the cluster. */
   async #leave(outage: LongDisconnect): Promise<void> {
     const { membership, limits, keeper } = this.#deps
-    // Attempts are signalled first, so they have all the time until the end.
+    // Attempts are signaled first, so they have all the time until the end.
     this.#detachedAttempts.interrupt()
     for (const shard of this.#shards.values()) shard.interrupt()
     await Promise.race([keeper.stop(), outage.lasted])
@@ -437,5 +437,39 @@ export class ClusterMember extends RemoteClient implements Runtime {
 
   override close(): Promise<void> {
     return this.stop()
+  }
+}
+
+/**
+ * Schedules the opening of journals. Opening one blocks the thread that also processes commands, so only one is opened per
+ * turn of the event loop, and none during a takeover.
+ */
+class JournalOpenQueue {
+  readonly #clock: Clock
+  readonly #urgent = new Set<Promise<unknown>>()
+  #last = Promise.resolve()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Resolves when the caller may open a journal. */
+  turn(): Promise<void> {
+    this.#last = this.#last
+      .then(() => Promise.allSettled(this.#urgent))
+      .then(() => new Promise(resolve => this.#clock.soon(resolve)))
+    return this.#last
+  }
+
+  /** Opens no journals until the work is done. */
+  before<T>(work: Promise<T>): Promise<T> {
+    const done = work.finally(() => this.#urgent.delete(done))
+    this.#urgent.add(done)
+    return done
+  }
+
+  /** Resolves when nobody waits to open a journal. */
+  async over(): Promise<void> {
+    for (let awaited: unknown; awaited !== this.#last; await awaited) awaited = this.#last
   }
 }

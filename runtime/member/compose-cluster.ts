@@ -1,5 +1,5 @@
 /**
- * Puts together the parts of a member, and of a client, of a cluster. Imported only when a cluster is configured, so that an embedded
+ * Assembles a cluster member from its parts. Imported only when a cluster is configured, so that an embedded
  * runtime loads nothing of NATS.
  */
 
@@ -26,7 +26,7 @@ import {
   SentRetention,
   StreamErasure,
   StreamInbox,
-  sendLate,
+  sendThroughLog,
   shardOf,
   surveyLog,
   verifyPosition,
@@ -49,9 +49,9 @@ import { assertMode } from '../shard/directory-mode.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { type AdmittedDirectory, admitDirectory } from './admit-directory.js'
 import { ClusterErasure, type ClusterErasureDeps } from './api/cluster-erasure.js'
+import { openMemberEndpoints } from './api/member-endpoints.js'
 import { viewsOf } from './api/member-views.js'
 import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
-import { openMemberEndpoints } from './member-endpoints.js'
 import { MemberMetrics } from './member-metrics.js'
 import { ColdStart } from './repair/cold-start.js'
 import { EmptyShards } from './repair/empty-shards.js'
@@ -60,7 +60,7 @@ import { CheckpointKeeper } from './shards/checkpoint-keeper.js'
 import { checkCommand } from './shards/inbox.js'
 import type { ShardStreams } from './shards/member-shard.js'
 import { openShard, setAside } from './shards/shard-directory.js'
-import { watchStreams, withinBatch } from './streams.js'
+import { fitLimitsToBatch, watchStreams } from './stream-maintenance.js'
 
 export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'shards' | 'replicas'> {
   /** This member's name, unique in the cluster and valid as a NATS subject token. Default: derived from the host name and process id. */
@@ -109,14 +109,14 @@ export async function createMember(given: MemberParts): Promise<ClusterMember> {
   const sharedThread = new JournalThread()
   const release = () => hold.release(true)
   try {
-    return await composed({ ...given, sharedThread }, release)
+    return await compose({ ...given, sharedThread }, release)
   } catch (error) {
     release()
     throw error
   }
 }
 
-async function composed(
+async function compose(
   parts: MemberParts & { readonly sharedThread: JournalThread },
   release: () => void,
 ): Promise<ClusterMember> {
@@ -133,8 +133,8 @@ async function composed(
     const { layout } = admitted
     for (const warning of layout.warnings)
       logger.warn({ warning }, 'the stream settings differ from those requested')
-    const within = withinBatch(limits, layout)
-    return await joined(id, { ...parts, limits: within, bindings, own, connection, ...admitted }, release)
+    const within = fitLimitsToBatch(limits, layout)
+    return await join(id, { ...parts, limits: within, bindings, own, connection, ...admitted }, release)
   } catch (error) {
     await connection.close()
     throw error
@@ -153,11 +153,11 @@ type ConnectedParts = MemberParts &
     readonly connection: ClusterConnection
   }
 
-async function joined(id: string, parts: ConnectedParts, release: () => void): Promise<ClusterMember> {
+async function join(id: string, parts: ConnectedParts, release: () => void): Promise<ClusterMember> {
   const { clock, limits, logger, bindings, connection, layout } = parts
   const storage = new StorageHealth(logger)
   const membership = membershipOf(id, parts)
-  // Unique for each start, so that answers to a former process with the same member id are not taken for its own.
+  // Unique for each start, so that replies to a previous process with the same member id are not taken for its own.
   const client = new ClusterClient({
     connection,
     layout,
@@ -171,10 +171,10 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
   const metrics = await metricsOf(parts)
   const deps = { connection, layout, form: commitForm, clock, limits }
   const log = new ClusterCommitLog({ ...deps, member: id, storage, observer: metrics?.cluster })
-  const imaging = imagingOf({ ...parts, membership, client, shards: () => member.shards })
+  const checkpointing = checkpointingOf({ ...parts, membership, client, shards: () => member.shards })
   const recovery = await recoveryOf(id, parts, log)
   const member: ClusterMember = new ClusterMember({
-    ...imaging,
+    ...checkpointing,
     ...recovery,
     bindings,
     clock,
@@ -198,7 +198,7 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
     queues: parts.queues,
     verbsOf: shard => layout.names.owner(shard, '*'),
     streamsOf: shard => streamsOf(shard, { ...parts, log, client }),
-    healing: healingOf({ ...parts, member: id }, imaging.coldStart, recovery.emptyShards),
+    repair: repairOf({ ...parts, member: id }, checkpointing.coldStart, recovery.emptyShards),
     openJournal: shard => openShard(shard, parts),
     isHere: (shard, address) => shardOf(address, layout.shards) === shard,
     watchDisconnect: ms => watchDisconnect(connection, clock, ms),
@@ -208,7 +208,7 @@ async function joined(id: string, parts: ConnectedParts, release: () => void): P
   member.addEndpoint(
     await openMemberEndpoints({
       ...parts,
-      ...imaging,
+      ...checkpointing,
       api,
       views: viewsOf(member, layout.shards, storage),
       member: id,
@@ -254,7 +254,7 @@ function membershipOf(id: string, parts: ConnectedParts): Membership {
     limits,
     about: { id, ...holder, directory: parts.directory.id, versions: versionsOf(bindings) },
     foundedMs: Date.parse(layout.journalCreated),
-    onTrouble: message => logger.warn({ member: id }, message),
+    onWarning: message => logger.warn({ member: id }, message),
   })
 }
 
@@ -278,7 +278,7 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
       clock,
       limits,
       admit: (command, until) => checkCommand(command, until, bindings),
-      reply: (subject, bytes) => client.requests.answer(subject, bytes),
+      reply: (subject, bytes) => client.requests.sendReply(subject, bytes),
       failed,
     })
   return {
@@ -288,7 +288,7 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
     positionsAfterLoss: async taken =>
       cluster.acceptLogLoss === true ? commandsFromStart(taken, { connection, layout, shard }) : [],
     follow: (after, take) => followCommits(deps, shard, after, take),
-    send: command => sendLate(deps, shard, command),
+    send: command => sendThroughLog(deps, shard, command),
     emit: (address, event) => client.liveEvents.publish(address, event),
     claim: (epoch, after, known) => log.claim(shard, epoch, after, known),
     inboxes: failed => {
@@ -297,8 +297,8 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
       return {
         streams: [sends, commands],
         start: async taken => {
-          const place = (inbox: 'sends' | 'commands') => taken.find(one => one.inbox === inbox)
-          await Promise.all([sends.start(place('sends')), commands.start(place('commands'))])
+          const positionIn = (inbox: 'sends' | 'commands') => taken.find(one => one.inbox === inbox)
+          await Promise.all([sends.start(positionIn('sends')), commands.start(positionIn('commands'))])
         },
         backlog: () => sends.backlog + commands.backlog,
         delayed: reason => commands.delayed(reason),
@@ -310,7 +310,7 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
   }
 }
 
-function imagingOf(
+function checkpointingOf(
   parts: MemberParts & {
     connection: ClusterConnection
     layout: ClusterLayout
@@ -318,10 +318,10 @@ function imagingOf(
   } & Pick<ClusterErasureDeps, 'client' | 'shards'>,
 ): Pick<ClusterMemberDeps, 'coldStart' | 'keeper' | 'eraseCopies'> & { readonly erasure: ClusterErasure } {
   const { connection, layout, clock, limits, logger, path, membership } = parts
-  const images = new CheckpointStore({ connection, layout, clock, limits })
+  const checkpoints = new CheckpointStore({ connection, layout, clock, limits })
   const deps = {
     path,
-    images,
+    checkpoints,
     files: new CheckpointFiles(),
     limits,
     logger,
@@ -342,7 +342,7 @@ function imagingOf(
     floors: new LogFloors(connection.slow, layout),
     keeper,
     streams: new StreamErasure(connection, layout),
-    send: (shard, command) => sendLate(parts, shard, command),
+    send: (shard, command) => sendThroughLog(parts, shard, command),
   })
   return {
     coldStart: new ColdStart({ ...deps, stream: layout.names.journalStream }),
@@ -352,7 +352,7 @@ function imagingOf(
   }
 }
 
-function healingOf(
+function repairOf(
   parts: MemberParts & {
     sharedThread: JournalThread
     connection: ClusterConnection

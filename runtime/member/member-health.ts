@@ -1,4 +1,6 @@
-/** The health of a member, for `/healthz` and `/readyz`. */
+/**
+ * A member's health, for `/healthz` and `/readyz`, and its counters of shard moves and reconnects.
+ */
 import type { ClusterConnection, Membership } from '../../cluster/index.js'
 import type { Health } from '../api/http/handler.js'
 import type { StorageHealth } from '../engine/shared/storage-health.js'

@@ -83,20 +83,20 @@ const COUNTED: readonly Counted[] = ['inboxRefused', 'cacheHits', 'cacheMisses']
  */
 export class MemberLoad {
   /** Last values of each owned shard, by shard and epoch. */
-  readonly #seen = new Map<string, Readonly<Record<Counted, number>>>()
+  readonly #latest = new Map<string, Readonly<Record<Counted, number>>>()
   readonly #gone: Record<Counted, number> = { inboxRefused: 0, cacheHits: 0, cacheMisses: 0 }
 
   /** @param loads of the shards owned now, by shard and epoch. */
   of(loads: ReadonlyMap<string, Load>): Load {
-    for (const [name, last] of this.#seen) {
+    for (const [name, last] of this.#latest) {
       if (loads.has(name)) continue
       for (const counted of COUNTED) this.#gone[counted] += last[counted]
-      this.#seen.delete(name)
+      this.#latest.delete(name)
     }
     let all: Load = { ...NOTHING, ...this.#gone }
     for (const [name, load] of loads) {
-      this.#seen.set(name, load)
-      all = added(all, load)
+      this.#latest.set(name, load)
+      all = sumLoads(all, load)
     }
     return all
   }
@@ -120,7 +120,7 @@ const NOTHING: Load = {
   unmaterializedMs: 0,
 }
 
-function added(one: Load, other: Load): Load {
+function sumLoads(one: Load, other: Load): Load {
   const { unmaterialized, unmaterializedMs, ...rest } = one
   const sums = Object.fromEntries(
     (Object.keys(rest) as (keyof typeof rest)[]).map(name => [name, one[name] + other[name]]),

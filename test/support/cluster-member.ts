@@ -73,7 +73,7 @@ export class ShardOwner {
         ...(format === undefined ? {} : { format }),
       },
       ...(foundedMs === undefined ? {} : { foundedMs }),
-      onTrouble: message => this.troubles.push(message),
+      onWarning: message => this.troubles.push(message),
     })
     this.#timer = setInterval(() => this.sample(), 4)
     this.#timer.unref()

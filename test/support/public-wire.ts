@@ -14,26 +14,26 @@ export interface WireOptions {
   readonly name: string
   readonly member?: string
   readonly limits?: Partial<Limits>
-  readonly answerBytesMax?: number
+  readonly replyBytesMax?: number
 }
 
 export async function publicWire(
   t: Pick<TestContext, 'after'>,
   servers: string,
   api: WireServiceDeps['api'],
-  { name, member = 'm1', limits: given, answerBytesMax }: WireOptions,
+  { name, member = 'm1', limits: given, replyBytesMax }: WireOptions,
 ): Promise<PublicService> {
   const connection = await connectCluster({ servers }, member)
   const clock = new SystemClock()
   const limits = limitsWith({ ...testLimits, ...given })
-  const answerer = new WireService({
+  const handler = new WireService({
     api,
     name,
     clock,
     limits,
     logger: { warn() {}, error() {} },
     mintId: mintCommandId,
-    answerBytesMax: () => answerBytesMax ?? connection.maxPayload - limits.clusterHeadroomBytes,
+    replyBytesMax: () => replyBytesMax ?? connection.maxPayload - limits.clusterHeadroomBytes,
   })
   const names = namesOf(name)
   const service = await PublicService.open({
@@ -43,7 +43,7 @@ export async function publicWire(
     limits,
     version: '0.0.1',
     member,
-    answerer,
+    handler,
   })
   t.after(async () => {
     await service.close()

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { type Limits, limitsWith } from '../../actors/limits/limits.js'
 import { apiOf, type ClusterApi } from '../../runtime/client/cluster/cluster-api.js'
-import { type ClusterAccess, reachCluster } from '../../runtime/client/cluster/connect-cluster.js'
+import { type ClusterAccess, openCluster } from '../../runtime/client/cluster/connect-cluster.js'
 import { type Client, connect } from '../../runtime/index.js'
 import {
   type NatsServer,
@@ -118,7 +118,7 @@ export class TroubledMembers {
 
   async reach(): Promise<{ api: ClusterApi; reach: ClusterAccess }> {
     const limits = limitsWith(testLimits)
-    const reach = await reachCluster({
+    const reach = await openCluster({
       cluster: { servers: this.server.url, name: this.#fleet.name },
       clock: new SystemClock(),
       limits,

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command, Option } from 'commander'
 import { SetupError, UnavailableError } from '../../../actors/errors/errors.js'
-import type { CheckUpFlags } from '../doctor/cluster-findings.js'
+import type { DoctorFlags } from '../doctor/cluster-findings.js'
 import { each, someText } from '../input/arguments.js'
 import { serversOf, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
@@ -14,7 +14,7 @@ import { printJson, printLine, printTable } from '../output/output.js'
 import type { Finding } from '../sources/shard-reports.js'
 import { dataDirectory } from '../sources/source.js'
 
-interface Flags extends CheckUpFlags {
+interface Flags extends DoctorFlags {
   readonly path?: string
   readonly actors?: string
   readonly json?: boolean
@@ -64,11 +64,11 @@ function goneFindings(error: unknown): readonly Finding[] {
 }
 
 async function ofCluster(flags: Flags): Promise<readonly Finding[]> {
-  const [{ withCluster }, { checkUp }] = await Promise.all([
+  const [{ withCluster }, { clusterFindings }] = await Promise.all([
     import('../sources/cluster.js'),
     import('../doctor/cluster-findings.js'),
   ])
-  return withCluster(flags, cluster => checkUp(cluster, flags)).catch(goneFindings)
+  return withCluster(flags, cluster => clusterFindings(cluster, flags)).catch(goneFindings)
 }
 
 async function ofDirectory(path: string, { actors }: Flags): Promise<readonly Finding[]> {

@@ -1,5 +1,6 @@
 /**
- * The checks of `perdure doctor`. Each finding has the expected and the actual state, and advice. Nothing is changed.
+ * The checks of `perdure doctor` for a cluster: servers, durability, streams, clocks, members and journals. They change
+ * nothing.
  */
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { limits } from '../../../actors/limits/limits.js'
@@ -21,15 +22,18 @@ import type { Finding } from '../sources/shard-reports.js'
 import { checkpointFindings, copyFindings } from './copy-findings.js'
 
 /** Above this share of its limit, a bounded stream is reported. */
-const FILL_POOR = 0.8
-const FILL_BAD = 0.98
+const FILL_WARNING = 0.8
+const FILL_CRITICAL = 0.98
 
-export interface CheckUpFlags extends ClusterFlags {
+export interface DoctorFlags extends ClusterFlags {
   /** URLs of the servers' monitoring ports. */
   readonly monitor?: readonly string[]
 }
 
-export async function checkUp(cluster: ReachedCluster, flags: CheckUpFlags): Promise<readonly Finding[]> {
+export async function clusterFindings(
+  cluster: ReachedCluster,
+  flags: DoctorFlags,
+): Promise<readonly Finding[]> {
   const { connection, layout } = cluster
   const [tables, streams, server, account] = await Promise.all([
     cluster.tables(),
@@ -138,7 +142,7 @@ function accountFindings({ bytes, bytesMax, isFull }: AccountUse): Finding[] {
     'until space is freed'
   if (isFull) return [{ about, verdict: 'bad', found, advice }]
   return [
-    bytes / bytesMax >= FILL_POOR
+    bytes / bytesMax >= FILL_WARNING
       ? { about, verdict: 'poor', found, advice }
       : { about, verdict: 'good', found },
   ]
@@ -152,10 +156,10 @@ function streamFinding(row: StreamRow): Finding {
   const about = `stream ${stream}`
   if (replicasCurrent < replicas)
     return { about, verdict: 'poor', found, advice: 'a server is down or catching up' }
-  // A full stream of published events drops the oldest ones; a full stream of commands refuses new ones.
-  if (fill !== undefined && fill >= FILL_POOR && !stream.endsWith('_EVENTS')) {
+  // A full stream of published events drops the oldest ones; a full command stream refuses new ones.
+  if (fill !== undefined && fill >= FILL_WARNING && !stream.endsWith('_EVENTS')) {
     const advice = 'when it is full, commands are refused: raise its max_bytes'
-    return { about, verdict: fill >= FILL_BAD ? 'bad' : 'poor', found, advice }
+    return { about, verdict: fill >= FILL_CRITICAL ? 'bad' : 'poor', found, advice }
   }
   return { about, verdict: 'good', found }
 }
@@ -270,9 +274,6 @@ async function journalFindings(
   return [{ about: 'journals', verdict: 'good', found: `${copies} copies, none ahead of the log` }]
 }
 
-// Checks whether the servers write to disk before they acknowledge. Only their monitoring ports show this, if they are
-// reachable.
-
 /** Milliseconds to wait for a page of a monitoring port. */
 const monitorMsMax = 3_000
 const ADVICE = "set 'sync_interval: always' in jetstream { } of every server"
@@ -284,7 +285,7 @@ interface Varz {
   }
 }
 
-/** @param urls known monitoring ports of the servers. */
+/** Checks whether the servers sync before they acknowledge, which only their monitoring ports (`urls`) report. */
 export async function syncFindings(urls: readonly string[]): Promise<readonly Finding[]> {
   if (urls.length > 0) return Promise.all(urls.map(syncFinding))
   return [

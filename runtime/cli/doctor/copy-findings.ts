@@ -1,5 +1,6 @@
 /**
- * Checks that the copies of a shard are equal, by a digest of the last entries that all of them have.
+ * The checks of `perdure doctor` for the copies of shards: whether the journals on different members agree, and whether
+ * checkpoints are complete and recent.
  */
 import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { limits } from '../../../actors/limits/limits.js'
@@ -44,14 +45,14 @@ async function ofShard(cluster: ReachedCluster, shard: number, copies: readonly 
   const to = Math.min(...copies.map(copy => copy.position))
   const about = `digests of shard ${shard}`
   let request = { shard, after: Math.max(0, to - COMPARED_MAX), to }
-  let answers = await digestsOf(cluster, copies, request)
-  // A copy that was restored from an image has no earlier entries.
-  if (typeof answers !== 'string' && new Set(answers.map(one => one.first)).size > 1) {
-    request = { ...request, after: Math.max(...answers.map(one => one.first)) - 1 }
-    answers = await digestsOf(cluster, copies, request)
+  let digests = await digestsOf(cluster, copies, request)
+  // A copy that was restored from a checkpoint has no earlier entries.
+  if (typeof digests !== 'string' && new Set(digests.map(one => one.first)).size > 1) {
+    request = { ...request, after: Math.max(...digests.map(one => one.first)) - 1 }
+    digests = await digestsOf(cluster, copies, request)
   }
-  if (typeof answers === 'string') return [{ about, verdict: 'note', found: answers }]
-  const [first, ...others] = answers
+  if (typeof digests === 'string') return [{ about, verdict: 'note', found: digests }]
+  const [first, ...others] = digests
   const different = others.filter(other => differs(first!, other))
   if (different.length === 0) return []
   const members = [first!, ...different].map(one => one.member).join(' and ')
@@ -66,21 +67,21 @@ async function ofShard(cluster: ReachedCluster, shard: number, copies: readonly 
   ]
 }
 
-type SaidDigest = CopyDigest & { readonly member: string }
+type MemberDigest = CopyDigest & { readonly member: string }
 
 /** A digest of each copy, or the reason why one is missing. */
 async function digestsOf(
   cluster: ReachedCluster,
   copies: readonly Copy[],
   request: DigestRequest,
-): Promise<readonly SaidDigest[] | string> {
-  const answers: SaidDigest[] = []
+): Promise<readonly MemberDigest[] | string> {
+  const digests: MemberDigest[] = []
   for (const { member } of copies) {
-    const answer = await digestOf(cluster, member, request)
-    if (typeof answer === 'string') return `${member}: ${answer}`
-    answers.push({ ...answer, member })
+    const reply = await digestOf(cluster, member, request)
+    if (typeof reply === 'string') return `${member}: ${reply}`
+    digests.push({ ...reply, member })
   }
-  return answers
+  return digests
 }
 
 /** Only records that both copies have are compared: another one has changed since. */
@@ -98,19 +99,19 @@ async function digestOf(
   request: DigestRequest,
 ): Promise<CopyDigest | string> {
   try {
-    const answer = await askedMember(cluster, member, 'digest', { body: encode(request) })
-    if (answer.ok && 'digest' in answer) return answer.digest
-    return answer.ok ? 'its reply is malformed' : answer.message
+    const reply = await askedMember(cluster, member, 'digest', { body: encode(request) })
+    if (reply.ok && 'digest' in reply) return reply.digest
+    return reply.ok ? 'its reply is malformed' : reply.message
   } catch (error) {
     return toErrorValue(error).message
   }
 }
 
-/** An image is reported as late when this many times its interval has passed. */
+/** A checkpoint is reported as late when this many times its interval has passed. */
 const OVERDUE = 2 * limits.imagePatience
 
 /**
- * Checks the images of shards, and how much of the log is kept because of them.
+ * Checks the checkpoints of shards, and how much of the log is kept because of them.
  */
 export async function checkpointFindings(
   cluster: ReachedCluster,
@@ -118,21 +119,25 @@ export async function checkpointFindings(
 ): Promise<Finding[]> {
   const rows = await readCheckpoints({ ...cluster, limits })
   const now = cluster.clock.now()
-  return [imagesFinding(rows, memberCopies, now), floorFinding(rows, now), ...historyFindings(memberCopies)]
+  return [
+    freshnessFinding(rows, memberCopies, now),
+    floorFinding(rows, now),
+    ...historyFindings(memberCopies),
+  ]
 }
 
-function imagesFinding(
+function freshnessFinding(
   rows: readonly CheckpointRow[],
   memberCopies: readonly MemberCopies[],
   now: number,
 ): Finding {
   const about = 'images'
-  const torn = rows.filter(one => !one.areWhole).map(one => one.shard)
-  if (torn.length > 0)
+  const incomplete = rows.filter(one => !one.areComplete).map(one => one.shard)
+  if (incomplete.length > 0)
     return {
       about,
       verdict: 'bad',
-      found: `checkpoint chunks are missing from the stream: shards ${torn.join(', ')}`,
+      found: `checkpoint chunks are missing from the stream: shards ${incomplete.join(', ')}`,
       advice:
         'members create new checkpoints as commits arrive; until then the logs of these shards are not purged',
     }
@@ -146,16 +151,19 @@ function imagesFinding(
       found: `checkpoints are overdue for shards ${overdue.join(', ')}`,
       advice: "check the members' logs for the cause; the commit log grows until checkpoints succeed",
     }
-  const newest = rows.flatMap(({ images }) => images[0] ?? [])
+  const newest = rows.flatMap(({ checkpoints }) => checkpoints[0] ?? [])
   if (newest.length === 0) return { about, verdict: 'good', found: 'no checkpoint is due yet' }
   const oldest = Math.min(...newest.map(one => one.at))
-  const bytes = rows.reduce((sum, { images }) => sum + images.reduce((all, one) => all + one.bytes, 0), 0)
+  const bytes = rows.reduce(
+    (sum, { checkpoints }) => sum + checkpoints.reduce((all, one) => all + one.bytes, 0),
+    0,
+  )
   const found = `${newest.length} of ${rows.length} shards have a checkpoint, ${bytes.toLocaleString('en')} bytes in total; the least recent shard was checkpointed ${ago(now - oldest)}`
   return { about, verdict: 'good', found }
 }
 
-function isOverdue({ images }: CheckpointRow, position: number): boolean {
-  const [newest] = images
+function isOverdue({ checkpoints }: CheckpointRow, position: number): boolean {
+  const [newest] = checkpoints
   const due = Math.max(limits.imageEntriesMin, limits.imageEntriesPerActor * (newest?.actors ?? 0))
   return position - (newest?.position ?? 0) > OVERDUE * due
 }

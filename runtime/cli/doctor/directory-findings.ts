@@ -111,7 +111,7 @@ function checkJournal(about: string, path: string, more: (journal: Journal) => F
     const journal = openAtRest(path)
     try {
       const integrity = checkIntegrity(path)
-      const found = `intact up to position ${integrity.position}, ${shownBytes(journal.bytes())}`
+      const found = `intact up to position ${integrity.position}, ${formatBytes(journal.bytes())}`
       const findings: Finding[] = [{ about, verdict: 'good', found }, ...recordFindings(about, integrity)]
       return { findings: [...findings, ...more(journal)], integrity }
     } finally {
@@ -194,9 +194,9 @@ export function spaceFinding(
   { toCommit, toCompact }: { readonly toCommit: number; readonly toCompact: number },
 ): Finding {
   const about = 'disk'
-  const found = `${shownBytes(free)} free; commits need ${shownBytes(toCommit)}, compact and erase ${shownBytes(toCompact)}`
+  const found = `${formatBytes(free)} free; commits need ${formatBytes(toCommit)}, compact and erase ${formatBytes(toCompact)}`
   if (free >= toCompact) return { about, verdict: 'good', found }
-  const advice = `free at least ${shownBytes(toCompact - free)}, or move the directory to a larger disk`
+  const advice = `free at least ${formatBytes(toCompact - free)}, or move the directory to a larger disk`
   return { about, verdict: free < toCommit ? 'bad' : 'poor', found, advice }
 }
 
@@ -253,12 +253,14 @@ function versionFindings(counts: readonly ActorCount[], types: readonly TypeView
   const active = counts.filter(
     one => one.status === 'active' && one.count > 0 && !one.type.startsWith(BUILT_IN),
   )
-  const shown = (some: readonly ActorCount[]) =>
+  const formatCounts = (some: readonly ActorCount[]) =>
     some.map(({ type, version, count }) => `${type}@${version} (${count} active)`).join(', ')
   if (active.length === 0) return [{ about, verdict: 'good', found: 'no active actors' }]
   if (types === undefined) {
     const advice = 'pass the definitions with --actors, or run this command while the runtime is running'
-    return [{ about, verdict: 'note', found: `not compared with definitions: ${shown(active)}`, advice }]
+    return [
+      { about, verdict: 'note', found: `not compared with definitions: ${formatCounts(active)}`, advice },
+    ]
   }
   const missing = active.filter(
     ({ type, version }) =>
@@ -268,7 +270,7 @@ function versionFindings(counts: readonly ActorCount[], types: readonly TypeView
     return [{ about, verdict: 'good', found: 'all active actors have their definition' }]
   const advice =
     "these actors are paused until their definition is available: list the older version under 'previous'"
-  return [{ about, verdict: 'bad', found: `no definition of ${shown(missing)}`, advice }]
+  return [{ about, verdict: 'bad', found: `no definition of ${formatCounts(missing)}`, advice }]
 }
 
 /** What a start with these definitions would refuse. */
@@ -293,6 +295,6 @@ function named(count: number, addresses: readonly string[]): string {
   return `${count} (${addresses.slice(0, NAMED_MAX).join(', ')}${count > NAMED_MAX ? ', …' : ''})`
 }
 
-function shownBytes(bytes: number): string {
+function formatBytes(bytes: number): string {
   return `${bytes.toLocaleString('en')} bytes`
 }

@@ -8,7 +8,7 @@ import { limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { type ClusterTables, clusterOptionsOf, readTables } from '../../../cluster/index.js'
 import { apiOf } from '../../client/cluster/cluster-api.js'
-import { type ClusterAccess, reachCluster } from '../../client/cluster/connect-cluster.js'
+import { type ClusterAccess, openCluster } from '../../client/cluster/connect-cluster.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { type ClusterFlags, serversOf } from '../input/cluster-flags.js'
@@ -37,7 +37,7 @@ export async function withCluster<Result>(
   signal?: AbortSignal,
 ): Promise<Result> {
   const clock = new SystemClock()
-  const reach = await reachCluster({ cluster: clusterOf(flags), clock, limits, mintId: mintCommandId })
+  const reach = await openCluster({ cluster: clusterOf(flags), clock, limits, mintId: mintCommandId })
   const close = () => void reach.close().catch(() => {})
   signal?.addEventListener('abort', close, { once: true })
   try {

@@ -4,13 +4,13 @@
 import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
-import { type MemberReply, readMemberReply, type ShardHere } from '../../member/api/member-views.js'
+import { type LocalShard, type MemberReply, readMemberReply } from '../../member/api/member-views.js'
 import type { ReachedCluster } from './cluster.js'
 
 /** The shard copies of one member, or the reason why it did not reply. */
 export interface MemberCopies {
   readonly member: string
-  readonly copies: readonly ShardHere[]
+  readonly copies: readonly LocalShard[]
   readonly silence?: string
   /** The reason why the member cannot store commits. */
   readonly trouble?: string
@@ -62,5 +62,5 @@ export async function askedMember(
   { body = encode({}), waitMs = memberMsMax }: { readonly body?: Uint8Array; readonly waitMs?: number } = {},
 ): Promise<MemberReply> {
   const subject = layout.names.member(member, verb)
-  return readMemberReply(await client.requests.ask(subject, `member ${member}`, body, waitMs).answer)
+  return readMemberReply(await client.requests.ask(subject, `member ${member}`, body, waitMs).reply)
 }

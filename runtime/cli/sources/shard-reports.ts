@@ -4,7 +4,7 @@
 
 import { limits } from '../../../actors/limits/limits.js'
 import { type CheckpointRow, readCheckpoints, readTail, type ShardRow } from '../../../cluster/index.js'
-import type { ShardHere } from '../../member/api/member-views.js'
+import type { LocalShard } from '../../member/api/member-views.js'
 import type { ReachedCluster } from './cluster.js'
 import { copiesOf } from './member-replies.js'
 
@@ -56,14 +56,14 @@ export async function shardReports(cluster: ReachedCluster): Promise<readonly Sh
 }
 
 function imageReport(row: CheckpointRow | undefined): Pick<ShardReport, 'image' | 'floor'> {
-  const image = row?.images[0]?.position
+  const image = row?.checkpoints[0]?.position
   const floor = row?.floor?.position
   return { image, floor }
 }
 
 type Tail = Awaited<ReturnType<typeof readTail>>
 
-function reportOf(row: ShardRow, copies: ReadonlyMap<string, ShardHere>, tail: Tail): ShardReport {
+function reportOf(row: ShardRow, copies: ReadonlyMap<string, LocalShard>, tail: Tail): ShardReport {
   const at = (member: string | undefined) => copies.get(`${member} ${row.shard}`)
   const own = at(row.owner)
   const standby = at(row.standby)

@@ -1,8 +1,9 @@
 /**
- * The verbs of the contract for a whole cluster. Commands go into the inbox of their actor's shard. Requests about one actor go to the
- * owner of its shard. Requests about all actors go to every shard, and the answers are merged here.
+ * Implements the API contract for a whole cluster, for members and for other processes. Commands go to the inbox of their
+ * actor's shard. Requests about one actor go to the owner of its shard, and state changes come back as feeds. Requests about
+ * all actors go to every shard, and the results are merged here.
  *
- * Invariants: nothing is retried here except a command whose answer was lost, under the same id; a shard without an owner for longer
+ * Invariants: nothing is retried here except a command whose reply was lost, under the same id; a shard without an owner for longer
  * than `shardAwayMsMax` gives `Unavailable`, retryable.
  */
 
@@ -30,7 +31,7 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 import { Wakeup } from '../../../actors/util/wakeup.js'
-import type { ClusterClient, CommandOptions, OwnersFeed, OwnersFeedListener } from '../../../cluster/index.js'
+import type { ClusterClient, CommandOptions, OwnerFeed, OwnerFeedListener } from '../../../cluster/index.js'
 import { answeredBy } from '../../api/common/answered-by.js'
 import { queuedEvents } from '../../api/common/event-queue.js'
 import { actorView } from '../../api/common/views.js'
@@ -48,9 +49,9 @@ import { ShardRequests, type ShardWire } from './shard-requests.js'
 /** The connection to a cluster, as this API needs it. */
 export interface ClusterWire extends ShardWire {
   /** Subscribes to an actor at the owner of a shard. @throws UnavailableError when it cannot be asked now */
-  follow(shard: number, body: Uint8Array, timeoutMs: number, listener: OwnersFeedListener): OwnersFeed
+  follow(shard: number, body: Uint8Array, timeoutMs: number, listener: OwnerFeedListener): OwnerFeed
   /**
-   * Appends a command to its shard's inbox and waits for the answer. The snapshot is plain data, without methods.
+   * Appends a command to its shard's inbox and waits for the reply. The snapshot is plain data, without methods.
    * @throws PerdureError that the step ended in; TimeoutError with the id under which to ask again; UnavailableError, OverloadedError
    * and TooLargeError when the command could not be appended.
    */
@@ -98,7 +99,7 @@ function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardReque
     id: request.id ?? wire.mintId(),
   })
   const applied = (command: Command, waiting: Waiting = {}) =>
-    answerTo(command, waiting, { wire, limits, requests })
+    sendAndWait(command, waiting, { wire, limits, requests })
   return {
     storesCommands: true,
     submit: (command, until) =>
@@ -114,22 +115,22 @@ function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardReque
   }
 }
 
-/** Sends a command. If its answer came before the awaited state, the actor's states are followed from there. */
-async function answerTo(
+/** Sends a command. If its reply came before the awaited state, the actor's states are followed from there. */
+async function sendAndWait(
   command: Command,
   { until, signal, timeoutMs }: Waiting,
   { wire, limits, requests }: { wire: ClusterWire; limits: Limits; requests: ShardRequests },
 ): Promise<StartReply> {
   const waitMs = timeoutMs ?? limits.askTimeoutMs
   const fits = until === undefined ? undefined : matchesUntil(command.target, until)
-  const began = wire.clock.elapsed()
+  const startedMs = wire.clock.elapsed()
   const options = { timeoutMs: waitMs, ...(until !== undefined && { until }), ...(signal && { signal }) }
   const reply = replyOf(command.target, await wire.command(command, options))
-  if (fits === undefined || fits(judged(reply.snapshot))) return reply
+  if (fits === undefined || fits(matchableState(reply.snapshot))) return reply
   const { id: address, seq: after, status } = reply.snapshot
   const neverFrom = (state: ActorView) => neverAfter(address, until, state, undefined, reply.id)
   if (status !== 'active') {
-    // The answer to a repeated command may show the present state: the states in between are in the history.
+    // The reply to a repeated command may show the current state: the states in between are in the history.
     const now = reply.duplicate
       ? ((await requests.ofOwner('get', { address })) as ActorView | undefined)
       : undefined
@@ -137,12 +138,12 @@ async function answerTo(
   }
   const ending = new AbortController()
   const end = () => ending.abort()
-  const cancel = wire.clock.after(Math.max(0, waitMs - (wire.clock.elapsed() - began)), end)
+  const cancel = wire.clock.after(Math.max(0, waitMs - (wire.clock.elapsed() - startedMs)), end)
   const removeAbortListener = signal && onAbort(signal, end)
   try {
     const feeds = feedsOf(wire, limits, address)
     for await (const snapshot of changesFromFeeds({ address, after, signal: ending.signal }, feeds)) {
-      if (fits(judged(snapshot))) return { ...reply, snapshot }
+      if (fits(matchableState(snapshot))) return { ...reply, snapshot }
       const never = neverFrom(snapshot)
       if (never !== undefined) throw never
     }
@@ -160,7 +161,7 @@ function replyOf(address: Address, applied: AppliedCommand): StartReply {
   return { id, position, durability: 'replicated', duplicate, handled, created, snapshot }
 }
 
-function judged({ value, status, tags }: ActorView) {
+function matchableState({ value, status, tags }: ActorView) {
   return { value, status, tags: new Set(tags) }
 }
 
@@ -203,7 +204,7 @@ async function* events(
 function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: Limits): Partial<Api> {
   return {
     describe: () => requests.of(0, 'describe', {}),
-    stats: async () => addedUp(await requests.ofAll<Stats>('stats', {})),
+    stats: async () => sumStats(await requests.ofAll<Stats>('stats', {})),
     /** The page is the first part of all shards' pages, merged. */
     list: async (request = {}) => {
       const limit = Math.min(request.limit ?? pageRowsMax, pageRowsMax)
@@ -221,30 +222,30 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
     /** Ordered by shard, then by age. */
     deadLetters: async ({ after, limit = pageRowsMax } = {}) => {
       const letters: DeadLetterView[] = []
-      const from = after === undefined ? { shard: 0, id: undefined } : placeOf(after)
+      const from = after === undefined ? { shard: 0, id: undefined } : parseLetterId(after)
       for (let shard = from.shard; shard < shards && letters.length < limit; shard++) {
         const page = await requests.of<readonly DeadLetterView[]>(shard, 'deadLetters', {
           limit: limit - letters.length,
           ...(shard === from.shard && from.id !== undefined && { after: from.id }),
         })
-        letters.push(...page.map(letter => ({ ...letter, id: nameOf(shard, letter.id) })))
+        letters.push(...page.map(letter => ({ ...letter, id: letterId(shard, letter.id) })))
       }
       return letters
     },
     deadLetter: async ({ id }) => {
-      const place = placeOf(id)
-      const letter = await requests.of<DeadLetterView | undefined>(place.shard, 'deadLetter', {
-        id: place.id,
+      const location = parseLetterId(id)
+      const letter = await requests.of<DeadLetterView | undefined>(location.shard, 'deadLetter', {
+        id: location.id,
       })
       return letter && { ...letter, id }
     },
     retryDeadLetter: async ({ id }) => {
-      const place = placeOf(id)
-      return requests.of(place.shard, 'retryDeadLetter', { id: place.id })
+      const location = parseLetterId(id)
+      return requests.of(location.shard, 'retryDeadLetter', { id: location.id })
     },
     dropDeadLetter: async ({ id, ...request }) => {
-      const place = placeOf(id)
-      return requests.of(place.shard, 'dropDeadLetter', { ...request, id: place.id })
+      const location = parseLetterId(id)
+      return requests.of(location.shard, 'dropDeadLetter', { ...request, id: location.id })
     },
     compact: () => compactAll(requests),
     backup: async () => {
@@ -265,7 +266,7 @@ async function compactAll(requests: ShardRequests): Promise<CompactReply> {
   }
 }
 
-function addedUp(all: readonly Stats[]): Stats {
+function sumStats(all: readonly Stats[]): Stats {
   const counts = new Map<string, Stats['actors'][number]>()
   for (const one of all.flatMap(({ actors }) => actors)) {
     const name = `${one.type}@${one.version}@${one.status}`
@@ -287,12 +288,12 @@ function addedUp(all: readonly Stats[]): Stats {
 }
 
 /** The id of a dead letter: its shard and its id in that shard's journal. */
-function nameOf(shard: number, id: string): string {
+function letterId(shard: number, id: string): string {
   return `${shard}.${id}`
 }
 
 /** @throws InvalidEventError for an invalid dead letter id. */
-function placeOf(letter: string): { readonly shard: number; readonly id: string } {
+function parseLetterId(letter: string): { readonly shard: number; readonly id: string } {
   const at = letter.indexOf('.')
   const shard = Number(letter.slice(0, at))
   if (at < 1 || !Number.isSafeInteger(shard) || shard < 0)
@@ -308,10 +309,8 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((all, one) => all + one, 0)
 }
 
-// Reads an actor's states from the feeds of its shard's owner.
-
 /** Opens a feed at the owner of a shard. */
-export type OpenFeed = (request: Uint8Array, listener: OwnersFeedListener) => OwnersFeed
+export type OpenFeed = (request: Uint8Array, listener: OwnerFeedListener) => OwnerFeed
 
 /** Reads one feed, until it ends or the returned function is called. @throws an error when the owner cannot be asked now */
 export function readFeed(request: FeedRequest, open: OpenFeed, listener: StatesListener): () => void {
@@ -358,7 +357,7 @@ export async function* changesFromFeeds(
   const listener: StatesListener = {
     answered: () => onOpen?.(),
     next: view => {
-      // Without a cursor the feed begins with the present state, which is not a change.
+      // Without a cursor the feed begins with the current state, which is not a change.
       if (cursor !== undefined) views.push(view as ActorView)
       cursor = view?.seq ?? 0
       changed.notify()
@@ -386,8 +385,6 @@ export async function* changesFromFeeds(
     closeFeed?.()
   }
 }
-
-// Connects the verbs of the contract with a client of a cluster, for members and for other processes.
 
 /** The API and the service for handles, over one client. */
 export function clientOf(
@@ -419,9 +416,9 @@ export function apiOf(
       shardOf: address => client.shardOf(address),
       ask: (shard, verb, body, how) => client.owners.ask(shard, verb, body, how),
       follow: (shard, body, timeoutMs, listener) => client.owners.follow(shard, body, timeoutMs, listener),
-      command: (command, wish) => {
-        if (tracing === undefined) return client.command(command, wish)
-        return tracing.sending(command, traced => client.command(traced, wish))
+      command: (command, options) => {
+        if (tracing === undefined) return client.command(command, options)
+        return tracing.sending(command, traced => client.command(traced, options))
       },
       events: (...args) => client.events(...args),
       eventLog: request => client.eventLog(request),

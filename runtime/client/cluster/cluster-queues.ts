@@ -19,16 +19,16 @@ export function queueNetwork(shard: number, client: ClusterClient, limits: Limit
     shard,
     shards: client.shards,
     send: async (to, message) => {
-      // Tickets make it safe to send a message to the next owner as well, but the answer to grants must be awaited.
+      // Tickets make it safe to send a message to the next owner as well, but the reply to grants must be awaited.
       const isRead = message.type === 'changed' || message.grants.length === 0
-      const answer = decode(
+      const response = decode(
         await client.owners.ask(to, QUEUE_VERB, encode(message), {
           timeoutMs: limits.shardAwayMsMax,
           isRead,
         }),
       )
-      const { ok, result } = answer as { ok: boolean; result: SyncReply | undefined }
-      if (!ok) throw errorIn(answer)
+      const { ok, result } = response as { ok: boolean; result: SyncReply | undefined }
+      if (!ok) throw errorIn(response)
       return result
     },
   }
@@ -58,14 +58,14 @@ export function workerVerbs(
     report: async input => {
       const reports = admitReports(input, limits)
       const shards = reports.map(({ token }) => wire.shardOf(readAttemptToken(token).actor))
-      const answers = [...new Set(shards)].map(async shard => {
+      const responses = [...new Set(shards)].map(async shard => {
         const own = reports.filter((_, at) => shards[at] === shard)
         const results = await requests
           .of<ReportResult[]>(shard, 'report', { reports: own })
           .catch((error: unknown) => own.map(() => refusedReport(error)))
         return [shard, results] as const
       })
-      const byShard = new Map(await Promise.all(answers))
+      const byShard = new Map(await Promise.all(responses))
       return shards.map(shard => byShard.get(shard)!.shift()!)
     },
   }

@@ -1,4 +1,7 @@
-/** `connect({ servers })`: a client of a cluster with the same handles as a runtime. */
+/**
+ * Connects to a cluster from a process that is not a member: `connect({ servers })`, queue workers and the command line.
+ * Imported lazily, because it loads the NATS client.
+ */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, SetupError, UnavailableError } from '../../../actors/errors/errors.js'
@@ -22,26 +25,24 @@ import { clientOf } from './cluster-api.js'
 export type ConnectClusterParts = Omit<RemoteDeps, 'api'> & { readonly cluster: ClusterOptions }
 
 /**
- * @throws what `reachCluster` throws; UnavailableError when no member answers within `remoteAwayMsMax`, or client and cluster have no
+ * @throws what `openCluster` throws; UnavailableError when no member answers within `remoteAwayMsMax`, or client and cluster have no
  * version of a type in common; UnknownTypeError; SetupError for a definition whose structure differs there.
  */
 export async function connectToCluster(parts: ConnectClusterParts): Promise<Client> {
   const { clock, limits, bindings } = parts
-  const reach = await reachCluster(parts)
+  const access = await openCluster(parts)
   try {
-    const { api, service } = clientOf(reach.client, parts)
+    const { api, service } = clientOf(access.client, parts)
     // Waits for members that are starting, and for shards that are moving.
     assertUnderstood(bindings, await new Reconnecting(clock, limits).retry(() => api.describe()))
-    return new RemoteClient(service, () => reach.close())
+    return new RemoteClient(service, () => access.close())
   } catch (error) {
-    await reach.close()
+    await access.close()
     throw error
   }
 }
 
-// Connects to a cluster from a process that is not a member: for `connect({ servers })` and the command line. Imported only when needed.
-
-export interface ReachParts {
+export interface OpenClusterOptions {
   readonly cluster: ClusterOptions
   readonly clock: Clock
   readonly limits: Limits
@@ -53,7 +54,7 @@ export interface ClusterAccess {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
   readonly client: ClusterClient
-  /** Everybody who still waits gets an error. */
+  /** Everyone who still waits gets an error. */
   close(): Promise<void>
 }
 
@@ -61,7 +62,12 @@ export interface ClusterAccess {
  * Creates no streams.
  * @throws UnavailableError when no server answers; SetupError `ClusterRefused`, `ServerUnfit`, `StreamMismatch`.
  */
-export async function reachCluster({ cluster, clock, limits, mintId }: ReachParts): Promise<ClusterAccess> {
+export async function openCluster({
+  cluster,
+  clock,
+  limits,
+  mintId,
+}: OpenClusterOptions): Promise<ClusterAccess> {
   const id = mintId()
   const connection = await connectCluster(cluster, `perdure-client-${id}`, limits)
   try {
@@ -78,10 +84,11 @@ export async function reachCluster({ cluster, clock, limits, mintId }: ReachPart
   }
 }
 
-// Prepares the cluster's streams, and retries while servers are starting or electing a leader: they then refuse what they accept a
-// moment later.
-
-/** @throws as `prepareStreams`; UnavailableError when that fails for `remoteAwayMsMax`. */
+/**
+ * Prepares the cluster's streams, retrying while the servers start or elect a leader.
+ *
+ * @throws as `prepareStreams`; UnavailableError when that fails for `remoteAwayMsMax`.
+ */
 export function waitForStreams(
   connection: ClusterConnection,
   name: string | undefined,

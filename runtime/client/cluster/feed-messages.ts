@@ -21,19 +21,19 @@ export type FeedMessage =
 
 /** First item of each message. */
 const STATE = 1
-const NOBODY = 2
+const NO_ACTOR = 2
 const END = 3
 const ERROR = 4
 
-export const NO_ACTOR_MESSAGE = packFrame([NOBODY])
+export const NO_ACTOR_MESSAGE = packFrame([NO_ACTOR])
 export const END_MESSAGE = packFrame([END])
 
-export function stateMessage(address: string, seen: CommittedState, isBare: boolean): Uint8Array {
-  const { seq, version, at, state, snapshot } = seen
+export function stateMessage(address: string, committed: CommittedState, isBare: boolean): Uint8Array {
+  const { seq, version, at, state, snapshot } = committed
   const { status, value, tags } = snapshot
   const head: unknown[] = [STATE, address, seq, version, at, status, value, [...tags]]
-  if (!isBare) head.push({ ...actorView(address, seen), state: null })
-  else if (seen.failure !== undefined) head.push({ failure: seen.failure })
+  if (!isBare) head.push({ ...actorView(address, committed), state: null })
+  else if (committed.failure !== undefined) head.push({ failure: committed.failure })
   return packFrame(head, state)
 }
 
@@ -44,11 +44,11 @@ export function errorMessage(error: PerdureError | SetupError): Uint8Array {
 /** @throws Error for a malformed message. */
 export function readFeedMessage(bytes: Uint8Array): FeedMessage {
   const { head, state } = readFrame(bytes)
-  const [kind, ...facts] = head as [number, ...unknown[]]
-  if (kind === NOBODY) return { kind: 'nobody' }
+  const [kind, ...fields] = head as [number, ...unknown[]]
+  if (kind === NO_ACTOR) return { kind: 'nobody' }
   if (kind === END) return { kind: 'end' }
-  if (kind !== STATE) return { kind: 'error', error: errorIn(facts[0]) }
-  const [id, seq, version, at, status, value, tags, shown] = facts as [
+  if (kind !== STATE) return { kind: 'error', error: errorIn(fields[0]) }
+  const [id, seq, version, at, status, value, tags, rest] = fields as [
     string,
     number,
     string,
@@ -58,12 +58,12 @@ export function readFeedMessage(bytes: Uint8Array): FeedMessage {
     readonly string[],
     ActorView | undefined,
   ]
-  return { kind: 'state', view: { ...shown, id, seq, version, at, status, value, tags, state } }
+  return { kind: 'state', view: { ...rest, id, seq, version, at, status, value, tags, state } }
 }
 
 export interface FeedRequest {
   readonly address: Address
-  /** The last state that the subscriber has. Absent: the present state is sent first, or that there is no actor. */
+  /** The last state that the subscriber has. Absent: the current state is sent first, or that there is no actor. */
   readonly after?: number
   /** Whether to send only value, tags and status besides the encoded state. */
   readonly isBare?: boolean

@@ -45,31 +45,31 @@ export class ShardRequests {
   }
 
   async of<Result>(shard: number, verb: VerbName, input: object): Promise<Result> {
-    const answer = decode(await this.#answered(shard, verb, encode(input)))
-    const { ok, result } = answer as { ok: boolean; result: Result }
-    if (!ok) throw errorIn(answer)
+    const response = decode(await this.#send(shard, verb, encode(input)))
+    const { ok, result } = response as { ok: boolean; result: Result }
+    if (!ok) throw errorIn(response)
     return result
   }
 
   /**
    * An owner that does not answer for `leaseMs` may be frozen or cut off, and the shard may belong to another. Requests that only read are
-   * then sent again; the first answer counts.
+   * then sent again; the first reply counts.
    */
-  async #answered(shard: number, verb: VerbName, body: Uint8Array): Promise<Uint8Array> {
+  async #send(shard: number, verb: VerbName, body: Uint8Array): Promise<Uint8Array> {
     const { leaseMs, remoteReplyMsMax } = this.#limits
     if (verbOf(verb).isLong)
       return this.#wire.ask(shard, verb, body, { timeoutMs: this.#limits.waitMsMax, isRead: false })
     const isRead = verbOf(verb).isRead === true
-    const asked: Promise<Uint8Array>[] = []
+    const pending: Promise<Uint8Array>[] = []
     for (let leftMs = remoteReplyMsMax; ; leftMs -= leaseMs) {
-      asked.push(this.#wire.ask(shard, verb, body, { timeoutMs: leftMs, isRead }))
-      if (!isRead || leftMs <= leaseMs) return Promise.race(asked)
+      pending.push(this.#wire.ask(shard, verb, body, { timeoutMs: leftMs, isRead }))
+      if (!isRead || leftMs <= leaseMs) return Promise.race(pending)
       let cancel = () => {}
       const term = new Promise<undefined>(resolve => {
         cancel = this.#wire.clock.after(leaseMs, () => resolve(undefined))
       })
-      const answer = await Promise.race([...asked, term]).finally(() => cancel())
-      if (answer !== undefined) return answer
+      const response = await Promise.race([...pending, term]).finally(() => cancel())
+      if (response !== undefined) return response
     }
   }
 }

@@ -3,10 +3,10 @@
  *
  * 1. Every member cleans its copies of the shard.
  * 2. The streams are padded (cluster/erasure.ts).
- * 3. Every shard reads its inboxes past the padding and gets a new image, since all shards share the streams' files.
+ * 3. Every shard reads its inboxes past the padding and gets a new checkpoint, since all shards share the streams' files.
  * 4. Once all standbys have read that far, the floors are raised and the streams purged.
  *
- * Invariant: nothing is purged before every shard has its image. It keeps no state; after a failure it is repeated from the start.
+ * Invariant: nothing is purged before every shard has its checkpoint. It keeps no state; after a failure it is repeated from the start.
  */
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -35,8 +35,8 @@ export const ERASURE_VERB = 'erasure'
 /** No runtime has actors of this type: commands for them only move the read positions. */
 const MARKER_TYPE = 'perdure:marker'
 const POLL_MS = 20
-/** Shards may move while images are made. */
-const IMAGE_ROUNDS_MAX = 5
+/** Shards may move while checkpoints are made. */
+const CHECKPOINT_ROUNDS_MAX = 5
 
 export interface ClusterErasureDeps extends ShardDirectoryDeps {
   readonly clock: Clock
@@ -52,13 +52,14 @@ export interface ClusterErasureDeps extends ShardDirectoryDeps {
   mintId(): string
 }
 
+/** Steps and their replies are sent between members of different versions, so their names are fixed. */
 type Step =
   | { readonly step: 'clean'; readonly root: Address }
   | { readonly step: 'image'; readonly marks: StreamMarks; readonly done: readonly number[] }
   | { readonly step: 'catch-up' }
 
 type ShardCheckpoint = Pick<CheckpointMetadata, 'log' | 'position'> & { readonly shard: number }
-type StepAnswer = { readonly images: readonly ShardCheckpoint[] } | { readonly message: string }
+type StepReply = { readonly images: readonly ShardCheckpoint[] } | { readonly message: string }
 
 export class ClusterErasure {
   readonly #deps: ClusterErasureDeps
@@ -74,9 +75,9 @@ export class ClusterErasure {
       await this.#askAll({ step: 'clean', root })
       const marks = await streams.pad(bytes => this.#sendMarker(0, bytes))
       await this.#until('published events to be copied', () => streams.hasCopiedEvents(marks))
-      const images = await this.#imagesOfAll(marks)
+      const checkpoints = await this.#checkpointAll(marks)
       await this.#askAll({ step: 'catch-up' })
-      for (const { shard, ...floor } of images)
+      for (const { shard, ...floor } of checkpoints)
         await floors.raise(shard, { ...floor, at: clock.now(), member: membership.id })
       await streams.purge(marks)
       await streams.eraseEvents(root, position)
@@ -95,7 +96,7 @@ export class ClusterErasure {
     try {
       const request = decode(body) as Step
       if (request.step === 'image')
-        return encode({ images: await this.#makeImages(request.marks, request.done) })
+        return encode({ images: await this.#makeCheckpoints(request.marks, request.done) })
       for (const shard of this.#deps.shards()) await shard.followedToEnd()
       if (request.step === 'clean') await this.#clean(request.root)
       return encode({ images: [] })
@@ -104,15 +105,17 @@ export class ClusterErasure {
     }
   }
 
-  async #imagesOfAll(marks: StreamMarks): Promise<ShardCheckpoint[]> {
+  async #checkpointAll(marks: StreamMarks): Promise<ShardCheckpoint[]> {
     const { layout, membership } = this.#deps
-    const images: ShardCheckpoint[] = []
-    for (let round = 0; round < IMAGE_ROUNDS_MAX; round++) {
+    const checkpoints: ShardCheckpoint[] = []
+    for (let round = 0; round < CHECKPOINT_ROUNDS_MAX; round++) {
       await this.#until('every shard to have an owner', () =>
         [...Array(layout.shards).keys()].every(shard => membership.owner(shard) !== undefined),
       )
-      images.push(...(await this.#askAll({ step: 'image', marks, done: images.map(one => one.shard) })))
-      if (new Set(images.map(one => one.shard)).size === layout.shards) return images
+      checkpoints.push(
+        ...(await this.#askAll({ step: 'image', marks, done: checkpoints.map(one => one.shard) })),
+      )
+      if (new Set(checkpoints.map(one => one.shard)).size === layout.shards) return checkpoints
       await this.#pause(this.#deps.limits.shardRetryMs)
     }
     throw new UnavailableError('could not create a new checkpoint for every shard')
@@ -120,8 +123,8 @@ export class ClusterErasure {
 
   async #askAll(step: Step): Promise<ShardCheckpoint[]> {
     const { membership, client, layout, limits } = this.#deps
-    const answers = membership.members().map(async ({ id }) => {
-      const asked = client.requests.ask(
+    const replies = membership.members().map(async ({ id }) => {
+      const pending = client.requests.ask(
         layout.names.member(id, ERASURE_VERB),
         `member ${id}`,
         encode(step),
@@ -135,15 +138,15 @@ export class ClusterErasure {
         })
       })
       try {
-        const answer = decode(await Promise.race([asked.answer, gone])) as StepAnswer
+        const answer = decode(await Promise.race([pending.reply, gone])) as StepReply
         if ('message' in answer) throw new UnavailableError(`member ${id}: ${answer.message}`)
         return answer.images
       } finally {
         stopWatching()
-        asked.cancel()
+        pending.cancel()
       }
     })
-    return (await Promise.all(answers)).flat()
+    return (await Promise.all(replies)).flat()
   }
 
   /** Includes the journals of the shard that this member no longer follows. Changed alone they differ from the log, so they are set aside. */
@@ -153,7 +156,7 @@ export class ClusterErasure {
     const shard = deps.shards().find(one => one.number === number)
     if (shard === undefined && hasJournal(number, deps)) setAside(number, 'erasure', deps)
     if (shard?.journal?.hasErasure === true) await shard.journal.compact()
-    // An image in the making may be of the journal as it was.
+    // A checkpoint in progress may be of the journal as it was.
     await deps.keeper.inTurn(async () => {
       for (const name of readdirSync(deps.path).filter(one => one.startsWith(`shard-${number}.set-aside-`))) {
         const journal = openDataDirectory({ ...deps, path: join(deps.path, name), acceptLoss: true })
@@ -162,8 +165,8 @@ export class ClusterErasure {
     })
   }
 
-  async #makeImages(marks: StreamMarks, done: readonly number[]): Promise<ShardCheckpoint[]> {
-    const images: ShardCheckpoint[] = []
+  async #makeCheckpoints(marks: StreamMarks, done: readonly number[]): Promise<ShardCheckpoint[]> {
+    const checkpoints: ShardCheckpoint[] = []
     for (const shard of this.#deps.shards()) {
       const { number } = shard
       if (!shard.isOwned || done.includes(number)) continue
@@ -178,11 +181,11 @@ export class ClusterErasure {
       const readTo = (inbox: string) => shard.journal?.taken().find(one => one.inbox === inbox)?.sequence ?? 0
       const isPast = () => readTo('commands') > marks.commands && readTo('sends') > marks.journal
       await this.#until(`shard ${number} to read its inboxes`, () => !shard.isOwned || isPast())
-      const image = shard.isOwned && isPast() ? await this.#deps.keeper.makeNow(shard) : undefined
-      if (image !== undefined && image.log.sequence > marks.journal)
-        images.push({ shard: number, log: image.log, position: image.position })
+      const checkpoint = shard.isOwned && isPast() ? await this.#deps.keeper.makeNow(shard) : undefined
+      if (checkpoint !== undefined && checkpoint.log.sequence > marks.journal)
+        checkpoints.push({ shard: number, log: checkpoint.log, position: checkpoint.position })
     }
-    return images
+    return checkpoints
   }
 
   async #sendMarker(shard: number, bytes: number): Promise<void> {

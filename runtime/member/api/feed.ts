@@ -1,7 +1,7 @@
 /**
  * Sends an actor's states to a subscriber in another process, each as soon as it is durable. A feed ends by itself after
  * `changesWaitMs` or `readAheadEntriesMax` states, so that nothing is sent for long to a subscriber that is gone; a subscriber that
- * is still there asks the present owner of the shard again, and continues after the last state it had.
+ * is still there asks the current owner of the shard again, and continues after the last state it had.
  */
 
 import { hasFailedTimer } from '../../../actors/contract/views.js'
@@ -18,7 +18,7 @@ export interface FeedDeps {
   readonly clock: Clock
   /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
   readonly limits: Limits
-  /** Whether this member still owns the shard. A former owner may lack the newest entries. */
+  /** Whether this member still owns the shard. A previous owner may lack the newest entries. */
   readonly isStillOwned?: () => boolean
   send(message: Uint8Array): void
 }
@@ -59,7 +59,7 @@ export class Feed {
     const { service, clock, limits } = this.#deps
     const { address, after } = this.#request
     const follower = new StateFollower(address, service, {
-      next: seen => this.#push(seen),
+      next: state => this.#push(state),
       failed: error => this.#over(() => this.#reject(error)),
     })
     this.#stops.push(
@@ -83,14 +83,14 @@ export class Feed {
     follower.start(afterSeq, lastSeq)
   }
 
-  #push(seen: CommittedState): undefined {
-    this.#sendState(seen)
+  #push(state: CommittedState): undefined {
+    this.#sendState(state)
     if (--this.#left <= 0) this.end()
   }
 
-  #sendState(seen: CommittedState | undefined): void {
+  #sendState(state: CommittedState | undefined): void {
     const { address, isBare = false } = this.#request
-    this.#deps.send(seen === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, seen, isBare))
+    this.#deps.send(state === undefined ? NO_ACTOR_MESSAGE : stateMessage(address, state, isBare))
   }
 
   #over(how: () => void): void {

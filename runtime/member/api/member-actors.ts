@@ -1,5 +1,5 @@
 /**
- * The actors of the shards that a member owns now, for the inspector. Listeners also hear of shards that are taken over later, and are
+ * The actors of the shards that a member owns now, for the inspector. Listeners are also notified of shards that are taken over later, and are
  * notified when a shard leaves.
  */
 import type { Address } from '../../../actors/model/address.js'

@@ -1,5 +1,5 @@
 /**
- * What one member tells the command line about its copies of shards, and the orders it takes from there. What all members agree on
+ * What one member tells the command line about its copies of shards, and the operations it accepts from there. What all members agree on
  * (which are alive, which shard is whose) is read from the buckets instead.
  */
 
@@ -12,27 +12,27 @@ import { type CopyDigest, copyDigest, type DigestRequest } from '../shards/copy-
 import type { MemberShard } from '../shards/member-shard.js'
 
 /** The copy of a shard on one member. */
-export interface ShardHere {
+export interface LocalShard {
   readonly shard: number
   readonly role: 'owner' | 'standby' | 'broken'
   /** Position of its journal, and the last commit of the log that it holds; absent: it holds none. */
   readonly position: number
   readonly sequence?: number
   readonly incarnation?: number
-  /** Only of an owner. */
+  /** Owners only. */
   readonly epoch?: number
-  /** Only of an owner: commands that wait for a step. */
+  /** Owners only: commands that wait for a step. */
   readonly waiting?: number
   /** Position of the first entry it has; absent: the shard's very first. */
   readonly historyFrom?: number
   /** Why the shard cannot run here. */
   readonly error?: string
-  /** Why its commits cannot be stored at present. */
+  /** Why its commits cannot be stored right now. */
   readonly noSpace?: string
 }
 
 export interface MemberViews {
-  shardsHere(): readonly ShardHere[]
+  localShards(): readonly LocalShard[]
   readonly trouble: string | undefined
   /** Hands all shards over to other members and takes no new ones. Returns whether all were taken in time. It stays a member. */
   drain(): Promise<boolean>
@@ -40,11 +40,11 @@ export interface MemberViews {
   digestOf(request: DigestRequest): CopyDigest
 }
 
-/** Answer to the verbs `shards`, `drain` and `digest`. */
+/** Reply to the verbs `shards`, `drain` and `digest`. */
 export type MemberReply =
   | { readonly ok: true; readonly digest: CopyDigest }
   /** `trouble`: why commits cannot be stored there. */
-  | { readonly ok: true; readonly shards: readonly ShardHere[]; readonly trouble?: string }
+  | { readonly ok: true; readonly shards: readonly LocalShard[]; readonly trouble?: string }
   | { readonly ok: true; readonly drained: boolean }
   | { readonly ok: false; readonly message: string }
 
@@ -54,18 +54,18 @@ export async function handleMemberVerb(
   verb: string,
   body: Uint8Array,
 ): Promise<Uint8Array> {
-  return encode(await answerOf(views, verb, body))
+  return encode(await replyTo(views, verb, body))
 }
 
 export function readMemberReply(bytes: Uint8Array): MemberReply {
   return decode(bytes) as MemberReply
 }
 
-async function answerOf(views: MemberViews, verb: string, body: Uint8Array): Promise<MemberReply> {
+async function replyTo(views: MemberViews, verb: string, body: Uint8Array): Promise<MemberReply> {
   try {
     if (verb === 'shards') {
       const { trouble } = views
-      return { ok: true, shards: views.shardsHere(), ...defined({ trouble }) }
+      return { ok: true, shards: views.localShards(), ...defined({ trouble }) }
     }
     if (verb === 'drain') return { ok: true, drained: await views.drain() }
     if (verb === 'digest') return { ok: true, digest: views.digestOf(decode(body) as DigestRequest) }
@@ -84,23 +84,23 @@ interface ViewedMember {
 export function viewsOf(member: ViewedMember, shards: number, storage: StorageHealth): MemberViews {
   const { membership } = member
   return {
-    shardsHere: () =>
-      Array.from({ length: shards }, (_, shard) => shardHere(member, shard, storage)).filter(
+    localShards: () =>
+      Array.from({ length: shards }, (_, shard) => localShard(member, shard, storage)).filter(
         one => one !== undefined,
       ),
     get trouble() {
       return storage.trouble
     },
     drain: () => membership.drain(),
-    digestOf: ({ shard, ...stretch }) => {
+    digestOf: ({ shard, ...range }) => {
       const journal = member.shard(shard)?.journal
       if (journal === undefined) throw new UnavailableError(`shard ${shard} has no copy on this member`)
-      return copyDigest(journal, stretch)
+      return copyDigest(journal, range)
     },
   }
 }
 
-function shardHere(member: ViewedMember, shard: number, storage: StorageHealth): ShardHere | undefined {
+function localShard(member: ViewedMember, shard: number, storage: StorageHealth): LocalShard | undefined {
   const noSpace = storage.troubleOf(shard)
   const { membership, broken } = member
   const error = broken.get(shard)

@@ -1,4 +1,6 @@
-/** Subscribes to requests for the owner of a shard, from taking the shard over until before it is released. */
+/**
+ * Serves requests to the owner of a shard, from its takeover until just before its release.
+ */
 
 import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
@@ -76,8 +78,8 @@ export class ShardEndpoints {
       limits,
       logger,
     })
-    const stop = client.requests.serve(verbsOf(number), (verb, body, asker) =>
-      verbs.answer(verb, body, asker),
+    const stop = client.requests.serve(verbsOf(number), (verb, body, requester) =>
+      verbs.handle(verb, body, requester),
     )
     this.#verbs.set(number, () => {
       stop()
@@ -99,18 +101,13 @@ export class ShardEndpoints {
   }
 }
 
-// Answers requests to the owner of a shard: everything that reads, and operators' orders, which clients with permission only to publish
-// commands must not give. Commands go through the inbox instead.
-//
-// `follow` subscribes to an actor's states for a limited time (feed.ts).
-
 /** The verbs that a single shard can answer. */
 const SHARD_VERBS = verbNames.filter(name => ['owner', 'shards'].includes(verbOf(name).answeredBy ?? ''))
 
 /** The sender of a request. `reply` may be called several times. */
-interface Asker {
+interface Requester {
   readonly subject: string
-  reply(answer: Uint8Array): void
+  reply(body: Uint8Array): void
 }
 
 export interface ShardVerbsDeps {
@@ -123,6 +120,10 @@ export interface ShardVerbsDeps {
   readonly logger: HostLogger
 }
 
+/**
+ * Handles the requests of one shard: all reads, and operations, which clients that may only publish commands must not be
+ * able to run. Commands go through the inbox instead. `follow` subscribes to an actor's states for a limited time (feed.ts).
+ */
 class ShardVerbs {
   readonly #api: Api
   readonly #deps: ShardVerbsDeps
@@ -135,10 +136,10 @@ class ShardVerbs {
   }
 
   /** Never rejects. */
-  async answer(verb: string, body: Uint8Array, asker: Asker): Promise<Uint8Array> {
+  async handle(verb: string, body: Uint8Array, requester: Requester): Promise<Uint8Array> {
     try {
       if (verb === 'unfollow') return this.#unfollow(Buffer.from(body).toString('latin1'))
-      if (verb === 'follow') return await this.#follow(decode(body) as FeedRequest, asker)
+      if (verb === 'follow') return await this.#follow(decode(body) as FeedRequest, requester)
       return encode({ ok: true, result: await this.#result(verb, decode(body)) })
     } catch (error) {
       const publicError = this.#publicError(error)
@@ -157,7 +158,7 @@ class ShardVerbs {
     return call.call(this.#api, request)
   }
 
-  async #follow(request: FeedRequest, { subject, reply }: Asker): Promise<Uint8Array> {
+  async #follow(request: FeedRequest, { subject, reply }: Requester): Promise<Uint8Array> {
     const { service, bindings, clock, limits, isStillOwned } = this.#deps
     bindings.current(idOf(request.address).type)
     const feed = new Feed(request, { service, clock, limits, isStillOwned, send: reply })

@@ -1,8 +1,8 @@
 /**
- * Answers public requests in the wire protocol (docs/reference/wire-protocol.md), as JSON or MessagePack.
+ * Handles public requests in the wire protocol (docs/reference/wire-protocol.md), as JSON or MessagePack.
  *
- * Invariants: an answer fits one message, since other clients cannot join parts: a history is shortened, and an `ask` that was applied is
- * answered without its state. Answers hold no encoded states, which only our own clients can read.
+ * Invariants: a reply fits one message, since other clients cannot join parts: a history is shortened, and an `ask` that was applied is
+ * answered without its state. Replies hold no encoded states, which only our own clients can read.
  */
 
 import { encode, toErrorValue, toReplyJson } from '../../../actors/codec/codec.js'
@@ -16,10 +16,10 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { defined } from '../../../actors/util/defined.js'
 import {
-  type Answerer,
   type PublicMessage,
   type PublicReply,
   type PublicRequest,
+  type RequestHandler,
   readRequest,
 } from '../../../cluster/index.js'
 import { assertBodyNames } from '../../api/common/parameters.js'
@@ -37,13 +37,13 @@ export interface WireServiceDeps {
   readonly limits: Limits
   readonly logger: HostLogger
   /** Bytes that a message may have, headers included. May change with a reconnection. */
-  answerBytesMax(): number
+  replyBytesMax(): number
   /** Aborted when the member begins to stop, which ends the polls of workers. */
   readonly retired?: AbortSignal
   mintId(): string
 }
 
-type Asked<Verb extends PublicRequest['verb']> = PublicRequest extends infer One
+type RequestOf<Verb extends PublicRequest['verb']> = PublicRequest extends infer One
   ? One extends { verb: infer Of }
     ? Verb extends Of
       ? One
@@ -55,7 +55,7 @@ type Write = (answer: object) => Uint8Array
 
 const JSON_TYPE = 'application/json'
 
-export class WireService implements Answerer {
+export class WireService implements RequestHandler {
   readonly #deps: WireServiceDeps
 
   constructor(deps: WireServiceDeps) {
@@ -67,7 +67,7 @@ export class WireService implements Answerer {
     try {
       const { name, limits } = this.#deps
       const request = readRequest(message, { name, limits })
-      return { body: await this.#answered(request, write), contentType: type }
+      return { body: await this.#dispatch(request, write), contentType: type }
     } catch (error) {
       return this.refuse(message, error)
     }
@@ -84,15 +84,15 @@ export class WireService implements Answerer {
     return { body: write(errorBody(error)), contentType: type, error: { status, code } }
   }
 
-  #answered(request: PublicRequest, write: Write): Promise<Uint8Array> {
-    if (request.verb === 'ask') return this.#asked(request, write)
-    if (request.verb === 'poll') return this.#polled(request, write)
-    if (request.verb === 'get') return this.#got(request, write)
-    return request.verb === 'history' ? this.#history(request, write) : this.#completed(request, write)
+  #dispatch(request: PublicRequest, write: Write): Promise<Uint8Array> {
+    if (request.verb === 'ask') return this.#ask(request, write)
+    if (request.verb === 'poll') return this.#poll(request, write)
+    if (request.verb === 'get') return this.#get(request, write)
+    return request.verb === 'history' ? this.#history(request, write) : this.#complete(request, write)
   }
 
-  /** Attempts that do not fit the answer return to the queue; one that does not fit alone fails. */
-  async #polled({ queue, fields }: Asked<'poll'>, write: Write): Promise<Uint8Array> {
+  /** Attempts that do not fit the reply return to the queue; one that does not fit alone fails. */
+  async #poll({ queue, fields }: RequestOf<'poll'>, write: Write): Promise<Uint8Array> {
     const { api } = this.#deps
     assertBodyNames('poll', fields)
     const leased = await api.poll({ ...fields, queue, signal: this.#deps.retired })
@@ -108,14 +108,14 @@ export class WireService implements Answerer {
         actor,
         'the attempt for a worker',
         body.length,
-        this.#deps.answerBytesMax(),
+        this.#deps.replyBytesMax(),
       )
       await api.complete({ token, error: toErrorValue(error) })
     }
   }
 
-  /** Repeating it is safe: the result counts once, and later requests get the first answer. */
-  async #completed({ verb, token, fields }: Asked<'done'>, write: Write): Promise<Uint8Array> {
+  /** Repeating it is safe: the result counts once, and later requests get the first reply. */
+  async #complete({ verb, token, fields }: RequestOf<'done'>, write: Write): Promise<Uint8Array> {
     const { api } = this.#deps
     assertBodyNames(verb === 'done' ? 'complete' : 'beat', fields)
     const { output, error, details } = fields as Omit<Input<'complete'>, 'token'> & { details?: unknown }
@@ -135,7 +135,7 @@ export class WireService implements Answerer {
   }
 
   /** All tries use one id, so the command is applied once. It is a duplicate only if the first try already was. */
-  async #asked({ command, isNamed, ...waiting }: Asked<'ask'>, write: Write): Promise<Uint8Array> {
+  async #ask({ command, isNamed, ...waiting }: RequestOf<'ask'>, write: Write): Promise<Uint8Array> {
     const id = isNamed ? command.commandId : this.#deps.mintId()
     let tries = 0
     const last = await this.#retry(waiting.timeoutMs, () => {
@@ -145,21 +145,21 @@ export class WireService implements Answerer {
     const reply = { ...last, duplicate: last.duplicate && tries === 1 }
     if (!('snapshot' in reply)) return write({ ok: true, ...reply })
     const { snapshot, ...receipt } = reply
-    const whole = write({ ok: true, ...receipt, snapshot: shown(snapshot) })
-    return this.#fits(whole) ? whole : write({ ok: true, ...receipt, snapshotBytes: whole.length })
+    const full = write({ ok: true, ...receipt, snapshot: withoutState(snapshot) })
+    return this.#fits(full) ? full : write({ ok: true, ...receipt, snapshotBytes: full.length })
   }
 
-  async #got(request: Asked<'get'>, write: Write): Promise<Uint8Array> {
+  async #get(request: RequestOf<'get'>, write: Write): Promise<Uint8Array> {
     const { address, atSeq } = request
     const view = await this.#retry(request.timeoutMs, () => this.#view(request))
     if (view === undefined) throw new NoStateError(address, atSeq)
-    const body = write({ ok: true, snapshot: shown(view) })
+    const body = write({ ok: true, snapshot: withoutState(view) })
     if (this.#fits(body)) return body
-    throw new TooLargeError(address, 'its encoded state', body.length, this.#deps.answerBytesMax())
+    throw new TooLargeError(address, 'its encoded state', body.length, this.#deps.replyBytesMax())
   }
 
   /** Waits until the actor has reached entry `after`. */
-  async #view({ address, after, atSeq, timeoutMs }: Asked<'get'>): Promise<ActorView | undefined> {
+  async #view({ address, after, atSeq, timeoutMs }: RequestOf<'get'>): Promise<ActorView | undefined> {
     const { api, clock, limits } = this.#deps
     const now = await api.get({ address, atSeq })
     if (after === undefined || atSeq !== undefined || (now?.seq ?? 0) >= after) return now
@@ -176,7 +176,7 @@ export class WireService implements Answerer {
     throw new TimeoutError(address, `entry ${after}`, waitMs)
   }
 
-  async #history({ verb: _, ...request }: Asked<'history'>, write: Write): Promise<Uint8Array> {
+  async #history({ verb: _, ...request }: RequestOf<'history'>, write: Write): Promise<Uint8Array> {
     let entries = await this.#retry(undefined, () => this.#deps.api.history(request))
     for (;;) {
       const body = write(page(entries))
@@ -186,14 +186,14 @@ export class WireService implements Answerer {
           request.address,
           `its entry ${entries[0]?.seq}, encoded,`,
           body.length,
-          this.#deps.answerBytesMax(),
+          this.#deps.replyBytesMax(),
         )
       entries = entries.slice(0, Math.ceil(entries.length / 2))
     }
   }
 
   #fits(body: Uint8Array): boolean {
-    return body.length <= this.#deps.answerBytesMax()
+    return body.length <= this.#deps.replyBytesMax()
   }
 }
 
@@ -203,11 +203,11 @@ function page(entries: readonly JournalEntry[]): object {
   return { ok: true, entries, ...defined({ next: last?.seq }) }
 }
 
-function shown({ state: _, ...view }: ActorView): Omit<ActorView, 'state'> {
+function withoutState({ state: _, ...view }: ActorView): Omit<ActorView, 'state'> {
   return view
 }
 
-/** Answers have the content type of the request, or JSON when that is unknown. */
+/** Replies have the content type of the request, or JSON when that is unknown. */
 function formOf({ headers }: PublicMessage): { readonly type: string; readonly write: Write } {
   for (const [name, [value = '']] of headers ?? [])
     if (name.toLowerCase() === 'content-type' && value.toLowerCase().startsWith(MSGPACK))

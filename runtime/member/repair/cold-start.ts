@@ -1,8 +1,8 @@
 /**
- * Starts a shard on a member that has nothing of it, or too little: from the newest usable image, after which it reads on in the log.
+ * Starts a shard on a member that has nothing of it, or too little: from the newest usable checkpoint, after which it continues reading in the log.
  *
- * Invariants: an image is used only if the log still holds the commit it ends with; it is put in place complete or not at all, whenever
- * the process is killed; a damaged image is reported and skipped; without a usable image the shard is refused, unless the log has all
+ * Invariants: a checkpoint is used only if the log still holds the commit it ends with; it is put in place complete or not at all, whenever
+ * the process is killed; a damaged checkpoint is reported and skipped; without a usable checkpoint the shard is refused, unless the log has all
  * of it.
  */
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
@@ -20,7 +20,7 @@ import { hasJournal, shardDirectory } from '../shards/shard-directory.js'
 export interface ColdStartDeps {
   /** The member's data directory. */
   readonly path: string
-  readonly images: Pick<CheckpointStore, 'kept' | 'read'>
+  readonly checkpoints: Pick<CheckpointStore, 'kept' | 'read'>
   readonly files: Pick<CheckpointFiles, 'unpack'>
   /** Stream and incarnation of the log. */
   readonly stream: string
@@ -40,15 +40,15 @@ export class ColdStart {
     this.#deps = deps
   }
 
-  /** To be called before a shard's journal is opened: makes it from an image if there is none yet. */
+  /** To be called before a shard's journal is opened: makes it from a checkpoint if there is none yet. */
   async prepare(shard: number): Promise<void> {
     if (hasJournal(shard, this.#deps)) return
     try {
-      if ((await this.#deps.images.kept(shard)).length === 0) return
+      if ((await this.#deps.checkpoints.kept(shard)).length === 0) return
       const { id, position, historyFrom, member, at } = await this.begin(shard, 'not read yet', () => {})
-      const facts = { shard, image: id, position, historyFrom, madeBy: member, madeAt: at }
+      const fields = { shard, image: id, position, historyFrom, madeBy: member, madeAt: at }
       this.#deps.logger.warn(
-        facts,
+        fields,
         'a shard was restored from a checkpoint image: this member does not have its earlier history',
       )
     } catch (error) {
@@ -58,28 +58,28 @@ export class ColdStart {
   }
 
   /**
-   * Makes the shard's journal from the newest usable image. Returns that image.
+   * Makes the shard's journal from the newest usable checkpoint. Returns that checkpoint.
    * @param log what is known about the log, for the error message.
    * @param makeSpace called when the new journal is complete, to move away the old one.
-   * @throws LogMismatchError when no image is usable.
+   * @throws LogMismatchError when no checkpoint is usable.
    */
   async begin(shard: number, log: string, makeSpace: () => void): Promise<StoredCheckpoint> {
-    const { images, limits, stream, incarnation } = this.#deps
+    const { checkpoints, limits, stream, incarnation } = this.#deps
     const refused = new Map<string, string>()
     for (let tries = 0; tries < limits.claimTriesMax; tries++) {
-      // Images may have been replaced by newer ones meanwhile.
-      const image = (await images.kept(shard)).find(one => !refused.has(one.id))
-      if (image === undefined) break
-      if (image.log.incarnation !== incarnation) {
+      // Checkpoints may have been replaced by newer ones meanwhile.
+      const checkpoint = (await checkpoints.kept(shard)).find(one => !refused.has(one.id))
+      if (checkpoint === undefined) break
+      if (checkpoint.log.incarnation !== incarnation) {
         refused.set(
-          image.id,
-          `checkpoint ${image.id} belongs to log ${image.log.incarnation}, but the current log is ${incarnation}`,
+          checkpoint.id,
+          `checkpoint ${checkpoint.id} belongs to log ${checkpoint.log.incarnation}, but the current log is ${incarnation}`,
         )
         continue
       }
-      const reason = await this.#try(shard, image, makeSpace)
-      if (reason === undefined) return image
-      refused.set(image.id, reason)
+      const reason = await this.#try(shard, checkpoint, makeSpace)
+      if (reason === undefined) return checkpoint
+      refused.set(checkpoint.id, reason)
     }
     const found =
       refused.size === 0 ? 'no checkpoint' : `no usable checkpoint: ${[...refused.values()].join('; ')}`
@@ -91,31 +91,35 @@ export class ColdStart {
     )
   }
 
-  /** Returns the reason why the image cannot be used; undefined on success. */
-  async #try(shard: number, image: StoredCheckpoint, makeSpace: () => void): Promise<string | undefined> {
-    const { logger, images } = this.#deps
+  /** Returns the reason why the checkpoint cannot be used; undefined on success. */
+  async #try(
+    shard: number,
+    checkpoint: StoredCheckpoint,
+    makeSpace: () => void,
+  ): Promise<string | undefined> {
+    const { logger, checkpoints } = this.#deps
     await this.#turn()
     try {
-      await this.#deps.verify(shard, image.log)
-      await this.#load(shard, image, makeSpace)
+      await this.#deps.verify(shard, checkpoint.log)
+      await this.#load(shard, checkpoint, makeSpace)
       return undefined
     } catch (error) {
-      if (!isOfTheImage(error)) throw error
-      const isKept = (await images.kept(shard)).some(one => one.id === image.id)
-      // If newer images have replaced it, nothing is wrong.
+      if (!isCheckpointFault(error)) throw error
+      const isKept = (await checkpoints.kept(shard)).some(one => one.id === checkpoint.id)
+      // If newer checkpoints have replaced it, nothing is wrong.
       if (isKept)
         logger.error(
-          { shard, image: image.id, error: toErrorValue(error) },
+          { shard, image: checkpoint.id, error: toErrorValue(error) },
           'an unusable checkpoint was skipped',
         )
-      return `checkpoint ${image.id}: ${toErrorValue(error).message}`
+      return `checkpoint ${checkpoint.id}: ${toErrorValue(error).message}`
     } finally {
       this.#running--
       this.#waiting.shift()?.()
     }
   }
 
-  async #load(shard: number, image: StoredCheckpoint, makeSpace: () => void): Promise<void> {
+  async #load(shard: number, checkpoint: StoredCheckpoint, makeSpace: () => void): Promise<void> {
     const directory = shardDirectory(shard, this.#deps)
     const unfinished = `${directory}.beginning`
     // Left by a process that was killed while loading.
@@ -126,11 +130,15 @@ export class ColdStart {
     try {
       const file = await open(packed, 'w')
       try {
-        await this.#deps.images.read(shard, image, async chunk => void (await file.writeFile(chunk)))
+        await this.#deps.checkpoints.read(
+          shard,
+          checkpoint,
+          async chunk => void (await file.writeFile(chunk)),
+        )
       } finally {
         await file.close()
       }
-      await this.#deps.files.unpack(packed, image, journal)
+      await this.#deps.files.unpack(packed, checkpoint, journal)
       makeSpace()
       // It holds no journal.
       if (existsSync(directory)) rmSync(directory, { recursive: true })
@@ -140,7 +148,7 @@ export class ColdStart {
     }
   }
 
-  /** Limits how many images are loaded at a time. */
+  /** Limits how many checkpoints are loaded at a time. */
   async #turn(): Promise<void> {
     while (this.#running >= this.#deps.limits.imageLoadsMax)
       await new Promise<void>(resolve => this.#waiting.push(resolve))
@@ -148,8 +156,8 @@ export class ColdStart {
   }
 }
 
-/** Whether the image is at fault, and not the disk or the connection. */
-function isOfTheImage(error: unknown): boolean {
+/** Whether the checkpoint is at fault, and not the disk or the connection. */
+function isCheckpointFault(error: unknown): boolean {
   if (error instanceof ImageDamagedError || error instanceof LogMismatchError) return true
   return error instanceof SetupError && (error.code === 'JournalCorrupt' || error.code === 'JournalTooNew')
 }

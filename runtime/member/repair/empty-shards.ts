@@ -68,7 +68,7 @@ export class EmptyShards {
 
   /**
    * To be called before a member with an empty journal claims the shard.
-   * @param wasOwned whether the table of shards names a former owner.
+   * @param wasOwned whether the shard table names a previous owner.
    * @throws UnavailableError when the shard would start empty, and may have had actors.
    */
   async assertNothingLost(shard: number, wasOwned: boolean): Promise<void> {
@@ -79,7 +79,7 @@ export class EmptyShards {
       this.#logState(shard),
     ])
     if (last !== undefined || (incarnation === 1 && !wasOwned)) return
-    // Without a purge, the former owner has ended before its first write.
+    // Without a purge, the previous owner has ended before its first write.
     const doubt =
       wasOwned && messages < written
         ? `it had an owner before, and stream ${layout.names.journalStream} was purged of all its messages`
@@ -122,9 +122,11 @@ export class EmptyShards {
     const recovery = await notes.get<Recovery>(RECOVERY)
     if (recovery?.incarnation !== layout.incarnation || recovery.roster === undefined)
       return 'the log was recreated, and no started member knows which members the cluster had'
-    const away = Object.entries(recovery.roster.members).filter(([id]) => !recovery.directories.includes(id))
-    if (away.length > 0)
-      return `the log was recreated, and these members are not back with their directories: ${away.map(([, name]) => name).join(', ')}`
+    const absent = Object.entries(recovery.roster.members).filter(
+      ([id]) => !recovery.directories.includes(id),
+    )
+    if (absent.length > 0)
+      return `the log was recreated, and these members are not back with their directories: ${absent.map(([, name]) => name).join(', ')}`
     if (!recovery.unreadable.includes(shard)) return undefined
     return "the log was recreated, and a member's journal of the shard is missing, damaged or set aside"
   }

@@ -105,19 +105,19 @@ export class MemberDirectory {
   /** The same object while nothing has changed. */
   #roster({ membership, owned }: FollowedMember, now: number): Roster | undefined {
     const { roster, shards } = this.#file
-    const living = membership.directories()
+    const live = membership.directories()
     const isKnown = (members: Roster['members']) => sameKeys(members, roster?.members ?? {})
-    if (this.#wereAllHeld && isKnown(living)) return roster
+    if (this.#wereAllHeld && isKnown(live)) return roster
     const here = new Set(owned)
     const isHeld = (_: unknown, shard: number) =>
       here.has(shard) || (membership.owner(shard)?.member ?? membership.id) !== membership.id
     if (membership.isValid() && Array.from({ length: shards }).every(isHeld)) {
       this.#wereAllHeld = true
-      return { at: now, members: living }
+      return { at: now, members: live }
     }
     if (roster === undefined) return undefined
     // The time stays: members that this one never saw may have held shards since.
-    const members = { ...roster.members, ...living }
+    const members = { ...roster.members, ...live }
     return isKnown(members) ? roster : { at: roster.at, members }
   }
 

@@ -1,7 +1,6 @@
 /**
- * Repairs a shard whose journal does not match the log. If the log has everything, the journal is set aside and the shard is read again
- * from the log, or from an image when the log does not begin with the shard. If the journal may hold what the log has lost, it stays, and
- * the shard is stopped.
+ * Recovers the shards of a member from failures: a journal that does not match the log (`ShardRepair`), a log that was lost
+ * and recreated (`RecreatedLog`), and the choice between repairing, retrying and stopping (`ShardFailures`).
  *
  * Invariants: nothing is deleted; the longer of two histories is never given up without an operator's consent, and no journal ever for a
  * shard that began again from nothing; whatever is given up is logged with its positions.
@@ -37,10 +36,10 @@ export interface ShardRepairDeps {
   /** @throws LogMismatchError when the log has been replaced. */
   survey(shard: number, own: ReturnType<Journal['commits']>): Promise<LogSurvey>
   /**
-   * Makes the shard's journal from an image.
+   * Makes the shard's journal from a checkpoint.
    * @param log what was found in the log, for the error message.
    * @param makeSpace called when the new journal is complete, to move away the old one.
-   * @throws LogMismatchError when no image is usable.
+   * @throws LogMismatchError when no checkpoint is usable.
    */
   beginWithCheckpoint(
     shard: number,
@@ -69,6 +68,11 @@ export interface LogCheck {
   readonly tail: LostTail | undefined
 }
 
+/**
+ * Repairs a shard whose journal does not match the log. If the log has everything, the journal is set aside and rebuilt from
+ * the log, or from a checkpoint if the start of the log was purged. If the journal may hold what the log has lost, it is
+ * kept and the shard is stopped.
+ */
 export class ShardRepair {
   readonly #deps: ShardRepairDeps
   /** For each shard, the commit whose difference did not match the state in the journal here, which was replaced for it. */
@@ -82,19 +86,19 @@ export class ShardRepair {
    * Resolves when the shard can be tried again, from an empty or new journal. Its journal must be closed.
    * @throws LogMismatchError when it cannot.
    */
-  async heal(shard: number, mismatch: LogMismatchError): Promise<void> {
+  async repair(shard: number, mismatch: LogMismatchError): Promise<void> {
     const { address, position } = mismatch.details
-    const unfit = mismatch.kind === 'another state' ? `${address} ${position}` : undefined
+    const failedCommit = mismatch.kind === 'another state' ? `${address} ${position}` : undefined
     // The replaced journal has failed at the same commit: replacing it again would not help.
-    if (unfit !== undefined && this.#repaired.get(shard) === unfit) throw mismatch
-    await this.#repair(shard, mismatch)
-    if (unfit !== undefined) this.#repaired.set(shard, unfit)
+    if (failedCommit !== undefined && this.#repaired.get(shard) === failedCommit) throw mismatch
+    await this.#rebuild(shard, mismatch)
+    if (failedCommit !== undefined) this.#repaired.set(shard, failedCommit)
   }
 
-  async #repair(shard: number, mismatch: LogMismatchError): Promise<void> {
+  async #rebuild(shard: number, mismatch: LogMismatchError): Promise<void> {
     const { stream, logger, acceptLogLoss, lostTails } = this.#deps
     if (mismatch.details.stream !== stream) throw withAdvice(mismatch, shard)
-    const { position, isOfEarlierLog, survey } = await this.#held(shard)
+    const { position, isOfEarlierLog, survey } = await this.#inspect(shard)
     const { first, last, agreed } = survey
     // With `another state` the log was found to hold the journal's last commit.
     const sharesNothing = first === 1 && agreed === 0 && mismatch.kind !== 'another state'
@@ -117,12 +121,13 @@ export class ShardRepair {
         `entries up to ${last} (${mismatch.message}); the journal was left unchanged: ${first === undefined ? OF_AN_EMPTY_LOG : WHAT_TO_DO}`,
       )
     }
-    if (first !== undefined && first !== 1) return this.#beginWithImage(shard, position, survey, mismatch)
+    if (first !== undefined && first !== 1)
+      return this.#restoreFromCheckpoint(shard, position, survey, mismatch)
     if (position === 0) throw mismatch
     const aside = this.#deps.setAside(shard, position)
-    const facts = { shard, aside, position, agreed, logPosition: last, given: position - agreed }
+    const fields = { shard, aside, position, agreed, logPosition: last, given: position - agreed }
     logger.error(
-      { ...facts, reason: mismatch.message },
+      { ...fields, reason: mismatch.message },
       'a journal does not match the log and was set aside; the shard is read again from the log',
     )
   }
@@ -133,7 +138,7 @@ export class ShardRepair {
   }
 
   /** For a log that does not begin with the shard, which cannot restore it from an empty journal. */
-  async #beginWithImage(
+  async #restoreFromCheckpoint(
     shard: number,
     position: number,
     { first, last }: LogSurvey,
@@ -141,18 +146,18 @@ export class ShardRepair {
   ): Promise<void> {
     let aside: string | undefined
     const log = `entries ${first} to ${last}, while the journal here ends at ${position}`
-    const image = await this.#deps.beginWithCheckpoint(shard, log, () => {
+    const checkpoint = await this.#deps.beginWithCheckpoint(shard, log, () => {
       if (position > 0) aside = this.#deps.setAside(shard, position)
     })
-    const facts = { shard, aside, position, logFirst: first, image: image.position }
+    const fields = { shard, aside, position, logFirst: first, image: checkpoint.position }
     this.#deps.logger.error(
-      { ...facts, reason: mismatch.message },
+      { ...fields, reason: mismatch.message },
       'the entries that the journal lacks were purged from the log; the shard was restored from a checkpoint',
     )
   }
 
   /** @throws UnavailableError while another member has what the log has lost of the shard, and this one does not. */
-  async assertWhole(shard: number, { position, isEmpty, tail }: LogCheck): Promise<void> {
+  async assertComplete(shard: number, { position, isEmpty, tail }: LogCheck): Promise<void> {
     const { lostTails, acceptLogLoss, logger } = this.#deps
     if (tail === undefined) return
     const mayGiveUp = acceptLogLoss && !isEmpty
@@ -179,7 +184,7 @@ export class ShardRepair {
     })
   }
 
-  async #held(
+  async #inspect(
     shard: number,
   ): Promise<{ readonly position: number; readonly isOfEarlierLog: boolean; readonly survey: LogSurvey }> {
     const journal = this.#deps.openJournal(shard)
@@ -193,7 +198,7 @@ export class ShardRepair {
   }
 }
 
-/** For the stream of commands; journal and log are complete. */
+/** For the command stream; journal and log are complete. */
 function withAdvice({ kind, details }: LogMismatchError, shard: number): LogMismatchError {
   const { stream, expected, found } = details as Readonly<Record<string, string>>
   return new LogMismatchError(
@@ -220,9 +225,9 @@ interface RecreatedLogDeps {
  */
 export class RecreatedLog {
   readonly #deps: RecreatedLogDeps
-  /** Time on the steady clock from which shards may be owned, in ms. */
+  /** Time on the monotonic clock from which shards may be owned, in ms. */
   readonly #ownedFrom: number
-  /** Positions of the journals here that are from a former log and may be the longest, by shard. */
+  /** Positions of the journals here that are from a previous log and may be the longest, by shard. */
   readonly #candidates = new Map<number, number>()
 
   constructor(deps: RecreatedLogDeps) {
@@ -243,7 +248,7 @@ export class RecreatedLog {
     return clock.after(Math.max(0, this.#ownedFrom - clock.elapsed()), listener)
   }
 
-  /** Tells the other members about every journal from a former log, also of shards that are not assigned to this member. */
+  /** Tells the other members about every journal from a previous log, also of shards that are not assigned to this member. */
   async announce(copies: readonly ShardCopy[]): Promise<void> {
     const { member, layout, log, lostTails } = this.#deps
     await Promise.all(
@@ -272,14 +277,14 @@ export class RecreatedLog {
 }
 
 interface FailuresDeps {
-  readonly healing: ShardRepair
+  readonly repair: ShardRepair
   readonly limits: Limits
   readonly logger: HostLogger
 }
 
 /**
- * Decides what to do when a shard fails on this member. If its journal does not match the log, the journal is repaired
- * (shard-repair.ts), or the shard is stopped here permanently. After other failures it is tried again later.
+ * Decides what to do when a shard fails on this member. If its journal does not match the log, the journal is repaired,
+ * or the shard is stopped here permanently. After other failures it is tried again later.
  */
 export class ShardFailures {
   readonly #deps: FailuresDeps
@@ -303,23 +308,23 @@ export class ShardFailures {
     const { logger, limits } = this.#deps
     try {
       if (!(error instanceof LogMismatchError)) throw error
-      await this.#heal(shard, error)
+      await this.#repair(shard, error)
     } catch (reason) {
-      const facts = { shard, error: toErrorValue(reason) }
+      const fields = { shard, error: toErrorValue(reason) }
       if (reason instanceof LogMismatchError) {
         // Trying again would not help.
         this.#broken.set(shard, reason)
-        logger.error(facts, 'a shard is stopped on this member: its journal and the streams do not match')
-      } else logger.warn(facts, 'a shard failed on this member and will be tried again')
+        logger.error(fields, 'a shard is stopped on this member: its journal and the streams do not match')
+      } else logger.warn(fields, 'a shard failed on this member and will be tried again')
     }
     return limits.shardRetryMs
   }
 
   /** One error may be reported twice: by the host, and by a caller that waited for the shard. */
-  async #heal(shard: number, mismatch: LogMismatchError): Promise<void> {
+  async #repair(shard: number, mismatch: LogMismatchError): Promise<void> {
     if (this.#known.has(mismatch)) return
     this.#known.add(mismatch)
     await this.#drop(shard)
-    await this.#deps.healing.heal(shard, mismatch)
+    await this.#deps.repair.repair(shard, mismatch)
   }
 }

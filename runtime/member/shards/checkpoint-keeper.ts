@@ -1,8 +1,8 @@
 /**
- * Makes images of shards on this member, and purges from the log what the images make unnecessary.
+ * Makes checkpoints of shards on this member, and purges from the log what the checkpoints make unnecessary.
  *
- * The standby of a shard makes its images, in a thread of its own. The owner does it when there is no other member, or when an image is
- * long overdue. Then the owner raises the floor of the log to the oldest image kept. Conditions: there are as many complete images as are
+ * The standby of a shard makes its checkpoints, in a thread of its own. The owner does it when there is no other member, or when a checkpoint is
+ * long overdue. Then the owner raises the floor of the log to the oldest checkpoint kept. Conditions: there are as many complete checkpoints as are
  * kept, and a member other than the owner has made one of them, if there is another; so the purged history is in two journals.
  */
 
@@ -30,7 +30,7 @@ import { shardDirectory } from './shard-directory.js'
 export interface CheckpointKeeperDeps {
   /** The member's data directory. */
   readonly path: string
-  readonly images: CheckpointStore
+  readonly checkpoints: CheckpointStore
   readonly files: CheckpointFiles
   readonly floors: LogFloors
   readonly sent: SentRetention
@@ -54,8 +54,8 @@ export interface KeptShard {
 export class CheckpointKeeper {
   readonly #deps: CheckpointKeeperDeps
   readonly #stopped = new AbortController()
-  /** Size of each journal when its newest image was first seen. */
-  readonly #bytes = new Map<number, { readonly image: string | undefined; readonly bytes: number }>()
+  /** Size of each journal when its newest checkpoint was first seen. */
+  readonly #bytes = new Map<number, { readonly checkpoint: string | undefined; readonly bytes: number }>()
   /** Sequence up to which this member has purged each shard's log. */
   readonly #floors = new Map<number, number>()
   #shards: () => Iterable<KeptShard> = () => []
@@ -68,48 +68,48 @@ export class CheckpointKeeper {
 
   start(shards: () => Iterable<KeptShard>): void {
     this.#shards = shards
-    this.#later()
+    this.#schedule()
   }
 
-  /** Resolves when no image is being made and no journal is read for one. Requests to the servers are not awaited. */
+  /** Resolves when no checkpoint is being made and no journal is read for one. Requests to the servers are not awaited. */
   async stop(): Promise<void> {
     this.#stopped.abort(new Error('the member is stopping'))
     this.#cancel()
     await this.#deps.files.close()
   }
 
-  /** Runs `work` once no image is in the making here. */
+  /** Runs `work` once no checkpoint is in progress here. */
   inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
     const result = this.#lastTurn.then(work)
     this.#lastTurn = result.catch(() => {})
     return result
   }
 
-  /** Makes an image whether or not one is due. Undefined when another member has stored one meanwhile. */
+  /** Makes a checkpoint whether or not one is due. Undefined when another member has stored one meanwhile. */
   makeNow(shard: KeptShard): Promise<CheckpointMetadata | undefined> {
     return this.inTurn(async () => {
-      const [newest] = await this.#deps.images.kept(shard.number)
+      const [newest] = await this.#deps.checkpoints.kept(shard.number)
       this.#stopped.signal.throwIfAborted()
       shard.journal?.flush()
       return this.#make(shard.number, newest?.sequence ?? 0)
     })
   }
 
-  #later(): void {
+  #schedule(): void {
     if (this.#stopped.signal.aborted) return
     this.#cancel = this.#deps.clock.after(this.#deps.limits.imageLookMs, () => {
-      void this.#look().then(() => this.#later())
+      void this.#checkAll().then(() => this.#schedule())
     })
   }
 
   /** Handles one shard after the other. Never rejects. */
-  async #look(): Promise<void> {
+  async #checkAll(): Promise<void> {
     for (const shard of [...this.#shards()]) {
       if (this.#stopped.signal.aborted) return
       await this.#loggingFailure(shard.number, () => this.inTurn(() => this.#keep(shard)))
     }
     this.#deps.files.stopIfIdle()
-    if (!this.#stopped.signal.aborted) await this.#loggingFailure(undefined, () => this.#forgetSent())
+    if (!this.#stopped.signal.aborted) await this.#loggingFailure(undefined, () => this.#purgeSent())
   }
 
   async #loggingFailure(shard: number | undefined, work: () => Promise<void>): Promise<void> {
@@ -130,29 +130,29 @@ export class CheckpointKeeper {
     if (journal?.logPosition?.incarnation !== this.#deps.incarnation) return
     // Read before the first await, since the journal may be closed later.
     const reached = { position: journal.position, bytes: journal.bytes() }
-    const { images } = this.#deps
-    const kept = await images.kept(number)
-    const good = await this.#goodOnes(number, kept)
+    const { checkpoints } = this.#deps
+    const kept = await checkpoints.kept(number)
+    const good = await this.#usable(number, kept)
     const times = this.#timesDue(number, reached, good[0])
-    const isDue = times >= this.#patience(shard) && this.#isRead()
+    const isDue = times >= this.#overdueFactor(shard) && this.#isReadableByAll()
     if (isDue) {
       shard.journal?.flush()
       await this.#make(number, kept[0]?.sequence ?? 0)
     }
     if (shard.isOwned)
-      await this.#raise(number, isDue ? await this.#goodOnes(number, await images.kept(number)) : good)
+      await this.#raise(number, isDue ? await this.#usable(number, await checkpoints.kept(number)) : good)
   }
 
-  /** The complete images of the present incarnation of the log. */
-  async #goodOnes(number: number, kept: readonly StoredCheckpoint[]): Promise<readonly StoredCheckpoint[]> {
-    const { images, incarnation } = this.#deps
-    return await images.whole(
+  /** The complete checkpoints of the current incarnation of the log. */
+  async #usable(number: number, kept: readonly StoredCheckpoint[]): Promise<readonly StoredCheckpoint[]> {
+    const { checkpoints, incarnation } = this.#deps
+    return await checkpoints.complete(
       number,
       kept.filter(one => one.log.incarnation === incarnation),
     )
   }
 
-  /** How overdue an image is: 1 means that it is due now. */
+  /** How overdue a checkpoint is: 1 means that it is due now. */
   #timesDue(
     number: number,
     { position, bytes }: { readonly position: number; readonly bytes: number },
@@ -160,8 +160,8 @@ export class CheckpointKeeper {
   ): number {
     const { imageEntriesMin, imageEntriesPerActor, imageBytesMin } = this.#deps.limits
     const before = this.#bytes.get(number)
-    if (before === undefined || before.image !== newest?.id)
-      this.#bytes.set(number, { image: newest?.id, bytes })
+    if (before === undefined || before.checkpoint !== newest?.id)
+      this.#bytes.set(number, { checkpoint: newest?.id, bytes })
     const grown = bytes - (this.#bytes.get(number)?.bytes ?? 0)
     const entries = position - (newest?.position ?? 0)
     return Math.max(
@@ -170,15 +170,15 @@ export class CheckpointKeeper {
     )
   }
 
-  #patience({ isOwned, number }: KeptShard): number {
+  #overdueFactor({ isOwned, number }: KeptShard): number {
     const { membership, limits } = this.#deps
     // While the shard has no owner, this member may have to take it over, which is more urgent.
     if (!isOwned) return membership.owner(number) === undefined ? Number.POSITIVE_INFINITY : 1
     return this.#isAlone() ? 1 : limits.imagePatience
   }
 
-  /** Whether all members can read an image that is made now. */
-  #isRead(): boolean {
+  /** Whether all members can read a checkpoint that is made now. */
+  #isReadableByAll(): boolean {
     return (schemaFormats[schemaVersion] ?? CURRENT_FORMAT) <= this.#deps.membership.format
   }
 
@@ -189,17 +189,17 @@ export class CheckpointKeeper {
 
   /** @param before sequence of the newest manifest. */
   async #make(number: number, before: number): Promise<CheckpointMetadata | undefined> {
-    const { images, membership, path } = this.#deps
+    const { checkpoints, membership, path } = this.#deps
     const { signal } = this.#stopped
     const packed = join(path, `shard-${number}.image`)
     try {
-      const facts = await this.#deps.files.pack(shardDirectory(number, { path }), packed)
-      await this.#deps.verify(number, facts.log)
+      const metadata = await this.#deps.files.pack(shardDirectory(number, { path }), packed)
+      await this.#deps.verify(number, metadata.log)
       const file = await open(packed, 'r')
       try {
-        const isStored = await images.store(
+        const isStored = await checkpoints.store(
           number,
-          { facts, member: membership.id, before },
+          { metadata, member: membership.id, before },
           async (offset, bytes) => {
             signal.throwIfAborted()
             const chunk = Buffer.allocUnsafe(bytes)
@@ -208,7 +208,7 @@ export class CheckpointKeeper {
             return chunk
           },
         )
-        return isStored ? facts : undefined
+        return isStored ? metadata : undefined
       } finally {
         await file.close()
       }
@@ -222,24 +222,24 @@ export class CheckpointKeeper {
     const oldest = kept[limits.imagesKept - 1]
     if (oldest === undefined || (this.#floors.get(number) ?? 0) >= oldest.log.sequence) return
     if (!this.#isAlone() && kept.every(one => one.member === membership.id)) return
-    for (const image of kept) await this.#deps.verify(number, image.log)
+    for (const checkpoint of kept) await this.#deps.verify(number, checkpoint.log)
     const { log, position } = oldest
     if (await floors.raise(number, { log, position, at: clock.now(), member: membership.id }))
       this.#floors.set(number, log.sequence)
   }
 
-  async #forgetSent(): Promise<void> {
+  async #purgeSent(): Promise<void> {
     const { sent, limits } = this.#deps
-    const places = new Map<number, InboxPosition>()
+    const positions = new Map<number, InboxPosition>()
     let hasFirst = false
     for (const { isOwned, journal, number } of this.#shards()) {
       if (!isOwned) continue
       hasFirst ||= number === 0
-      const place = journal?.taken().find(one => one.inbox === 'sends')
-      if (place !== undefined && place.sequence > 0) places.set(number, place)
+      const position = journal?.taken().find(one => one.inbox === 'sends')
+      if (position !== undefined && position.sequence > 0) positions.set(number, position)
     }
-    await sent.forgetSent(places, limits.logPurgeSpan)
+    await sent.purgeSent(positions, limits.logPurgeSpan)
     // The events of all shards are purged by the owner of the first shard.
-    if (hasFirst) await sent.forgetEvents(limits.logPurgeSpan)
+    if (hasFirst) await sent.purgeEvents(limits.logPurgeSpan)
   }
 }

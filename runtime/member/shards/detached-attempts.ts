@@ -2,11 +2,11 @@
  * Attempts that were still running when their shard moved from this member to another. They end here, and their results are
  * sent to the new owner.
  *
- * At the move the order `away` writes into each actor's record that the attempt runs on this member, in this session of it.
- * When the session is over for everybody, the new owner gives the order `gone`: the attempt counts as lost and is made again,
+ * At the move the operation `away` writes into each actor's record that the attempt runs on this member, in this session of it.
+ * When the session is over foreveryone, the new owner submits the operation `gone`: the attempt counts as lost and is made again,
  * or ends as `OutcomeUnknown` if it runs `once`. `gone` takes the same way as results and so arrives after all of them. An
  * owner that had no time to write `away` leaves that to its successor. A member that stops aborts these attempts first, and
- * gives the order `gone` itself for those without a result: they are owed again as the same attempt.
+ * submits the operation `gone` itself for those without a result: they are due again as the same attempt.
  *
  * Invariant: while the member's session lasts, a result is sent again until it is stored.
  */
@@ -84,7 +84,7 @@ export class DetachedAttempts {
     }
   }
 
-  /** Aborts the signals of all attempts because the member stops. */
+  /** Aborts the signals of all attempts because the member is stopping. */
   interrupt(): void {
     this.#isStopping = true
     for (const { runner } of this.#runners) runner.interrupt('the member stops')

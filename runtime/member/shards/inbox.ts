@@ -1,6 +1,6 @@
 /**
- * The inbox of an owned shard: first operators' orders given on this member, then commands from other shards, then commands from outside.
- * Only the order within each source is guaranteed.
+ * The inbox of an owned shard, and the validation of commands from the stream. Operations submitted on this member come
+ * first, then commands from other shards, then commands from outside. Order is guaranteed only within each source.
  */
 
 import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.js'
@@ -15,16 +15,16 @@ import { assertKnownState } from '../../engine/step/until.js'
 import type { OpenInbox } from '../../shard/shard-service.js'
 
 export class MemberInbox implements Inbox, OpenInbox {
-  readonly #orders: MemoryInbox
+  readonly #operations: MemoryInbox
   readonly #sources: readonly Inbox[]
 
-  constructor(orders: MemoryInbox, streams: readonly Inbox[]) {
-    this.#orders = orders
-    this.#sources = [orders, ...streams]
+  constructor(operations: MemoryInbox, streams: readonly Inbox[]) {
+    this.#operations = operations
+    this.#sources = [operations, ...streams]
   }
 
   offer(delivery: Delivery): void {
-    this.#orders.offer(delivery)
+    this.#operations.offer(delivery)
   }
 
   shift(): Delivery | undefined {
@@ -42,7 +42,7 @@ export class MemberInbox implements Inbox, OpenInbox {
   }
 
   get refused(): number {
-    return this.#orders.refused
+    return this.#operations.refused
   }
 
   onArrival(listener: () => void): void {
@@ -50,13 +50,11 @@ export class MemberInbox implements Inbox, OpenInbox {
   }
 }
 
-// Checks commands from the stream before the engine gets them. Any client may have published them, so they need the same checks as
-// commands that are passed to a handle (runtime/client/).
-
 type Verdict = PerdureError | undefined
 
 /**
- * Undefined when nothing is wrong. Synchronous if the schemas are.
+ * Validates a command as a handle does (runtime/client/), since any client may have published it. Returns undefined when it is valid.
+ * Synchronous if the schemas are.
  * @param until the state that the sender waits for
  */
 export function checkCommand(

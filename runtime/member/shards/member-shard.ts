@@ -147,7 +147,7 @@ export class MemberShard {
   #epochRead = 0
   #owned: Owned | undefined
   #service: EmbeddedService | undefined
-  /** Whether this member has asked the present owner for the shard. */
+  /** Whether this member has asked the current owner for the shard. */
   isReady = false
 
   constructor(number: number, deps: MemberShardDeps) {
@@ -245,7 +245,7 @@ export class MemberShard {
     return true
   }
 
-  /** Commits new read positions for the inboxes, because the former ones no longer hold. Nothing else is in this commit. */
+  /** Commits new read positions for the inboxes, because the previous ones no longer hold. Nothing else is in this commit. */
   async #continueIn(log: SharedLog, journal: Journal, taken: readonly InboxPosition[]): Promise<void> {
     const { streams, clock, logger } = this.#deps
     const commit: Commit = {
@@ -261,9 +261,9 @@ export class MemberShard {
     }
     await new ReplicatedLog(this.number, log, journal, this.#deps).append(commit)
     const { position } = journal
-    const facts = { shard: this.number, position, incarnation: streams.incarnation, taken }
+    const fields = { shard: this.number, position, incarnation: streams.incarnation, taken }
     logger.error(
-      facts,
+      fields,
       'a shard continues from the journal on this member, with streams that were lost or recreated',
     )
   }
@@ -376,7 +376,7 @@ export class MemberShard {
     host.start()
   }
 
-  /** Tells running attempts that the member stops. */
+  /** Tells running attempts that the member is stopping. */
   interrupt(): void {
     this.#owned?.shard.host.runner.interrupt('the member stops')
   }
@@ -387,13 +387,13 @@ export class MemberShard {
   }
 
   /**
-   * Commits what was taken, releases the shard, and becomes a standby. Returns whether the log says of all running attempts that they
+   * Commits what was taken, releases the shard, and becomes a standby. Returns whether the log records that all running attempts
    * continue on this member; otherwise none of them runs any more.
    */
   async release(withinMs: number): Promise<boolean> {
     const owned = this.#owned
     if (owned === undefined) return false
-    // No more commands are taken: the next owner reads on from what was committed.
+    // No more commands are taken: the next owner continues reading from what was committed.
     await owned.inboxes.stop()
     const { host } = owned.shard
     const { at } = owned
@@ -417,7 +417,7 @@ export class MemberShard {
   async close(): Promise<void> {
     const owned = this.#owned
     owned?.stopListening()
-    for (const place of ['journal', 'cluster'] as const) this.#deps.storage.works(place, this.number)
+    for (const location of ['journal', 'cluster'] as const) this.#deps.storage.works(location, this.number)
     this.#owned = undefined
     this.#service = undefined
     owned?.shard.host.kill()

@@ -28,7 +28,7 @@ type Copy = Pick<Journal, 'append' | 'stateOf'>
 export interface CopyDeps {
   readonly clock: Clock
   readonly limits: Limits
-  /** Told whether the journal has space. */
+  /** Notified of whether the journal has space. */
   readonly storage: StorageHealth
 }
 

@@ -1,10 +1,10 @@
 /**
- * Fills a cluster as if it had run for a long time: many orders, a tenth of them active, in images and in the tail of
+ * Fills a cluster as if it had run for a long time: many orders, a tenth of them active, in checkpoints and in the tail of
  * the log.
  *
- * The journals are filled without running the orders (fill.ts), each order with only its last entry, since images omit
+ * The journals are filled without running the orders (fill.ts), each order with only its last entry, since checkpoints omit
  * history. Only the last commit of a shard goes through the cluster's log, which therefore looks as it does after a
- * purge. The orders differ only in their ids, so they compress better than real ones. Images are made and stored one at
+ * purge. The orders differ only in their ids, so they compress better than real ones. Checkpoints are made and stored one at
  * a time, by the code that a member uses.
  */
 import { openSync, readSync, rmSync } from 'node:fs'
@@ -35,7 +35,7 @@ import {
 import { round } from '../statistics.js'
 
 const TENTHS = 10
-/** Images are not throttled here. */
+/** Checkpoints are not throttled here. */
 const LIMITS: Limits = { ...usual, imageBytesPerSecond: Number.MAX_SAFE_INTEGER }
 
 interface Options extends Pick<BenchOptions, 'directory' | 'progress'> {
@@ -59,7 +59,7 @@ function lastEntries({ orderId, waiting, ended }: Recorded): Recorded {
   return { orderId, waiting: last(waiting), ended: last(ended) }
 }
 
-/** Builds the state that exists before a member starts: journals, the tail of the log, and images. */
+/** Builds the state that exists before a member starts: journals, the tail of the log, and checkpoints. */
 class BatchBuilder {
   readonly #connection: ClusterConnection
   readonly #layout: ClusterLayout
@@ -81,7 +81,7 @@ class BatchBuilder {
     const numbers = this.#numbers()
     const [since, waiting] = [performance.now(), new Map<number, string>()]
     let imageMs = 0
-    const images = { bytes: 0, journalBytes: 0 }
+    const checkpoints = { bytes: 0, journalBytes: 0 }
     for (const [shard, mine] of numbers.entries()) {
       if (shard % Math.ceil(shards / TENTHS) === 0) progress(`filling: shard ${shard} of ${shards}`)
       const one = mine.find(n => n % WAITING_EVERY === 0)
@@ -89,9 +89,9 @@ class BatchBuilder {
       const path = join(directory, `filled-${shard}`)
       await this.#fill(shard, mine, recorded, path)
       const began = performance.now()
-      const facts = await this.#image(shard, path)
-      images.bytes += facts.bytes
-      images.journalBytes += facts.journalBytes
+      const metadata = await this.#image(shard, path)
+      checkpoints.bytes += metadata.bytes
+      checkpoints.journalBytes += metadata.journalBytes
       imageMs += performance.now() - began
       rmSync(path, { recursive: true })
     }
@@ -99,8 +99,8 @@ class BatchBuilder {
       waiting: [...waiting.values()],
       fillSeconds: round((performance.now() - since - imageMs) / 1000),
       imageSeconds: round(imageMs / 1000),
-      imagesMb: round(images.bytes / 2 ** 20),
-      unpackedMb: round(images.journalBytes / 2 ** 20),
+      imagesMb: round(checkpoints.bytes / 2 ** 20),
+      unpackedMb: round(checkpoints.journalBytes / 2 ** 20),
     }
   }
 
@@ -131,7 +131,7 @@ class BatchBuilder {
 
   async #image(shard: number, path: string): Promise<CheckpointMetadata> {
     const file = `${path}.image`
-    const facts = await this.#files.pack(path, file)
+    const metadata = await this.#files.pack(path, file)
     const fd = openSync(file, 'r')
     const deps = {
       connection: this.#connection,
@@ -141,7 +141,7 @@ class BatchBuilder {
     }
     await new CheckpointStore(deps).store(
       shard,
-      { facts, member: 'filler', before: 0 },
+      { metadata, member: 'filler', before: 0 },
       async (offset, bytes) => {
         const chunk = Buffer.allocUnsafe(bytes)
         readSync(fd, chunk, 0, bytes, offset)
@@ -149,6 +149,6 @@ class BatchBuilder {
       },
     )
     rmSync(file)
-    return facts
+    return metadata
   }
 }

@@ -7,7 +7,7 @@ const TERM_MS = 100
 /** The times at which the client switches servers, when `leave` is called every millisecond. */
 function leavings(untilMs: number, heardAt: (now: number) => number): number[] {
   const left: number[] = []
-  const connection = { goElsewhere: () => void left.push(now) }
+  const connection = { switchServer: () => void left.push(now) }
   let now = 0
   const stalledServer = new StalledServer(connection, TERM_MS, now)
   for (; now < untilMs; now++) stalledServer.leave(now, heardAt(now))

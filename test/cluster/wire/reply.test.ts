@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { encode } from '../../../actors/codec/codec.js'
 import { TimeoutError } from '../../../actors/errors/errors.js'
 import type { AppliedCommand, CommandOutcome } from '../../../actors/ports/inbox.js'
-import { answerBytes, packFrame, readReply } from '../../../cluster/wire/reply.js'
+import { encodeReply, packFrame, readReply } from '../../../cluster/wire/reply.js'
 import { runs } from '../../support/effort.js'
 
 const applied: AppliedCommand = {
@@ -27,10 +27,10 @@ const applied: AppliedCommand = {
   },
 }
 
-suite('an answer on the wire', () => {
+suite('a reply on the wire', () => {
   test('round-trips every field of an applied command', () => {
     const answer: CommandOutcome = { ok: true, applied }
-    assert.deepStrictEqual(readReply(answerBytes(answer)), answer)
+    assert.deepStrictEqual(readReply(encodeReply(answer)), answer)
     const durability = 'replicated' as const
     const snapshot = {
       ...applied.snapshot,
@@ -43,14 +43,14 @@ suite('an answer on the wire', () => {
       ok: true,
       applied: { ...applied, durability, duplicate: true, handled: false, snapshot },
     }
-    assert.deepStrictEqual(readReply(answerBytes(ended)), ended)
+    assert.deepStrictEqual(readReply(encodeReply(ended)), ended)
   })
 
   test('carries only the data of a snapshot, not its methods', () => {
     const snapshot = Object.assign(Object.create({ matches: () => true }), applied.snapshot, {
       can: () => true,
     })
-    assert.deepStrictEqual(readReply(answerBytes({ ok: true, applied: { ...applied, snapshot } })), {
+    assert.deepStrictEqual(readReply(encodeReply({ ok: true, applied: { ...applied, snapshot } })), {
       ok: true,
       applied,
     })
@@ -58,9 +58,9 @@ suite('an answer on the wire', () => {
 
   test('round-trips a dead letter receipt and an error', () => {
     const letter: CommandOutcome = { ok: true, letter: { commandId: 'c1', position: 3, handled: false } }
-    assert.deepStrictEqual(readReply(answerBytes(letter)), letter)
+    assert.deepStrictEqual(readReply(encodeReply(letter)), letter)
     const error = new TimeoutError('order/o-1', 'the answer', 5, 'c1')
-    const read = readReply(answerBytes({ ok: false, error }))
+    const read = readReply(encodeReply({ ok: false, error }))
     assert.ok(!read.ok)
     const { code, message, retryable, actorId, details } = read.error
     assert.deepStrictEqual(
@@ -77,7 +77,7 @@ suite('an answer on the wire', () => {
 
   test('that cannot be encoded becomes an Unavailable error that says why', () => {
     const snapshot = { ...applied.snapshot, context: { call: () => 1 } }
-    const read = readReply(answerBytes({ ok: true, applied: { ...applied, snapshot } }))
+    const read = readReply(encodeReply({ ok: true, applied: { ...applied, snapshot } }))
     assert.ok(!read.ok)
     assert.equal(read.error.code, 'Unavailable')
     assert.match(read.error.message, /context\.call is a function/)

@@ -8,7 +8,7 @@ import { connectionTo, serverFor } from '../../support/nats/nats-world.js'
 test('a view that is closed while its watch opens leaves no interval running', async t => {
   const nc = await connectionTo(t, (await serverFor(t)).url)
   const [set, clear] = [t.mock.method(globalThis, 'setInterval'), t.mock.method(globalThis, 'clearInterval')]
-  const listeners = { decode: () => 1, onChange() {}, onTrouble() {} }
+  const listeners = { decode: () => 1, onChange() {}, onWarning() {} }
   const view = new BucketView({
     nc,
     bucket: 'b',

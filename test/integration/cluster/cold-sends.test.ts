@@ -1,5 +1,5 @@
 /**
- * Messages between shards and published events while the log is purged and members start from images: each is delivered
+ * Messages between shards and published events while the log is purged and members start from checkpoints: each is delivered
  * once, however often the receiver starts with an empty disk.
  */
 import assert from 'node:assert/strict'
@@ -10,7 +10,7 @@ import { namesOf } from '../../../cluster/connection/names.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { connectionFor } from '../../support/cluster-log.js'
 import { tally, tillOf } from '../../support/faults/till.js'
-import { HealingWorld } from '../../support/healing-world.js'
+import { RepairWorld } from '../../support/repair-world.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 4
@@ -33,8 +33,8 @@ async function heardBy(member: ClusterMember): Promise<number> {
   return snapshots.reduce((sum, one) => sum + (one?.context.heard ?? 0), 0)
 }
 
-test('commands between shards are delivered once when members start from images', async t => {
-  const world = await HealingWorld.open(t, [till, tally])
+test('commands between shards are delivered once when members start from checkpoints', async t => {
+  const world = await RepairWorld.open(t, [till, tally])
   const connection = await connectionFor(t, world.server.url)
   const inLog = async (filter: string) => {
     const info = await connection.jsm.streams.info(names.journalStream, { subjects_filter: filter })

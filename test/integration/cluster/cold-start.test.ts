@@ -1,5 +1,5 @@
 /**
- * Members that start from images of their shards, and logs that are purged of the commits in those images. After
+ * Members that start from checkpoints of their shards, and logs that are purged of the commits in those checkpoints. After
  * damage, loss or a kill, a shard continues where it was or reports why it cannot.
  */
 import assert from 'node:assert/strict'
@@ -23,9 +23,9 @@ import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { ChildProgram } from '../../support/child-program.js'
 import { connectionFor } from '../../support/cluster-log.js'
-import { add, HealingWorld, totalOf } from '../../support/healing-world.js'
 import { parcel, strict } from '../../support/http-world.js'
 import { jetstreamOf } from '../../support/nats/nats-world.js'
+import { add, RepairWorld, totalOf } from '../../support/repair-world.js'
 import { until } from '../../support/until.js'
 
 const LIMITS: Partial<Limits> = {
@@ -41,17 +41,17 @@ const JOURNAL = names.journalStream
 const COMMITS = names.commits(SHARD)
 
 class World {
-  readonly healing: HealingWorld
+  readonly repair: RepairWorld
   readonly connection: ClusterConnection
-  readonly images: CheckpointStore
+  readonly checkpoints: CheckpointStore
   readonly floors: LogFloors
   readonly #children: ChildProgram[] = []
 
-  private constructor(healing: HealingWorld, connection: ClusterConnection) {
-    this.healing = healing
+  private constructor(repair: RepairWorld, connection: ClusterConnection) {
+    this.repair = repair
     this.connection = connection
     const layout = { names, maxPayload: connection.maxPayload }
-    this.images = new CheckpointStore({ connection, layout, clock: new SystemClock(), limits: usual })
+    this.checkpoints = new CheckpointStore({ connection, layout, clock: new SystemClock(), limits: usual })
     this.floors = new LogFloors(connection, layout)
   }
 
@@ -63,15 +63,15 @@ class World {
         await body(world)
       } finally {
         await world.killAll()
-        await world.healing.stopAll()
+        await world.repair.stopAll()
       }
     })
   }
 
   private static async open(t: TestContext): Promise<World> {
-    const healing = await HealingWorld.open(t)
-    const connection = await connectionFor(t, healing.server.url)
-    return new World(healing, connection)
+    const repair = await RepairWorld.open(t)
+    const connection = await connectionFor(t, repair.server.url)
+    return new World(repair, connection)
   }
 
   get jsm(): JetStreamManager {
@@ -83,7 +83,7 @@ class World {
   }
 
   start(id: string, limits: Partial<Limits> = {}): Promise<ClusterMember> {
-    return this.healing.start(id, {}, { ...LIMITS, ...limits })
+    return this.repair.start(id, {}, { ...LIMITS, ...limits })
   }
 
   /** Adds 1 repeatedly until the log's floor has reached `position`. Returns the total. */
@@ -96,19 +96,19 @@ class World {
     }
   }
 
-  /** Waits until all commits of the journal are materialized into rows, which an image does not include. */
+  /** Waits until all commits of the journal are materialized into rows, which a checkpoint does not include. */
   async settled(member: ClusterMember): Promise<void> {
     await until(async () => member.shard(SHARD)?.journal?.backlog().segments === 0 || undefined)
   }
 
   async makers(): Promise<readonly string[]> {
-    return (await this.images.kept(SHARD)).map(one => one.member)
+    return (await this.checkpoints.kept(SHARD)).map(one => one.member)
   }
 
   /** Starts a member in its own process, on the same directory as `start` uses. Resolves when it runs. */
   async spawn(id: string, limits: Partial<Limits>): Promise<void> {
-    const path = this.healing.path(id)
-    const cluster = { servers: this.healing.server.url, shards: 1, member: id }
+    const path = this.repair.path(id)
+    const cluster = { servers: this.repair.server.url, shards: 1, member: id }
     const setting = { path, cluster, limits: { ...LIMITS, ...limits } }
     const child = new ChildProgram(PROGRAM, [JSON.stringify(setting)])
     this.#children.push(child)
@@ -122,14 +122,14 @@ class World {
 
   /** Adds 1 `times` times through a separate client. */
   async send(times: number): Promise<void> {
-    const client = await connect({ actors: [strict], servers: this.healing.server.url })
+    const client = await connect({ actors: [strict], servers: this.repair.server.url })
     for (let n = 0; n < times; n++) await client.actor(strict, 's-1').ask({ type: 'ADD', n: 1 })
     await client[Symbol.asyncDispose]()
   }
 
   /** The names of the shard files and directories of a member. */
   async files(id: string): Promise<readonly string[]> {
-    const found = await readdir(this.healing.path(id)).catch(() => [])
+    const found = await readdir(this.repair.path(id)).catch(() => [])
     return found.filter(name => name.startsWith('shard-'))
   }
 
@@ -141,7 +141,7 @@ class World {
     return found?.seq ?? 0
   }
 
-  /** Corrupts a chunk of an image and gives it a matching checksum header. */
+  /** Corrupts a chunk of a checkpoint and gives it a matching checksum header. */
   async damage(id: string): Promise<void> {
     const subject = names.checkpointChunks(SHARD, id)
     const found = await this.jsm.streams.getMessage(names.checkpointsStream, { last_by_subj: subject })
@@ -156,7 +156,7 @@ class World {
   }
 }
 
-World.test('a member with an empty disk starts from an image if the log was purged', async world => {
+World.test('a member with an empty disk starts from a checkpoint if the log was purged', async world => {
   const first = await world.start('m1')
   await add(first, 's-1', 10)
   await world.settled(first)
@@ -165,46 +165,49 @@ World.test('a member with an empty disk starts from an image if the log was purg
   assert.ok(floor !== undefined)
   // The floor is stored before the log is purged.
   await until(async () => (await world.firstCommit()) >= floor.log.sequence || undefined)
-  await world.healing.stop('m1')
+  await world.repair.stop('m1')
   const second = await world.start('m2')
   assert.equal(await add(second, 's-1', 1), total + 1)
   const journal = second.shard(SHARD)?.journal
   assert.ok(journal !== undefined && journal.historyFrom > 10, String(journal?.historyFrom))
   assert.ok(journal.entries('strict/s-1', 0, 100).every(one => one.position >= journal.historyFrom))
-  assert.deepEqual([await world.healing.aside('m2'), world.healing.errors], [[], []])
-  // The new member makes images of its later commits too.
-  const kept = (await world.images.kept(SHARD))[0]?.id
+  assert.deepEqual([await world.repair.aside('m2'), world.repair.errors], [[], []])
+  // The new member makes checkpoints of its later commits too.
+  const kept = (await world.checkpoints.kept(SHARD))[0]?.id
   await world.addUntilFloor(second, journal.position)
-  assert.notEqual((await world.images.kept(SHARD))[0]?.id, kept)
+  assert.notEqual((await world.checkpoints.kept(SHARD))[0]?.id, kept)
 })
 
-World.test('the floor is never above the oldest kept image, and two images are kept', async world => {
-  const member = await world.start('m1')
-  let floor: Awaited<ReturnType<typeof world.floors.get>>
-  for (let n = 0; n < 60 || floor === undefined; n++) {
-    assert.ok(n < 2_000, 'the floor does not rise')
-    await add(member, 's-1', 1)
-    // Read in this order, because both values only rise.
-    floor = await world.floors.get(SHARD)
-    const first = await world.firstCommit()
-    const kept = await world.images.kept(SHARD)
-    assert.ok(kept.length <= 2)
-    if (first > 1 && floor === undefined) {
-      // Nothing is purged before the floor is stored.
-      assert.equal((await world.floors.get(SHARD))?.log.sequence, first)
+World.test(
+  'the floor is never above the oldest kept checkpoint, and two checkpoints are kept',
+  async world => {
+    const member = await world.start('m1')
+    let floor: Awaited<ReturnType<typeof world.floors.get>>
+    for (let n = 0; n < 60 || floor === undefined; n++) {
+      assert.ok(n < 2_000, 'the floor does not rise')
+      await add(member, 's-1', 1)
+      // Read in this order, because both values only rise.
+      floor = await world.floors.get(SHARD)
+      const first = await world.firstCommit()
+      const kept = await world.checkpoints.kept(SHARD)
+      assert.ok(kept.length <= 2)
+      if (first > 1 && floor === undefined) {
+        // Nothing is purged before the floor is stored.
+        assert.equal((await world.floors.get(SHARD))?.log.sequence, first)
+      }
+      if (floor === undefined) continue
+      assert.equal(kept.length, 2)
+      assert.ok(floor.log.sequence <= kept[1]!.log.sequence)
     }
-    if (floor === undefined) continue
-    assert.equal(kept.length, 2)
-    assert.ok(floor.log.sequence <= kept[1]!.log.sequence)
-  }
-})
+  },
+)
 
-World.test('a member started from an image reports where its history begins', async world => {
+World.test('a member started from a checkpoint reports where its history begins', async world => {
   const first = await world.start('m1')
   await add(first, 's-old', 3)
   await world.settled(first)
   await world.addUntilFloor(first, 10)
-  await world.healing.stop('m1')
+  await world.repair.stop('m1')
   const second = await world.start('m2')
   const old = second.actor(strict, 's-old')
   assert.equal(await totalOf(second, 's-old'), 3)
@@ -235,115 +238,130 @@ World.test('a member started from an image reports where its history begins', as
   assert.ok(report.entries > 0)
 })
 
-World.test('a damaged image is reported and skipped, and the previous image is used', async world => {
-  const total = await world.addUntilFloor(await world.start('m1'), 20)
-  await world.healing.stop('m1')
-  const [newest, older] = await world.images.kept(SHARD)
-  assert.ok(newest !== undefined && older !== undefined)
-  await world.damage(newest.id)
-  const second = await world.start('m2')
-  assert.equal(await add(second, 's-1', 1), total + 1)
-  assert.equal(second.shard(SHARD)?.journal?.historyFrom, older.historyFrom)
-  const report = world.healing.errors.find(one => one.message === 'an unusable checkpoint was skipped')
-  assert.equal(report?.facts.image, newest.id)
-})
+World.test(
+  'a damaged checkpoint is reported and skipped, and the previous checkpoint is used',
+  async world => {
+    const total = await world.addUntilFloor(await world.start('m1'), 20)
+    await world.repair.stop('m1')
+    const [newest, older] = await world.checkpoints.kept(SHARD)
+    assert.ok(newest !== undefined && older !== undefined)
+    await world.damage(newest.id)
+    const second = await world.start('m2')
+    assert.equal(await add(second, 's-1', 1), total + 1)
+    assert.equal(second.shard(SHARD)?.journal?.historyFrom, older.historyFrom)
+    const report = world.repair.errors.find(one => one.message === 'an unusable checkpoint was skipped')
+    assert.equal(report?.facts.image, newest.id)
+  },
+)
 
-World.test('an image that finishes after a newer image is not stored', async world => {
+World.test('a checkpoint that finishes after a newer checkpoint is not stored', async world => {
   const member = await world.start('m1')
   await world.addUntilFloor(member)
-  await world.healing.stop('m1')
-  const kept = await world.images.kept(SHARD)
+  await world.repair.stop('m1')
+  const kept = await world.checkpoints.kept(SHARD)
   const [newest, older] = kept
   assert.ok(newest !== undefined && older !== undefined)
-  const late = { facts: older, member: 'late', before: older.sequence }
-  assert.equal(await world.images.store(SHARD, late, async () => assert.fail('nothing is sent')), false)
-  assert.deepEqual(await world.images.kept(SHARD), kept)
+  const late = { metadata: older, member: 'late', before: older.sequence }
+  assert.equal(await world.checkpoints.store(SHARD, late, async () => assert.fail('nothing is sent')), false)
+  assert.deepEqual(await world.checkpoints.kept(SHARD), kept)
 })
 
-World.test('without a usable image the shard is refused, and the error names both images', async world => {
-  await world.addUntilFloor(await world.start('m1'), 20)
-  await world.healing.stop('m1')
-  const [newest, older] = await world.images.kept(SHARD)
-  assert.ok(newest !== undefined && older !== undefined)
-  await world.damage(newest.id)
-  await world.jsm.streams.purge(names.checkpointsStream, { filter: names.checkpointChunks(SHARD, older.id) })
-  const second = await world.start('m2')
-  const error = await until(async () => second.broken.get(SHARD) as Error | undefined)
-  assert.match(error.message, /purged: expected the log from its beginning, or a checkpoint/)
-  assert.ok(error.message.includes(newest.id) && error.message.includes(older.id), error.message)
-  assert.match(error.message, /in the log: entries \d+ to \d+/)
-  // The member that still has its journal can continue.
-  await world.healing.stop('m2')
-  assert.ok((await add(await world.start('m1'), 's-1', 1)) > 20)
-})
+World.test(
+  'without a usable checkpoint the shard is refused, and the error names both checkpoints',
+  async world => {
+    await world.addUntilFloor(await world.start('m1'), 20)
+    await world.repair.stop('m1')
+    const [newest, older] = await world.checkpoints.kept(SHARD)
+    assert.ok(newest !== undefined && older !== undefined)
+    await world.damage(newest.id)
+    await world.jsm.streams.purge(names.checkpointsStream, {
+      filter: names.checkpointChunks(SHARD, older.id),
+    })
+    const second = await world.start('m2')
+    const error = await until(async () => second.broken.get(SHARD) as Error | undefined)
+    assert.match(error.message, /purged: expected the log from its beginning, or a checkpoint/)
+    assert.ok(error.message.includes(newest.id) && error.message.includes(older.id), error.message)
+    assert.match(error.message, /in the log: entries \d+ to \d+/)
+    // The member that still has its journal can continue.
+    await world.repair.stop('m2')
+    assert.ok((await add(await world.start('m1'), 's-1', 1)) > 20)
+  },
+)
 
-World.test('a standby that lags behind the floor takes an image; its journal is set aside', async world => {
-  const first = await world.start('m1')
-  const lagging = await world.start('m2')
-  await add(first, 's-1', 3)
-  // Until it has followed the log, it has no journal to set aside.
-  await until(() => lagging.shard(SHARD)?.journal?.position || undefined)
-  await world.healing.stop('m2')
-  const total = await world.addUntilFloor(first, 20)
-  const second = await world.start('m2')
-  await until(
-    async () => second.shard(SHARD)?.journal?.position === first.shard(SHARD)?.journal?.position || undefined,
-  )
-  await world.healing.stop('m1')
-  assert.equal(await totalOf(second, 's-1'), total)
-  assert.equal(await add(second, 's-1', 1), total + 1)
-  assert.match((await world.healing.aside('m2')).join(), /^shard-0\.set-aside-\d+$/)
-  assert.match(world.healing.errors[0]?.message ?? '', /the shard was restored from a checkpoint/)
-})
+World.test(
+  'a standby that lags behind the floor takes a checkpoint; its journal is set aside',
+  async world => {
+    const first = await world.start('m1')
+    const lagging = await world.start('m2')
+    await add(first, 's-1', 3)
+    // Until it has followed the log, it has no journal to set aside.
+    await until(() => lagging.shard(SHARD)?.journal?.position || undefined)
+    await world.repair.stop('m2')
+    const total = await world.addUntilFloor(first, 20)
+    const second = await world.start('m2')
+    await until(
+      async () =>
+        second.shard(SHARD)?.journal?.position === first.shard(SHARD)?.journal?.position || undefined,
+    )
+    await world.repair.stop('m1')
+    assert.equal(await totalOf(second, 's-1'), total)
+    assert.equal(await add(second, 's-1', 1), total + 1)
+    assert.match((await world.repair.aside('m2')).join(), /^shard-0\.set-aside-\d+$/)
+    assert.match(world.repair.errors[0]?.message ?? '', /the shard was restored from a checkpoint/)
+  },
+)
 
-World.test('the standby makes the images, and the log is purged only once it has made some', async world => {
-  const { owner: owning, standby } = assign([{ id: 'm1' }, { id: 'm2' }], 1)[SHARD]!
-  assert.ok(owning !== undefined && standby !== undefined)
-  // The owner makes images itself only after a delay. At first the standby is configured to make none.
-  const owner = await world.start(owning, { imagePatience: 3 })
-  await world.start(standby, { imageEntriesMin: 1_000_000 })
-  await until(async () => {
-    await add(owner, 's-1', 5)
-    return (await world.images.kept(SHARD)).length === 2 || undefined
-  })
-  assert.deepEqual(await world.makers(), [owning, owning])
-  assert.equal(await world.floors.get(SHARD), undefined)
-  await world.healing.stop(standby)
-  await world.healing.stop(owning)
-  const again = await world.start(owning, { imagePatience: 1_000_000 })
-  await world.start(standby)
-  const position = await until(() => again.shard(SHARD)?.journal?.position)
-  // The floor can get there only through new images, and the owner now makes none.
-  await world.addUntilFloor(again, position + 1)
-  assert.ok((await world.makers()).includes(standby))
-})
+World.test(
+  'the standby makes the checkpoints, and the log is purged only once it has made some',
+  async world => {
+    const { owner: owning, standby } = assign([{ id: 'm1' }, { id: 'm2' }], 1)[SHARD]!
+    assert.ok(owning !== undefined && standby !== undefined)
+    // The owner makes checkpoints itself only after a delay. At first the standby is configured to make none.
+    const owner = await world.start(owning, { imagePatience: 3 })
+    await world.start(standby, { imageEntriesMin: 1_000_000 })
+    await until(async () => {
+      await add(owner, 's-1', 5)
+      return (await world.checkpoints.kept(SHARD)).length === 2 || undefined
+    })
+    assert.deepEqual(await world.makers(), [owning, owning])
+    assert.equal(await world.floors.get(SHARD), undefined)
+    await world.repair.stop(standby)
+    await world.repair.stop(owning)
+    const again = await world.start(owning, { imagePatience: 1_000_000 })
+    await world.start(standby)
+    const position = await until(() => again.shard(SHARD)?.journal?.position)
+    // The floor can get there only through new checkpoints, and the owner now makes none.
+    await world.addUntilFloor(again, position + 1)
+    assert.ok((await world.makers()).includes(standby))
+  },
+)
 
-World.test('a member that is killed while it makes an image cleans up at its next start', async world => {
+World.test('a member that is killed while it makes a checkpoint cleans up at its next start', async world => {
   // So slow that the upload does not get beyond the first chunk.
   await world.spawn('m1', { imageBytesPerSecond: 1, imageChunkBytes: 500 })
   await world.send(12)
   const chunks = async () => {
     const info = await world.jsm.streams.info(names.checkpointsStream, {
-      subjects_filter: names.images(SHARD),
+      subjects_filter: names.checkpoints(SHARD),
     })
     return Object.keys(info.state.subjects ?? {})
   }
   const begun = await until(async () => (await chunks())[0])
   await world.killAll()
-  assert.deepEqual(await world.images.kept(SHARD), [])
+  assert.deepEqual(await world.checkpoints.kept(SHARD), [])
   assert.ok((await world.files('m1')).includes('shard-0.image'))
   const again = await world.start('m1')
   assert.ok((await world.addUntilFloor(again, 20)) > 20)
   assert.ok(!(await chunks()).includes(begun))
-  await world.healing.stop('m1')
+  await world.repair.stop('m1')
   assert.deepEqual(await world.files('m1'), ['shard-0'])
 })
 
-World.test('a member that is killed while it loads an image starts over', async world => {
+World.test('a member that is killed while it loads a checkpoint starts over', async world => {
   const total = await world.addUntilFloor(await world.start('m1'), 20)
-  await world.healing.stop('m1')
-  // The directory exists only while the image is loaded, so polling for it may miss it.
-  const path = world.healing.path('m2')
+  await world.repair.stop('m1')
+  // The directory exists only while the checkpoint is loaded, so polling for it may miss it.
+  const path = world.repair.path('m2')
   await mkdir(path, { mode: 0o700 })
   const seen = new Set<string | null>()
   const watcher = watch(path, (_, name) => void seen.add(name))
@@ -353,7 +371,7 @@ World.test('a member that is killed while it loads an image starts over', async 
   await starting
   const again = await world.start('m2')
   assert.equal(await add(again, 's-1', 1), total + 1)
-  // Stop it first: a running member has temporary files for the images that it makes.
-  await world.healing.stop('m2')
+  // Stop it first: a running member has temporary files for the checkpoints that it makes.
+  await world.repair.stop('m2')
   assert.deepEqual(await world.files('m2'), ['shard-0'])
 })

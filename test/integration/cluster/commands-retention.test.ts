@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
-import { add, HealingWorld, totalOf } from '../../support/healing-world.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { add, RepairWorld, totalOf } from '../../support/repair-world.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = 4
@@ -19,7 +19,7 @@ async function fewAreLeft(jsm: JetStreamManager): Promise<void> {
 
 for (const members of [['m1'], ['m1', 'm2']])
   test(`${members.length} member(s) purge consumed commands, and the next owner continues`, async t => {
-    const world = await HealingWorld.open(t)
+    const world = await RepairWorld.open(t)
     const jsm = await managerOf(await connectionTo(t, world.server.url))
     const cluster = { shards: SHARDS }
     const [first] = await Promise.all(members.map(id => world.start(id, cluster, OFTEN)))

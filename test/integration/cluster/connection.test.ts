@@ -214,7 +214,7 @@ test('goElsewhere() moves to another server, or reconnects to the only reachable
   t.after(() => connection.close())
   for (let turn = 0; turn < 6; turn++) {
     const before = connection.nc.getServer()
-    connection.goElsewhere()
+    connection.switchServer()
     await until(() => (connection.isConnected && connection.nc.getServer() !== before) || undefined)
   }
   const { url } = await serverFor(t)
@@ -224,7 +224,7 @@ test('goElsewhere() moves to another server, or reconnects to the only reachable
     t.after(() => only.close())
     const news: string[] = []
     only.onChange(state => void news.push(state))
-    only.goElsewhere()
+    only.switchServer()
     await until(() => news.length === 2 || undefined)
     assert.deepEqual(news, ['disconnected', 'connected'])
   }

@@ -4,11 +4,11 @@ import { test } from 'node:test'
 import { ofClusterOrDirectory } from '../../../runtime/cli/commands/doctor.js'
 import { createRuntime } from '../../../runtime/index.js'
 import { Running } from '../../scenarios/cli/terminal.js'
-import { add, HealingWorld } from '../../support/healing-world.js'
 import { strict } from '../../support/http-world.js'
+import { add, RepairWorld } from '../../support/repair-world.js'
 
 test('a directory is checked instead of a cluster only when it is named, or there is no cluster', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   const nats = world.server.url
   const embedded = world.path('embedded')
   await (await createRuntime({ actors: [strict], path: embedded })).stop()

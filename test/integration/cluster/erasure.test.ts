@@ -8,9 +8,9 @@ import { limits } from '../../../actors/limits/limits.js'
 import { namesOf } from '../../../cluster/connection/names.js'
 import { verifyJournal } from '../../../runtime/engine/verify/verify.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
-import { HealingWorld } from '../../support/healing-world.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
 import { filesWith, noteTakerWith, person } from '../../support/note-taker.js'
+import { RepairWorld } from '../../support/repair-world.js'
 import { until } from '../../support/until.js'
 
 const SHARDS = { shards: 2 }
@@ -31,7 +31,7 @@ function balanced(members: readonly ClusterMember[]): Promise<true> {
 }
 
 test('after an erasure with wait no file of a member or of the server has a byte of the actor', async t => {
-  const world = await HealingWorld.open(t, [person])
+  const world = await RepairWorld.open(t, [person])
   const { streams } = await managerOf(await connectionTo(t, world.server.url))
   const keys = ['ann', 'bob', 'cy', 'dee', 'secret-key']
   const note = (member: ClusterMember) =>
@@ -60,7 +60,7 @@ test('after an erasure with wait no file of a member or of the server has a byte
   for (const { journal } of [...a.shards, ...b.shards])
     assert.deepEqual(verifyJournal(journal!, a.bindings, limits).differences, [])
 
-  // Images are compressed and cannot be searched, so start a new member from them and search its files.
+  // Checkpoints are compressed and cannot be searched, so start a new member from them and search its files.
   await world.stopAll()
   await world.server.kill()
   await world.server.restart()
@@ -78,7 +78,7 @@ test('after an erasure with wait no file of a member or of the server has a byte
 
 test('standbys remove expired actors and old entries as the owner does', async t => {
   const brief = noteTakerWith({ retainMs: 0, keep: { entries: 2 } })
-  const world = await HealingWorld.open(t, [brief])
+  const world = await RepairWorld.open(t, [brief])
   const start = (id: string) => world.start(id, SHARDS, { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20 })
   const [a, b] = [await start('a'), await start('b')]
   await balanced([a, b])
@@ -98,7 +98,7 @@ test('standbys remove expired actors and old entries as the owner does', async t
 
 test('the bytes of an expired actor leave the files of its owner and its standby', async t => {
   const brief = noteTakerWith({ retainMs: 0 })
-  const world = await HealingWorld.open(t, [brief])
+  const world = await RepairWorld.open(t, [brief])
   const limits = { leaseMs: LIMITS.leaseMs, retentionSweepMs: 20, retentionEraseMs: 100 }
   const [a, b] = [await world.start('a', SHARDS, limits), await world.start('b', SHARDS, limits)]
   await balanced([a, b])

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
-import { HealingWorld } from '../../support/healing-world.js'
+import { RepairWorld } from '../../support/repair-world.js'
 import { TIMEOUT_MS } from '../../support/timeouts.js'
 import { counter } from '../../support/troubled-actors.js'
 import { until } from '../../support/until.js'
@@ -18,7 +18,7 @@ const adding = (member: ClusterMember, n: number) =>
 const isOwner = (member: ClusterMember) => until(() => member.owned.length === 1 || undefined)
 
 test('a full journal stalls its shard, reports that, and loses no command', async t => {
-  const world = await HealingWorld.open(t, [counter])
+  const world = await RepairWorld.open(t, [counter])
   const first = await world.start('m1', {}, LIMITS, { bytesMax: 1_000_000 })
   await isOwner(first)
   let told = 0

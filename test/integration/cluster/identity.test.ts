@@ -8,9 +8,9 @@ import { shardOf } from '../../../cluster/index.js'
 import { assign } from '../../../cluster/members/assignment.js'
 import { createRuntime } from '../../../runtime/index.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
-import { add, HealingWorld, totalOf } from '../../support/healing-world.js'
 import { strict } from '../../support/http-world.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { add, RepairWorld, totalOf } from '../../support/repair-world.js'
 import { until } from '../../support/until.js'
 
 const accepting = { acceptLogLoss: true }
@@ -24,7 +24,7 @@ const keyIn = (shard: number, shards: number) =>
   )!
 
 async function open(t: TestContext) {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   const jsm = await managerOf(await connectionTo(t, world.server.url))
   const streams = () => jsm.streams.names().next()
   const lose = async (which = /./) => {

@@ -10,10 +10,10 @@ import { LogFloors } from '../../../cluster/checkpoints/log-floor.js'
 import { namesOf } from '../../../cluster/connection/names.js'
 import { openJournal } from '../../../journal/index.js'
 import { connectionFor, memberFor } from '../../support/cluster-log.js'
-import { HealingWorld } from '../../support/healing-world.js'
 import { CommitMaker } from '../../support/journal-commits.js'
 import { openForTest } from '../../support/journal-files.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { RepairWorld } from '../../support/repair-world.js'
 import { archive } from '../../support/troubled-actors.js'
 import { TroubledMembers } from '../../support/troubled-members.js'
 import { until } from '../../support/until.js'
@@ -80,7 +80,7 @@ test('a command adds only its changes to the log, and killing members loses noth
 
 /** Two members: the permanent owner of the shard, and a standby whose journal the test modifies. */
 class Standing {
-  readonly world: HealingWorld
+  readonly world: RepairWorld
   readonly owner: string
   readonly standby: string
   readonly handle: Archive
@@ -88,7 +88,7 @@ class Standing {
   #written = 0
 
   private constructor(
-    world: HealingWorld,
+    world: RepairWorld,
     owner: string,
     standby: string,
     handle: Archive,
@@ -102,7 +102,7 @@ class Standing {
   }
 
   static async begin(t: TestContext, limits: Partial<Limits> = {}): Promise<Standing> {
-    const world = await HealingWorld.open(t, [archive])
+    const world = await RepairWorld.open(t, [archive])
     const start = (id: string) => world.start(id, {}, limits)
     const members = { m1: await start('m1'), m2: await start('m2') }
     // Find out which member the shard was assigned to.
@@ -176,7 +176,7 @@ test('a copy whose state differs from the committed state is set aside and rebui
   )
 })
 
-test('a damaged copy is rebuilt from an image if the start of the log was purged', async t => {
+test('a damaged copy is rebuilt from a checkpoint if the start of the log was purged', async t => {
   const limits = { imageLookMs: 50, imageEntriesMin: 5, logPurgeSpan: 1, commandsPurgeMs: 100 }
   const standing = await Standing.begin(t, limits)
   await standing.writeUntilFloor(t)
@@ -192,7 +192,7 @@ test('a copy whose state is damaged is set aside and rebuilt from the log', asyn
 })
 
 test('a patch to a state that the log never held stops the shard; only one copy is set aside', async t => {
-  const world = await HealingWorld.open(t, [archive])
+  const world = await RepairWorld.open(t, [archive])
   const { log } = await memberFor(t, world.server.url, 'm0', { shape: { shards: 1 } })
   const owned = await log.claim(0, 1, undefined)
   const maker = new CommitMaker()

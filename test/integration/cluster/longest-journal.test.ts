@@ -4,15 +4,15 @@ import { test } from 'node:test'
 import { LostTails } from '../../../cluster/index.js'
 import { ShardRepair } from '../../../runtime/member/repair/shard-repair.js'
 import { MemberShard } from '../../../runtime/member/shards/member-shard.js'
-import { add, HealingWorld } from '../../support/healing-world.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { add, RepairWorld } from '../../support/repair-world.js'
 import { until } from '../../support/until.js'
 
 const accepting = { acceptLogLoss: true }
 
 /** The journal of `short` counts to 5, that of `long` to 10, and the servers have lost everything. */
-async function afterLoss(t: test.TestContext): Promise<HealingWorld> {
-  const world = await HealingWorld.open(t)
+async function afterLoss(t: test.TestContext): Promise<RepairWorld> {
+  const world = await RepairWorld.open(t)
   await world.live('short')
   await world.live('long')
   const jsm = await managerOf(await connectionTo(t, world.server.url))
@@ -29,7 +29,7 @@ test('a shorter journal is still refused after the member with the longest faile
   await until(async () => failing.mock.callCount() > 0 || undefined)
   await world.stop('long')
   failing.mock.mockImplementation(own)
-  const checks = t.mock.method(ShardRepair.prototype, 'assertWhole')
+  const checks = t.mock.method(ShardRepair.prototype, 'assertComplete')
   const short = await world.start('short', accepting, limits)
   const { result } = await until(async () => checks.mock.calls[0])
   await assert.rejects(result!, /the journal of member 'long' holds/)

@@ -116,7 +116,7 @@ test('a renewal counts from before its write was sent, and is refused once other
   const deps = {
     kv,
     cell,
-    answerMsMax: TIMEOUT_MS,
+    replyTimeoutMs: TIMEOUT_MS,
     onSession: ({ losses }: { losses: number }) => told.push(`session after ${losses}`),
     onLost: (reason: string) => told.push(reason),
   }

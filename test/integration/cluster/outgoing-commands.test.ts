@@ -9,28 +9,28 @@ import {
   batchedCommand,
   commandBatchAddress,
   commandMessage,
+  encodeCommand,
   packCommands,
-  writtenCommand,
 } from '../../../cluster/wire/command-message.js'
 import { SystemClock } from '../../../runtime/util/system-clock.js'
 import { freeze, thaw } from '../../support/faults/processes.js'
-import { HealingWorld } from '../../support/healing-world.js'
 import { strict } from '../../support/http-world.js'
 import { eventsFor, type InboxWorld, inboxWorld, numbers } from '../../support/nats/inbox-world.js'
+import { RepairWorld } from '../../support/repair-world.js'
 import { REQUEST_TIMEOUT_MS, TIMEOUT_MS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 
 function outgoing(t: TestContext, { connection, layout }: InboxWorld, given: Partial<Limits> = {}) {
   const clock = new SystemClock()
   const limits = limitsWith({ clusterAckMs: REQUEST_TIMEOUT_MS, ...given })
-  const requests = new Requests({ nc: connection.nc, answers: 'perdure.r.me', clock, limits })
+  const requests = new Requests({ nc: connection.nc, replyPrefix: 'perdure.r.me', clock, limits })
   t.after(() => requests.close())
   const commands = new OutgoingCommands({ connection, layout, id: 'me', requests, clock, limits })
   return {
     clock,
     commands,
     add: (shard: number, command: ReturnType<typeof eventsFor>[number]) =>
-      commands.add(shard, writtenCommand(command), { stored() {}, failed() {} }),
+      commands.add(shard, encodeCommand(command), { stored() {}, failed() {} }),
   }
 }
 
@@ -158,7 +158,7 @@ test('notStoredSince counts from the first unacknowledged send, not from before 
 })
 
 test('batches of a restarted member are not taken for duplicates of its earlier batches', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   // m1 keeps the shard throughout. After a takeover, lost commands would be resent, which would hide the bug.
   await world.start('m1')
   // Longer than the timeout of the asks, so that a batch dropped as a duplicate is not resent in time.

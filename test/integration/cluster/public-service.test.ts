@@ -177,7 +177,7 @@ test('errors are reported in the body and in the headers that NATS tools expect'
 })
 
 test('oversized answers: an ask omits the snapshot, a get fails, a history is paged', async t => {
-  await publicWire(t, server.url, api, { name: 'tight', answerBytesMax: 700 })
+  await publicWire(t, server.url, api, { name: 'tight', replyBytesMax: 700 })
   const born = await requested(nc, 'tight.ask.parcel.p-5', {
     type: '$start',
     input: { to: 'x'.repeat(2_000) },

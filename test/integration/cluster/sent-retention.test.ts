@@ -26,21 +26,21 @@ test('sent commands are purged once read by their shard, and events once copied 
   const commit = await publish(names.commit(1, 0))
 
   const places = (sequence: number) => new Map([[3, place(sequence)]])
-  await retention.forgetSent(places(sent[2]!), 1)
+  await retention.purgeSent(places(sent[2]!), 1)
   assert.equal(await left(names.sentTo(3)), 5, 'not in the round in which it was first given')
-  await retention.forgetSent(places(sent[4]!), 1)
+  await retention.purgeSent(places(sent[4]!), 1)
   assert.equal(await left(names.sentTo(3)), 3, 'and then up to the place before, which stays')
-  await retention.forgetSent(new Map(), 1)
-  await retention.forgetSent(places(sent[4]!), 1)
+  await retention.purgeSent(new Map(), 1)
+  await retention.purgeSent(places(sent[4]!), 1)
   assert.equal(await left(names.sentTo(3)), 3, 'nor of a shard that went away meanwhile')
   assert.equal(await left(names.sentTo(4)), 1)
 
   for (let n = 0; n < 4; n++) await publish(names.published(1, 0, 'order/1', 'PAID'))
   const taken = async () => (await jsm.streams.info(names.eventsStream)).state.messages
   await until(async () => (await taken()) === 4 || undefined)
-  await retention.forgetEvents(1)
+  await retention.purgeEvents(1)
   assert.equal(await left(names.publishedOfAll), 4)
-  await retention.forgetEvents(1)
+  await retention.purgeEvents(1)
   assert.equal(await left(names.publishedOfAll), 1)
   assert.equal(await taken(), 4)
   // Commits are not purged by SentRetention.

@@ -46,7 +46,7 @@ test("commits are written and read once, in order, across kills of the stream's 
   }
   isDone = true
   await load
-  // caughtUp() asks the stream's leader only once, and throws if the answer is late.
+  // caughtUp() asks the stream's leader only once, and throws if the reply is late.
   await Promise.all(readers.map(reader => until(() => reader.caughtUp().then(() => true))))
   assert.deepEqual(read, written)
 })

@@ -146,11 +146,11 @@ async function connectionTo(options: WorkerOptions, clock: Clock, limits: Limits
     })
     return { api, close: api.close }
   }
-  const [{ reachCluster }, { apiOf }] = await Promise.all([
+  const [{ openCluster }, { apiOf }] = await Promise.all([
     import('../../../client/cluster/connect-cluster.js'),
     import('../../../client/cluster/cluster-api.js'),
   ])
-  const { client, close } = await reachCluster({
+  const { client, close } = await openCluster({
     cluster: options as ClusterOptions,
     clock,
     limits,

@@ -6,11 +6,11 @@ import { CommitMaker } from '../../../support/journal-commits.js'
 import { MemoryJournal } from '../../../support/memory-journal.js'
 
 /** A member whose journal is as long as the log, and the positions at which the journal was set aside. */
-async function healingWith(survey: () => Promise<void>) {
+async function repairWith(survey: () => Promise<void>) {
   const journal = new MemoryJournal()
   await journal.append(new CommitMaker().make([{ address: 'order/1' }]))
   const aside: number[] = []
-  const healing = new ShardRepair({
+  const repair = new ShardRepair({
     member: 'm1',
     stream: 'LOG',
     incarnation: 1,
@@ -26,7 +26,7 @@ async function healingWith(survey: () => Promise<void>) {
     beginWithCheckpoint: () => assert.fail('the log has all of it'),
     setAside: (_, position) => `aside-${aside.push(position)}`,
   })
-  return { healing, aside }
+  return { repair, aside }
 }
 
 const otherState = () =>
@@ -39,15 +39,15 @@ const otherState = () =>
 
 test('a repair that failed while the servers were down succeeds once they are back', async () => {
   let isAway = true
-  const { healing, aside } = await healingWith(async () => {
+  const { repair, aside } = await repairWith(async () => {
     if (isAway) throw new UnavailableError('no answer')
   })
-  await assert.rejects(healing.heal(0, otherState()), UnavailableError)
+  await assert.rejects(repair.repair(0, otherState()), UnavailableError)
   assert.deepEqual(aside, [])
   isAway = false
-  await healing.heal(0, otherState())
+  await repair.repair(0, otherState())
   assert.deepEqual(aside, [1])
   // The same mismatch after rereading the log: the journal is not set aside a second time.
-  await assert.rejects(healing.heal(0, otherState()), LogMismatchError)
+  await assert.rejects(repair.repair(0, otherState()), LogMismatchError)
   assert.deepEqual(aside, [1])
 })

@@ -27,7 +27,7 @@ export interface Logged {
   readonly facts: Readonly<Record<string, unknown>>
 }
 
-export class HealingWorld {
+export class RepairWorld {
   readonly server: NatsServer
   readonly #directory: string
   readonly #actors: readonly AnyDefinition[]
@@ -45,9 +45,9 @@ export class HealingWorld {
   static async open(
     t: TestContext,
     actors: readonly AnyDefinition[] = [parcel, strict],
-  ): Promise<HealingWorld> {
+  ): Promise<RepairWorld> {
     const directory = await mkdtemp(join(tmpdir(), 'perdure-healing-'))
-    const world = new HealingWorld(await serverFor(t), directory, actors)
+    const world = new RepairWorld(await serverFor(t), directory, actors)
     t.after(async () => {
       await world.stopAll()
       await rm(directory, { recursive: true, maxRetries: 20 })

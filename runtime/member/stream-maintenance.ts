@@ -1,4 +1,7 @@
-/** Checks regularly whether the cluster's streams exist and have space, and reports problems to health checks and metrics. */
+/**
+ * A member's upkeep of the cluster's streams: it monitors that they exist and have space, purges committed commands, and
+ * fits its commit limits to the servers' atomic batches.
+ */
 
 import { toErrorValue } from '../../actors/codec/codec.js'
 import { SetupError } from '../../actors/errors/errors.js'
@@ -7,12 +10,12 @@ import type { InboxPosition } from '../../actors/model/commit.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import {
   accountUse,
+  CANNOT_STORE,
   type ClusterConnection,
   type ClusterLayout,
   type CommandsRetention,
   type Membership,
-  NOTHING_STORED,
-  streamsTrouble,
+  missingStreamsMessage,
 } from '../../cluster/index.js'
 import type { StorageHealth, StorageLocation } from '../engine/shared/storage-health.js'
 import type { HostLogger } from '../util/default-logger.js'
@@ -32,37 +35,35 @@ export function watchStreams(deps: WatchDeps): () => void {
   const { connection, layout, clock, limits, storage, membership } = deps
   let isOver = false
   let cancel = () => {}
-  // Without an answer nothing changes: a lost connection is reported separately.
-  const look = async (place: StorageLocation, ask: Promise<string | undefined>) => {
+  // Without a reply nothing changes: a lost connection is reported separately.
+  const check = async (location: StorageLocation, ask: Promise<string | undefined>) => {
     const trouble = await ask.catch(() => 'unknown' as const)
     if (isOver || trouble === 'unknown') return
-    if (trouble === undefined) storage.works(place)
-    else storage.fails(place, trouble)
+    if (trouble === undefined) storage.works(location)
+    else storage.fails(location, trouble)
   }
-  const accountTrouble = async () => {
+  const accountProblem = async () => {
     const { bytes, bytesMax, isFull } = await accountUse(connection, layout.durability.replicas)
     // Heartbeats are the smallest messages that are stored. If even they fail, nothing can be stored.
-    if (!isFull) return (membership.leaseStats.ageMs ?? 0) > 2 * limits.leaseMs ? NOTHING_STORED : undefined
+    if (!isFull) return (membership.leaseStats.ageMs ?? 0) > 2 * limits.leaseMs ? CANNOT_STORE : undefined
     return `the NATS account is full: its streams hold ${bytes} of ${bytesMax} bytes`
   }
   const now = async () => {
     await Promise.all([
-      look('streams', streamsTrouble(connection, layout)),
-      look('cluster', accountTrouble()),
+      check('streams', missingStreamsMessage(connection, layout)),
+      check('cluster', accountProblem()),
     ])
-    if (!isOver) later()
+    if (!isOver) schedule()
   }
-  const later = () => {
+  const schedule = () => {
     cancel = clock.after(limits.streamsCheckMs, () => void now())
   }
-  later()
+  schedule()
   return () => {
     isOver = true
     cancel()
   }
 }
-
-// Regularly purges commands from their stream that the shards owned here have committed.
 
 interface PurgeDeps {
   readonly clock: Clock
@@ -71,14 +72,18 @@ interface PurgeDeps {
   readonly retention: CommandsRetention
 }
 
-/** @returns a function that stops it. */
+/**
+ * Periodically purges the commands that the owned shards have committed.
+ *
+ * @returns a function that stops it.
+ */
 export function purgeCommands(
   { clock, limits, logger, retention }: PurgeDeps,
   shards: () => Iterable<MemberShard>,
 ): () => void {
   let isOver = false
   let cancel = () => {}
-  const later = () => {
+  const schedule = () => {
     cancel = clock.after(limits.commandsPurgeMs, () => void now())
   }
   const now = async () => {
@@ -87,9 +92,9 @@ export function purgeCommands(
       .catch((error: unknown) =>
         logger.warn({ error: toErrorValue(error) }, 'could not purge committed commands'),
       )
-    if (!isOver) later()
+    if (!isOver) schedule()
   }
-  later()
+  schedule()
   return () => {
     isOver = true
     cancel()
@@ -106,13 +111,16 @@ function positionsOf(shards: Iterable<MemberShard>): Map<number, InboxPosition> 
   return positions
 }
 
-// Lowers the limits of a member so that each commit fits one atomic batch of the log, which the servers bound in messages and bytes.
-
 /** Share of a batch's messages for the commit itself; the rest is for what it sends and publishes. */
 const CHUNKS_SHARE = 0.09
 
-/** @throws SetupError `ServerUnfit` when the largest record would not fit a batch. */
-export function withinBatch(
+/**
+ * Lowers the limits of a member so that each commit fits one atomic batch of the log, which the servers bound in messages
+ * and bytes.
+ *
+ * @throws SetupError `ServerUnfit` when the largest record would not fit a batch.
+ */
+export function fitLimitsToBatch(
   limits: Limits,
   { batchMessagesMax, maxPayload }: Pick<ClusterLayout, 'batchMessagesMax' | 'maxPayload'>,
 ): Limits {

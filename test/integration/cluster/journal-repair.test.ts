@@ -9,9 +9,9 @@ import { type TestContext, test } from 'node:test'
 import type { JetStreamManager } from '@nats-io/jetstream'
 import { LogMismatchError } from '../../../actors/errors/errors.js'
 import type { ClusterMember } from '../../../runtime/member/cluster-member.js'
-import { add, HealingWorld, totalOf } from '../../support/healing-world.js'
 import { strict } from '../../support/http-world.js'
 import { connectionTo, managerOf } from '../../support/nats/nats-world.js'
+import { add, RepairWorld, totalOf } from '../../support/repair-world.js'
 import { NEVER_MS } from '../../support/timeouts.js'
 import { ended, until } from '../../support/until.js'
 
@@ -24,8 +24,8 @@ async function brokenIn(member: ClusterMember): Promise<LogMismatchError> {
 }
 
 /** A journal with two sessions and a log with only the first. The server's store after both is saved as 'newest'. */
-async function aheadOfLog(t: TestContext): Promise<HealingWorld> {
-  const world = await HealingWorld.open(t)
+async function aheadOfLog(t: TestContext): Promise<RepairWorld> {
+  const world = await RepairWorld.open(t)
   await world.live('m1')
   await world.keepServer()
   await world.live('m1')
@@ -35,7 +35,7 @@ async function aheadOfLog(t: TestContext): Promise<HealingWorld> {
 }
 
 test('a deleted journal is rebuilt from the log', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   await world.live('m1')
   await rm(world.shard('m1'), { recursive: true, maxRetries: 20 })
   const again = await world.start('m1')
@@ -44,7 +44,7 @@ test('a deleted journal is rebuilt from the log', async t => {
 })
 
 test('a journal restored from an old copy catches up', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   await world.live('m1')
   await world.keep(world.shard('m1'))
   await world.live('m1')
@@ -54,7 +54,7 @@ test('a journal restored from an old copy catches up', async t => {
 })
 
 test('a journal of which only journal.db is an old copy is set aside and rebuilt from the log', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   await world.live('m1')
   const file = join(world.shard('m1'), 'journal.db')
   await world.keep(file)
@@ -120,7 +120,7 @@ test('acceptLogLoss continues without the lost commits and sets aside the journa
 })
 
 test('a running member detects that the log lost its newest commits', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   const member = await world.start('m1')
   await add(member, 's-1', 5)
   await world.keepServer()
@@ -133,7 +133,7 @@ test('a running member detects that the log lost its newest commits', async t =>
 })
 
 test('a deleted and recreated log is refused by running and by starting members', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   const member = await world.start('m1')
   await add(member, 's-1', 5)
   const jsm = await managerOf(await connectionTo(t, world.server.url))
@@ -151,7 +151,7 @@ test('a deleted and recreated log is refused by running and by starting members'
 })
 
 test('after a purge a lagging member and an empty member are refused; the owner continues', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   const owner = await world.start('m1')
   await add(owner, 's-1', 5)
   const second = await world.start('m2')
@@ -170,7 +170,7 @@ test('after a purge a lagging member and an empty member are refused; the owner 
 })
 
 test('a lost command stream stops the shard; acceptLogLoss reads the new stream from its start', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   await world.live('m1')
   await removeStreams(await managerOf(await connectionTo(t, world.server.url)), /_COMMANDS$/)
   const error = await brokenIn(await world.start('m1'))
@@ -186,7 +186,7 @@ test('a lost command stream stops the shard; acceptLogLoss reads the new stream 
 })
 
 test('a second member on a directory is refused, and the error names the process that holds it', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   const member = await world.start('m1')
   await assert.rejects(world.start('m1', { member: 'm2' }), {
     code: 'DirectoryHeld',
@@ -203,7 +203,7 @@ async function removeStreams(jsm: JetStreamManager, prefix: RegExp): Promise<voi
 }
 
 test('after all streams are lost, an empty member leaves shards to the member with journals', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   await world.live('m1')
   await removeStreams(await managerOf(await connectionTo(t, world.server.url)), /./)
   const accepting = { acceptLogLoss: true }
@@ -214,7 +214,7 @@ test('after all streams are lost, an empty member leaves shards to the member wi
 })
 
 test('each of many shards continues from its longest journal, whichever member starts first', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   const keys = Array.from({ length: 16 }, (_, n) => `s-${n}`)
   const all = { shards: 8 }
   const addToAll = async (member: ClusterMember) => {
@@ -238,7 +238,7 @@ test('each of many shards continues from its longest journal, whichever member s
 })
 
 test('a member that waits for members with longer journals can be stopped at once', async t => {
-  const world = await HealingWorld.open(t)
+  const world = await RepairWorld.open(t)
   await world.live('m1')
   await removeStreams(await managerOf(await connectionTo(t, world.server.url)), /./)
   const member = await world.start('m1', { acceptLogLoss: true }, { logRemadeWaitMs: NEVER_MS })
@@ -252,7 +252,7 @@ for (const [what, streams] of [
   ['all of the servers', /./],
 ] as const)
   test(`after losing ${what}, acceptLogLoss continues from the longest journal`, async t => {
-    const world = await HealingWorld.open(t)
+    const world = await RepairWorld.open(t)
     await add(await world.start('m1'), 's-1', 5)
     await world.start('m2')
     await until(async () => (await readdir(world.path('m2'))).includes('shard-0') || undefined)

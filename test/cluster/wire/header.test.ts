@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { headers } from '@nats-io/transport-node'
 import { namesOf } from '../../../cluster/connection/names.js'
 import { commandMessage } from '../../../cluster/wire/command-message.js'
-import { WrittenHeaders } from '../../../cluster/wire/header.js'
+import { EncodedHeaders } from '../../../cluster/wire/header.js'
 
 test('the headers of a command are encoded exactly as the NATS client encodes them', () => {
   const { headers: fields } = commandMessage(
@@ -23,5 +23,5 @@ test('the headers of a command are encoded exactly as the NATS client encodes th
   assert.equal(fields.length, 8)
   const text = (bytes: Uint8Array) => Buffer.from(bytes).toString('utf8')
   const encoded = (usual as unknown as { encode(): Uint8Array }).encode()
-  assert.equal(text(new WrittenHeaders(fields).encode()), text(encoded))
+  assert.equal(text(new EncodedHeaders(fields).encode()), text(encoded))
 })

@@ -1,11 +1,11 @@
-/** Image manifests round-trip, and nothing else is accepted as a manifest. */
+/** Checkpoint manifests round-trip, and nothing else is accepted as a manifest. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import {
   type CheckpointManifest,
-  followedBy,
-  imageId,
+  checkpointId,
+  predecessorOf,
   readManifest,
 } from '../../../cluster/checkpoints/checkpoint-store.js'
 
@@ -66,9 +66,11 @@ test('a manifest with a missing or mistyped field is rejected', () => {
     assert.equal(readManifest(Buffer.from(text), 1), undefined)
 })
 
-test('an image id holds the sequence of the manifest that preceded the image', () => {
+test('a checkpoint id holds the sequence of the manifest that preceded the checkpoint', () => {
   fc.assert(
-    fc.property(count, word, (before, unique) => assert.equal(followedBy(imageId(before, unique)), before)),
+    fc.property(count, word, (before, unique) =>
+      assert.equal(predecessorOf(checkpointId(before, unique)), before),
+    ),
   )
-  for (const id of ['', 'x', '-1', 'a-1']) assert.equal(followedBy(id), 0)
+  for (const id of ['', 'x', '-1', 'a-1']) assert.equal(predecessorOf(id), 0)
 })

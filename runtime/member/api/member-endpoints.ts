@@ -3,20 +3,20 @@
  * about the member itself.
  */
 
-import type { Api } from '../../actors/contract/contract.js'
-import type { Limits } from '../../actors/limits/limits.js'
-import type { Clock } from '../../actors/ports/clock.js'
+import type { Api } from '../../../actors/contract/contract.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { Clock } from '../../../actors/ports/clock.js'
 import {
   type ClusterClient,
   type ClusterConnection,
   type ClusterLayout,
   PublicService,
-} from '../../cluster/index.js'
-import type { Endpoint } from '../embedded/embedded-runtime.js'
-import type { HostLogger } from '../util/default-logger.js'
-import { type ClusterErasure, ERASURE_VERB } from './api/cluster-erasure.js'
-import { handleMemberVerb, type MemberViews } from './api/member-views.js'
-import { WireService } from './api/wire-service.js'
+} from '../../../cluster/index.js'
+import type { Endpoint } from '../../embedded/embedded-runtime.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.js'
+import { handleMemberVerb, type MemberViews } from './member-views.js'
+import { WireService } from './wire-service.js'
 
 export interface MemberEndpointsDeps {
   /** The API of the whole cluster, since public requests may be about actors of any shard. */
@@ -41,7 +41,7 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
   const { api, views, member, version, connection, layout, client, clock, limits, logger } = deps
   const { names } = layout
   const retiring = new AbortController()
-  const answerer = new WireService({
+  const handler = new WireService({
     retired: retiring.signal,
     api,
     name: names.name,
@@ -49,9 +49,9 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
     limits,
     logger,
     mintId: () => deps.mintId(),
-    answerBytesMax: () => connection.maxPayload - limits.clusterHeadroomBytes,
+    replyBytesMax: () => connection.maxPayload - limits.clusterHeadroomBytes,
   })
-  const service = await PublicService.open({ connection, names, clock, limits, version, member, answerer })
+  const service = await PublicService.open({ connection, names, clock, limits, version, member, handler })
   const stopServing = client.requests.serve(names.member(member, '*'), (verb, body) =>
     verb === ERASURE_VERB ? deps.erasure.answer(body) : handleMemberVerb(views, verb, body),
   )
