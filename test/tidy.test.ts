@@ -1,105 +1,111 @@
-/**
- * Rules for the source code that neither the compiler nor Biome checks. Each runs over every source file, and over small samples,
- * bad and good, which show that the rule finds what it should and nothing else.
- */
+/** The rules for the source code that the tools of `npm run lint` cannot check. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { suite, test } from 'node:test'
+import { dirname, join, posix } from 'node:path'
+import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { visitorKeys } from 'oxc-parser'
 import { sourceRoot } from './support/source-root.js'
-import { deadExports } from './support/tidy-exports.js'
-import { folders, importCycles, importMatrix, type Packages } from './support/tidy-imports.js'
-import { bad, good } from './support/tidy-samples.js'
-import { comments, headers, longFunctions, mirrors, onlyTests, untyped } from './support/tidy-shape.js'
-import { type Finding, parseSource, readSources, type Source } from './support/tidy-source.js'
-import { bannedTokens } from './support/tidy-tokens.js'
+import { child, children, nameOf, readSources, type Source, type SyntaxNode } from './support/syntax.js'
+
+const PRODUCT = ['actors', 'machines', 'journal', 'cluster', 'runtime']
+/** Folders of `test/` that mirror no source folder. A test without a single subject belongs in one of them. */
+const TEST_KINDS = ['contracts', 'scenarios', 'simulation', 'integration', 'examples', 'bench', 'support']
+const FUNCTION_LINES_MAX = 70
 
 const root = sourceRoot(dirname(fileURLToPath(import.meta.url)))
-const packages = packagesOf(join(root, 'package.json'))
+const product = readSources(root, PRODUCT)
+const examples = readSources(root, ['examples'])
+const tests = readSources(root, ['test'])
+const all = [...product, ...examples, ...tests]
 
-interface Rule {
-  readonly title: string
-  find(sources: readonly Source[]): Finding[]
-}
-
-const rules: Readonly<Record<string, Rule>> = {
-  imports: {
-    title: 'folders and packages are imported only where that is allowed',
-    find: sources => importMatrix(sources, packages),
-  },
-  cycles: { title: 'no module imports itself, directly or through others', find: importCycles },
-  exports: { title: 'every export is used', find: deadExports },
-  ports: {
-    title: 'clock, randomness, timers, console and process are used only through ports',
-    find: bannedTokens,
-  },
-  functions: { title: 'functions are short', find: longFunctions },
-  headers: { title: 'every module begins with a header comment', find: headers },
-  comments: { title: 'no comment is a to-do or turns off the type checker', find: comments },
-  any: { title: 'no `any`', find: untyped },
-  places: { title: 'every test is in the folder that mirrors its subject', find: mirrors },
-  only: { title: 'no test is marked `only`', find: onlyTests },
-}
-
-suite('the source code', () => {
-  const sources = readSources(root, [...folders, 'examples', 'test'])
-
-  test('the sources are found', () => {
-    assert.ok(sources.some(source => source.topFolder === 'actors'))
-    assert.ok(sources.some(source => source.path === 'test/tidy.test.ts'))
-  })
-  test('the six packages that Perdure is built on are installed with it, and used', () => {
-    const used = sources
-      .filter(({ topFolder }) => folders.some(folder => folder === topFolder))
-      .flatMap(({ imports }) => imports.map(({ specifier }) => specifier))
-    const nats = ['@nats-io/transport-node', '@nats-io/jetstream', '@nats-io/kv']
-    for (const name of ['xstate', '@xstate/store', ...nats, 'msgpackr', 'better-sqlite3', 'pino']) {
-      assert.ok(packages.dependencies.includes(name), `package.json does not depend on ${name}`)
-      assert.ok(
-        used.some(specifier => specifier === name || specifier.startsWith(`${name}/`)),
-        `no source file imports ${name}`,
-      )
-    }
-  })
-  for (const { title, find } of Object.values(rules)) test(title, () => clean(find(sources)))
-})
-
-suite('the rules', () => {
-  for (const [name, { title, find }] of Object.entries(rules))
-    test(`“${title}” finds its bad samples`, () => {
-      const samples = bad[name] ?? []
-      assert.ok(samples.length > 0, 'a rule needs a bad sample, to show that it finds anything')
-      for (const [what, files] of samples) {
-        const found = find(parseAll(files)).map(one => one.what)
-        assert.ok(found[0]?.includes(what), `expected “${what}”, found [${found.join('; ')}]`)
-      }
-    })
-  for (const [name, files] of Object.entries(good))
-    test(`nothing is found in ${name}`, () => {
-      for (const { find } of Object.values(rules)) clean(find(parseAll(files)))
-    })
-  test('a finding names file and line', () => {
-    const [found] = untyped(parseAll({ 'actors/a.ts': '\n\nlet a: any' }))
-    assert.deepEqual([found?.file, found?.line], ['actors/a.ts', 3])
-  })
-})
-
-function clean(findings: readonly Finding[]): void {
-  const lines = findings.map(({ file, line, what, instead }) => `${file}:${line}  ${what}\n    ${instead}`)
-  assert.ok(findings.length === 0, `${findings.length} found\n${lines.join('\n')}`)
-}
-
-function parseAll(files: Readonly<Record<string, string>>): Source[] {
-  return Object.entries(files).map(([path, text]) => parseSource(path, text))
-}
-
-function packagesOf(path: string): Packages {
-  const found = JSON.parse(readFileSync(path, 'utf8')) as Partial<
-    Record<keyof Packages | 'peerDependencies', object>
-  >
-  return {
-    dependencies: Object.keys({ ...found.dependencies, ...found.peerDependencies }),
-    devDependencies: Object.keys(found.devDependencies ?? {}),
+test('the six packages that Perdure is built on are installed with it, and used', () => {
+  const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const nats = ['@nats-io/transport-node', '@nats-io/jetstream', '@nats-io/kv']
+  for (const name of ['xstate', '@xstate/store', ...nats, 'msgpackr', 'better-sqlite3', 'pino']) {
+    assert.ok(name in { ...dependencies, ...peerDependencies }, `package.json does not depend on ${name}`)
+    assert.ok(matches(product, new RegExp(`from '${name}['/]`)).length > 0, `no source file imports ${name}`)
   }
+})
+
+test('every module begins with a comment that says what it is for', () => {
+  none(product.filter(({ text }) => !/^(#!.*\n)?\/\*\*/.test(text)).map(({ path }) => path))
+})
+
+test('no comment is a to-do or turns off the type checker; only tests may expect type errors', () => {
+  none(matches(all, /(\/\/|\/\*|^\s*\*).*(\b(TODO|FIXME|XXX|HACK)\b|@ts-nocheck)/))
+  none(matches([...product, ...examples], /@ts-expect-error/))
+})
+
+test('no test has the option `only`', () => none(matches(tests, /\bonly: true\b/)))
+
+test('time and the process are not reached in the ways that Biome does not see', () => {
+  const sources = product.filter(({ path }) => !/^(runtime\/cli|machines\/common)\//.test(path))
+  none(
+    matches(
+      sources,
+      /^[^*/]*(\bDate\(\)|\bglobal(This)?\.(set[A-Z]|queueMicrotask|performance|process|Date|Math|crypto))/,
+    ),
+  )
+})
+
+test('every test is named after its subject, in the folder that mirrors it', () => {
+  // `test/journal/codec-dates.test.ts` may test `journal/codec-dates.ts`, `journal/codec.ts` or `journal/codec/`.
+  const subjects = new Set(product.flatMap(({ path }) => prefixes(path.replace(/\.ts$/, ''), '/')))
+  const isPlaced = (path: string) => {
+    const folder = path.split('/')[0] ?? ''
+    if (TEST_KINDS.includes(folder) || path === 'tidy.test.ts') return true
+    if (!path.endsWith('.test.ts')) return PRODUCT.includes(folder)
+    return prefixes(path.replace(/\.test\.ts$/, ''), '-').some(subject => subjects.has(subject))
+  }
+  none(tests.map(({ path }) => path).filter(path => !isPlaced(posix.relative('test', path))))
+})
+
+// Biome's rule counts the functions declared inside a function too, so it rejects every suite and every closure.
+test(`no function has more than ${FUNCTION_LINES_MAX} lines, apart from the functions and tests it declares`, () => {
+  none(all.flatMap(longFunctions))
+})
+
+function longFunctions({ path, text, program }: Source): string[] {
+  const found: string[] = []
+  const lines = (start: number, end: number) => text.slice(start, end).split('\n').length
+  /** Returns how many lines of the node belong to declared functions. */
+  const visit = (node: SyntaxNode, parent: SyntaxNode): number => {
+    let declared = 0
+    for (const key of visitorKeys[node.type] ?? [])
+      for (const part of [child(node, key) ?? children(node, key)].flat()) declared += visit(part, node)
+    if (!/^(FunctionDeclaration|(Arrow)?FunctionExpression)$/.test(node.type)) return declared
+    const length = lines(node.start, node.end)
+    if (length - declared > FUNCTION_LINES_MAX) found.push(`${path}:${lines(0, node.start)}`)
+    return node.type === 'FunctionDeclaration' || declaresFunction(parent) ? length - 1 : declared
+  }
+  visit(program, program)
+  return found
+}
+
+function declaresFunction(node: SyntaxNode): boolean {
+  const callee = child(node, 'callee')
+  if (callee === undefined)
+    return /^(VariableDeclarator|Property|MethodDefinition|PropertyDefinition)$/.test(node.type)
+  return /^(test|slowTest|it|suite|describe|(before|after)(Each)?)$/.test(
+    nameOf(child(callee, 'property') ?? callee) ?? '',
+  )
+}
+
+/** The lines that match, each with its place. */
+function matches(sources: readonly Source[], pattern: RegExp): string[] {
+  return sources.flatMap(({ path, text }) =>
+    text
+      .split('\n')
+      .flatMap((line, index) => (pattern.test(line) ? [`${path}:${index + 1} ${line.trim()}`] : [])),
+  )
+}
+
+/** `a/b/c` has the prefixes `a`, `a/b` and `a/b/c`. */
+function prefixes(text: string, separator: string): string[] {
+  return text.split(separator).map((_, index, parts) => parts.slice(0, index + 1).join(separator))
+}
+
+function none(findings: readonly string[]): void {
+  assert.deepEqual(findings, [])
 }

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from '../manual.js'
-import { child, children, nameOf, parseSource, type Source, type SyntaxNode, walk } from '../tidy-source.js'
+import { child, children, nameOf, parseSource, type Source, type SyntaxNode, walk } from '../syntax.js'
 import { code, commentText, item, paragraphs, sentence } from './markdown.js'
 
 const BUNDLE = join(root, 'dist/bundle')

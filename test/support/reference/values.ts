@@ -12,7 +12,7 @@ import { exitCodeOf } from '../../../runtime/cli/output/exit-codes.js'
 import { ClusterMetrics } from '../../../runtime/observe/cluster-metrics.js'
 import { EngineMetrics } from '../../../runtime/observe/engine-metrics.js'
 import { root } from '../manual.js'
-import { child, children, nameOf, readSources, type Source, type SyntaxNode, walk } from '../tidy-source.js'
+import { child, children, nameOf, readSources, type Source, type SyntaxNode, walk } from '../syntax.js'
 import { commentBefore } from './api.js'
 import { code, item, table } from './markdown.js'
 

@@ -1,0 +1,187 @@
+/** The import rules, checked by `npm run lint`. Type-only and dynamic imports count, unless a rule says otherwise. */
+import { Visitor } from '@swc/core/Visitor.js'
+
+/** The top-level folders, and which of the others each may import. Examples import `perdure`, as users do. */
+const MAY_IMPORT = {
+  actors: [],
+  machines: ['actors'],
+  journal: ['actors'],
+  cluster: ['actors'],
+  runtime: ['actors', 'machines', 'journal', 'cluster'],
+  examples: [],
+}
+
+/**
+ * The layers within each top-level folder, lowest first: a file may import from its own layer and from those listed
+ * before it. A name stands for the files directly in that folder, and `.` for those in the top-level folder itself.
+ * Folders in one inner array form one layer.
+ */
+// biome-ignore format: one line for each group of layers
+const LAYERS = {
+  actors: ['util', ['errors', 'codec', 'options', 'limits', 'model'], ['contract', 'ports']],
+  machines: [
+    'common', 'invoke', 'statechart/interpreter', 'statechart/compiled', 'statechart', 'store',
+    'statechart/migration', 'statechart/diagram', 'workflow', 'define', '.', 'agent',
+  ],
+  journal: [
+    'common', 'files', 'threads', 'segment', 'sqlite/tables', 'sqlite/memtable', 'sqlite/query',
+    'sqlite/writer', 'compaction', 'backup', 'checkpoint', 'sqlite', '.',
+  ],
+  cluster: [
+    'connection', 'streams', 'wire', 'requests', 'members', 'log', 'inbox', 'checkpoints', 'client',
+    'service', 'status', '.',
+  ],
+  runtime: [
+    'util',
+    // The engine
+    'engine/step', 'engine/shared', 'engine/inbox', 'engine/commit', 'engine/verify', 'engine/recovery',
+    'engine/dispatch', 'engine/maintenance', 'engine', 'observe',
+    // A shard, and the features built on it
+    'client/handle', 'api/common', 'shard', 'features/queues', 'features/schedules', 'features/batches',
+    'features/consumer-groups', 'features',
+    // Clients, and the servers they talk to
+    'client', 'client/remote', 'api/http', 'api/control', 'client/cluster', 'features/queues/worker',
+    'api', 'inspector',
+    // The two kinds of runtime, and the entry point `perdure`
+    'embedded', 'member/shards', 'member/repair', 'member/api', 'member', '.',
+    // The command line
+    'cli/output', 'cli/input', 'cli/sources', 'cli/doctor', 'cli/commands', 'cli',
+    // The entry point `perdure/testing`
+    'testing/nats-server', 'testing',
+  ],
+}
+
+/** A thread's entry file loads the program that the thread is to run, from whichever layer. */
+const THREAD_ENTRY = '^journal/threads/main\\.ts$'
+
+/** Packages that only some folders may use, so that each can be replaced in one place. */
+const OWNED = [
+  { packages: 'xstate|@xstate/store', owners: 'machines|runtime/features', typesAlsoIn: 'actors|runtime' },
+  { packages: 'ai', owners: 'machines' },
+  { packages: 'better-sqlite3', owners: 'journal' },
+  { packages: '@nats-io', owners: 'cluster' },
+]
+
+/** The package's own name, which resolves into `dist` once that is built. */
+const SELF = '^(perdure(/|$)|dist/)'
+
+const PRODUCT = under(Object.keys(LAYERS).join('|'))
+
+const folderRules = Object.entries(MAY_IMPORT).map(([folder, others]) => ({
+  name: 'top-level-folders',
+  comment: `${folder}/ may import ${others.join(', ') || 'no other folder'}. Declare what two folders need in actors/, or connect them in runtime/.`,
+  from: { path: under(folder) },
+  to: { dependencyTypes: ['local'], pathNot: under([folder, ...others].join('|')) },
+}))
+
+const layerRules = Object.entries(LAYERS).flatMap(([top, layers]) => [
+  ...layers.slice(0, -1).map((layer, index) => ({
+    name: 'layers',
+    comment: 'This imports a higher layer. Move what both need down, or pass it in from above.',
+    from: { path: filesIn(top, [layer]), pathNot: THREAD_ENTRY },
+    to: { path: filesIn(top, layers.slice(index + 1)) },
+  })),
+  {
+    name: 'folder-without-layer',
+    comment: 'Add the folder to LAYERS in .dependency-cruiser.mjs.',
+    from: {},
+    to: { path: under(top), pathNot: filesIn(top, layers) },
+  },
+])
+
+const packageRules = OWNED.flatMap(({ packages, owners, typesAlsoIn = owners }) => {
+  const name = 'owned-packages'
+  const comment = `${packages} belongs to ${owners}. Ask for what you need through a port in actors/ports/.`
+  const path = `(^|/)node_modules/(${packages})/`
+  return [
+    { name, comment, from: { path: PRODUCT, pathNot: under(`${owners}|${typesAlsoIn}`) }, to: { path } },
+    {
+      name,
+      comment,
+      from: { path: under(typesAlsoIn), pathNot: under(owners) },
+      to: { path, dependencyTypesNot: ['type-only'] },
+    },
+  ]
+})
+
+const otherRules = [
+  {
+    name: 'no-cycles',
+    comment: 'Move what both files need, types too, into one of them or into a third.',
+    from: { pathNot: under('test') },
+    to: { circular: true },
+  },
+  {
+    name: 'no-cycles-in-tests',
+    comment: 'Tests may have cycles of type-only imports, but no others.',
+    from: { path: under('test') },
+    to: { circular: true, viaOnly: { dependencyTypesNot: ['type-only'] } },
+  },
+  ...['runtime/cli', 'runtime/testing', 'machines/agent'].map(part => ({
+    name: 'optional-parts',
+    comment: `${part}/ is loaded on demand, so the rest of the product may not import it.`,
+    from: { path: PRODUCT, pathNot: under(part) },
+    to: { path: under(part) },
+  })),
+  {
+    name: 'no-input-or-output',
+    comment: 'actors/ and machines/ do no input or output. Take it as a port.',
+    from: { path: under('actors|machines') },
+    to: {
+      dependencyTypes: ['core'],
+      dependencyTypesNot: ['type-only'],
+      path: '^(node:)?(fs|net|http|http2|https|tls|dgram|dns|child_process|cluster|worker_threads|readline|repl)(/|$)',
+    },
+  },
+  {
+    name: 'no-dev-dependencies',
+    comment:
+      'This file is shipped, and an installed perdure has only its dependencies and peer dependencies.',
+    from: { path: [PRODUCT, under('examples/orders')] },
+    to: { path: '(^|/)node_modules/', dependencyTypesNot: ['npm', 'npm-peer'] },
+  },
+  {
+    name: 'no-self-import',
+    comment: 'Only examples import `perdure`. Inside the project, import the module by its path.',
+    from: { pathNot: under('examples|test/examples') },
+    to: { path: SELF },
+  },
+  {
+    name: 'no-unresolved',
+    comment: 'No rule can check an import that is not found.',
+    from: {},
+    to: { couldNotResolve: true, pathNot: SELF },
+  },
+]
+
+// swc parses `using` declarations, but its visitor throws on them.
+const { visitStatement } = Visitor.prototype
+Visitor.prototype.visitStatement = function (node) {
+  if (node.type !== 'UsingDeclaration') return visitStatement.call(this, node)
+  return { ...node, decls: this.visitVariableDeclarators(node.decls) }
+}
+
+export default {
+  forbidden: [...folderRules, ...layerRules, ...packageRules, ...otherRules].map(rule => ({
+    severity: 'error',
+    ...rule,
+  })),
+  options: {
+    // TypeScript 7.0 has no API that dependency-cruiser can parse with.
+    parser: 'swc',
+    doNotFollow: { path: ['node_modules', '^dist/'] },
+    enhancedResolveOptions: {
+      exportsFields: ['exports'],
+      conditionNames: ['import', 'node', 'default', 'types'],
+    },
+    skipAnalysisNotInRules: true,
+  },
+}
+
+function under(folders) {
+  return `^(${folders})/`
+}
+
+function filesIn(top, layers) {
+  return layers.flat().map(folder => `^${top}/${folder === '.' ? '' : `${folder}/`}[^/]+$`)
+}
