@@ -33,7 +33,7 @@ import { type HostLogger, quietLogger } from './util/default-logger.js'
 import { packageVersion } from './util/package-version.js'
 import { SystemClock } from './util/system-clock.js'
 
-export const CLUSTER_OPTIONS = new OptionNames<ClusterSettings>('cluster', {
+const CLUSTER_OPTIONS = new OptionNames<ClusterSettings>('cluster', {
   ...CONNECTION_NAMES,
   shards: true,
   replicas: true,
@@ -42,7 +42,7 @@ export const CLUSTER_OPTIONS = new OptionNames<ClusterSettings>('cluster', {
   acceptShardLoss: true,
 })
 
-export const INSPECT_OPTIONS = new OptionNames<InspectOptions>('inspect', {
+const INSPECT_OPTIONS = new OptionNames<InspectOptions>('inspect', {
   actors: new OptionNames<InspectQuery>('a query of inspect.actors', {
     type: true,
     state: true,
@@ -59,7 +59,7 @@ export const INSPECT_OPTIONS = new OptionNames<InspectOptions>('inspect', {
   sanitizeEvent: true,
 })
 
-export const VERIFY_OPTIONS = new OptionNames<VerifyOptions>('verify', { quarantine: true })
+const VERIFY_OPTIONS = new OptionNames<VerifyOptions>('verify', { quarantine: true })
 
 const DEFAULT_PATH = './data'
 

@@ -114,7 +114,7 @@ const BYTES_PER_TOKEN = 4
  * The messages that the model is sent: the prompt, then the newest steps that there is room for. A step is the assistant's
  * message with the results of its tool calls; providers refuse one without the other, so they stay together.
  */
-export class History {
+class History {
   readonly #prompt: readonly ModelMessage[]
   readonly #steps: { readonly messages: readonly ModelMessage[]; readonly tokens: number }[] = []
   /** For steps. */
@@ -162,7 +162,7 @@ export interface ToolRules {
 const ANSWERS = ['TOOL_APPROVAL', 'TOOL_OUTPUT'] as const
 
 /** In the order of the calls. */
-export function* answerTools(
+function* answerTools(
   steps: AgentSteps,
   { calls, refused }: ModelAnswer,
   { toolCallConcurrency: concurrency = Number.POSITIVE_INFINITY, approvalMs }: ToolRules,
@@ -316,11 +316,11 @@ export async function callTool(settings: Settings, attempt: ActivityCall): Promi
   }
 }
 
-export function failed(error: unknown): ToolOutput {
+function failed(error: unknown): ToolOutput {
   return { type: 'error-text', value: error instanceof Error ? error.message : String(error) }
 }
 
-export function modelOutput(output: unknown): ToolOutput {
+function modelOutput(output: unknown): ToolOutput {
   if (typeof output === 'string') return { type: 'text', value: output }
   return { type: 'json', value: asJson(output) as JSONValue }
 }

@@ -35,7 +35,7 @@ interface ReportDeps {
  * Reports to an inspector in another process: a relay such as `createInspectorServer()` of `@statelyai/inspect`. After
  * a lost connection it reconnects and reports the current states first.
  */
-export function reportTo(
+function reportTo(
   url: string,
   inspector: Inspector,
   { clock, limits, logger }: ReportDeps,

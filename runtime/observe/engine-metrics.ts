@@ -254,7 +254,7 @@ function processMetrics(): Registry {
  * Prometheus metrics about queued and limited activities, for the shards of this process. The `queue` label is empty if
  * there is none.
  */
-export class QueueMetrics {
+class QueueMetrics {
   readonly #waiting: Gauge
   readonly #running: Gauge
   readonly #oldest: Gauge

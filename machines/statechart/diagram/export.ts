@@ -136,7 +136,7 @@ function identifier(type: string): string {
 // The machine of a definition, for exports that can only draw machines.
 
 /** @throws SetupError `InvalidDefinition` for a store, which has no states. */
-export function machineToShow(definition: Definition): AnyStateMachine {
+function machineToShow(definition: Definition): AnyStateMachine {
   const machine = machineOf(definition[behavior].logic)
   if (machine !== undefined) return machine
   throw new SetupError(

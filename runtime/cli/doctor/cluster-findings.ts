@@ -286,7 +286,7 @@ interface Varz {
 }
 
 /** Checks whether the servers sync before they acknowledge, which only their monitoring ports (`urls`) report. */
-export async function syncFindings(urls: readonly string[]): Promise<readonly Finding[]> {
+async function syncFindings(urls: readonly string[]): Promise<readonly Finding[]> {
   if (urls.length > 0) return Promise.all(urls.map(syncFinding))
   return [
     {

@@ -71,7 +71,7 @@ export type ClusterApi = RemoteApi & Required<Pick<RemoteApi, 'submit' | 'watch'
 
 type Waiting = Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>
 
-export function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
+function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
   const requests = new ShardRequests(wire, limits)
   const ofOwner = answeredBy((name, input) => requests.ofOwner(name, input))
   return {
@@ -313,7 +313,7 @@ function sum(numbers: readonly number[]): number {
 export type OpenFeed = (request: Uint8Array, listener: OwnerFeedListener) => OwnerFeed
 
 /** Reads one feed, until it ends or the returned function is called. @throws an error when the owner cannot be asked now */
-export function readFeed(request: FeedRequest, open: OpenFeed, listener: StatesListener): () => void {
+function readFeed(request: FeedRequest, open: OpenFeed, listener: StatesListener): () => void {
   let isOver = false
   const finish = (last: () => void) => {
     if (isOver) return
@@ -345,7 +345,7 @@ export function readFeed(request: FeedRequest, open: OpenFeed, listener: StatesL
 }
 
 /** The verb `changes`. The next feed is opened only when the reader has consumed the last, which bounds what is buffered. */
-export async function* changesFromFeeds(
+async function* changesFromFeeds(
   { address, after, signal, onOpen }: Input<'changes'>,
   open: OpenFeed,
 ): AsyncGenerator<ActorView> {

@@ -243,7 +243,7 @@ export function halfOfTheCores(): number {
   return Math.max(1, Math.floor(availableParallelism() / 2))
 }
 
-export function configurationOf(options: ServerOptions, setup: ServerLocation): string {
+function configurationOf(options: ServerOptions, setup: ServerLocation): string {
   const { name, syncAlways = false, maxPayloadBytes, domain, tls, cluster, jetstream, config = '' } = options
   const lines = [
     `listen: "127.0.0.1:${setup.port}"`,
