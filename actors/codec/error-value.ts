@@ -5,7 +5,15 @@
  * Invariant: nothing here throws. A property whose getter throws counts as missing.
  */
 import type { ErrorValue } from '../errors/errors.js'
-import { limits } from '../limits/limits.js'
+
+/** Bounds of one stored error. Longer parts are cut or left out. */
+const ERROR_MESSAGE_CHARS_MAX = 8 * 1024
+const ERROR_DETAILS_BYTES_MAX = 64 * 1024
+const ERROR_STACK_CHARS_MAX = 8 * 1024
+/** Bounds of a stored error together with its causes and aggregated errors. */
+const ERROR_PARTS_MAX = 32
+export const ERROR_DEPTH_MAX = 8
+export const ERROR_BYTES_MAX = 128 * 1024
 
 /** Length of name and message in summaries, and when the budget is used up. */
 const HEAD_CHARS_MAX = 200
@@ -26,8 +34,8 @@ interface Budget {
 
 export function errorValueOf(thrown: unknown, takeDetails: TakeDetails): ErrorValue {
   const budget: Budget = {
-    parts: limits.errorPartsMax,
-    bytes: limits.errorBytesMax,
+    parts: ERROR_PARTS_MAX,
+    bytes: ERROR_BYTES_MAX,
     takeDetails,
     seen: new Set(),
   }
@@ -74,7 +82,7 @@ function detailsOf(thrown: object): unknown {
 }
 
 function kept(details: unknown, budget: Budget): unknown {
-  const taken = budget.takeDetails(details, Math.min(limits.errorDetailsBytesMax, budget.bytes))
+  const taken = budget.takeDetails(details, Math.min(ERROR_DETAILS_BYTES_MAX, budget.bytes))
   budget.bytes -= taken.bytes
   return taken.value
 }
@@ -82,7 +90,7 @@ function kept(details: unknown, budget: Budget): unknown {
 /** An error within another; undefined when there is none, when it was seen before (a cycle), or when the budget is used up. */
 function part(thrown: unknown, budget: Budget, depth: number): ErrorValue | undefined {
   if (thrown === undefined || thrown === null || budget.seen.has(thrown)) return undefined
-  if (depth >= limits.errorDepthMax || budget.parts <= 0 || budget.bytes <= 0) return undefined
+  if (depth >= ERROR_DEPTH_MAX || budget.parts <= 0 || budget.bytes <= 0) return undefined
   return storedForm(thrown, budget, depth + 1)
 }
 
@@ -108,12 +116,12 @@ export function stackOf(thrown: unknown): string {
   const lines: string[] = []
   const seen = new Set<unknown>()
   let error = thrown
-  while (error !== undefined && !seen.has(error) && seen.size <= limits.errorDepthMax) {
+  while (error !== undefined && !seen.has(error) && seen.size <= ERROR_DEPTH_MAX) {
     seen.add(error)
     lines.push(`${seen.size === 1 ? '' : 'caused by '}${headOf(error)}${framesOf(error)}`)
     error = typeof error === 'object' && error !== null ? read(error, 'cause') : undefined
   }
-  return lines.join('\n').slice(0, limits.errorStackCharsMax)
+  return lines.join('\n').slice(0, ERROR_STACK_CHARS_MAX)
 }
 
 function headOf(error: unknown): string {
@@ -184,7 +192,7 @@ function thrownText(thrown: unknown): string {
 
 /** Shortens a text to what is allowed and left. */
 function cut(text: string, budget: Budget): string {
-  const charsMax = Math.min(limits.errorCharsMax, Math.max(0, budget.bytes))
+  const charsMax = Math.min(ERROR_MESSAGE_CHARS_MAX, Math.max(0, budget.bytes))
   budget.bytes -= Math.min(text.length, charsMax)
   return text.length <= charsMax ? text : `${text.slice(0, charsMax)}… (${text.length} characters)`
 }

@@ -4,9 +4,11 @@
  * Invariant: `assemble` of the parts from `dismantle(x)` equals `x`. Unknown types are refused, never approximated.
  */
 import { UnserialisableError } from '../errors/errors.js'
-import { limits } from '../limits/limits.js'
 import { Reference } from '../model/reference.js'
 import { isError, prototypeHere } from '../util/realm.js'
+
+/** Converting a bigint to or from decimal takes time quadratic in its length. */
+export const BIGINT_DIGITS_MAX = 4_096
 
 /** The parts of a special value, which may be special values again. */
 export interface Parts {
@@ -94,18 +96,18 @@ export function assemble(kind: string, parts: unknown): unknown {
   }
 }
 
-const BIGINT_END = 10n ** BigInt(limits.bigintDigitsMax)
+const BIGINT_END = 10n ** BigInt(BIGINT_DIGITS_MAX)
 
-/** Undefined for a bigint with more than `bigintDigitsMax` digits. The check is fast. */
+/** Undefined for a bigint with more than `BIGINT_DIGITS_MAX` digits. The check is fast. */
 export function dismantleBigint(value: bigint): Parts | undefined {
   if (value >= BIGINT_END || value <= -BIGINT_END) return undefined
   return { kind: 'bigint', parts: String(value) }
 }
 
-export const LONG_BIGINT = `a bigint of more than ${limits.bigintDigitsMax} digits`
+export const LONG_BIGINT = `a bigint of more than ${BIGINT_DIGITS_MAX} digits`
 
 function assembleBigint(digits: string): bigint {
-  if (digits.length > limits.bigintDigitsMax + '-'.length) throw new UnserialisableError('', LONG_BIGINT)
+  if (digits.length > BIGINT_DIGITS_MAX + '-'.length) throw new UnserialisableError('', LONG_BIGINT)
   return BigInt(digits)
 }
 

@@ -120,7 +120,7 @@ export interface Verb {
   readonly isCommand?: true
   /** It may wait, up to `timeoutMs` or `limits.askTimeoutMs`, and until the caller's signal aborts. */
   readonly waits?: true
-  /** It may take up to `limits.waitMsMax`. */
+  /** It may take up to `TIMEOUT_MS_MAX`. */
   readonly isLong?: true
   /** It returns items until the caller's signal aborts. `id`: the field of an item after which the stream can be continued. */
   readonly stream?: { readonly event: string; readonly id?: string }

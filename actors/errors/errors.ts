@@ -453,7 +453,7 @@ export interface ErrorValue {
   readonly message: string
   readonly code?: string
   readonly details?: unknown
-  /** Its cause, and so on down to `errorDepthMax`. */
+  /** The error that caused this one. Long chains of causes are cut. */
   readonly cause?: ErrorValue
   /** The errors that an `AggregateError` has collected. */
   readonly errors?: readonly ErrorValue[]

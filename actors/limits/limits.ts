@@ -5,7 +5,7 @@
 
 import { SetupError } from '../errors/errors.js'
 import { suggestion, type WarningLogger, warnOnce } from '../options/option-names.js'
-import { internalLimits } from './internal-limits.js'
+import { fixedLimitNames, internalLimits } from './internal-limits.js'
 
 export const documentedLimits = {
   // What one actor may hold
@@ -155,15 +155,27 @@ export const documentedLimits = {
   payloadDepthMax: 500,
 }
 
-export interface Limits extends Readonly<typeof documentedLimits>, Readonly<typeof internalLimits> {}
+type FixedLimits = { readonly [Name in (typeof fixedLimitNames)[number]]?: number }
+
+export interface Limits
+  extends Readonly<typeof documentedLimits>,
+    Readonly<typeof internalLimits>,
+    FixedLimits {}
 
 export const limits: Limits = { ...documentedLimits, ...internalLimits }
+
+/** The longest timeout that a caller may give. */
+export const TIMEOUT_MS_MAX = 10 * 365 * 24 * 3600_000
+/** First and longest backoff of a client, worker or consumer that cannot reach its runtime. */
+export const RECONNECT_INITIAL_MS = 25
+export const RECONNECT_MS_MAX = 1_000
 
 /** Longest delay of an event: any whole number of milliseconds that can be added to a time. */
 export const DELAY_MS_MAX = Number.MAX_SAFE_INTEGER
 
 const FOR_CONSUMERS = 'applies to consumers of groups, not to activities'
 const FIXED = 'is ignored: it is fixed'
+const FIXED_NAMES: ReadonlySet<string> = new Set(fixedLimitNames)
 
 /** Limits that are read where there is no runtime, each with where to set it instead. */
 const SET_ELSEWHERE: { readonly [Name in keyof Limits]?: string } = {
@@ -185,7 +197,7 @@ const SET_ELSEWHERE: { readonly [Name in keyof Limits]?: string } = {
  */
 export function limitsWith(given: Partial<Limits> = {}, logger?: WarningLogger): Limits {
   for (const [name, value] of Object.entries(given)) {
-    if (!Object.hasOwn(limits, name))
+    if (!Object.hasOwn(limits, name) && !FIXED_NAMES.has(name))
       throw new SetupError(
         'InvalidDefinition',
         `there is no limit '${name}'${suggestion(name, Object.keys(limits))}`,
@@ -197,10 +209,15 @@ export function limitsWith(given: Partial<Limits> = {}, logger?: WarningLogger):
         `limit '${name}': expected a number of at least ${leastOf(name)}, found ${String(value)}`,
         { name, found: value },
       )
-    const advice = SET_ELSEWHERE[name as keyof Limits]
+    const advice = FIXED_NAMES.has(name)
+      ? `${FIXED} and cannot be set anywhere`
+      : SET_ELSEWHERE[name as keyof Limits]
     if (advice !== undefined) warnOnce(`limits.${name}`, `limits.${name} ${advice}`, { limit: name }, logger)
   }
-  return { ...limits, ...given }
+  return {
+    ...limits,
+    ...Object.fromEntries(Object.entries(given).filter(([name]) => !FIXED_NAMES.has(name))),
+  }
 }
 
 /** Times may be 0; a number or size of 0 would let nothing pass. */

@@ -6,7 +6,9 @@
  * tokens as tokens of NATS subjects.
  */
 import { InvalidKeyError } from '../errors/errors.js'
-import { limits } from '../limits/limits.js'
+
+/** Encoded bytes of a type, key or child id, which is one token of a NATS subject. */
+export const ADDRESS_TOKEN_BYTES_MAX = 256
 
 /** `<incarnation>`, or `<parent's incarnation>.<epoch>`. */
 export type InstanceId = string
@@ -105,7 +107,7 @@ function checkToken(what: string, text: string): string {
   // A lone surrogate has no UTF-8 form: two such keys would share one address.
   if (!text.isWellFormed()) throw new InvalidKeyError(what, 'well-formed Unicode', 'a lone surrogate')
   const token = encodeToken(text)
-  if (token.length > limits.addressTokenBytesMax)
-    throw new InvalidKeyError(what, `at most ${limits.addressTokenBytesMax} encoded bytes`, `${token.length}`)
+  if (token.length > ADDRESS_TOKEN_BYTES_MAX)
+    throw new InvalidKeyError(what, `at most ${ADDRESS_TOKEN_BYTES_MAX} encoded bytes`, `${token.length}`)
   return token
 }

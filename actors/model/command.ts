@@ -8,6 +8,8 @@ import type { Address, InstanceId } from './address.js'
 import type { ListFilter } from './list.js'
 import type { TimerSortKey } from './sort-key.js'
 
+export const COMMAND_ID_CHARS_MAX = 256
+
 /** An event as in XState: an object with a `type`. */
 export interface ActorEvent {
   readonly type: string

@@ -6,14 +6,14 @@
  */
 
 /** A listener's place in the list, by which it is removed. */
-export interface TimerSortKey<Listener> {
+export interface Slot<Listener> {
   /** Cleared on leaving: a dead place in the old generation would keep its listener until the next full collection. */
   listener: Listener | undefined
   at: number
 }
 
 export class ListenerList<Listener> {
-  readonly #places: TimerSortKey<Listener>[] = []
+  readonly #places: Slot<Listener>[] = []
 
   /** Returns a function that removes the listener; calling it twice does no harm. */
   add(listener: Listener): () => void {
@@ -22,14 +22,14 @@ export class ListenerList<Listener> {
   }
 
   /** Like `add`, without a closure: pass the place to `leave`. */
-  enter(listener: Listener): TimerSortKey<Listener> {
+  enter(listener: Listener): Slot<Listener> {
     const place = { listener, at: this.#places.length }
     this.#places.push(place)
     return place
   }
 
   /** Calling it twice does no harm. */
-  leave(place: TimerSortKey<Listener>): void {
+  leave(place: Slot<Listener>): void {
     if (this.#places[place.at] !== place) return
     place.listener = undefined
     const last = this.#places.pop()!

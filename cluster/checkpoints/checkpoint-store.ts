@@ -13,8 +13,15 @@ import type { Limits } from '../../actors/limits/limits.js'
 import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { type ClusterConnection, messagesAtOnce } from '../connection/connection.js'
+import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { isRevisionConflict } from '../members/buckets.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
+
+/** Checkpoints kept for each shard. The log keeps everything after the oldest, and is not purged until there are this many. */
+export const CHECKPOINTS_KEPT = 2
+const READ_AHEAD_BYTES = 8 * 1024 * 1024
+/** Reading a checkpoint fails if no chunk arrives for this long. */
+const READ_TIMEOUT_MS = 5_000
 
 export interface CheckpointStoreDeps {
   readonly connection: ClusterConnection
@@ -43,12 +50,12 @@ export class CheckpointStore {
 
   /** The checkpoints of a shard, newest first, as many as are kept. */
   async kept(shard: number): Promise<readonly StoredCheckpoint[]> {
-    const { connection, layout, limits } = this.#deps
+    const { connection, layout } = this.#deps
     const { checkpointsStream: stream } = layout.names
     const subject = layout.names.checkpointManifest(shard)
     const checkpoints: StoredCheckpoint[] = []
     let query: { seq: number } | { last_by_subj: string } = { last_by_subj: subject }
-    while (checkpoints.length < limits.imagesKept) {
+    while (checkpoints.length < CHECKPOINTS_KEPT) {
       const found = await connection.jsm.streams.getMessage(stream, query)
       const checkpoint = found?.subject === subject ? readManifest(found.data, found.seq) : undefined
       if (checkpoint === undefined) break
@@ -72,7 +79,7 @@ export class CheckpointStore {
   /** Size of every chunk except the last, in bytes. */
   get chunkBytes(): number {
     const { limits, layout } = this.#deps
-    return Math.min(limits.imageChunkBytes, layout.maxPayload - limits.clusterHeadroomBytes)
+    return Math.min(limits.imageChunkBytes, layout.maxPayload - HEADER_RESERVE_BYTES)
   }
 
   /**
@@ -141,14 +148,14 @@ export class CheckpointStore {
     checkpoint: StoredCheckpoint,
     take: (chunk: Uint8Array) => Promise<void>,
   ): Promise<void> {
-    const { connection, layout, limits } = this.#deps
+    const { connection, layout } = this.#deps
     const { checkpointsStream } = layout.names
     await this.#assertComplete(shard, checkpoint)
     const { name } = await connection.jsm.consumers.add(checkpointsStream, {
       ack_policy: AckPolicy.None,
       deliver_policy: DeliverPolicy.All,
       filter_subject: layout.names.checkpointChunks(shard, checkpoint.id),
-      inactive_threshold: nanos(4 * limits.imageSilenceMs),
+      inactive_threshold: nanos(4 * READ_TIMEOUT_MS),
       mem_storage: true,
       num_replicas: 1,
     })
@@ -174,14 +181,14 @@ export class CheckpointStore {
     from: number,
     take: (chunk: Uint8Array) => Promise<void>,
   ): Promise<number> {
-    const { limits, layout } = this.#deps
+    const { layout } = this.#deps
     const { id, chunks } = checkpoint
-    const batchMax = await messagesAtOnce(consumer, limits.imageReadAheadBytes / this.chunkBytes)
+    const batchMax = await messagesAtOnce(consumer, READ_AHEAD_BYTES / this.chunkBytes)
     const wanted = Math.min(chunks - from, batchMax)
     let next = from
     for await (const message of await consumer.fetch({
       max_messages: wanted,
-      expires: limits.imageSilenceMs,
+      expires: READ_TIMEOUT_MS,
     })) {
       this.#check(shard, id, message, next++)
       await take(message.data)
@@ -190,7 +197,7 @@ export class CheckpointStore {
     if (next > from) return next
     await this.#assertComplete(shard, checkpoint)
     throw new UnavailableError(
-      `stream ${layout.names.checkpointsStream}: chunk ${from} of checkpoint ${id} did not arrive within ${limits.imageSilenceMs} ms`,
+      `stream ${layout.names.checkpointsStream}: chunk ${from} of checkpoint ${id} did not arrive within ${READ_TIMEOUT_MS} ms`,
     )
   }
 
@@ -204,9 +211,9 @@ export class CheckpointStore {
 
   /** Drops checkpoints older than those kept, and chunks left by members that were killed while storing. */
   async #dropOlder(shard: number): Promise<void> {
-    const { layout, limits } = this.#deps
+    const { layout } = this.#deps
     const kept = await this.kept(shard)
-    await this.#purge({ filter: layout.names.checkpointManifest(shard), keep: limits.imagesKept })
+    await this.#purge({ filter: layout.names.checkpointManifest(shard), keep: CHECKPOINTS_KEPT })
     const newest = kept[0]?.sequence ?? 0
     for (const id of (await this.#chunkCounts(shard)).keys()) {
       // Chunks that follow the newest manifest belong to a checkpoint in progress.

@@ -25,6 +25,7 @@ import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { onAbort } from '../../actors/util/on-abort.js'
 import { type ClusterConnection, messagesAtOnce, StalledServer } from '../connection/connection.js'
+import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { shardOf } from '../connection/names.js'
 import { HEADER } from '../log/log-message.js'
 import { Requests } from '../requests/requests.js'
@@ -173,11 +174,11 @@ export class ClusterClient {
    */
   #admit({ command: { target }, body }: EncodedCommand): number {
     const { connection, limits } = this.#deps
-    const { inboxBytesMax, clusterHeadroomBytes } = limits
+    const { inboxBytesMax } = limits
     const bytes = body.length
     if (this.#pendingBytes > 0 && this.#pendingBytes + bytes > inboxBytesMax)
       throw new OverloadedError("the size in bytes of this client's pending commands", inboxBytesMax, target)
-    const bytesMax = connection.maxPayload - clusterHeadroomBytes
+    const bytesMax = connection.maxPayload - HEADER_RESERVE_BYTES
     if (bytes > bytesMax) throw new TooLargeError(target, 'the command', bytes, bytesMax)
     assertConnected(connection)
     this.#pendingBytes += bytes

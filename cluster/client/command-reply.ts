@@ -8,7 +8,7 @@
  * One object implements all the listeners, since there is one for each command in progress.
  */
 import type { Clock } from '../../actors/ports/clock.js'
-import type { TimerSortKey } from '../../actors/util/listener-list.js'
+import type { Slot } from '../../actors/util/listener-list.js'
 import type { Feed, FeedListener } from '../requests/pending-request.js'
 import type { Requests } from '../requests/requests.js'
 import type { StoreFailure, StoreListener } from './outgoing-commands.js'
@@ -29,7 +29,7 @@ export class CommandReply implements FeedListener, StoreListener, OwnershipListe
   readonly #deps: CommandReplyDeps
   readonly #what: string
   readonly #shard: number
-  readonly #slot: TimerSortKey<OwnershipListener>
+  readonly #slot: Slot<OwnershipListener>
   #feed: Feed | undefined
   #received: Uint8Array | undefined
   /** Sequence of the copy in the stream once it is stored; `#readTo`: how far the owners before the current one have read. */

@@ -23,6 +23,9 @@ import {
 } from '../wire/command-message.js'
 import { EncodedHeaders, HEADER } from '../wire/header.js'
 
+/** Bytes of the commands for one shard that are sent as one message. */
+const COMMAND_BATCH_BYTES_MAX = 64 * 1024
+
 export interface OutgoingCommandsDeps {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
@@ -130,7 +133,7 @@ export class OutgoingCommands {
 
   /** The command is sent at the end of this turn. */
   add(shard: number, encoded: EncodedCommand, listener: StoreListener): Outgoing {
-    const { clusterParcelCommandsMax, clusterParcelBytesMax } = this.#deps.limits
+    const { clusterParcelCommandsMax } = this.#deps.limits
     const { target } = encoded.command
     const type = target.slice(0, target.indexOf('/'))
     const item = batchedCommand(rootOf(target), encoded)
@@ -139,7 +142,7 @@ export class OutgoingCommands {
     if (
       batch === undefined ||
       batch.items.length >= clusterParcelCommandsMax ||
-      batch.bytes + bytes > clusterParcelBytesMax
+      batch.bytes + bytes > COMMAND_BATCH_BYTES_MAX
     )
       batch = this.#openBatch(type, shard, encoded)
     batch.items.push(item)

@@ -7,8 +7,9 @@
 import type { NatsConnection, Subscription } from '@nats-io/transport-node'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
+import { TIMEOUT_MS_MAX } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import { ListenerList, type TimerSortKey } from '../../actors/util/listener-list.js'
+import { ListenerList, type Slot } from '../../actors/util/listener-list.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import type { Feed } from '../requests/pending-request.js'
@@ -72,7 +73,7 @@ export class Owners {
       )
       try {
         // A request without a deadline would wait for a dead owner forever.
-        const endsWithOwner = isRead || timeoutMs >= limits.waitMsMax
+        const endsWithOwner = isRead || timeoutMs >= TIMEOUT_MS_MAX
         const reply = await (endsWithOwner ? Promise.race([expected.reply, next.begins]) : expected.reply)
         if (reply !== undefined) return reply
         if (!isRead)
@@ -211,14 +212,14 @@ export class OwnershipNotices {
   }
 
   /** Ends when the returned slot is passed to `forget`. */
-  on(shard: number, listener: OwnershipListener): TimerSortKey<OwnershipListener> {
+  on(shard: number, listener: OwnershipListener): Slot<OwnershipListener> {
     const known = this.#listeners.get(shard)
     const listeners = known ?? new ListenerList()
     if (known === undefined) this.#listeners.set(shard, listeners)
     return listeners.enter(listener)
   }
 
-  forget(shard: number, slot: TimerSortKey<OwnershipListener>): void {
+  forget(shard: number, slot: Slot<OwnershipListener>): void {
     this.#listeners.get(shard)?.leave(slot)
   }
 

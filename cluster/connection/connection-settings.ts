@@ -6,6 +6,13 @@ import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { messageOf } from './message-of.js'
 
+/** Pause between attempts to reach a server. */
+export const NATS_RECONNECT_MS = 100
+/** Interval of the pings that detect a dead connection. */
+export const NATS_PING_MS = 5_000
+/** Bytes of a message that are reserved for its subject and headers. */
+export const HEADER_RESERVE_BYTES = 4 * 1024
+
 export interface ClusterOptions {
   /** NATS servers as `nats://host:port`, in an array or separated by commas. `user:password@` or `token@` may precede the host. */
   readonly servers: string | readonly string[]
@@ -78,10 +85,10 @@ export async function settingsOf(
     name: label,
     timeout: limits.clusterConnectMs,
     maxReconnectAttempts: -1,
-    reconnectTimeWait: limits.clusterReconnectMs,
-    reconnectJitter: limits.clusterReconnectMs,
+    reconnectTimeWait: NATS_RECONNECT_MS,
+    reconnectJitter: NATS_RECONNECT_MS,
     ignoreAuthErrorAbort: true,
-    pingInterval: limits.clusterPingMs,
+    pingInterval: NATS_PING_MS,
     noAsyncTraces: true,
     ...given({ user, pass: password, token, authenticator, tls }),
   }

@@ -22,7 +22,14 @@ import {
 import { type PerdureError, SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import { limits as defaultLimits, type Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import { type ClusterOptions, given, hostAndPort, serversOf, settingsOf } from './connection-settings.js'
+import {
+  type ClusterOptions,
+  given,
+  HEADER_RESERVE_BYTES,
+  hostAndPort,
+  serversOf,
+  settingsOf,
+} from './connection-settings.js'
 import { messageOf } from './message-of.js'
 
 interface JetStreamClients {
@@ -201,7 +208,7 @@ function checkServer(nc: NatsConnection, limits: Limits): void {
   const [wantedMajor, wantedMinor] = VERSION_MIN
   if (major < wantedMajor || (major === wantedMajor && minor < wantedMinor))
     throw unsuitable(nc, `version ${VERSION_MIN.join('.')} or newer`, `${info?.version}`)
-  const bytesMin = limits.payloadBytesMax + limits.clusterHeadroomBytes
+  const bytesMin = limits.payloadBytesMax + HEADER_RESERVE_BYTES
   if ((info?.max_payload ?? 0) < bytesMin)
     throw unsuitable(nc, `max_payload of at least ${bytesMin} bytes`, `${info?.max_payload}`)
 }

@@ -6,8 +6,7 @@
  */
 import { createHash } from 'node:crypto'
 import { SetupError } from '../../actors/errors/errors.js'
-import { limits } from '../../actors/limits/limits.js'
-import { type Address, encodeToken, rootOf } from '../../actors/model/address.js'
+import { ADDRESS_TOKEN_BYTES_MAX, type Address, encodeToken, rootOf } from '../../actors/model/address.js'
 
 export interface Names {
   /** Name of the cluster. */
@@ -125,7 +124,7 @@ function rootTokens(address: Address): string {
 function eventToken(type: string): string {
   const token = encodeToken(type)
   if (token === '') return '%'
-  if (token.length <= limits.addressTokenBytesMax) return token
+  if (token.length <= ADDRESS_TOKEN_BYTES_MAX) return token
   return `%${createHash('sha256').update(type).digest('hex').slice(0, 32)}`
 }
 

@@ -14,6 +14,7 @@ import type { Commit, StatesBefore } from '../../actors/model/commit.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { LogPosition } from '../../actors/ports/journal.js'
 import type { ClusterConnection } from '../connection/connection.js'
+import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { Requests } from '../requests/requests.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import {
@@ -199,7 +200,7 @@ export async function sendThroughLog(
   shard: number,
   command: Command,
 ): Promise<void> {
-  const bytesMax = connection.maxPayload - limits.clusterHeadroomBytes
+  const bytesMax = connection.maxPayload - HEADER_RESERVE_BYTES
   const head = headers()
   head.set(HEADER.commit, command.commandId)
   try {

@@ -7,6 +7,7 @@ import { CommitTooLargeError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Command } from '../../actors/model/command.js'
 import type { Commit, LoggedCommit, PublishedEvent, StatesBefore } from '../../actors/model/commit.js'
+import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { shardOf } from '../connection/names.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
 import { HEADER, type LogMessage, messageHash } from './log-message.js'
@@ -41,7 +42,7 @@ export function prepareCommit(
   commit: Commit,
   bytes: Buffer,
 ): PreparedAppend {
-  const bodyBytesMax = deps.layout.maxPayload - deps.limits.clusterHeadroomBytes
+  const bodyBytesMax = deps.layout.maxPayload - HEADER_RESERVE_BYTES
   const chunks = chunksOf(bytes, bodyBytesMax)
   const subject = deps.layout.names.commit(deps.layout.incarnation, shard)
   const messages: LogMessage[] = chunks.map((body, index) => ({

@@ -18,6 +18,16 @@ import type { StoredLogMessage } from './log-message.js'
 import { type LogDeps, logState, messageAfter, messageAt } from './stream-reads.js'
 import { whyMissing } from './verify-position.js'
 
+/** Bytes of one atomic batch, and batches in flight. */
+const BATCH_BYTES_MAX = 8 * 1024 * 1024
+const BATCHES_IN_FLIGHT_MAX = 2
+/**
+ * Single-message appends in flight separately; more are sent as a batch. A server without replicas stages a batch in
+ * files: 3–5 ms of CPU, as much as sixteen messages that it syncs one by one. With replicas a batch is staged in memory,
+ * and sixteen separate messages cost half as much again.
+ */
+const UNBATCHED_APPENDS_MAX = 16
+
 /** Result of an append: the sequence of its first message, or the message of another member that took its place. */
 export type AppendOutcome =
   | { readonly kind: 'written'; readonly sequence: number }
@@ -108,7 +118,7 @@ export class InFlightCommits {
     this.#deps.clock.soon(() => {
       this.#isDue = false
       this.#sendAlone()
-      while (this.#waiting.length > 0 && this.#sending < this.#deps.limits.clusterBatchesMax) {
+      while (this.#waiting.length > 0 && this.#sending < BATCHES_IN_FLIGHT_MAX) {
         this.#sending++
         void this.#send(this.#gather()).finally(() => {
           this.#sending--
@@ -122,20 +132,20 @@ export class InFlightCommits {
   #sendAlone(): void {
     if (this.#deps.layout.durability.replicas > 1) return
     const singles = this.#waiting.filter(({ prepared }) => prepared.messages.length === 1)
-    if (singles.length > this.#deps.limits.clusterLoneAppendsMax) return
+    if (singles.length > UNBATCHED_APPENDS_MAX) return
     this.#waiting = this.#waiting.filter(({ prepared }) => prepared.messages.length > 1)
     for (const append of singles) void this.#send([append])
   }
 
   #gather(): InFlightCommit[] {
-    const { clusterBatchMessagesMax, clusterBatchBytesMax } = this.#deps.limits
+    const { clusterBatchMessagesMax } = this.#deps.limits
     let messages = 0
     let bytes = 0
     let count = 0
     for (const { prepared } of this.#waiting) {
       messages += prepared.messages.length
       bytes += prepared.bytes
-      if (count > 0 && (messages > clusterBatchMessagesMax || bytes > clusterBatchBytesMax)) break
+      if (count > 0 && (messages > clusterBatchMessagesMax || bytes > BATCH_BYTES_MAX)) break
       count++
     }
     return this.#waiting.splice(0, count)

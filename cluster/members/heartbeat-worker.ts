@@ -8,6 +8,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import type { Limits } from '../../actors/limits/limits.js'
 import { type ClusterConnection, connectCluster, StalledServer } from '../connection/connection.js'
 import type { ClusterOptions } from '../connection/connection-settings.js'
+import { NATS_RECONNECT_MS } from '../connection/connection-settings.js'
 import { messageOf } from '../connection/message-of.js'
 import { openBucket } from './buckets.js'
 import { LeaseCell } from './lease-cell.js'
@@ -63,7 +64,7 @@ async function connected(): Promise<ClusterConnection> {
     } catch (error) {
       post({ kind: 'trouble', message: messageOf(error) })
       if (isEnding) throw error
-      await pause(limits.clusterReconnectMs)
+      await pause(NATS_RECONNECT_MS)
     }
   }
 }
@@ -111,7 +112,7 @@ async function run(): Promise<void> {
     if (isRenewed) renewedMs = performance.now()
     else stalledServer.leave(performance.now(), renewedMs)
     if (isEnding || announced !== about) continue
-    const waitMs = isRenewed ? everyMs - (performance.now() - begun) : limits.clusterReconnectMs
+    const waitMs = isRenewed ? everyMs - (performance.now() - begun) : NATS_RECONNECT_MS
     await pause(Math.max(1, waitMs))
   }
   await renewal?.end().catch((error: unknown) => post({ kind: 'trouble', message: messageOf(error) }))

@@ -12,6 +12,9 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { FailureDetector } from './failure-detector.js'
 import type { ShardRecord, ShardTable } from './shard-table.js'
 
+/** Attempts to release a shard whose entry keeps changing. */
+const RELEASE_ATTEMPTS_MAX = 8
+
 export interface OwnedShardsDeps {
   readonly me: string
   readonly clock: Clock
@@ -114,15 +117,15 @@ export class OwnedShards {
   }
 
   async giveUp(shard: number, epoch: number, how: Released = {}): Promise<boolean> {
-    const { me, table, clock, limits } = this.#deps
-    for (let tries = 0; tries < limits.shardWritesMax; tries++) {
+    const { me, table, clock } = this.#deps
+    for (let tries = 0; tries < RELEASE_ATTEMPTS_MAX; tries++) {
       const entry = table.get(shard)
       if (entry?.value.owner !== me || entry.value.epoch !== epoch) return true
       const record: ShardRecord = { epoch, since: clock.now(), ...how }
       if (await table.write(shard, record, entry)) return true
     }
     throw new UnavailableError(
-      `could not release shard ${shard}: its entry in the shard table changed ${limits.shardWritesMax} times`,
+      `could not release shard ${shard}: its entry in the shard table changed ${RELEASE_ATTEMPTS_MAX} times`,
     )
   }
 

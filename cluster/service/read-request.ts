@@ -7,6 +7,7 @@
 
 import { InvalidEventError, PerdureError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
+import { TIMEOUT_MS_MAX } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import type { Command } from '../../actors/model/command.js'
@@ -112,7 +113,7 @@ export function readRequest(message: PublicMessage, deps: RequestDeps): PublicRe
   if (message.verb === 'ask') return askOf(message, { subject, fields, options, deps })
   const address = targetOf(subject, fields, deps)
   if (address instanceof PerdureError) throw address
-  const number = (name: keyof Options, least: number) => numberOf(address, options, name, least, deps)
+  const number = (name: keyof Options, least: number) => numberOf(address, options, name, least)
   if (message.verb === 'get')
     return { verb: 'get', address, ...number('after', 0), ...number('atSeq', 0), ...number('timeoutMs', 0) }
   return { verb: 'history', address, ...number('after', 0), ...number('limit', 1) }
@@ -177,7 +178,7 @@ function askOf({ body }: PublicMessage, { subject, fields, options, deps }: Part
     command,
     isNamed: fields.commandId !== undefined || fields.messageId !== undefined,
     until,
-    ...numberOf(command.target, options, 'timeoutMs', 0, deps),
+    ...numberOf(command.target, options, 'timeoutMs', 0),
   }
 }
 
@@ -204,11 +205,10 @@ function numberOf<Name extends keyof Options>(
   options: Options,
   name: Name,
   least: number,
-  { limits }: RequestDeps,
 ): { readonly [Key in Name]?: number } {
   const text = options[name]
   if (text === undefined) return {}
-  const most = name === 'timeoutMs' ? limits.waitMsMax : Number.MAX_SAFE_INTEGER
+  const most = name === 'timeoutMs' ? TIMEOUT_MS_MAX : Number.MAX_SAFE_INTEGER
   const number = Number(text)
   if (/^\d+$/.test(text) && number >= least && number <= most)
     return { [name]: number } as { readonly [Key in Name]?: number }

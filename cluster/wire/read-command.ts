@@ -12,8 +12,14 @@ import {
   TooLargeError,
 } from '../../actors/errors/errors.js'
 import { DELAY_MS_MAX, type Limits } from '../../actors/limits/limits.js'
-import { type Address, decodeToken, encodeToken } from '../../actors/model/address.js'
+import {
+  ADDRESS_TOKEN_BYTES_MAX,
+  type Address,
+  decodeToken,
+  encodeToken,
+} from '../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../actors/model/command.js'
+import { COMMAND_ID_CHARS_MAX } from '../../actors/model/command.js'
 import { type HeaderFields, intendedHeader, JSON_TYPE, MSGPACK_TYPE, readBody, textOf } from './header.js'
 
 /** A message as the stream stores it. */
@@ -64,7 +70,7 @@ const UNREADABLE = '$unreadable'
 export function readCommand(message: StoredMessage, deps: ReadDeps): ReadCommand {
   const { fields } = message
   const target = targetOf(message.subject, fields, deps)
-  const address = isRefusal(target) ? placeholderAddress(message.subject, deps.limits) : target
+  const address = isRefusal(target) ? placeholderAddress(message.subject) : target
   const id = commandIdOf(address, fields, message, deps)
   const replyTo = replyToOf(address, fields, deps)
   const until = untilOf(address, fields)
@@ -106,24 +112,24 @@ export function targetOf(
   const [, , , type = '', key = ''] = parts
   const isRoot = child === undefined && parts.length === 5
   // Fast path: most commands have nothing else. `join` gives a flat string, which is faster to hash and to encode.
-  if (isRoot && isToken(type, limits) && isToken(key, limits)) return [type, key].join('/')
+  if (isRoot && isToken(type) && isToken(key)) return [type, key].join('/')
   const path = child === undefined ? [] : child.split('/')
   const tokens = [type, key, ...path]
-  const wrong = tokens.find(token => !isToken(token, limits))
+  const wrong = tokens.find(token => !isToken(token))
   if (wrong === undefined && parts.length <= 5 && path.length <= limits.childDepthMax) return tokens.join('/')
   const what =
     wrong === undefined ? 'address' : wrong === type ? 'type' : wrong === key ? 'key' : 'Perdure-Child'
   const expected =
     wrong === undefined
       ? `a type, a key and at most ${limits.childDepthMax} levels of children`
-      : `A–Z a–z 0–9 _ - ~ : and all else percent-encoded, at most ${limits.addressTokenBytesMax} bytes`
+      : `A–Z a–z 0–9 _ - ~ : and all else percent-encoded, at most ${ADDRESS_TOKEN_BYTES_MAX} bytes`
   const found = wrong === undefined ? `'${subject}' with child '${child ?? ''}'` : `'${wrong}'`
-  return new InvalidKeyError(what, expected, found, placeholderAddress(subject, limits))
+  return new InvalidKeyError(what, expected, found, placeholderAddress(subject))
 }
 
 /** Whether the token is the one valid encoding of its text. */
-function isToken(token: string, limits: Limits): boolean {
-  if (token === '' || token.length > limits.addressTokenBytesMax) return false
+function isToken(token: string): boolean {
+  if (token === '' || token.length > ADDRESS_TOKEN_BYTES_MAX) return false
   if (!token.includes('%')) return encodeToken(token) === token
   try {
     return encodeToken(decodeToken(token)) === token
@@ -133,10 +139,10 @@ function isToken(token: string, limits: Limits): boolean {
 }
 
 /** The address named by a subject. For an invalid subject, an address that shows it and that no actor can have. */
-function placeholderAddress(subject: string, limits: Limits): Address {
+function placeholderAddress(subject: string): Address {
   const [type = '', ...key] = subject.split('.').slice(3)
   return [type, key.join('.')]
-    .map(token => (isToken(token, limits) ? token : encodeToken(token.toWellFormed())))
+    .map(token => (isToken(token) ? token : encodeToken(token.toWellFormed())))
     .join('/')
 }
 
@@ -160,7 +166,7 @@ function commandIdOf(
     commandId ?? (messageId?.startsWith(`${address}/`) ? messageId.slice(address.length + 1) : messageId)
   if (raw === undefined) return mintedId(message, deps)
   const id = textOf(raw)
-  const max = deps.limits.commandIdCharsMax
+  const max = COMMAND_ID_CHARS_MAX
   if (id !== undefined && id !== '' && id.length <= max) return id
   const found = id === undefined ? `'${raw}'` : `${id.length} characters`
   const expected = `1 to ${max} characters, with '%' and anything but printable ASCII percent-encoded`

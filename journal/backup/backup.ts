@@ -12,7 +12,6 @@
 import { mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { SetupError } from '../../actors/errors/errors.js'
-import { limits } from '../../actors/limits/limits.js'
 import type { BackedUp } from '../../actors/ports/journal.js'
 import { translated } from '../files/database.js'
 import { journalFiles, makeDirectory, OWNER_ONLY, syncDirectory } from '../files/directory.js'
@@ -20,6 +19,10 @@ import { assertNotHeld } from '../files/lock.js'
 import { readByThread } from '../threads/reading-threads.js'
 import { inWorker } from '../threads/start-thread.js'
 import { readManifest, type Task } from './tasks.js'
+
+/** Pages that a backup copies at a time, and bytes after which it syncs. */
+const BACKUP_STEP_PAGES = 256
+const BACKUP_SYNC_BYTES = 2 * 1024 * 1024
 
 export interface CopyOptions {
   /** Aborts the copy and removes its files. */
@@ -51,10 +54,15 @@ export async function restoreJournal(
 }
 
 function copy(kind: Task['kind'], from: string, to: string, { signal }: CopyOptions): Promise<BackedUp> {
-  const { backupStepPages: stepPages, backupSyncBytes: syncBytes } = limits
   return atomicDirectory(to, unfinished => {
     signal?.throwIfAborted()
-    const task: Task = { kind, from, to: unfinished, stepPages, syncBytes }
+    const task: Task = {
+      kind,
+      from,
+      to: unfinished,
+      stepPages: BACKUP_STEP_PAGES,
+      syncBytes: BACKUP_SYNC_BYTES,
+    }
     return readByThread(from, inWorker<BackedUp>('copy', task, `a ${kind}`, signal))
   })
 }

@@ -14,6 +14,7 @@ import { endOf, segmentsWithRecords } from '../sqlite/memtable/load.js'
 import { MetadataRow } from '../sqlite/tables/facts.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
+import { BACKLOG_BYTES_MAX } from '../sqlite/writer/backlog.js'
 import { Writer } from '../sqlite/writer/writer.js'
 import { flushInSteps, type SyncedBytes } from './paced-io.js'
 
@@ -88,7 +89,7 @@ function nextRound(
   let bytes = 0
   for (const segment of segments) {
     bytes += segment.entries.length + segment.records.length
-    if (round.push(segment) >= limits.copyHeldCommitsMax || bytes >= limits.unsettledBytesMax)
+    if (round.push(segment) >= limits.copyHeldCommitsMax || bytes >= BACKLOG_BYTES_MAX)
       return { round, isLast: false }
   }
   return { round, isLast: true }

@@ -38,6 +38,9 @@ import {
   writeFrameHead,
 } from './segment.js'
 
+/** Actors of a shard whose states are written to the log as patches. */
+const PATCHED_ACTORS_MAX = 10_000
+
 const frames = new FrameWriter()
 
 /** Precedes the two buffers. */
@@ -203,8 +206,7 @@ class PatchChains {
   wroteFull(address: Address, bytes: number): void {
     // Evicts the oldest chain if the map is full.
     this.#chains.delete(address)
-    if (this.#chains.size >= limits.logPatchedActorsMax)
-      this.#chains.delete(this.#chains.keys().next().value!)
+    if (this.#chains.size >= PATCHED_ACTORS_MAX) this.#chains.delete(this.#chains.keys().next().value!)
     this.#chains.set(address, { fullBytes: bytes, patches: 0, patchBytes: 0 })
   }
 

@@ -30,6 +30,9 @@ import {
   tokenFields,
 } from './fields.js'
 
+/** An actor's recent commands are cached in encoded form once there are this many. */
+export const CACHED_WINDOW_COMMANDS_MIN = 8
+
 /** Spare capacity of a buffer. Bytes dropped from the front are reclaimed only when the end is reached. */
 const CAPACITY_FACTOR = 2
 
@@ -61,7 +64,7 @@ export class RecentWindows {
 
   /** Writes the commands in order. Returns false if one is not plain. */
   write(to: PlainWriter, address: Address, commands: readonly RecentCommand[]): boolean {
-    if (commands.length < limits.keptWindowCommandsMin) return this.#writeNew(to, commands, 0)
+    if (commands.length < CACHED_WINDOW_COMMANDS_MIN) return this.#writeNew(to, commands, 0)
     const window = this.#windows.get(address)
     const gone = window === undefined ? -1 : droppedSince(window, commands)
     if (window === undefined || gone === -1) return this.#begin(to, address, commands)

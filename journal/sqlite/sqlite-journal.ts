@@ -114,7 +114,7 @@ export class SqliteJournal implements Journal {
   constructor(opened: OpenedFiles) {
     this.#opened = opened
     const { db, files, limits, onDamage } = opened
-    this.#readers = new Readers(db, onDamage, limits)
+    this.#readers = new Readers(db, onDamage)
     this.historyFrom = (this.#readers.segments.base()?.last ?? 0) + 1
     this.#lag = new CopyLag(limits)
     // One transaction, because a writer may be committing while a reader opens the file.
@@ -344,7 +344,7 @@ export class SqliteJournal implements Journal {
   }
 
   #replaceFile(directory: string, replaced: number[]): void {
-    const { files, onDamage, limits } = this.#opened
+    const { files, onDamage } = this.#opened
     this.flush()
     if (!this.#lag.isNone)
       throw new SetupError('JournalFull', `not enough disk space to compact ${files.journal}`, {
@@ -362,7 +362,7 @@ export class SqliteJournal implements Journal {
     } finally {
       // The writer opens the file at the same time.
       if (db !== this.#readers.db) {
-        this.#readers = new Readers(db, onDamage, limits)
+        this.#readers = new Readers(db, onDamage)
         db.transaction(() => this.#load())()
       }
     }

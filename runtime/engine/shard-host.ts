@@ -62,6 +62,9 @@ import type { ActorInstance } from './step/actor-instance.js'
 import { goneFrom } from './step/attempt-commands.js'
 import { type Sampler, samplerFor } from './verify/sampler.js'
 
+/** Commands stepped in one turn of the event loop while a commit is in flight. */
+const SLICE_COMMANDS_MAX = 128
+
 export class ShardHost {
   readonly followers: Followers
   readonly cache: ActorCache
@@ -310,7 +313,7 @@ export class ShardHost {
     // Step one slice per turn, so that a completed commit is noticed promptly. If none is being written, this slice is
     // committed alone and the rest is stepped meanwhile. With everything in one commit, stepping and writing would
     // alternate instead of overlapping.
-    batchBuilder.fill(this.#sources, limits.sliceCommandsMax)
+    batchBuilder.fill(this.#sources, SLICE_COMMANDS_MAX)
     observer?.paused()
     this.#open = batchBuilder.hasContent || this.#wantsCommit || this.#isFull ? batchBuilder : undefined
   }

@@ -22,6 +22,10 @@ import { isMessage, type Message } from './protocol.js'
 import { Redactor } from './redactor.js'
 import { VisibleActors } from './visible-actors.js'
 
+export const INSPECTOR_MESSAGE_BYTES_MAX = 256 * 1024
+/** Messages of other programs that are kept for new viewers. */
+const RELAYED_MESSAGES_MAX = 200
+
 /** The inspected runtime. */
 export interface InspectDeps {
   readonly source: InspectSource
@@ -47,7 +51,7 @@ export class Inspector {
   constructor(inspection: Inspection, deps: InspectDeps) {
     this.#inspection = inspection
     this.#deps = deps
-    this.#redactor = new Redactor(inspection, deps.limits.inspectMessageBytesMax, (fields, message) =>
+    this.#redactor = new Redactor(inspection, INSPECTOR_MESSAGE_BYTES_MAX, (fields, message) =>
       deps.logger.warn(fields, message),
     )
   }
@@ -174,7 +178,7 @@ export class Inspector {
   #relay(from: WebSocket, text: string): void {
     if (!isMessage(parsed(text))) return
     this.#relayed.push(text)
-    if (this.#relayed.length > this.#deps.limits.inspectRelayedMax) this.#relayed.shift()
+    if (this.#relayed.length > RELAYED_MESSAGES_MAX) this.#relayed.shift()
     for (const [socket, viewer] of this.#viewers) if (socket !== from) viewer.send(text)
   }
 }

@@ -10,6 +10,9 @@ import type { FollowedStep } from '../engine/shared/followers.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Shard } from '../shard/shard-service.js'
 
+/** Earlier entries of an actor that a new viewer may get. */
+const HISTORY_ENTRIES_MAX = 100
+
 export interface InspectOptions {
   /** The actors to show, by id (`order/o-1`) or by query; at most `limits.inspectActorsMax`, not counting children. */
   readonly actors: readonly (string | InspectQuery)[]
@@ -64,8 +67,8 @@ export function inspectionOf(options: InspectOptions, types: readonly string[], 
     if (!/^[^/]+\/[^/]+$/.test(id)) throw refused('actors', "an id like 'order/o-1'", `'${id}'`)
   for (const type of [...ids.map(id => rootOf(id).split('/')[0]!), ...queries.map(query => query.type)])
     if (!types.includes(type)) throw refused('actors', `one of the types ${types.join(', ')}`, `'${type}'`)
-  if (!Number.isInteger(history) || history < 0 || history > limits.inspectHistoryMax)
-    throw refused('history', `an integer from 0 to ${limits.inspectHistoryMax}`, String(history))
+  if (!Number.isInteger(history) || history < 0 || history > HISTORY_ENTRIES_MAX)
+    throw refused('history', `an integer from 0 to ${HISTORY_ENTRIES_MAX}`, String(history))
   return {
     ids,
     queries,

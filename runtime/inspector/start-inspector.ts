@@ -7,14 +7,14 @@ import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { type RunningInspector, serveInspector } from './inspect-server.js'
-import { type InspectDeps, Inspector } from './inspector.js'
+import { INSPECTOR_MESSAGE_BYTES_MAX, type InspectDeps, Inspector } from './inspector.js'
 import { type InspectOptions, inspectionOf } from './options.js'
 
 /** @throws SetupError `InvalidDefinition` for invalid options, `PortTaken` when the server cannot listen. */
 export async function startInspector(options: InspectOptions, deps: InspectDeps): Promise<RunningInspector> {
   const inspector = new Inspector(inspectionOf(options, deps.bindings.types, deps.limits), deps)
   return options.url === undefined
-    ? await serveInspector(inspector, options, deps.limits.inspectMessageBytesMax)
+    ? await serveInspector(inspector, options, INSPECTOR_MESSAGE_BYTES_MAX)
     : reportTo(checkedUrl(options.url), inspector, deps)
 }
 
@@ -46,7 +46,7 @@ function reportTo(
   let isFailureLogged = false
   const connect = () => {
     const attempt = new WebSocket(url, {
-      maxPayload: limits.inspectMessageBytesMax,
+      maxPayload: INSPECTOR_MESSAGE_BYTES_MAX,
       perMessageDeflate: false,
     })
     socket = attempt

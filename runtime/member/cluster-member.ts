@@ -38,6 +38,11 @@ import { DetachedAttempts } from './shards/detached-attempts.js'
 import { type LogEnd, MemberShard, type MemberShardDeps } from './shards/member-shard.js'
 import { purgeCommands } from './stream-maintenance.js'
 
+/** How long a stopping member waits for unreachable servers. After that its lease expires. */
+const STOP_DISCONNECTED_MS_MAX = 2_000
+/** Time for the owner of a shard to commit its current batch before it hands the shard over. */
+const HANDOVER_MS_MAX = 1_000
+
 export interface ClusterMemberDeps
   extends Omit<
       MemberShardDeps,
@@ -353,9 +358,9 @@ export class ClusterMember extends RemoteClient implements Runtime {
   }
 
   async #handOver(number: number, to: string | undefined): Promise<void> {
-    const { membership, limits } = this.#deps
+    const { membership } = this.#deps
     this.#shardEndpoints.shut(number)
-    const isInOrder = await this.#shards.get(number)?.release(limits.handOverMsMax)
+    const isInOrder = await this.#shards.get(number)?.release(HANDOVER_MS_MAX)
     this.#shardEndpoints.leave(number)
     await membership.release(number, {
       to,
@@ -389,12 +394,12 @@ export class ClusterMember extends RemoteClient implements Runtime {
   async #stop(): Promise<void> {
     const consumers = this.groups.stop()
     if (consumers !== undefined) await consumers
-    const { limits, service, logger, disconnect, close } = this.#deps
-    const outage = this.#deps.watchDisconnect(limits.stopAwayMsMax)
+    const { service, logger, disconnect, close } = this.#deps
+    const outage = this.#deps.watchDisconnect(STOP_DISCONNECTED_MS_MAX)
     // After this, nothing waits for the servers any more.
     void outage.lasted.then(() => {
       logger.warn(
-        { waitedMs: limits.stopAwayMsMax },
+        { waitedMs: STOP_DISCONNECTED_MS_MAX },
         'the member is stopping without a connection to NATS: its lease will expire',
       )
       return disconnect()

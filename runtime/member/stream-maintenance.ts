@@ -8,6 +8,7 @@ import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { InboxPosition } from '../../actors/model/commit.js'
 import type { Clock } from '../../actors/ports/clock.js'
+import { HEADER_RESERVE_BYTES } from '../../cluster/connection/connection-settings.js'
 import {
   accountUse,
   CANNOT_STORE,
@@ -125,7 +126,7 @@ export function fitLimitsToBatch(
   { batchMessagesMax, maxPayload }: Pick<ClusterLayout, 'batchMessagesMax' | 'maxPayload'>,
 ): Limits {
   const messages = Math.min(limits.clusterBatchMessagesMax, batchMessagesMax)
-  const chunkBytes = maxPayload - limits.clusterHeadroomBytes
+  const chunkBytes = maxPayload - HEADER_RESERVE_BYTES
   const bytes = Math.min(limits.clusterCommitBytesMax, Math.floor(messages * CHUNKS_SHARE) * chunkBytes)
   const bytesMin = 2 * limits.recordBytesMax
   if (batchMessagesMax < limits.clusterBatchMessagesMax && bytes < bytesMin) {

@@ -125,7 +125,7 @@ export class OwnerRevisions implements Revisions {
         false,
       )
     // The answer must come before a client in another process gives up on it.
-    const waitMs = Math.min(admitWait(address, 'a time-out', timeoutMs, limits), limits.remoteReplyMsMax / 2)
+    const waitMs = Math.min(admitWait(address, 'a time-out', timeoutMs), limits.remoteReplyMsMax / 2)
     const deadline = clock.elapsed() + waitMs
     for (;;) {
       const record = this.#record(address)
@@ -211,7 +211,7 @@ export class OwnerRevisions implements Revisions {
     onlyIf?: ListFilter,
   ): Promise<AppliedCommand> {
     const { service } = this.#deps
-    const commandId = id === undefined ? service.mintId() : admitCommandId(target, id, service.limits)
+    const commandId = id === undefined ? service.mintId() : admitCommandId(target, id)
     return service.submit({
       kind: 'operator',
       commandId,

@@ -3,6 +3,7 @@ import type { TestContext } from 'node:test'
 import { headers, type MsgHdrs, type NatsConnection } from '@nats-io/transport-node'
 import { type Limits, limitsWith } from '../../actors/limits/limits.js'
 import { connectCluster } from '../../cluster/connection/connection.js'
+import { HEADER_RESERVE_BYTES } from '../../cluster/connection/connection-settings.js'
 import { namesOf } from '../../cluster/connection/names.js'
 import { PublicService } from '../../cluster/service/public-service.js'
 import { WireService, type WireServiceDeps } from '../../runtime/member/api/wire-service.js'
@@ -33,7 +34,7 @@ export async function publicWire(
     limits,
     logger: { warn() {}, error() {} },
     mintId: mintCommandId,
-    replyBytesMax: () => replyBytesMax ?? connection.maxPayload - limits.clusterHeadroomBytes,
+    replyBytesMax: () => replyBytesMax ?? connection.maxPayload - HEADER_RESERVE_BYTES,
   })
   const names = namesOf(name)
   const service = await PublicService.open({

@@ -2,7 +2,6 @@
  * The readers of one connection to a journal, and the decoding of stored commits. The readers are created again when a
  * compaction has replaced the file.
  */
-import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { StateAt } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
@@ -44,11 +43,7 @@ export class Readers {
   readonly #states: MaterializedStates
   memTables: MemTables
 
-  constructor(
-    db: Connection,
-    onDamage: (damage: Damage) => void,
-    limits: Pick<Limits, 'addressFilterBytesMax'>,
-  ) {
+  constructor(db: Connection, onDamage: (damage: Damage) => void) {
     const memTables = () => this.memTables
     db.function('hidden', { directOnly: true }, address => (this.memTables.has(address as string) ? 1 : 0))
     this.db = db
@@ -56,7 +51,7 @@ export class Readers {
     this.actors = new ActorTable(db, db.name, onDamage)
     this.#states = new MaterializedStates(db)
     this.memTables = new MemTables(this.#states, this.actors)
-    this.records = new Records(this.actors, this.#states, memTables, db.readonly ? undefined : limits)
+    this.records = new Records(this.actors, this.#states, memTables, db.readonly)
     this.history = new HistoryTable(db, this.segments, memTables)
     this.due = new Due(db, memTables)
     this.lists = new Lists(this.actors, new ActorIndex(db), memTables)

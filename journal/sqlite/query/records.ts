@@ -1,6 +1,5 @@
 /** Reads records as of the last commit: from the memtables, else from the table, else from the last intact snapshot. */
 
-import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Commit, StateAt } from '../../../actors/model/commit.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
@@ -11,24 +10,27 @@ import type { MemTableActor } from '../memtable/memtable.js'
 import type { MemTables } from '../memtable/memtables.js'
 import type { ActorTable, MaterializedStates } from '../tables/actor-table.js'
 
+/** Memory of the filter of absent actors; with too many actors, more lookups go to the file. */
+export const ADDRESS_FILTER_BYTES_MAX = 4 * 1024 * 1024
+
 export class Records {
   readonly #table: ActorTable
   readonly #states: MaterializedStates
   readonly #memTables: () => MemTables
   readonly #filter: AddressFilter | undefined
 
-  /** @param bounds undefined for a read-only journal, where an address filter would miss the writer's commits. */
+  /** @param isReadOnly a read-only journal has no address filter, which would miss the writer's commits. */
   constructor(
     table: ActorTable,
     states: MaterializedStates,
     memTables: () => MemTables,
-    bounds: Pick<Limits, 'addressFilterBytesMax'> | undefined,
+    isReadOnly: boolean,
   ) {
     this.#table = table
     this.#states = states
     this.#memTables = memTables
-    if (bounds !== undefined)
-      this.#filter = new AddressFilter(table, () => memTables().actors(), bounds.addressFilterBytesMax)
+    if (!isReadOnly)
+      this.#filter = new AddressFilter(table, () => memTables().actors(), ADDRESS_FILTER_BYTES_MAX)
   }
 
   /** Call for each commit that is added to the memtables. */

@@ -11,33 +11,28 @@ import { MemTable, type MemTableActor, type StatesBefore } from '../memtable/mem
 import { ACTORS_AT_ONCE, type Materializer } from './materializer.js'
 import type { RemovalStep, RowRemoval } from './row-removal.js'
 
+/** Bytes of commits that may wait to be materialized; beyond that, a commit materializes first. */
+export const BACKLOG_BYTES_MAX = 16 * 1024 * 1024
+
 export type JournalLimits = Pick<
   Limits,
   | 'unsettledSegmentsMax'
-  | 'unsettledBytesMax'
   | 'unsettledSharedBytesMax'
   | 'unsettledStatesBytesMax'
   | 'settleSliceEntriesMax'
   | 'walBytesMax'
   | 'walPauseBytesMax'
   | 'markSyncCommitsMax'
-  | 'writerAnswerMsMax'
-  | 'addressFilterBytesMax'
   | 'copyHeldCommitsMax'
   | 'copyHeldBytesMax'
   | 'copyHeldMs'
-  | 'copyHeldInPauseMs'
   | 'compactFreeBytesMin'
   | 'compactInPlaceBytesMax'
 >
 
 export type BacklogLimits = Pick<
   Limits,
-  | 'unsettledSegmentsMax'
-  | 'unsettledBytesMax'
-  | 'unsettledSharedBytesMax'
-  | 'unsettledStatesBytesMax'
-  | 'settleSliceEntriesMax'
+  'unsettledSegmentsMax' | 'unsettledSharedBytesMax' | 'unsettledStatesBytesMax' | 'settleSliceEntriesMax'
 >
 
 /**
@@ -123,7 +118,7 @@ export class Backlog {
     const journals = this.#journals()
     return Math.max(
       segments.length / limits.unsettledSegmentsMax,
-      bytes / limits.unsettledBytesMax,
+      bytes / BACKLOG_BYTES_MAX,
       removed.size / REMOVED_MAX,
       statesBytes / limits.unsettledStatesBytesMax,
       journals > 1 ? ((bytes + statesBytes) * journals) / limits.unsettledSharedBytesMax : 0,

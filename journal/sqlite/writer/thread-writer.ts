@@ -19,6 +19,11 @@ import {
   type WriterRequest,
 } from './messages.js'
 
+/** Timeout for the writer thread when pruning, erasing and closing. */
+const WRITER_TIMEOUT_MS = 120_000
+/** A copy writes its buffered commits once no further one has come for this long. */
+const IDLE_FLUSH_MS = 100
+
 export class ThreadWriter implements JournalWriter {
   readonly #directory: string
   readonly #replyMsMax: number
@@ -48,7 +53,7 @@ export class ThreadWriter implements JournalWriter {
     shared?: JournalThread,
   ) {
     this.#directory = setup.files.directory
-    this.#replyMsMax = setup.limits.writerAnswerMsMax
+    this.#replyMsMax = WRITER_TIMEOUT_MS
     this.#notify = notify
     this.#thread = shared ?? new JournalThread()
     this.#channel = this.#thread.open({ ...setup, signal: this.#signal }, reason =>
@@ -212,10 +217,7 @@ export class ThreadWriter implements JournalWriter {
   }
 }
 
-type BufferLimits = Pick<
-  Limits,
-  'copyHeldCommitsMax' | 'copyHeldBytesMax' | 'copyHeldMs' | 'copyHeldInPauseMs'
->
+type BufferLimits = Pick<Limits, 'copyHeldCommitsMax' | 'copyHeldBytesMax' | 'copyHeldMs'>
 
 /** The fractional parts of its multiples are evenly spread, for any number of journals. */
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2
@@ -268,7 +270,7 @@ class CommitBuffer {
   hasten(): void {
     if (this.#isHastened || this.isEmpty) return
     this.#isHastened = true
-    this.#wait(this.#limits.copyHeldInPauseMs)
+    this.#wait(IDLE_FLUSH_MS)
   }
 
   /** Empties the buffer into one request for the writer thread. */

@@ -14,6 +14,9 @@ import { type Selector, type StateValue, stateValueOf } from './select-transitio
 import type { ActiveStates, HistoryValue } from './state-tree.js'
 import type { Transition } from './transition.js'
 
+/** Microstep plans cached for one configuration. */
+const CACHED_PLANS_MAX = 512
+
 /** The result of taking certain transitions in a configuration; the same for all actors. */
 export interface MicrostepPlan {
   /** Exit actions, transition actions and entry actions, in the order in which they run. */
@@ -34,7 +37,7 @@ export class Configuration implements ActiveStates {
   readonly selectors = new Map<string, Selector | undefined>()
   /** For each atomic state, the eventless transitions to check, innermost first. */
   readonly eventless: readonly (readonly Transition[])[]
-  readonly plans = new BoundedMap<Transition | string, MicrostepPlan>(limits.microstepPlansMax)
+  readonly plans = new BoundedMap<Transition | string, MicrostepPlan>(CACHED_PLANS_MAX)
   settled: Configuration | undefined
 
   constructor(

@@ -19,6 +19,9 @@ import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { prototypeHere } from '../../../actors/util/realm.js'
 import type { StepSystem } from './system.js'
 
+/** Entries of a cache of strings derived from the ids of children and invocations. */
+export const CACHED_CHILD_IDS_MAX = 4_096
+
 /** `self` in a step. If the machine stores it, only the address remains. */
 export class SelfReference extends Reference {
   /** XState passes these to the children that it creates. */
@@ -91,7 +94,7 @@ export class ChildReference extends Reference {
 }
 
 /** Cached address suffixes of child ids, since the same ids are used again and again. */
-const suffixes = new BoundedMap<string, string>(limits.childIdsMax)
+const suffixes = new BoundedMap<string, string>(CACHED_CHILD_IDS_MAX)
 
 /**
  * As `childAddress`, but checks each id only once.

@@ -2,13 +2,13 @@
  * Converts a stimulus to the event that XState itself would send.
  */
 
-import { limits } from '../../../actors/limits/limits.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Stimulus } from '../../../actors/model/logic.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
+import { CACHED_CHILD_IDS_MAX } from './references.js'
 
 /** Cached event types by id, so that equal strings are the same object and are compared faster. */
-const done = new BoundedMap<string, string>(limits.childIdsMax)
+const done = new BoundedMap<string, string>(CACHED_CHILD_IDS_MAX)
 
 export function stimulusEvent(stimulus: Stimulus): ActorEvent {
   switch (stimulus.type) {

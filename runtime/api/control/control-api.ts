@@ -12,6 +12,7 @@ import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Verb } from '../../../actors/contract/schema.js'
 import { PerdureError, TooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { RemoteApi } from '../../client/remote/watching.js'
 import { answeredBy } from '../common/answered-by.js'
@@ -71,7 +72,7 @@ export async function requestVerb(
 
 /** How long the verb itself may wait. */
 function waitMs({ isCommand, isLong, waits }: Verb, { timeoutMs }: Input, limits: Limits): number {
-  if (isLong) return limits.waitMsMax
+  if (isLong) return TIMEOUT_MS_MAX
   return isCommand || waits ? ((timeoutMs as number | undefined) ?? limits.askTimeoutMs) : 0
 }
 

@@ -65,9 +65,9 @@ function serverOf({ handler, limits }: ControlOptions): Server {
 }
 
 /** Starts to listen. Returns a function that removes the files it made. */
-type TimerSortKey = (server: Server, files: ControlFiles, directory: string) => Promise<() => void>
+type ListenAddress = (server: Server, files: ControlFiles, directory: string) => Promise<() => void>
 
-const besideJournal: TimerSortKey = async (server, { socket, nest, pointer }, directory) => {
+const besideJournal: ListenAddress = async (server, { socket, nest, pointer }, directory) => {
   const pipe = pipeOf(directory)
   if (pipe !== undefined) {
     await listening(server, pipe)
@@ -85,7 +85,7 @@ const besideJournal: TimerSortKey = async (server, { socket, nest, pointer }, di
   return () => rmSync(socket, { force: true })
 }
 
-const inOutpost: TimerSortKey = async (server, { socket, pointer }, directory) => {
+const inOutpost: ListenAddress = async (server, { socket, pointer }, directory) => {
   const outpost = makeOutpost(directory)
   const there = join(outpost, 'control.sock')
   await settleSocket(server, join(outpost, 's'), there)

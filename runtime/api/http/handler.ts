@@ -190,7 +190,7 @@ const DOCUMENTS: ReadonlyMap<string, Document> = new Map([
 const routes = verbNames.map(name => ({ name, ...verbOf(name).http }))
 
 /** The methods of a path. */
-export interface TimerSortKey {
+export interface Route {
   /** For the header `Allow`, including `HEAD` and `OPTIONS`. */
   readonly allow: string
   /** @throws HttpRefusal 405 */
@@ -198,7 +198,7 @@ export interface TimerSortKey {
 }
 
 /** @throws HttpRefusal 404 with all routes; 400 for a segment that is not well-formed. */
-function placeOf(path: string, isLocal: boolean): TimerSortKey {
+function placeOf(path: string, isLocal: boolean): Route {
   const segments = path.split('/').filter((segment, index, all) => segment !== '' || inside(index, all))
   const here = routes.filter(route => isLocal || route.open === undefined)
   const found = here.filter(({ path, alias = path }) => fits(path, segments) || fits(alias, segments))

@@ -10,6 +10,9 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { jsonText, SAFE_HEADERS } from './replies.js'
 
+/** Idle time after which a comment is sent to keep a stream open. */
+const KEEP_ALIVE_MS = 15_000
+
 export interface StreamDeps {
   readonly clock: Clock
   readonly limits: Limits
@@ -110,8 +113,8 @@ class Writer {
   }
 
   #beatLater(): void {
-    const { clock, limits } = this.#deps
-    this.#cancelBeat = clock.after(limits.streamHeartbeatMs, () => {
+    const { clock } = this.#deps
+    this.#cancelBeat = clock.after(KEEP_ALIVE_MS, () => {
       if (this.#response.destroyed) return
       if (!this.#isStalled) this.#response.write(':\n\n')
       this.#beatLater()

@@ -3,6 +3,7 @@
 import { decode, encode } from '../../../actors/codec/codec.js'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { errorIn } from '../../api/control/wire-reply.js'
@@ -58,7 +59,7 @@ export class ShardRequests {
   async #send(shard: number, verb: VerbName, body: Uint8Array): Promise<Uint8Array> {
     const { leaseMs, remoteReplyMsMax } = this.#limits
     if (verbOf(verb).isLong)
-      return this.#wire.ask(shard, verb, body, { timeoutMs: this.#limits.waitMsMax, isRead: false })
+      return this.#wire.ask(shard, verb, body, { timeoutMs: TIMEOUT_MS_MAX, isRead: false })
     const isRead = verbOf(verb).isRead === true
     const pending: Promise<Uint8Array>[] = []
     for (let leftMs = remoteReplyMsMax; ; leftMs -= leaseMs) {

@@ -12,6 +12,7 @@ import {
   StepFailedError,
 } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
+import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { type Address, childAddress, parentOf, rootOf } from '../../../actors/model/address.js'
 import type { ActorEvent, MessageCommand, StartCommand } from '../../../actors/model/command.js'
 import { type Behavior, behavior } from '../../../actors/model/definition.js'
@@ -187,8 +188,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     this.#assertNames(callOptions.output, options)
     // A workflow may take years; for others the time-out is that of every wait.
     const { behavior, service } = this.#to
-    const { timeoutMs = behavior.kind === 'workflow' ? service.limits.waitMsMax : undefined, signal } =
-      options
+    const { timeoutMs = behavior.kind === 'workflow' ? TIMEOUT_MS_MAX : undefined, signal } = options
     const ended = await this.waitFor(snapshot => statusOf(snapshot) !== 'active', { timeoutMs, signal })
     const { status, output, error } = ended as unknown as {
       status: string

@@ -10,9 +10,10 @@ import {
   TooLargeError,
   UnserialisableError,
 } from '../../../actors/errors/errors.js'
-import { DELAY_MS_MAX, type Limits } from '../../../actors/limits/limits.js'
+import { DELAY_MS_MAX, type Limits, TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import { COMMAND_ID_CHARS_MAX } from '../../../actors/model/command.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import { isReservedType } from '../../../machines/index.js'
 
@@ -57,13 +58,13 @@ function checked<Given>(
 }
 
 /** @throws InvalidKeyError */
-export function admitCommandId(actor: Address, id: string, limits: Limits): string {
+export function admitCommandId(actor: Address, id: string): string {
   if (typeof id !== 'string' || id === '')
     throw new InvalidKeyError('command id', 'a non-empty string', describe(id), actor)
-  if (id.length > limits.commandIdCharsMax)
+  if (id.length > COMMAND_ID_CHARS_MAX)
     throw new InvalidKeyError(
       'command id',
-      `at most ${limits.commandIdCharsMax} characters`,
+      `at most ${COMMAND_ID_CHARS_MAX} characters`,
       `${id.length}`,
       actor,
     )
@@ -85,9 +86,9 @@ export function admitDelay(actor: Address, delayMs: number): number {
 }
 
 /** @throws InvalidEventError */
-export function admitWait(actor: Address, what: string, waitMs: number, limits: Limits): number {
-  if (typeof waitMs !== 'number' || !(waitMs >= 0 && waitMs <= limits.waitMsMax))
-    throw new InvalidEventError(actor, `${what} between 0 and ${limits.waitMsMax} ms`, describe(waitMs))
+export function admitWait(actor: Address, what: string, waitMs: number): number {
+  if (typeof waitMs !== 'number' || !(waitMs >= 0 && waitMs <= TIMEOUT_MS_MAX))
+    throw new InvalidEventError(actor, `${what} between 0 and ${TIMEOUT_MS_MAX} ms`, describe(waitMs))
   return waitMs
 }
 

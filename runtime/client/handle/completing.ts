@@ -1,6 +1,7 @@
 /** Turns what an outside worker reports about an attempt (its result, or a heartbeat) into a command for the actor. */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
+import { ERROR_BYTES_MAX } from '../../../actors/codec/error-value.js'
 import type { Input } from '../../../actors/contract/contract.js'
 import { AttemptOverError, type ErrorValue, InvalidEventError } from '../../../actors/errors/errors.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
@@ -72,6 +73,6 @@ function outcomeOf(actor: string, { output, error }: Input<'complete'>, { limits
     throw new InvalidEventError(actor, "'retryAfterMs' as a number of milliseconds", String(retryAfterMs))
   const value = { name, message, ...defined({ code, details, cause: toErrorValue(error).cause }) }
   const taken = admitPayload(actor, 'an error', value, limits) as ErrorValue
-  const stack = typeof error.stack === 'string' ? error.stack.slice(0, limits.errorBytesMax) : undefined
+  const stack = typeof error.stack === 'string' ? error.stack.slice(0, ERROR_BYTES_MAX) : undefined
   return { status: 'error', error: taken, retry, ...defined({ retryAfterMs, stack }) }
 }

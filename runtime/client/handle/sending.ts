@@ -158,11 +158,9 @@ function waitOptions(
 }
 
 function timeoutOf({ address, service }: Recipient, { timeoutMs }: WaitLimits): number {
-  return timeoutMs === undefined
-    ? service.limits.askTimeoutMs
-    : admitWait(address, 'a time-out', timeoutMs, service.limits)
+  return timeoutMs === undefined ? service.limits.askTimeoutMs : admitWait(address, 'a time-out', timeoutMs)
 }
 
 function commandIdOf({ address, service }: Recipient, id: string | undefined): string {
-  return id === undefined ? service.mintId() : admitCommandId(address, id, service.limits)
+  return id === undefined ? service.mintId() : admitCommandId(address, id)
 }

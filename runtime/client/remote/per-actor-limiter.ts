@@ -18,7 +18,7 @@ interface ActorQueue {
 }
 
 /** The place that one command occupies until it is answered. */
-export class TimerSortKey {
+export class Slot {
   /** Whether no other command to the actor was unanswered when this one was sent. */
   readonly isAlone: boolean
   readonly #queue: ActorQueue
@@ -60,15 +60,15 @@ export class PerActorLimiter {
    * Gives the next command its place, in the order of the calls; synchronous when one is free. Rejects with OverloadedError when
    * `remoteRequestsMax` commands wait, to whichever actors.
    */
-  enter(address: Address): TimerSortKey | Promise<TimerSortKey> {
+  enter(address: Address): Slot | Promise<Slot> {
     const queue = this.#queues.get(address) ?? this.#begun(address)
-    if (queue.waiting.length === 0 && this.#hasRoom(queue)) return new TimerSortKey(queue, this.#left)
+    if (queue.waiting.length === 0 && this.#hasRoom(queue)) return new Slot(queue, this.#left)
     if (this.#waiting >= this.#waitingMax)
       return Promise.reject(
         new OverloadedError('commands of this client that wait for those before them', this.#waitingMax),
       )
     this.#waiting++
-    return new Promise(resolve => queue.waiting.push(() => resolve(new TimerSortKey(queue, this.#left))))
+    return new Promise(resolve => queue.waiting.push(() => resolve(new Slot(queue, this.#left))))
   }
 
   #begun(address: Address): ActorQueue {

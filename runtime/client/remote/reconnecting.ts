@@ -6,6 +6,7 @@
 
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 
@@ -81,13 +82,13 @@ export class Reconnecting {
   }
 
   outage(): Outage {
-    const { remoteAwayMsMax, remoteRetryInitialMs, remoteRetryMsMax } = this.#limits
+    const { remoteAwayMsMax } = this.#limits
     let since: number | undefined
-    let delayMs = remoteRetryInitialMs
+    let delayMs = RECONNECT_INITIAL_MS
     return {
       answered: () => {
         since = undefined
-        delayMs = remoteRetryInitialMs
+        delayMs = RECONNECT_INITIAL_MS
       },
       waitOut: async error => {
         if (this.#over !== undefined) throw this.#over
@@ -96,7 +97,7 @@ export class Reconnecting {
         since ??= now
         if (now - since >= remoteAwayMsMax) throw error
         await this.#sleep(delayMs)
-        delayMs = Math.min(2 * delayMs, remoteRetryMsMax)
+        delayMs = Math.min(2 * delayMs, RECONNECT_MS_MAX)
       },
     }
   }

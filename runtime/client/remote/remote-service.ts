@@ -31,7 +31,7 @@ import { ListenerList } from '../../../actors/util/listener-list.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { ActorService, CommittedState, Revisions, Watch } from '../handle/service.js'
-import { PerActorLimiter, type TimerSortKey } from './per-actor-limiter.js'
+import { PerActorLimiter, type Slot } from './per-actor-limiter.js'
 import { isAway, Reconnecting } from './reconnecting.js'
 import { appliedIn, RemoteApplied, type StateView, seenIn } from './remote-snapshots.js'
 import {
@@ -110,7 +110,7 @@ export class RemoteService implements ActorService {
   }
 
   /** The first attempt usually succeeds, so nothing is prepared for a repetition. */
-  #submitFrom(place: TimerSortKey, command: Command, until: string | undefined): Promise<RemoteApplied> {
+  #submitFrom(place: Slot, command: Command, until: string | undefined): Promise<RemoteApplied> {
     // If other commands to the actor are unanswered, the answer must not wait for a state that only they may bring about.
     const sought = place.isAlone ? until : undefined
     const first = this.#submitOnce(command, sought)
@@ -127,11 +127,7 @@ export class RemoteService implements ActorService {
   }
 
   /** Waits for no particular state: commands that bring it about may be waiting behind this one. @param first the first attempt. */
-  async #submitAgain(
-    first: Promise<RemoteApplied>,
-    place: TimerSortKey,
-    command: Command,
-  ): Promise<RemoteApplied> {
+  async #submitAgain(first: Promise<RemoteApplied>, place: Slot, command: Command): Promise<RemoteApplied> {
     let tried: Promise<RemoteApplied> | undefined = first
     /** The runtime's own statement that the command may have been applied. A later failure to reach it does not change that. */
     let unknown: PerdureError | undefined

@@ -27,6 +27,9 @@ import { instanceAt } from '../step/history.js'
 import { matchesUntil } from '../step/until.js'
 import { ActivityRunner, type RunnerDeps } from './activity-runner.js'
 
+/** Entries folded to give a duplicate command its original reply; with more, it gets the current state. */
+const DUPLICATE_FOLD_ENTRIES_MAX = 1_000
+
 export interface DispatcherDeps {
   readonly journal: Journal
   readonly bindings: Bindings
@@ -79,7 +82,7 @@ export class Dispatcher {
     // Repeats the first reply if a snapshot near its entry still exists. Replaying the entries from it blocks the event
     // loop.
     const base = journal.recordAt(repeatOf.address, repeatOf.seq)
-    const isFar = repeatOf.seq - (base?.seq ?? 0) > limits.repeatFoldEntriesMax
+    const isFar = repeatOf.seq - (base?.seq ?? 0) > DUPLICATE_FOLD_ENTRIES_MAX
     if (isFar) return answer
     const then = instanceAt(repeatOf.address, repeatOf.seq, journal, bindings, limits)
     if (then === undefined || then.record.seq !== repeatOf.seq) return answer

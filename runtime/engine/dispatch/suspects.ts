@@ -17,6 +17,11 @@ import type { PoisonLock } from '../shared/poison-lock.js'
 import { idempotencyKeyOf, nameOf, resultOf, type Suspect, trialOf } from '../step/attempt-commands.js'
 import { SUSPECT_DEATHS } from '../step/lost-attempts.js'
 
+/** Suspects are restarted in up to this many groups, one after another. */
+const SUSPECT_GROUPS_MAX = 8
+/** Time before the next group starts. It doubles with each further attempt, up to `suspectAloneMsMax`. */
+const ISOLATION_INITIAL_MS = 1_000
+
 export interface SuspectsDeps {
   readonly clock: Clock
   readonly limits: Limits
@@ -101,7 +106,7 @@ export class Suspects {
     while (group.length === 0 && this.#waiting.size > 0) {
       const deaths = Math.max(...Array.from(this.#waiting.values(), deathsOf))
       const most = [...this.#waiting].filter(([, one]) => deathsOf(one) === deaths)
-      const share = Math.ceil(most.length / this.#deps.limits.suspectGroupsMax)
+      const share = Math.ceil(most.length / SUSPECT_GROUPS_MAX)
       this.#share = deaths === this.#deaths ? Math.max(this.#share, share) : share
       this.#deaths = deaths
       for (const [name, suspect] of most) {
@@ -143,7 +148,7 @@ export class Suspects {
     if (this.#isOver || this.#cancelTurn !== undefined) return
     const { clock, limits } = this.#deps
     const attempts = Array.from(this.#group.values(), ({ token }) => token.attempt)
-    const aloneMs = limits.suspectAloneMs * 2 ** Math.max(0, Math.max(...attempts) - SUSPECT_DEATHS - 1)
+    const aloneMs = ISOLATION_INITIAL_MS * 2 ** Math.max(0, Math.max(...attempts) - SUSPECT_DEATHS - 1)
     this.#cancelTurn = clock.after(Math.min(aloneMs, limits.suspectAloneMsMax), () => {
       this.#cancelTurn = undefined
       this.#clear()

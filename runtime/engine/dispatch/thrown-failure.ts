@@ -3,8 +3,7 @@
  * decides whether the policy allows a retry and reads the delay that the error asks for.
  */
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import { classesOf, read, stackOf } from '../../../actors/codec/error-value.js'
-import { limits } from '../../../actors/limits/limits.js'
+import { classesOf, ERROR_DEPTH_MAX, read, stackOf } from '../../../actors/codec/error-value.js'
 import type { Failure } from '../../../actors/model/command.js'
 import type { ActivityPolicy, ErrorClass } from '../../../actors/model/logic.js'
 
@@ -35,7 +34,7 @@ function causesOf(thrown: unknown): object[] {
   const causes: object[] = []
   let error = thrown
   while (typeof error === 'object' && error !== null && !causes.includes(error)) {
-    if (causes.push(error) > limits.errorDepthMax) break
+    if (causes.push(error) > ERROR_DEPTH_MAX) break
     error = read(error, 'cause')
   }
   return causes

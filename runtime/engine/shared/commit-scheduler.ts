@@ -14,10 +14,10 @@
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 
-type SchedulerLimits = Pick<
-  Limits,
-  'departFreelyCommandsMax' | 'departTogetherMax' | 'departGatherMsMax' | 'departWaitMsMax'
->
+/** A shard whose last commit had at most this many commands commits without waiting for others. */
+const IMMEDIATE_COMMIT_COMMANDS_MAX = 1
+
+type SchedulerLimits = Pick<Limits, 'departTogetherMax' | 'departGatherMsMax' | 'departWaitMsMax'>
 
 /**
  * Waiting continues only while a turn grows the batches by more than one part in this many. Waiting for slower growth
@@ -54,7 +54,7 @@ export class CommitScheduler {
   }
 
   slot(waitingCommit: WaitingCommit): CommitSlot {
-    return new CommitSlot(this, this.#limits, waitingCommit)
+    return new CommitSlot(this, waitingCommit)
   }
 
   wait(commitSlot: CommitSlot): void {
@@ -114,7 +114,6 @@ export class CommitScheduler {
 /** One shard's handle on the scheduler. */
 export class CommitSlot {
   readonly #commitScheduler: CommitScheduler
-  readonly #limits: SchedulerLimits
   readonly #waitingCommit: WaitingCommit
   /** Number of commands in the last commit. */
   #lastCommitSize = 0
@@ -124,9 +123,8 @@ export class CommitSlot {
   #group: CommitGroup | undefined
   #isWaiting = false
 
-  constructor(commitScheduler: CommitScheduler, limits: SchedulerLimits, waitingCommit: WaitingCommit) {
+  constructor(commitScheduler: CommitScheduler, waitingCommit: WaitingCommit) {
     this.#commitScheduler = commitScheduler
-    this.#limits = limits
     this.#waitingCommit = waitingCommit
   }
 
@@ -140,8 +138,7 @@ export class CommitSlot {
 
   /** Whether the shard may commit now. If not, it is queued for a group. */
   ask(): boolean {
-    if (this.#called !== undefined || this.#lastCommitSize <= this.#limits.departFreelyCommandsMax)
-      return true
+    if (this.#called !== undefined || this.#lastCommitSize <= IMMEDIATE_COMMIT_COMMANDS_MAX) return true
     if (!this.#isWaiting) {
       this.#isWaiting = true
       this.#commitScheduler.wait(this)

@@ -4,6 +4,7 @@
  */
 
 import { copyKnown, encodedLength, takePayload } from '../../../actors/codec/codec.js'
+import { ERROR_BYTES_MAX } from '../../../actors/codec/error-value.js'
 import { TooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
@@ -231,9 +232,9 @@ export class Draft implements FormatGate {
 
   /** An actor may always end in an error, so the error's size is allowed on top of the limit. */
   get #stateBytesMax(): number {
-    const { stateBytesMax, errorBytesMax } = this.limits
+    const { stateBytesMax } = this.limits
     const isEnding = this.status === 'error' && this.bytes.length > stateBytesMax && this.mayUse(2)
-    return isEnding ? stateBytesMax + errorBytesMax : stateBytesMax
+    return isEnding ? stateBytesMax + ERROR_BYTES_MAX : stateBytesMax
   }
 
   /** Encodes and decodes a value, so that a live step and a replay see the same. @throws TooLargeError */

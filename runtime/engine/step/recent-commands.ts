@@ -6,7 +6,6 @@
 
 import { payloadHash } from '../../../actors/codec/digest.js'
 import { type ErrorValue, IdConflictError } from '../../../actors/errors/errors.js'
-import { limits } from '../../../actors/limits/limits.js'
 import type { ActorEvent, Command, MessageCommand } from '../../../actors/model/command.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
 import { requestOf } from '../../../actors/model/revision.js'
@@ -15,6 +14,10 @@ import type { ActorInstance } from './actor-instance.js'
 import type { Application } from './application.js'
 import { isExternalOperation } from './apply-operation.js'
 import type { Draft } from './draft.js'
+
+/** Cached hashes of events that have only a type, and the length of such a type. */
+const CACHED_HASHES_MAX = 1_024
+const CACHED_TYPE_CHARS_MAX = 64
 
 /** Remembers a command and forgets the oldest ones. */
 export function remember(draft: Draft, command: Command, error: ErrorValue | undefined): void {
@@ -56,11 +59,11 @@ export function commandHash(command: Command): string {
 }
 
 /** Hashes of messages that have only a type. These are frequent and few, so they are cached. */
-const bareHashes = new BoundedMap<string, string>(limits.bareHashesMax)
+const bareHashes = new BoundedMap<string, string>(CACHED_HASHES_MAX)
 
 function messageHash({ event, delayMs }: MessageCommand): string {
   const { type } = event
-  if (delayMs !== undefined || type.length > limits.bareHashCharsMax || !isOnlyType(event))
+  if (delayMs !== undefined || type.length > CACHED_TYPE_CHARS_MAX || !isOnlyType(event))
     return payloadHash(['message', event, delayMs])
   return bareHashes.get(type) ?? bareHashes.keep(type, payloadHash(['message', event, undefined]))
 }

@@ -17,6 +17,11 @@ import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import { Refold } from './verify.js'
 
+/** Entries of one actor that a sample verifies. */
+const SAMPLE_ENTRIES_MAX = 512
+/** Differing actors that are remembered, so that each is reported once. */
+const REPORTED_ACTORS_MAX = 1_000
+
 type SamplerDeps = Pick<
   ShardHostOptions,
   'journal' | 'bindings' | 'clock' | 'limits' | 'logger' | 'observer' | 'verify' | 'hosts'
@@ -76,7 +81,7 @@ export class Sampler {
     if (this.#isOver) return
     const { journal, limits, clock } = this.#deps
     const hasMore = this.#timed(run, () => {
-      if (refold.entries >= limits.verifyEntriesMax) return this.#ended(address, refold, undefined)
+      if (refold.entries >= SAMPLE_ENTRIES_MAX) return this.#ended(address, refold, undefined)
       // Since the last slice its history may have been pruned, or the actor removed.
       const { record } = refold
       if (
@@ -133,7 +138,7 @@ export class Sampler {
       return undefined
     const newest = journal.recordAt(address, stored.record.seq - 1)
     const older = newest && journal.recordAt(address, newest.seq - 1)
-    const isNear = stored.record.seq - (older?.seq ?? 0) <= limits.verifyEntriesMax
+    const isNear = stored.record.seq - (older?.seq ?? 0) <= SAMPLE_ENTRIES_MAX
     const base = isNear && (older ?? stored.record).version === stored.record.version ? older : newest
     if (base !== undefined && !bindings.hasVersion(idOf(address).type, base.version)) return undefined
     // Without a snapshot, the replay starts at the first retained entry.
@@ -143,11 +148,11 @@ export class Sampler {
 
   /** Reports the result. Returns false to end the replay. */
   #ended(actor: Address, { entries }: Refold, difference: Difference | undefined): false {
-    const { observer, logger, verify, limits } = this.#deps
+    const { observer, logger, verify } = this.#deps
     const isNew = difference !== undefined && !this.#reported.has(actor)
     observer?.verified?.(entries, isNew ? difference : undefined)
     if (!isNew) return false
-    if (this.#reported.size >= limits.verifyToldMax) this.#reported.clear()
+    if (this.#reported.size >= REPORTED_ACTORS_MAX) this.#reported.clear()
     this.#reported.add(actor)
     logger.error({ ...difference }, 'a replayed actor differs from what was committed')
     if (verify?.quarantine === true) this.#quarantine(difference)

@@ -5,6 +5,7 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import { Wakeup } from '../../../actors/util/wakeup.js'
 import type { CommittedState } from '../../client/handle/service.js'
@@ -105,8 +106,7 @@ export class GroupConsumer implements Consumer {
   }
 
   async #run(): Promise<Error | undefined> {
-    const { service, logger, name } = this.#deps
-    const { remoteRetryInitialMs, remoteRetryMsMax } = service.limits
+    const { logger, name } = this.#deps
     while (!this.#isDone()) {
       try {
         await this.#runSession()
@@ -120,7 +120,7 @@ export class GroupConsumer implements Consumer {
         if (this.#failures === 1) logger?.warn(facts, 'a consumer cannot reach its group and keeps trying')
         // The first retry is immediate, so that a crash under a virtual clock needs no time to pass.
         if (this.#failures > 0)
-          await this.#wait(Math.min(remoteRetryMsMax, remoteRetryInitialMs * 2 ** this.#failures))
+          await this.#wait(Math.min(RECONNECT_MS_MAX, RECONNECT_INITIAL_MS * 2 ** this.#failures))
         this.#failures++
       }
     }

@@ -19,7 +19,7 @@ import type {
   SyncRequest,
 } from '../../engine/shared/queues.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import { type Poll, Workers } from './workers.js'
+import { type Poll, WORKER_IDLE_MS, Workers } from './workers.js'
 
 export interface CoordinatorDeps {
   readonly shards: number
@@ -225,7 +225,7 @@ export class Coordinator {
 
   /** Once for each period without a worker, and only after workers have had time to find this coordinator. */
   #logNoWorker({ id, queue, src }: QueuedActivity, round: Round): void {
-    const from = this.#startedAt + this.#deps.limits.workerIdleMs
+    const from = this.#startedAt + WORKER_IDLE_MS
     if (round.now < from) round.wakeAt = Math.min(round.wakeAt, from)
     if (round.now < from || this.#logged.has(id)) return
     this.#logged.add(id)

@@ -14,6 +14,7 @@ import type { PollRequest } from '../../engine/shared/queues.js'
 import { currentTask } from '../../engine/step/apply-result.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { EmbeddedService, Shard } from '../../shard/shard-service.js'
+import { POLL_MS_MAX } from './workers.js'
 
 /** Bounds what the coordinator remembers of a poll. */
 const NAME_CHARS_MAX = 1_024
@@ -49,7 +50,7 @@ export function admitPoll(input: Input<'poll'>, limits: Limits): PollRequest {
   return {
     queue,
     max: Math.min(max, limits.queueBatchMax),
-    timeoutMs: Math.min(timeoutMs, limits.queuePollMsMax),
+    timeoutMs: Math.min(timeoutMs, POLL_MS_MAX),
     leaseMs,
     activities,
     perSecond,

@@ -8,6 +8,11 @@ import { BoundedMap } from '../../../actors/util/bounded-map.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 import type { PollRequest } from '../../engine/shared/queues.js'
 
+/** The longest wait of a poll. */
+export const POLL_MS_MAX = 60_000
+/** A worker counts as connected for this long after its last poll or lease. */
+export const WORKER_IDLE_MS = 5_000
+
 export interface Poll {
   readonly request: PollRequest
   /** While attempts are claimed for it, it stays open even if its time is over. */
@@ -36,9 +41,9 @@ export class Workers {
   /** @throws OverloadedError */
   async open(request: PollRequest): Promise<readonly LeasedTask[]> {
     const { queue, max, timeoutMs, perSecond, signal } = request
-    const { remoteRequestsMax, queuePollMsMax } = this.#limits
+    const { remoteRequestsMax } = this.#limits
     if (perSecond !== undefined)
-      this.#rates.keep(queue, { perSecond, until: this.#clock.elapsed() + timeoutMs + queuePollMsMax })
+      this.#rates.keep(queue, { perSecond, until: this.#clock.elapsed() + timeoutMs + POLL_MS_MAX })
     this.seen(queue, request.activities)
     if (max === 0 || signal?.aborted === true) return []
     if (this.#open >= remoteRequestsMax)
@@ -84,7 +89,7 @@ export class Workers {
     const seenAt = [src, undefined].map(
       one => this.#seenAt.get(keyOf(queue, one)) ?? Number.NEGATIVE_INFINITY,
     )
-    return (isPolled ? this.#clock.elapsed() : Math.max(...seenAt)) + this.#limits.workerIdleMs
+    return (isPolled ? this.#clock.elapsed() : Math.max(...seenAt)) + WORKER_IDLE_MS
   }
 
   /** The rate that a worker of the queue has stated last. */

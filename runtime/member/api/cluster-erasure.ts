@@ -12,6 +12,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
+import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import { type Address, addressOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { CheckpointMetadata } from '../../../actors/ports/checkpoint.js'
@@ -122,13 +123,13 @@ export class ClusterErasure {
   }
 
   async #askAll(step: Step): Promise<ShardCheckpoint[]> {
-    const { membership, client, layout, limits } = this.#deps
+    const { membership, client, layout } = this.#deps
     const replies = membership.members().map(async ({ id }) => {
       const pending = client.requests.ask(
         layout.names.member(id, ERASURE_VERB),
         `member ${id}`,
         encode(step),
-        limits.waitMsMax,
+        TIMEOUT_MS_MAX,
       )
       let stopWatching = () => {}
       const gone = new Promise<never>((_, reject) => {

@@ -6,6 +6,7 @@
 import type { Api } from '../../../actors/contract/contract.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { HEADER_RESERVE_BYTES } from '../../../cluster/connection/connection-settings.js'
 import {
   type ClusterClient,
   type ClusterConnection,
@@ -49,7 +50,7 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
     limits,
     logger,
     mintId: () => deps.mintId(),
-    replyBytesMax: () => connection.maxPayload - limits.clusterHeadroomBytes,
+    replyBytesMax: () => connection.maxPayload - HEADER_RESERVE_BYTES,
   })
   const service = await PublicService.open({ connection, names, clock, limits, version, member, handler })
   const stopServing = client.requests.serve(names.member(member, '*'), (verb, body) =>

@@ -10,12 +10,15 @@ import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { LogMismatchError, SetupError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
 import type { LogPosition } from '../../../actors/ports/journal.js'
 import { type CheckpointStore, ImageDamagedError, type StoredCheckpoint } from '../../../cluster/index.js'
 import type { CheckpointFiles } from '../../../journal/index.js'
 import type { HostLogger } from '../../util/default-logger.js'
+import { CLAIM_ATTEMPTS_MAX } from '../shards/member-shard.js'
 import { hasJournal, shardDirectory } from '../shards/shard-directory.js'
+
+/** Checkpoints that one member loads at a time. */
+const CHECKPOINT_LOADS_MAX = 4
 
 export interface ColdStartDeps {
   /** The member's data directory. */
@@ -25,7 +28,6 @@ export interface ColdStartDeps {
   /** Stream and incarnation of the log. */
   readonly stream: string
   readonly incarnation: number
-  readonly limits: Pick<Limits, 'imageLoadsMax' | 'claimTriesMax'>
   readonly logger: HostLogger
   /** @throws LogMismatchError when the log does not hold that commit. */
   verify(shard: number, at: LogPosition): Promise<unknown>
@@ -64,9 +66,9 @@ export class ColdStart {
    * @throws LogMismatchError when no checkpoint is usable.
    */
   async begin(shard: number, log: string, makeSpace: () => void): Promise<StoredCheckpoint> {
-    const { checkpoints, limits, stream, incarnation } = this.#deps
+    const { checkpoints, stream, incarnation } = this.#deps
     const refused = new Map<string, string>()
-    for (let tries = 0; tries < limits.claimTriesMax; tries++) {
+    for (let tries = 0; tries < CLAIM_ATTEMPTS_MAX; tries++) {
       // Checkpoints may have been replaced by newer ones meanwhile.
       const checkpoint = (await checkpoints.kept(shard)).find(one => !refused.has(one.id))
       if (checkpoint === undefined) break
@@ -150,7 +152,7 @@ export class ColdStart {
 
   /** Limits how many checkpoints are loaded at a time. */
   async #turn(): Promise<void> {
-    while (this.#running >= this.#deps.limits.imageLoadsMax)
+    while (this.#running >= CHECKPOINT_LOADS_MAX)
       await new Promise<void>(resolve => this.#waiting.push(resolve))
     this.#running++
   }

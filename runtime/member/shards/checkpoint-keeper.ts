@@ -16,6 +16,7 @@ import { CURRENT_FORMAT, schemaFormats } from '../../../actors/model/formats.js'
 import type { CheckpointMetadata } from '../../../actors/ports/checkpoint.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal, LogPosition } from '../../../actors/ports/journal.js'
+import { CHECKPOINTS_KEPT } from '../../../cluster/checkpoints/checkpoint-store.js'
 import type {
   CheckpointStore,
   LogFloors,
@@ -26,6 +27,9 @@ import type {
 import { type CheckpointFiles, schemaVersion } from '../../../journal/index.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { shardDirectory } from './shard-directory.js'
+
+/** A checkpoint is also due when the journal has doubled and has grown by this many bytes. */
+const GROWTH_BYTES_MIN = 64 * 1024 * 1024
 
 export interface CheckpointKeeperDeps {
   /** The member's data directory. */
@@ -158,7 +162,7 @@ export class CheckpointKeeper {
     { position, bytes }: { readonly position: number; readonly bytes: number },
     newest: StoredCheckpoint | undefined,
   ): number {
-    const { imageEntriesMin, imageEntriesPerActor, imageBytesMin } = this.#deps.limits
+    const { imageEntriesMin, imageEntriesPerActor } = this.#deps.limits
     const before = this.#bytes.get(number)
     if (before === undefined || before.checkpoint !== newest?.id)
       this.#bytes.set(number, { checkpoint: newest?.id, bytes })
@@ -166,7 +170,7 @@ export class CheckpointKeeper {
     const entries = position - (newest?.position ?? 0)
     return Math.max(
       entries / Math.max(imageEntriesMin, imageEntriesPerActor * (newest?.actors ?? 0)),
-      grown / Math.max(imageBytesMin, newest?.journalBytes ?? 0),
+      grown / Math.max(GROWTH_BYTES_MIN, newest?.journalBytes ?? 0),
     )
   }
 
@@ -218,8 +222,8 @@ export class CheckpointKeeper {
   }
 
   async #raise(number: number, kept: readonly StoredCheckpoint[]): Promise<void> {
-    const { floors, membership, clock, limits } = this.#deps
-    const oldest = kept[limits.imagesKept - 1]
+    const { floors, membership, clock } = this.#deps
+    const oldest = kept[CHECKPOINTS_KEPT - 1]
     if (oldest === undefined || (this.#floors.get(number) ?? 0) >= oldest.log.sequence) return
     if (!this.#isAlone() && kept.every(one => one.member === membership.id)) return
     for (const checkpoint of kept) await this.#deps.verify(number, checkpoint.log)

@@ -31,6 +31,9 @@ import {
   type SharedLog,
 } from './replicated-log.js'
 
+/** Attempts to claim a shard after the former owner's last commit. */
+export const CLAIM_ATTEMPTS_MAX = 10
+
 /** What is read from a shard's log: a commit, or the claim of a new owner. */
 interface Read {
   readonly at: LogPosition
@@ -269,8 +272,7 @@ export class MemberShard {
   }
 
   async #claim(epoch: number, end: LogEnd | undefined): Promise<Claimed | undefined> {
-    const { claimTriesMax } = this.#deps.limits
-    for (let tries = 0; tries < claimTriesMax; tries++) {
+    for (let tries = 0; tries < CLAIM_ATTEMPTS_MAX; tries++) {
       if (tries > 0) await this.caughtUp()
       const follower = this.#follower
       this.#follower = undefined

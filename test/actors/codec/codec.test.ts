@@ -10,6 +10,7 @@ import {
   toErrorValue,
   toJson,
 } from '../../../actors/codec/codec.js'
+import { BIGINT_DIGITS_MAX } from '../../../actors/codec/special.js'
 import { UnserialisableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { Reference } from '../../../actors/model/reference.js'
@@ -39,7 +40,7 @@ describe('the codec', () => {
   })
 
   it('accepts bigints up to the digit limit, and refuses longer ones', () => {
-    const end = 10n ** BigInt(limits.bigintDigitsMax)
+    const end = 10n ** BigInt(BIGINT_DIGITS_MAX)
     for (const most of [end - 1n, 1n - end]) assert.equal(decode(encode(most)), most)
     for (const long of [end, -end, BigInt(`0x${'f'.repeat(330_000)}`)])
       assert.throws(() => encodePayload({ a: long }), {

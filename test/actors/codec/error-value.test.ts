@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { encode, toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
+import { ERROR_BYTES_MAX, ERROR_DEPTH_MAX } from '../../../actors/codec/error-value.js'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { errorOf, explained } from '../../../actors/errors/wire-error.js'
-import { limits } from '../../../actors/limits/limits.js'
 
 const coded = (message: string, code: string, cause?: unknown) =>
   Object.assign(new Error(message, cause === undefined ? undefined : { cause }), { code })
@@ -91,8 +91,8 @@ suite('an error as data', () => {
     test(`is bounded and readable when the thrown value ${what}`, () => {
       const value = toTracedError(thrown)
       assert.match(value.message, message)
-      assert.ok(encode(value).length <= limits.errorBytesMax * 1.5, `${encode(value).length} bytes`)
-      assert.ok(depthOf(value) <= limits.errorDepthMax + 1)
+      assert.ok(encode(value).length <= ERROR_BYTES_MAX * 1.5, `${encode(value).length} bytes`)
+      assert.ok(depthOf(value) <= ERROR_DEPTH_MAX + 1)
     })
 })
 

@@ -28,6 +28,13 @@ test('an invalid or unknown limit is refused, and the error names it', () => {
   })
 })
 
+test('a limit that is a constant is accepted, has no effect, and is warned of once', () => {
+  const warnings: string[] = []
+  const logger = { warn: (_: object, message: string) => void warnings.push(message) }
+  for (const _ of [1, 2]) assert.deepEqual(limitsWith({ imagesKept: 5 }, logger), limits)
+  assert.deepEqual(warnings, ['limits.imagesKept is ignored: it is fixed and cannot be set anywhere'])
+})
+
 test('a member refuses a poisonAttemptsMax so low that it would drop harmless commands', async t => {
   const path = await mkdtemp(join(tmpdir(), 'perdure-limits-'))
   t.after(() => rm(path, { recursive: true }))

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { limits } from '../../../actors/limits/limits.js'
+import { NATS_PING_MS } from '../../../cluster/connection/connection-settings.js'
 import { between } from '../../support/faults/link.js'
 import { TillWorld } from '../../support/faults/till-world.js'
 import { serverFor } from '../../support/nats/nats-world.js'
@@ -34,7 +35,7 @@ test('a member partitioned from NATS loses nothing acknowledged, and serves agai
   }
   t.diagnostic(`parted for ${shortMs} ms: it keeps its shards, all served ${servedShortMs} ms after`)
 
-  for (const partedMs of [2.4 * limits.clusterPingMs]) {
+  for (const partedMs of [2.4 * NATS_PING_MS]) {
     const elapsedMs = stopwatch()
     await link.partition()
     const [takenOverMs, servedMs] = await Promise.all([world.takenOver(others), world.served()])

@@ -5,7 +5,7 @@ import { plainWriter } from '../../../actors/codec/codec.js'
 import type { PlainWriter } from '../../../actors/codec/plain-writer.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
-import { RecentWindows } from '../../../journal/segment/plain-rows.js'
+import { CACHED_WINDOW_COMMANDS_MIN, RecentWindows } from '../../../journal/segment/plain-rows.js'
 
 const A = 'order/a'
 
@@ -48,7 +48,7 @@ function plainBytes(commands: readonly RecentCommand[]): Buffer {
 suite('cached windows of recent commands', () => {
   test('a window that continues the cached one encodes only its newest command', () => {
     const { kept, seen } = windows()
-    const first = many(limits.keptWindowCommandsMin)
+    const first = many(CACHED_WINDOW_COMMANDS_MIN)
     bytesOf(to => kept.write(to, A, first))
     seen.written = 0
     const next = [...first.slice(1), remembered(100)]
@@ -86,7 +86,7 @@ suite('cached windows of recent commands', () => {
 
   test('a window with a command that is not plain leaves the cache unchanged', () => {
     const { kept, seen } = windows()
-    const first = many(limits.keptWindowCommandsMin)
+    const first = many(CACHED_WINDOW_COMMANDS_MIN)
     bytesOf(to => kept.write(to, A, first))
     const error = { name: 'E', message: 'm', details: new Date(0) }
     assert.equal(kept.write(writer(), A, [...first, { ...remembered(100), error }]), false)
@@ -101,7 +101,7 @@ suite('cached windows of recent commands', () => {
 
   test('at most keptWindowsMax are cached, and an evicted window is encoded again', () => {
     const { kept, seen } = windows()
-    const first = many(limits.keptWindowCommandsMin)
+    const first = many(CACHED_WINDOW_COMMANDS_MIN)
     for (let actor = 0; actor <= limits.keptWindowsMax; actor++)
       bytesOf(to => kept.write(to, `order/${actor}`, first))
     seen.written = 0

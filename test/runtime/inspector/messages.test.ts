@@ -4,6 +4,7 @@ import { suite, test } from 'node:test'
 import { sendTo, setup } from 'xstate'
 import { limits } from '../../../actors/limits/limits.js'
 import { activity, defineActor, ref } from '../../../runtime/index.js'
+import { INSPECTOR_MESSAGE_BYTES_MAX } from '../../../runtime/inspector/inspector.js'
 import { messagesOf } from '../../../runtime/inspector/messages.js'
 import { inspectionOf } from '../../../runtime/inspector/options.js'
 import { Redactor } from '../../../runtime/inspector/redactor.js'
@@ -11,7 +12,7 @@ import { VirtualTimeRuntime } from '../../../runtime/testing/test-runtime.js'
 import { tellOf } from './orders.js'
 
 const inspection = inspectionOf({ actors: ['job/j'] }, ['job'], limits)
-const redactor = new Redactor(inspection, limits.inspectMessageBytesMax, () => {})
+const redactor = new Redactor(inspection, INSPECTOR_MESSAGE_BYTES_MAX, () => {})
 
 /** A runtime that records the inspector messages of every step as text. */
 function tellingRuntime() {

@@ -7,6 +7,7 @@ import { encodedLength, toErrorValue } from '../../../../actors/codec/codec.js'
 import type { Api } from '../../../../actors/contract/contract.js'
 import type { LeasedTask, ReportResult, WorkerReport } from '../../../../actors/contract/queues.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
+import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limits/limits.js'
 import { readAttemptToken } from '../../../../actors/model/attempt-token.js'
 import type { ActorEvent, Outcome } from '../../../../actors/model/command.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
@@ -111,9 +112,9 @@ export class LeasedAttempt {
   }
 
   async #sendAll(): Promise<void> {
-    const { clock, limits, reporter } = this.#deps
+    const { clock, reporter } = this.#deps
     this.#isSending = true
-    let pauseMs = limits.remoteRetryInitialMs
+    let pauseMs = RECONNECT_INITIAL_MS
     while (this.#unsent.length > 0 && !this.#isClosed) {
       const results = await reporter.send(this.#unsent)
       const again = this.#unsent
@@ -122,7 +123,7 @@ export class LeasedAttempt {
       if (again.length === 0) continue
       this.#unsent = [...again, ...this.#unsent]
       await new Promise<void>(resolve => clock.after(pauseMs, resolve))
-      pauseMs = Math.min(2 * pauseMs, limits.remoteRetryMsMax)
+      pauseMs = Math.min(2 * pauseMs, RECONNECT_MS_MAX)
     }
     this.#isSending = false
     if (this.attempt.isOver) this.close('the attempt has ended')

@@ -8,6 +8,7 @@ import { toErrorValue } from '../../../../actors/codec/codec.js'
 import type { Api } from '../../../../actors/contract/contract.js'
 import type { LeasedTask } from '../../../../actors/contract/queues.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
+import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limits/limits.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import type { HostLogger } from '../../../util/default-logger.js'
@@ -95,7 +96,7 @@ export class QueueWorker {
             { queue, error: toErrorValue(error) },
             'the worker cannot poll its queue and keeps trying',
           )
-        await this.#pause(Math.min(limits.remoteRetryInitialMs * 2 ** failures++, limits.remoteRetryMsMax))
+        await this.#pause(Math.min(RECONNECT_INITIAL_MS * 2 ** failures++, RECONNECT_MS_MAX))
       }
     }
     while (this.#attempts.size > 0) await this.#pause(limits.queueRefreshMs)

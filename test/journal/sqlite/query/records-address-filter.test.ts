@@ -2,14 +2,13 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import fc from 'fast-check'
-import { limits } from '../../../../actors/limits/limits.js'
 import { openJournal, type SqliteJournal } from '../../../../journal/index.js'
-import { AddressFilter } from '../../../../journal/sqlite/query/records.js'
+import { ADDRESS_FILTER_BYTES_MAX, AddressFilter } from '../../../../journal/sqlite/query/records.js'
 import { runs } from '../../../support/effort.js'
 import { CommitMaker, remove as removeFrom } from '../../../support/journal-commits.js'
 import { openForTest, temporaryDirectory } from '../../../support/journal-files.js'
 
-const BYTES_MAX = limits.addressFilterBytesMax
+const BYTES_MAX = ADDRESS_FILTER_BYTES_MAX
 const ROWS = 5_000
 
 /** A fake actor table: its rows, and the addresses that are not materialized yet. */

@@ -9,6 +9,7 @@ import {
   TooLargeError,
   UnknownTypeError,
 } from '../../../../actors/errors/errors.js'
+import { TIMEOUT_MS_MAX } from '../../../../actors/limits/limits.js'
 import { type ActorHandle, defineActor } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
 import { type CounterEvent, counterMachine } from '../../../support/engine-counter.js'
@@ -196,8 +197,8 @@ suite('invalid options are refused', () => {
     }))
 
   test('timeouts', () =>
-    unharmed(async (c, rt) => {
-      const max = rt.engine.service.limits.waitMsMax
+    unharmed(async c => {
+      const max = TIMEOUT_MS_MAX
       for (const ms of [-1, Number.NaN, Number.POSITIVE_INFINITY, max + 1, '5' as never, null as never]) {
         const expected = {
           is: InvalidEventError,

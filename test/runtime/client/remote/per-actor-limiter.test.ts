@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { limitsWith } from '../../../../actors/limits/limits.js'
-import { PerActorLimiter, type TimerSortKey } from '../../../../runtime/client/remote/per-actor-limiter.js'
+import { PerActorLimiter, type Slot } from '../../../../runtime/client/remote/per-actor-limiter.js'
 
 /** Submits `count` commands to an actor that remembers eight ids, so four may be unanswered. */
 function crowd(count: number) {
   const perActorLimiter = new PerActorLimiter(limitsWith({ recentCommandsMax: 8, remoteRequestsMax: 10 }))
-  const places: TimerSortKey[] = []
+  const places: Slot[] = []
   const refused: unknown[] = []
   const enter = async (address: string) => {
     try {
