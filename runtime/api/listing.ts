@@ -25,7 +25,7 @@ export interface ListingDeps {
   scan<Result>(shares: TimeSliced<Result>): Promise<Result>
 }
 
-/** A page, in address order. @throws UnknownTypeError, NoneOfTypeError, InvalidEventError for conditions that cannot be meant */
+/** A page, in address order. @throws UnknownTypeError, NoneOfTypeError, InvalidEventError for invalid conditions */
 export async function listed(
   { after, limit, ...asked }: Input<'list'>,
   deps: ListingDeps,

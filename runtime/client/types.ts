@@ -29,14 +29,14 @@ export interface Client extends AsyncDisposable {
   /**
    * Starts an actor at each tick of a cron pattern, once in a cluster too, under the key `<id>-<tick>`. The same id again
    * changes it; without options it is the one that is there.
-   * @throws PerdureError `InvalidEvent` for a pattern, time zone or input that cannot be meant; `NotFound` where none is there
+   * @throws PerdureError `InvalidEvent` for an invalid pattern, time zone or input; `NotFound` if the schedule does not exist
    */
   schedule<L extends AnyActorLogic>(id: string, options?: ScheduleOptions<L>): Promise<Schedule>
   /** All schedules, in the order of their ids. */
   schedules(): AsyncIterable<ListedSchedule>
   /**
    * Gives an order to each actor that fits, once, also when processes end meanwhile. It is an actor itself. The same id again is the same batch.
-   * @throws PerdureError `InvalidEvent` for an event or conditions that cannot be meant; `IdConflict` when the batch of that id is another
+   * @throws PerdureError `InvalidEvent` for an invalid event or invalid conditions; `IdConflict` when the batch of that id is another
    */
   batch<L extends AnyActorLogic, Found = Record<never, never>>(
     id: string,

@@ -186,7 +186,7 @@ function successes(name: string, { stream, answer, http }: Verb): Json {
   }
   const content = contentOf(`${name}Reply`)
   const found = { 200: { description: 'Done.', content } }
-  return http.gives201 ? { ...found, 201: { description: 'Born by this request.', content } } : found
+  return http.gives201 ? { ...found, 201: { description: 'The request created the actor.', content } } : found
 }
 
 function failure(): Json {

@@ -89,7 +89,10 @@ async function exportLines(what: string, lines: (typeof linesOf)[Lines], api: Ap
     for await (const line of lines(api, actor)) printJson(line)
   }
   if (!exists)
-    throw new PerdureError('NotFound', `there is no history of ${what}: 'perdure list' shows who there is`)
+    throw new PerdureError(
+      'NotFound',
+      `there is no history of ${what}: 'perdure list' shows the actors that exist`,
+    )
 }
 
 async function* actorsOf(what: string, api: Api): AsyncGenerator<Address> {

@@ -29,7 +29,7 @@ async function get(actor: Address, flags: Flags): Promise<void> {
   const view = await withApi(flags, api => api.get({ address: actor, atSeq: at }))
   if (view === undefined) {
     const when = at === undefined ? 'was never started' : `has no entry ${at} that is kept`
-    throw new PerdureError('NotFound', `${actor} ${when}: 'perdure list' shows who there is`, {
+    throw new PerdureError('NotFound', `${actor} ${when}: 'perdure list' shows the actors that exist`, {
       actorId: actor,
     })
   }

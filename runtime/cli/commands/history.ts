@@ -67,7 +67,11 @@ async function history(actor: Address, flags: Flags): Promise<void> {
 
 async function assertBorn(api: Api, actor: Address): Promise<void> {
   if ((await api.get({ address: actor })) !== undefined) return
-  throw new PerdureError('NotFound', `${actor} was never started: 'perdure list' shows who there is`, {
-    actorId: actor,
-  })
+  throw new PerdureError(
+    'NotFound',
+    `${actor} was never started: 'perdure list' shows the actors that exist`,
+    {
+      actorId: actor,
+    },
+  )
 }
