@@ -177,7 +177,11 @@ export class ClusterClient {
     const { inboxBytesMax } = limits
     const bytes = body.length
     if (this.#pendingBytes > 0 && this.#pendingBytes + bytes > inboxBytesMax)
-      throw new OverloadedError("the size in bytes of this client's pending commands", inboxBytesMax, target)
+      throw new OverloadedError(
+        "the buffer (in bytes) of this client's unanswered commands",
+        inboxBytesMax,
+        target,
+      )
     const bytesMax = connection.maxPayload - HEADER_RESERVE_BYTES
     if (bytes > bytesMax) throw new TooLargeError(target, 'the command', bytes, bytesMax)
     assertConnected(connection)

@@ -59,7 +59,7 @@ async function verify(directory: string, flags: Flags): Promise<void> {
   }
   for (const version of edited)
     printLine(
-      `${version}: functions are not those it was first run with; actors in flight run them as they are now`,
+      `${version}: its functions have changed since it first ran; active actors use the changed functions`,
     )
   if (effects.compared < effects.entries)
     printLine(
