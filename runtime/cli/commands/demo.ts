@@ -8,11 +8,11 @@ import { fileURLToPath } from 'node:url'
 import { Command, Option } from 'commander'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { fromWireError } from '../../../actors/errors/wire-error.js'
+import { demoProgram } from '../../util/demo-program.js'
 import { parseInteger, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { InterruptedError } from '../output/interruption.js'
-import { demoProgram } from '../sources/demo-program.js'
 
 /** Takes about half a minute on two cores, with twenty kills. */
 const defaultOrders = 3_000

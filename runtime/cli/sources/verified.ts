@@ -16,9 +16,9 @@ import {
   type UpgradeTrial,
 } from '../../engine/verify/versions.js'
 import { builtInDefinitions } from '../../features/built-in.js'
+import { demoDefinitions } from '../../util/demo-program.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { definitionsOf } from '../input/definitions.js'
-import { demoDefinitions } from './demo-program.js'
 import { openAtRest } from './offline.js'
 
 export interface Verified extends VerifyReport {

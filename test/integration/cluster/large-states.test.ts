@@ -172,7 +172,7 @@ test('a copy whose state differs from the committed state is set aside and rebui
   })
   assert.match(
     await standing.healed(),
-    /another state: expected the state of archive\/a-1 after its entry 4 with the digest [0-9a-f]{32}, .* entry 5 .*, found one after its entry 4 with the digest [0-9a-f]{32}/,
+    /another state: expected the state of archive\/a-1 after its entry 4 with the digest [0-9a-f]{32}, .* position 5, found one after its entry 4 with the digest [0-9a-f]{32}/,
   )
 })
 

@@ -38,7 +38,7 @@ test('a schedule is set, triggered, paused and backfilled, and is listed without
   for (const [from, to, code, says] of [
     ['2020-01-01T00:00:00Z', '2020-01-01T00:00:02Z', 0, /^often starts 3 actors\n$/],
     ['2020-01-02', '2020-01-01', 2, /the earlier first/],
-    ['2020-01-01', '2020-01-02', 2, /more than 10000: choose a shorter period/],
+    ['2020-01-01', '2020-01-02', 2, /more than 10000 ticks: choose a shorter period/],
   ] as const) {
     const result = await run('backfill', 'often', from, to)
     assert.match(result.said, says)
