@@ -1,8 +1,8 @@
 /**
- * The workflow of a batch operation: applies one order to every actor that matches a query, page by page.
+ * The workflow of a batch operation: applies one operation to every actor that matches a query, page by page.
  *
  * Each page is recorded before anything is sent, so a retry sends the same commands to the same actors, which
- * deduplicate them. Each actor is checked against the query again in the step that applies the order.
+ * deduplicate them. Each actor is checked against the query again in the step that applies the operation.
  */
 
 import type { Address } from '../../../actors/model/address.js'
@@ -23,7 +23,7 @@ import { activity } from '../../../machines/invoke/activity.js'
 /** The prefix avoids accidental collisions with user types. */
 export const BATCH_TYPE = 'perdure:batch'
 
-/** Actors per page. The order is sent to all of them concurrently. */
+/** Actors per page. The operation is sent to all of them concurrently. */
 const PAGE_ACTORS = 100
 /** Pages before `continueAsNew`. Bounds the recorded steps, which are all read when the batch is loaded. */
 const PAGES_MAX = 50
@@ -34,18 +34,20 @@ const isEvent: Check = event =>
   typeof (event as { type?: unknown } | null)?.type === 'string'
     ? undefined
     : "must be an event with a 'type'"
-const orders = { send: isEvent, terminate: isText, retry: isOneOf(true), upgrade: isOneOf(true) }
+const operations = { send: isEvent, terminate: isText, retry: isOneOf(true), upgrade: isOneOf(true) }
 
 const isBatch = hasFields({
   query: hasFields({ type: isText }, { ...filterFields, quarantined: isOneOf(true, false) }),
   order: order => {
     const given = Object.values(order ?? {})
     const isSingle = given.length === 1 && given[0] !== undefined
-    return isSingle ? hasFields({}, orders)(order) : `must have one of ${Object.keys(orders).join(', ')}`
+    return isSingle
+      ? hasFields({}, operations)(order)
+      : `must have one of ${Object.keys(operations).join(', ')}`
   },
 })
 
-export function batchActor(reach: () => BatchAccess) {
+export function batchActor(access: () => BatchAccess) {
   return workflow({
     type: BATCH_TYPE,
     version: '1',
@@ -53,12 +55,12 @@ export function batchActor(reach: () => BatchAccess) {
     types: { context: {} as BatchContext },
     context: { matched: 0, applied: 0, failed: 0 } as BatchContext,
     actors: {
-      find: activity<FindReply, FindRequest>(({ input }) => reach().find(input), {
+      find: activity<FindReply, FindRequest>(({ input }) => access().find(input), {
         retry: { attempts: 1_000, nonRetryable: ['NotFound', 'InvalidEvent'] },
       }),
       apply: activity<ApplyReply, ApplyRequest>(
         ({ input, attempt, signal }) =>
-          reach().apply(input, { isRepeat: attempt > 1, isLast: attempt >= ATTEMPTS, signal }),
+          access().apply(input, { isRepeat: attempt > 1, isLast: attempt >= ATTEMPTS, signal }),
         { retry: { attempts: ATTEMPTS }, attemptMs: 600_000 },
       ),
     },
@@ -66,10 +68,10 @@ export function batchActor(reach: () => BatchAccess) {
       const { context, key } = steps
       const now = position?.now ?? Date.now()
       let after = position?.after
-      const fitting = queryOf({ query, order })
+      const matching = queryOf({ query, order })
       Object.assign(context, position?.counts)
       for (let page = 0; page < PAGES_MAX; page++) {
-        const reply = yield* steps.find({ query: fitting, now, limit: PAGE_ACTORS, ...(after && { after }) })
+        const reply = yield* steps.find({ query: matching, now, limit: PAGE_ACTORS, ...(after && { after }) })
         const isChecked = 'actors' in reply
         const found = isChecked ? reply.actors : reply
         if (isChecked) context.skipped ??= 0
@@ -79,7 +81,7 @@ export function batchActor(reach: () => BatchAccess) {
           batch: key,
           actors: found,
           order,
-          ...(isChecked && { onlyIf: { query: fitting, now } }),
+          ...(isChecked && { onlyIf: { query: matching, now } }),
         })
         context.applied += applied
         if (skipped !== undefined) context.skipped = (context.skipped ?? 0) + skipped
@@ -98,7 +100,7 @@ export function batchActor(reach: () => BatchAccess) {
 
 export type BatchActor = ReturnType<typeof batchActor>
 
-/** The query with the defaults of its order. */
+/** The query with the defaults of its operation. */
 export function queryOf({ query, order }: BatchInput): BatchQuery {
   return 'retry' in order ? { retrying: true, ...query } : query
 }
@@ -112,11 +114,11 @@ export interface BatchQuery {
   readonly type: string
   readonly state?: string
   readonly tag?: string
-  /** Default: `active`, since ended actors accept no orders. */
+  /** Default: `active`, since ended actors accept no operations. */
   readonly status?: ActorStatus
   readonly version?: string
   readonly quarantined?: boolean
-  /** Defaults to true for a `retry` order. */
+  /** Defaults to true for a `retry` operation. */
   readonly retrying?: boolean
   readonly idleMs?: number
   readonly where?: Where
@@ -130,7 +132,7 @@ export interface BatchCounts {
   applied: number
   /** Actors that no longer matched when their turn came. */
   skipped: number
-  /** Actors that refused the order, had no transition for it, or were unreachable. */
+  /** Actors that refused the operation, had no transition for it, or were unreachable. */
   failed: number
 }
 
@@ -172,7 +174,7 @@ export interface ApplyRequest {
   readonly batch: string
   readonly actors: readonly Address[]
   readonly order: BatchOperation
-  /** What each actor must still match in the step that applies the order. */
+  /** What each actor must still match in the step that applies the operation. */
   readonly onlyIf?: Pick<FindRequest, 'query' | 'now'>
 }
 

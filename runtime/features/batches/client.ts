@@ -1,5 +1,5 @@
 /**
- * Starts batches, and applies their orders. A batch is an actor of a built-in type whose activities are clients of the runtime.
+ * Starts batches, and applies their operations. A batch is an actor of a built-in type whose activities are clients of the runtime.
  */
 
 import type { AnyActorLogic, EventFromLogic } from 'xstate'
@@ -33,10 +33,10 @@ import {
   queryOf,
 } from './batch-workflow.js'
 
-/** A fixed command id, so that restarting a batch with a different query or order is refused. */
+/** A fixed command id, so that restarting a batch with a different query or operation is refused. */
 export const BATCH_START_ID = 'batch'
 
-/** @throws InvalidEventError for an invalid query or order; IdConflictError for another batch of that id */
+/** @throws InvalidEventError for an invalid query or operation; IdConflictError for another batch of that id */
 export async function batchOf(
   service: ActorService,
   id: string,
@@ -66,7 +66,10 @@ export async function batchOf(
     service.limits,
   )
   const given = defined(query)
-  const input = { query: { ...given, type: of.type }, order: await admitOrder(address, of, order, service) }
+  const input = {
+    query: { ...given, type: of.type },
+    order: await admitOperation(address, of, order, service),
+  }
   await handle.start(input, { id: BATCH_START_ID })
   return handle
 }
@@ -88,13 +91,13 @@ interface BatchRequest {
 }
 
 /** The stored state has no `skipped` before the first page is found. */
-function withAllCounts(seen: CommittedState): DurableSnapshot<BatchActor['machine']> {
-  const snapshot = durableSnapshot<BatchActor['machine']>(seen)
+function withAllCounts(committed: CommittedState): DurableSnapshot<BatchActor['machine']> {
+  const snapshot = durableSnapshot<BatchActor['machine']>(committed)
   for (const counts of [snapshot.context, snapshot.output]) if (counts !== undefined) counts.skipped ??= 0
   return snapshot
 }
 
-async function admitOrder(
+async function admitOperation(
   batch: Address,
   { [behavior]: of }: Definition,
   order: BatchOperation,
@@ -122,7 +125,7 @@ export interface OwnClient {
 /** From this format on, the owner of every actor can check a query in the actor's step. */
 const CHECKING_FORMAT = 5
 
-/** What became of one actor. `again`: the page must be retried. */
+/** The outcome for one actor. `again`: the page must be retried. */
 type Outcome = 'applied' | 'skipped' | { readonly failure: string } | { readonly again: unknown }
 
 /** Implements the activities of batches with the runtime's own client. */
@@ -141,10 +144,11 @@ export function batchAccess({
       return format() >= CHECKING_FORMAT ? { actors } : actors
     },
     async apply({ batch, actors, order, onlyIf }, { isRepeat, isLast, signal }) {
-      // Stable across attempts, so that the order is applied once.
+      // Stable across attempts, so that the operation is applied once.
       const id = `${BATCH_TYPE}/${batch}`
-      const asked = onlyIf ?? (format() >= CHECKING_FORMAT ? await startedWith(service, batch) : undefined)
-      const filter = asked && filterOf(asked.query, asked.now)
+      const condition =
+        onlyIf ?? (format() >= CHECKING_FORMAT ? await startedWith(service, batch) : undefined)
+      const filter = condition && filterOf(condition.query, condition.now)
       const outcomes = await Promise.all(
         actors.map(async (address): Promise<Outcome> => {
           const behavior = bindings.current(idOf(address).type)

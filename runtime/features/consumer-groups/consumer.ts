@@ -1,6 +1,6 @@
 /**
  * A consumer of a group. It follows the group's state and the event log, and sends a `SYNC` when that would change something: one at a time, with
- * all results so far. An idle consumer sends nothing. While the runtime is away it tries again, until it is stopped.
+ * all results so far. An idle consumer sends nothing. While the runtime is unreachable it retries, until it is stopped.
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
@@ -31,21 +31,22 @@ interface ConsumerDeps extends DeliveryDeps {
   readonly leaseMs: number
 }
 
-/** What a consumer has while it reaches the runtime. */
+/** The state of a consumer while it is connected to the runtime. */
 interface Session {
   readonly buffer: EventBuffer
   newest: CommittedState
   /** When that state arrived, by the steady clock. The group's time is estimated from it, so clocks of machines may differ. */
-  seenAt: number
+  receivedAt: number
   failure?: unknown
 }
 
 /** @throws PerdureError `NotFound` unless it is a state of that generation of the group */
 export function groupStateIn(
-  seen: CommittedState | undefined,
+  committed: CommittedState | undefined,
   { address, generation }: { readonly address: Address; readonly generation: number },
 ): GroupState {
-  const state = seen?.snapshot.status === 'active' ? (seen.snapshot.context as GroupState) : undefined
+  const state =
+    committed?.snapshot.status === 'active' ? (committed.snapshot.context as GroupState) : undefined
   if (state?.source !== undefined && state.generation === generation) return state
   throw new PerdureError('NotFound', `${address}: the consumer group was removed`, { actorId: address })
 }
@@ -112,12 +113,12 @@ export class GroupConsumer implements Consumer {
         await this.#runSession()
       } catch (error) {
         if (this.#phase !== 'running') break
-        const facts = { group: name, error: toErrorValue(error) }
+        const fields = { group: name, error: toErrorValue(error) }
         if (!(error instanceof PerdureError) || !(error.retryable || error.code === 'Unavailable')) {
-          logger?.warn(facts, 'a consumer has ended with an error')
+          logger?.warn(fields, 'a consumer has ended with an error')
           return error as Error
         }
-        if (this.#failures === 1) logger?.warn(facts, 'a consumer cannot reach its group and keeps trying')
+        if (this.#failures === 1) logger?.warn(fields, 'a consumer cannot reach its group and keeps trying')
         // The first retry is immediate, so that a crash under a virtual clock needs no time to pass.
         if (this.#failures > 0)
           await this.#wait(Math.min(RECONNECT_MS_MAX, RECONNECT_INITIAL_MS * 2 ** this.#failures))
@@ -137,9 +138,9 @@ export class GroupConsumer implements Consumer {
     const session = this.#open(await this.#sync(0))
     const stops = [() => session.buffer.close(), service.onEnd(error => this.#fail(session, error))]
     try {
-      const watch = service.watch(address, seen => this.#see(session, seen))
+      const watch = service.watch(address, committed => this.#receive(session, committed))
       stops.push(watch.stop)
-      this.#see(session, (await watch.now) ?? session.newest)
+      this.#receive(session, (await watch.now) ?? session.newest)
       while (await this.#step(session)) {
         // Results of this turn go into one `SYNC`.
         this.isAboutToAct = true
@@ -162,14 +163,14 @@ export class GroupConsumer implements Consumer {
       },
       onFailed: error => this.#fail(session, error),
     })
-    const session: Session = { buffer, newest, seenAt: service.clock.elapsed() }
+    const session: Session = { buffer, newest, receivedAt: service.clock.elapsed() }
     return session
   }
 
-  #see(session: Session, seen: CommittedState): void {
-    if (seen.seq <= session.newest.seq) return
-    session.newest = seen
-    session.seenAt = this.#deps.service.clock.elapsed()
+  #receive(session: Session, committed: CommittedState): void {
+    if (committed.seq <= session.newest.seq) return
+    session.newest = committed
+    session.receivedAt = this.#deps.service.clock.elapsed()
     this.#wakeup.notify()
   }
 
@@ -181,14 +182,14 @@ export class GroupConsumer implements Consumer {
   /** Acts on the newest state, then sends one `SYNC` or waits. Returns false at the end. */
   async #step(session: Session): Promise<boolean> {
     if (session.failure !== undefined) throw session.failure
-    const { buffer, newest, seenAt } = session
+    const { buffer, newest, receivedAt } = session
     const state = groupStateIn(newest, this.#deps)
     buffer.update(state)
     this.#updateLeases(state, session)
     if (this.#isDone()) return false
     const concurrency = this.#phase === 'running' ? this.#deps.concurrency : 0
     const elapsed = this.#deps.service.clock.elapsed()
-    const now = Math.max(newest.at, state.syncedAt ?? 0) + elapsed - seenAt
+    const now = Math.max(newest.at, state.syncedAt ?? 0) + elapsed - receivedAt
     const dueInMs = available(state, this.#id).map(({ dueAt = now }) => dueAt - now)
     const reports =
       buffer.hasNews &&
@@ -199,14 +200,14 @@ export class GroupConsumer implements Consumer {
       waitsMs.push(...(reports ? [0] : dueInMs), ...state.leases.map(({ expiresAt }) => expiresAt - now))
     const waitMs = this.#results.length > 0 ? 0 : Math.min(...waitsMs)
     if (waitMs > 0) await this.#wait(waitMs)
-    else this.#see(session, await this.#sync(concurrency, reports ? buffer : undefined))
+    else this.#receive(session, await this.#sync(concurrency, reports ? buffer : undefined))
     return true
   }
 
   async #sync(concurrency: number, buffer?: EventBuffer): Promise<CommittedState> {
     const { service, address, generation, leaseMs } = this.#deps
     const results = this.#results.slice(0, PENDING_MAX)
-    const seen = await sendToGroup(service, address, {
+    const committed = await sendToGroup(service, address, {
       type: 'SYNC',
       at: service.clock.now(),
       consumer: this.#id,
@@ -224,7 +225,7 @@ export class GroupConsumer implements Consumer {
       this.#cancelExpiry = service.clock.after(leaseMs, () =>
         this.#abortLeases('the lease could not be renewed'),
       )
-    return seen
+    return committed
   }
 
   #updateLeases(state: GroupState, session: Session): void {
@@ -271,7 +272,7 @@ export class GroupConsumer implements Consumer {
     for (const controller of this.#leases.values()) controller?.abort(new UnavailableError(why))
   }
 
-  /** Until something happens, at most that long. */
+  /** Waits for a wakeup, at most `ms`. */
   async #wait(ms: number): Promise<void> {
     const { clock } = this.#deps.service
     const cancel = Number.isFinite(ms) ? clock.after(Math.ceil(ms), this.#wakeup.notify) : undefined

@@ -18,7 +18,7 @@ import type { EventDelivery } from './types.js'
 export interface DeliveryDeps {
   readonly service: ActorService
   readonly logger: HostLogger | undefined
-  /** Of the group's actor. */
+  /** The address of the group's actor. */
   readonly address: Address
   readonly name: string
   readonly generation: number
@@ -60,8 +60,8 @@ export async function deliver(
   } catch (thrown) {
     lease.throwIfAborted()
     const { error, stack, retry, retryAfterMs = 0 } = failureOf(thrown, policy, undefined)
-    const facts = { group: name, actor: logged.address, event: logged.event.type, attempt }
-    logger?.warn({ ...facts, error: { ...error, stack } }, 'the handler of a consumer group failed')
+    const fields = { group: name, actor: logged.address, event: logged.event.type, attempt }
+    logger?.warn({ ...fields, error: { ...error, stack } }, 'the handler of a consumer group failed')
     if (retry && attempt < policy.attempts)
       return { outcome: 'failed', delayMs: Math.max(retryAfterMs, backoffMs(policy, offset, attempt)) }
     return giveUp(pending, logged, `${what} failed in attempt ${attempt}: ${error.message}`, deps)

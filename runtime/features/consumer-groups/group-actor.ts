@@ -16,7 +16,7 @@ import { defineActor } from '../../../machines/define/define-actor.js'
 
 export const GROUP_TYPE = 'perdure:group'
 
-/** Retried dead letters may fill the state up to this size, which leaves room for all other pending events. */
+/** Retried dead letters may fill the state up to this size, which leaves space for all other pending events. */
 const RETRIED_BYTES_MAX = 640 * 1024
 
 interface Create {
@@ -217,10 +217,10 @@ function withRange(state: GroupState, range: LogRange | undefined): GroupState {
 }
 
 function withNewLeases(state: GroupState, { consumer, concurrency, leaseMs }: Sync, now: number): GroupState {
-  const room = Math.max(0, concurrency - leasesOf(state, consumer).size)
+  const capacity = Math.max(0, concurrency - leasesOf(state, consumer).size)
   const due = available(state, consumer).filter(event => (event.dueAt ?? 0) <= now)
   const suspect = due.find(isSuspect)
-  const firsts = due.filter(event => event === suspect || !isSuspect(event)).slice(0, room)
+  const firsts = due.filter(event => event === suspect || !isSuspect(event)).slice(0, capacity)
   if (firsts.length === 0) return state
   let { lastLease } = state
   // An event that has failed is leased alone, so that a later one cannot cost it further attempts.

@@ -45,7 +45,7 @@ export interface StartRequest extends Pick<SchedulePlan, 'type' | 'input'> {
     readonly earlierTypes: readonly string[]
     /** Whether the ticks are skipped if there is an active actor; otherwise they wait. */
     readonly skips: boolean
-    /** The key of an actor that the first tick waits for all the same. */
+    /** The key of an actor that the first tick still waits for. */
     readonly waitsFor?: string | undefined
   }
 }
@@ -67,13 +67,13 @@ export interface Started {
   readonly deferred?: number
 }
 
-export function scheduleActivities(reach: () => ScheduleAccess): ReadonlyMap<string, ActivitySource> {
+export function scheduleActivities(access: () => ScheduleAccess): ReadonlyMap<string, ActivitySource> {
   const policy = activityPolicy({ retry: { attempts: ATTEMPTS, nonRetryable: [...NON_RETRYABLE] } })
   const source = (run: ActivitySource['run']): ActivitySource => ({ kind: 'activity', run, policy })
   return new Map([
     ['planTicks', source(async ({ input }) => plan(input as PlanRequest))],
-    ['countTicks', source(({ input }) => count(reach(), input as CountRequest))],
-    ['startTicks', source(call => new Starter(reach(), call).run())],
+    ['countTicks', source(({ input }) => count(access(), input as CountRequest))],
+    ['startTicks', source(call => new Starter(access(), call).run())],
   ])
 }
 
@@ -84,14 +84,14 @@ export function tickOf(id: string, at: number): Tick {
 }
 
 async function count(
-  reach: ScheduleAccess,
+  access: ScheduleAccess,
   { id, type, waiting, ...period }: CountRequest,
 ): Promise<Counted> {
   const inRuns = waiting.map(isInRun)
   const ticks = backfillTicks(period)
     .filter(at => !inRuns.some(has => has(at)))
     .map(at => tickOf(id, at))
-  return { period, ticks: ticks.length - (await existing(reach, type, ticks, PAGE_KEYS_MAX)).size }
+  return { period, ticks: ticks.length - (await existing(access, type, ticks, PAGE_KEYS_MAX)).size }
 }
 
 function isInRun({ pattern, after, until, times }: Run): (at: number) => boolean {
@@ -102,7 +102,7 @@ function isInRun({ pattern, after, until, times }: Run): (at: number) => boolean
 
 /** The keys of the ticks that have an actor. @param ticks in ascending order */
 async function existing(
-  reach: ScheduleAccess,
+  access: ScheduleAccess,
   type: string,
   ticks: readonly Tick[],
   limit: number,
@@ -111,7 +111,7 @@ async function existing(
   for (let index = 0; index < ticks.length; ) {
     const { key: first } = ticks[index]!
     // A key sorts after those of the triggers within its second, and `Y` between them.
-    const page = await reach.keys(type, `${first.slice(0, -1)}Y`, limit)
+    const page = await access.keys(type, `${first.slice(0, -1)}Y`, limit)
     const keys = new Set(page)
     const last = page.length === 0 ? undefined : encodeToken(page.at(-1)!)
     do {
@@ -129,14 +129,14 @@ type Outcome = boolean | { readonly failure: string }
 
 /** One attempt to start ticks. */
 class Starter {
-  readonly #reach: ScheduleAccess
+  readonly #access: ScheduleAccess
   readonly #request: StartRequest
   readonly #commandId: string
   readonly #isLastAttempt: boolean
   #existing: ReadonlySet<string> = new Set()
 
-  constructor(reach: ScheduleAccess, { input, idempotencyKey, attempt }: ActivityCall) {
-    this.#reach = reach
+  constructor(access: ScheduleAccess, { input, idempotencyKey, attempt }: ActivityCall) {
+    this.#access = access
     this.#request = input as StartRequest
     this.#commandId = `schedule.${digest(idempotencyKey)}`
     this.#isLastAttempt = attempt >= ATTEMPTS
@@ -147,8 +147,8 @@ class Starter {
     if (!('kind' in given)) return this.#startAll(given, 0)
     const ticks = (given.times ?? ticksOf(given, TICKS_MAX)).map(at => tickOf(id, at))
     const end = ticks.length < TICKS_MAX ? given.until : ticks.at(-1)!.at
-    if (exclusive !== undefined || this.#reach.reopens(type))
-      this.#existing = await existing(this.#reach, type, ticks, ticks.length)
+    if (exclusive !== undefined || this.#access.reopens(type))
+      this.#existing = await existing(this.#access, type, ticks, ticks.length)
     const index = ticks.findIndex(({ key }) => !this.#existing.has(key))
     if (exclusive === undefined || index === -1) return this.#startAll(ticks, end)
     const tick = ticks[index]!
@@ -176,7 +176,7 @@ class Starter {
     let found: ActorId | undefined
     for (const type of [this.#request.type, ...earlierTypes])
       for (let after = prefix, limit = 2; after.startsWith(prefix); limit = TICKS_MAX) {
-        const page = await this.#reach.keys(type, after, limit, 'active')
+        const page = await this.#access.keys(type, after, limit, 'active')
         for (const key of page) {
           if (!key.startsWith(prefix) || !TIME.test(key.slice(prefix.length))) continue
           found = { type, key }
@@ -202,15 +202,15 @@ class Starter {
   async #start({ at, key }: Tick): Promise<Outcome> {
     const { id, type, input } = this.#request
     const exists = this.#existing.has(key)
-    if (exists && this.#reach.reopens(type)) return false
+    if (exists && this.#access.reopens(type)) return false
     try {
-      return await this.#reach.start({ type, key }, { ...input, at }, this.#commandId)
+      return await this.#access.start({ type, key }, { ...input, at }, this.#commandId)
     } catch (thrown) {
       if (!(thrown instanceof PerdureError) || thrown.retryable) throw thrown
       if (exists) return false
       if (!FINAL.includes(thrown.code) && !this.#isLastAttempt) throw thrown
       const error = toErrorValue(thrown)
-      this.#reach.warn({ schedule: id, type, key, error }, 'a schedule could not start the actor of a tick')
+      this.#access.warn({ schedule: id, type, key, error }, 'a schedule could not start the actor of a tick')
       return { failure: error.message }
     }
   }

@@ -45,7 +45,7 @@ const OPTIONS = new OptionNames<ScheduleOptions<AnyActorLogic>>(
       suspend: PAUSE,
       args: "give an object as 'input'",
     },
-    // A listed schedule may be given back with a change.
+    // A listed schedule may be passed back with a change.
     ignored: { paused: PAUSE, started: 'it is a read-only count that schedules() returns' },
   },
 )
@@ -277,7 +277,7 @@ const WAIT_MS = 3_600_000
  * Actors for which a wait of format 4 has just ended at once. Its result lets the schedule go on in format 5, without an activity.
  * Only a schedule that asks again has to stay in format 4.
  */
-const answeredAtOnce = new WeakMap<ActorService, Set<Address>>()
+const endedAtOnce = new WeakMap<ActorService, Set<Address>>()
 
 /** Implements the activities of schedules with the runtime's own client. */
 export function scheduleAccess(service: ActorService, bindings: Bindings): ScheduleAccess {
@@ -316,9 +316,9 @@ export function scheduleAccess(service: ActorService, bindings: Bindings): Sched
     async ended({ type, key }, signal) {
       const handle = handleOf(type, key)
       if ((await handle.getSnapshot()) === undefined) return true
-      const answered = answeredAtOnce.get(service) ?? new Set()
+      const answered = endedAtOnce.get(service) ?? new Set()
       if (!answered.delete(handle.id)) {
-        answeredAtOnce.set(service, answered.add(handle.id))
+        endedAtOnce.set(service, answered.add(handle.id))
         return false
       }
       try {

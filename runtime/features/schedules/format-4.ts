@@ -18,8 +18,8 @@ import type {
   Tick,
 } from './types.js'
 
-export function format4Machine(reach: () => ScheduleAccess) {
-  const parts = scheduleSetup(reach)
+export function format4Machine(access: () => ScheduleAccess) {
+  const parts = scheduleSetup(access)
   return parts.createMachine({
     id: 'schedule',
     type: 'parallel',
@@ -254,7 +254,7 @@ const listing = activity<readonly number[], { readonly pattern: Pattern } & Back
   { retry: { attempts: ATTEMPTS, nonRetryable: ['RangeError'] } },
 )
 
-function scheduleSetup(reach: () => ScheduleAccess) {
+function scheduleSetup(access: () => ScheduleAccess) {
   return setup({
     types: {
       context: {} as ScheduleContext,
@@ -264,11 +264,11 @@ function scheduleSetup(reach: () => ScheduleAccess) {
     actors: {
       plan: reading,
       list: listing,
-      begin: activity<boolean, BeginRequest>(({ input }) => reach().begin(input), {
+      begin: activity<boolean, BeginRequest>(({ input }) => access().begin(input), {
         retry: { attempts: ATTEMPTS, nonRetryable: ['InvalidEvent', 'StepFailed'] },
       }),
       ended: activity<boolean, { readonly type: string; readonly key: string }>(
-        ({ input, signal }) => reach().ended(input, signal),
+        ({ input, signal }) => access().ended(input, signal),
         { attemptMs: 2 * 3_600_000 },
       ),
     },

@@ -67,14 +67,14 @@ const schemas = {
   },
 }
 
-export function scheduleActor(reach: () => ScheduleAccess) {
+export function scheduleActor(access: () => ScheduleAccess) {
   const definition = defineActor({
     type: SCHEDULE_TYPE,
-    machine: format4Machine(reach),
+    machine: format4Machine(access),
     version: '1',
     schemas,
   })
-  const logic = scheduleLogic(definition[behavior].logic, reach)
+  const logic = scheduleLogic(definition[behavior].logic, access)
   return {
     ...definition,
     [behavior]: { ...definition[behavior], logic, fingerprint: FINGERPRINT },
@@ -84,8 +84,8 @@ export function scheduleActor(reach: () => ScheduleAccess) {
 export type ScheduleActor = ReturnType<typeof scheduleActor>
 
 /** States are snapshots of the machine of format 4, whichever rules made them. */
-function scheduleLogic(machine: ActorLogic, reach: () => ScheduleAccess): ActorLogic {
-  const activities = scheduleActivities(reach)
+function scheduleLogic(machine: ActorLogic, access: () => ScheduleAccess): ActorLogic {
+  const activities = scheduleActivities(access)
   const finished = (step: ScheduleStep, handled: boolean): Step<unknown> => {
     const value = step.finish()
     return { state: machine.decode(encode([value, step.context])), effects: step.effects, handled }

@@ -43,7 +43,7 @@ export interface Backfill {
   readonly runsInPause?: boolean
 }
 
-/** What every format has, and what clients read. */
+/** The fields that every format has, and that clients read. */
 export interface ScheduleContext {
   readonly id: string
   readonly plan: SchedulePlan
