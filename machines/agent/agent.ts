@@ -155,16 +155,16 @@ class AgentActorLogic implements Logic {
 
   step(state: WorkflowState, stimulus: Stimulus, context: StepContext): Step<WorkflowState> {
     if (state.recorded.length > 0) return this.#workflow.step(state, stimulus, context)
-    const transition = new Transition(this.#rules, state.seen.context as AgentData, context)
-    const handled = state.seen.status === 'active' && transition.apply(stimulus)
+    const transition = new Transition(this.#rules, state.data.context as AgentData, context)
+    const handled = state.data.status === 'active' && transition.apply(stimulus)
     return handled ? stepOf(transition) : { state, effects: [], handled }
   }
 
   cancel(state: WorkflowState, context: StepContext): Step<WorkflowState> {
-    if (state.recorded.length > 0 || state.seen.status !== 'active')
+    if (state.recorded.length > 0 || state.data.status !== 'active')
       return this.#workflow.cancel!(state, context)
-    const seen = { ...state.seen, status: 'stopped', waits: [], receives: [] } as const
-    return { state: { ...state, seen }, effects: [], handled: true }
+    const data = { ...state.data, status: 'stopped', waits: [], receives: [] } as const
+    return { state: { ...state, data }, effects: [], handled: true }
   }
 
   get sourceNames(): readonly string[] {
@@ -181,7 +181,7 @@ class AgentActorLogic implements Logic {
 }
 
 function stepOf(transition: Transition): Step<WorkflowState> {
-  const state = { recorded: RecordedSteps.none(), seen: transition.finish() }
+  const state = { recorded: RecordedSteps.none(), data: transition.finish() }
   return { state, effects: transition.effects, handled: true, isUnseen: true }
 }
 
@@ -193,7 +193,7 @@ const agentMigration: Migration = {
     if (stored?.recorded.length !== 0)
       throw new InvalidEventError(address, 'an agent of format 4', 'another kind of actor')
     // A tool call names what runs it, and the new version may not have that.
-    const calls = (stored.seen.context as AgentData).answer?.calls ?? []
+    const calls = (stored.data.context as AgentData).answer?.calls ?? []
     const open = calls.filter(one => one.state !== 'running').map(one => ({ id: one.toolCallId }))
     assertNotRunning(address, [...invocations, ...children, ...open])
     return null

@@ -27,7 +27,7 @@ export interface History {
 /** To be called before the activity's first `await`: later its shard may have moved. */
 export function readHistory(call: ActivityCall, tokensMax: number): History {
   const actor = actorOf(call)
-  const data = readWorkflowState(call.storedState!(actor)!).seen.context as AgentData
+  const data = readWorkflowState(call.storedState!(actor)!).data.context as AgentData
   const { logic } = pageDefinition[behavior]
   const readPage = (id: string | undefined) => {
     const bytes = id === undefined ? undefined : call.storedState!(childAddress(actor, id))

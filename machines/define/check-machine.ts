@@ -16,8 +16,8 @@ import {
   actionsOf,
   guardsOf,
   isBuiltin,
+  locationOf,
   nameOf,
-  placeOf,
   statesOf,
   type TransitionPart,
 } from './machine-parts.js'
@@ -28,9 +28,9 @@ export function checkMachine(machine: AnyStateMachine): void {
   checkOnce(machine, new Set())
 }
 
-function checkOnce(machine: AnyStateMachine, seen: Set<AnyStateMachine>): void {
-  if (seen.has(machine)) return
-  seen.add(machine)
+function checkOnce(machine: AnyStateMachine, visited: Set<AnyStateMachine>): void {
+  if (visited.has(machine)) return
+  visited.add(machine)
   const problems = new Problems(`machine '${machine.id}'`)
   const { logics } = inertMachine(machine)
   checkSources(machine, logics, problems)
@@ -40,7 +40,7 @@ function checkOnce(machine: AnyStateMachine, seen: Set<AnyStateMachine>): void {
   checkAlways(machine, problems)
   checkContext(machine, problems)
   problems.assertNone()
-  for (const logic of logics.values()) if (isMachine(logic)) checkOnce(logic, seen)
+  for (const logic of logics.values()) if (isMachine(logic)) checkOnce(logic, visited)
 }
 
 function checkSources(
@@ -78,18 +78,18 @@ function checkEvents(machine: AnyStateMachine, problems: Problems): void {
     for (const type of Object.keys(node.config.on ?? {})) {
       if (!mayListenFor(type))
         problems.add(
-          placeOf(node),
+          locationOf(node),
           `listens for '${type}', which is reserved: use onDone, onError, onSnapshot, after, or an event name of your own`,
         )
       if (hasMisplacedWildcard(type))
         problems.add(
-          placeOf(node),
+          locationOf(node),
           `listens for '${type}', which matches no event: '*' stands alone or after the last dot, as in 'order.*'`,
         )
     }
     if ((node.config as { route?: unknown }).route !== undefined)
       problems.add(
-        placeOf(node),
+        locationOf(node),
         "has a route, whose event 'xstate.route' is reserved: use an event name of your own",
       )
   }
@@ -105,11 +105,11 @@ function hasMisplacedWildcard(type: string): boolean {
  * stopped by `microstepsMax` at run time.
  */
 function checkAlways(machine: AnyStateMachine, problems: Problems): void {
-  const settled = new Set<AnyStateNode>()
+  const checked = new Set<AnyStateNode>()
   for (const leaf of statesOf(machine).filter(isLeaf)) {
     const path: AnyStateNode[] = []
     let at: AnyStateNode | undefined = leaf
-    while (at !== undefined && !settled.has(at)) {
+    while (at !== undefined && !checked.has(at)) {
       if (path.includes(at)) {
         report(path.slice(path.indexOf(at)), problems)
         break
@@ -117,7 +117,7 @@ function checkAlways(machine: AnyStateMachine, problems: Problems): void {
       path.push(at)
       at = next(at)
     }
-    for (const each of path) settled.add(each)
+    for (const each of path) checked.add(each)
   }
 }
 
@@ -153,8 +153,11 @@ function changesState(action: unknown): boolean {
 
 function report(cycle: readonly AnyStateNode[], problems: Problems): void {
   const [first] = cycle
-  const way = [...cycle, first].map(node => `'${node?.id}'`).join(' → ')
-  problems.add(placeOf(first as AnyStateNode), `has an always without a guard that never settles: ${way}`)
+  const route = [...cycle, first].map(node => `'${node?.id}'`).join(' → ')
+  problems.add(
+    locationOf(first as AnyStateNode),
+    `has an endless loop of always transitions without a guard: ${route}`,
+  )
 }
 
 /** An invocation as XState has resolved it, with `id` and the name of its source. */
@@ -165,7 +168,7 @@ interface Invocation {
   readonly onSnapshot?: unknown
 }
 
-const shared =
+const NO_SYSTEM =
   'there is no actor system shared in memory. Send to a child by its id, to another actor by ref(type, key), or pass a reference in its input'
 
 /**
@@ -183,7 +186,7 @@ function checkChildren(
       const same = invoking.find(other => other.id === invocation.id && mayCoexist(other.node, node))
       if (same !== undefined)
         problems.add(
-          placeOf(node),
+          locationOf(node),
           `invokes under the id '${invocation.id}', as state '${same.node.id}' does, and both can be active at once`,
         )
       invoking.push({ node, id: invocation.id })
@@ -200,35 +203,35 @@ function checkInvocation(
   try {
     childAddress('type/key', id)
   } catch (error) {
-    problems.add(placeOf(node), `invokes under the id '${id}': ${(error as Error).message}`)
+    problems.add(locationOf(node), `invokes under the id '${id}': ${(error as Error).message}`)
   }
   if (systemId !== undefined)
-    problems.add(placeOf(node), `invokes with systemId '${String(systemId)}': ${shared}`)
+    problems.add(locationOf(node), `invokes with systemId '${String(systemId)}': ${NO_SYSTEM}`)
   const logic = logics.get(src)
   if (onSnapshot !== undefined && logic !== undefined && isTask(logic))
     problems.add(
-      placeOf(node),
-      `listens by onSnapshot to '${src}', which has no snapshots: only a child machine, reducer or store has`,
+      locationOf(node),
+      `has onSnapshot for '${src}', which has no snapshots: only child machines, reducers and stores have them`,
     )
 }
 
 function checkSpawns(machine: AnyStateMachine, problems: Problems): void {
-  for (const { place, part } of actionsOf(machine)) {
+  for (const { location, part } of actionsOf(machine)) {
     if (!isBuiltin(part) || part.type !== 'xstate.spawnChild') continue
     const inline = typeof part.src !== 'string'
     const what = inline ? 'logic given inline' : `'${part.src}'`
     if (inline)
       problems.add(
-        place,
-        'spawns logic given inline: name it in setup({ actors }) and spawn it by that name, so that it can be found again after a restart',
+        location,
+        'spawns logic given inline: name it in setup({ actors }) and spawn it by that name, so that it can be restored after a restart',
       )
     if (part.id === undefined)
       problems.add(
-        place,
+        location,
         `spawns ${what} by spawnChild without an id: give it one, so that it can be addressed and stopped`,
       )
     if (part.systemId !== undefined)
-      problems.add(place, `spawns ${what} with systemId '${String(part.systemId)}': ${shared}`)
+      problems.add(location, `spawns ${what} with systemId '${String(part.systemId)}': ${NO_SYSTEM}`)
   }
 }
 
@@ -240,14 +243,14 @@ function isTask(logic: AnyActorLogic): boolean {
 
 /** Whether both states can be active at the same time. */
 function mayCoexist(one: AnyStateNode, other: AnyStateNode): boolean {
-  const above = new Set(lineOf(one))
-  const meeting = lineOf(other).find(node => above.has(node))
-  return meeting === one || meeting === other || meeting?.type === 'parallel'
+  const above = new Set(ancestryOf(one))
+  const ancestor = ancestryOf(other).find(node => above.has(node))
+  return ancestor === one || ancestor === other || ancestor?.type === 'parallel'
 }
 
 /** The state and its ancestors, innermost first. */
-function lineOf(node: AnyStateNode): AnyStateNode[] {
-  return node.parent === undefined ? [node] : [node, ...lineOf(node.parent)]
+function ancestryOf(node: AnyStateNode): AnyStateNode[] {
+  return node.parent === undefined ? [node] : [node, ...ancestryOf(node.parent)]
 }
 
 /**
@@ -257,71 +260,71 @@ function lineOf(node: AnyStateNode): AnyStateNode[] {
 function checkNames(machine: AnyStateMachine, problems: Problems): void {
   checkActors(machine, problems)
   checkActions(machine, problems)
-  for (const { place, part } of guardsOf(machine)) checkGuard(machine, place, part, problems, new Set())
+  for (const { location, part } of guardsOf(machine)) checkGuard(machine, location, part, problems, new Set())
   checkDelays(machine, problems)
 }
 
 function checkActors(machine: AnyStateMachine, problems: Problems): void {
-  const missing = (place: string, src: unknown) => {
+  const missing = (location: string, src: unknown) => {
     if (typeof src === 'string' && !Object.hasOwn(machine.implementations.actors, src))
-      problems.add(place, `invokes the actor '${src}', which setup({ actors }) does not have`)
+      problems.add(location, `invokes the actor '${src}', which setup({ actors }) does not have`)
   }
   for (const node of statesOf(machine)) {
     const { invoke } = node.config
-    for (const each of invoke === undefined ? [] : [invoke].flat()) missing(placeOf(node), each.src)
+    for (const each of invoke === undefined ? [] : [invoke].flat()) missing(locationOf(node), each.src)
   }
-  for (const { place, part } of actionsOf(machine))
-    if (isBuiltin(part) && part.type === 'xstate.spawnChild') missing(place, part.src)
+  for (const { location, part } of actionsOf(machine))
+    if (isBuiltin(part) && part.type === 'xstate.spawnChild') missing(location, part.src)
 }
 
 function checkActions(machine: AnyStateMachine, problems: Problems): void {
-  for (const { place, part } of actionsOf(machine)) {
+  for (const { location, part } of actionsOf(machine)) {
     const name = nameOf(part)
     if (name !== undefined)
-      problems.add(place, `runs the action '${name}', which setup({ actions }) does not have`)
+      problems.add(location, `runs the action '${name}', which setup({ actions }) does not have`)
   }
 }
 
 function checkGuard(
   machine: AnyStateMachine,
-  place: string,
+  location: string,
   guard: unknown,
   problems: Problems,
-  seen: ReadonlySet<string>,
+  visited: ReadonlySet<string>,
 ): void {
   const name = nameOf(guard)
   if (name === undefined) {
     const inner = (guard as { guards?: readonly unknown[] } | undefined)?.guards ?? []
-    for (const each of inner) checkGuard(machine, place, each, problems, seen)
+    for (const each of inner) checkGuard(machine, location, each, problems, visited)
     return
   }
-  if (seen.has(name)) return
+  if (visited.has(name)) return
   const found = (machine.implementations.guards as Record<string, unknown>)[name]
   if (found === undefined)
-    problems.add(place, `asks the guard '${name}', which setup({ guards }) does not have`)
-  else checkGuard(machine, place, found, problems, new Set(seen).add(name))
+    problems.add(location, `uses the guard '${name}', which setup({ guards }) does not have`)
+  else checkGuard(machine, location, found, problems, new Set(visited).add(name))
 }
 
 function checkDelays(machine: AnyStateMachine, problems: Problems): void {
   const delays = machine.implementations.delays as Record<string, unknown>
-  const check = (place: string, name: string) => {
+  const check = (location: string, name: string) => {
     if (!Object.hasOwn(delays, name))
       problems.add(
-        place,
+        location,
         `waits for the delay '${name}', which setup({ delays }) does not have: XState would fire at once`,
       )
     else if (typeof delays[name] !== 'number' && typeof delays[name] !== 'function')
       problems.add(
-        place,
+        location,
         `waits for the delay '${name}', which is ${typeof delays[name]}: expected milliseconds or a function`,
       )
   }
   for (const node of statesOf(machine))
     for (const key of Object.keys(node.config.after ?? {}))
-      if (Number.isNaN(Number(key))) check(`${placeOf(node)} after`, key)
+      if (Number.isNaN(Number(key))) check(`${locationOf(node)} after`, key)
   // The actions that `after` is converted to are reported above.
-  for (const { place, part } of actionsOf(machine))
-    if (isBuiltin(part) && typeof part.delay === 'string' && !isAfter(part.id)) check(place, part.delay)
+  for (const { location, part } of actionsOf(machine))
+    if (isBuiltin(part) && typeof part.delay === 'string' && !isAfter(part.id)) check(location, part.delay)
 }
 
 function isAfter(id: unknown): boolean {

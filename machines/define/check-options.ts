@@ -1,5 +1,6 @@
 /**
- * Checks the general options of a definition: name, version, older versions, policies.
+ * Checks the general options of a definition: name, version, older versions, policies. Also recognizes a machine that was
+ * made with a second copy of xstate.
  */
 
 import { createRequire } from 'node:module'
@@ -40,23 +41,24 @@ export function checkOptions(type: string, options: Options, kind?: 'workflow'):
   else if (options.machine !== undefined && !isMachine(options.machine))
     problems.add(
       'machine',
-      otherXstate(options.machine) ?? `expected what createMachine gives, found ${shown(options.machine)}`,
+      otherXstate(options.machine) ??
+        `expected the result of createMachine, found ${formatted(options.machine)}`,
     )
   if (options.version !== undefined && !isVersion(options.version))
-    problems.add('version', `expected 1 to 64 visible ASCII characters, found ${shown(options.version)}`)
+    problems.add('version', `expected 1 to 64 visible ASCII characters, found ${formatted(options.version)}`)
   checkPrevious(type, options, problems)
   if (options.migrate !== undefined && typeof options.migrate !== 'function')
-    problems.add('migrate', `expected a function of the old state, found ${shown(options.migrate)}`)
+    problems.add('migrate', `expected a function of the old state, found ${formatted(options.migrate)}`)
   checkChoice('reopen', options.reopen, ['ended', 'failed'], problems)
   if (options.create !== undefined && typeof options.create !== 'function')
-    problems.add('create', `expected a function of the key, found ${shown(options.create)}`)
+    problems.add('create', `expected a function of the key, found ${formatted(options.create)}`)
   checkFunctions('selectors', options.selectors, problems)
   if (options.attributes !== undefined && typeof options.attributes !== 'function')
-    problems.add('attributes', `expected a function of the state, found ${shown(options.attributes)}`)
+    problems.add('attributes', `expected a function of the state, found ${formatted(options.attributes)}`)
   checkSchemas(options.schemas, problems)
   const { cancelEvent } = options
   if (cancelEvent !== undefined && typeof (cancelEvent as { type?: unknown } | null)?.type !== 'string')
-    problems.add('cancelEvent', `expected an event with a type, found ${shown(cancelEvent)}`)
+    problems.add('cancelEvent', `expected an event with a type, found ${formatted(cancelEvent)}`)
   checkChoice('unhandled', options.unhandled, ['ignore', 'refuse'], problems)
   checkChoice('executor', options.executor, ['compiled', 'reference'], problems)
   checkNumber('snapshotEvery', options.snapshotEvery, 1, problems)
@@ -72,7 +74,7 @@ function checkChoice(
   problems: Problems,
 ): void {
   if (found !== undefined && found !== one && found !== other)
-    problems.add(name, `expected '${one}' or '${other}', found ${shown(found)}`)
+    problems.add(name, `expected '${one}' or '${other}', found ${formatted(found)}`)
 }
 
 function checkKeep(keep: unknown, problems: Problems): void {
@@ -84,7 +86,7 @@ function checkKeep(keep: unknown, problems: Problems): void {
       `expected { entries }, { ms } or both, found '${name}'${suggestion(name, ['entries', 'ms'])}`,
     )
   if (entries === undefined && ms === undefined)
-    return problems.add('keep', `expected { entries }, { ms } or both, found ${shown(keep)}`)
+    return problems.add('keep', `expected { entries }, { ms } or both, found ${formatted(keep)}`)
   checkNumber('keep.entries', entries, 1, problems)
   checkNumber('keep.ms', ms, 0, problems)
 }
@@ -102,18 +104,24 @@ function checkType(type: string, problems: Problems): void {
 function checkPrevious(type: string, { previous, version }: Options, problems: Problems): void {
   if (previous === undefined) return
   if (!Array.isArray(previous))
-    return problems.add('previous', `expected an array of definitions, found ${shown(previous)}`)
+    return problems.add('previous', `expected an array of definitions, found ${formatted(previous)}`)
   if (version === undefined)
-    problems.add('previous', 'expected a version beside it, to tell this one from older ones')
+    problems.add(
+      'previous',
+      "requires the option 'version', which distinguishes this definition from older ones",
+    )
   const versions = new Set([version])
   for (const older of previous as readonly (Definition | undefined)[]) {
     const found = older?.[behavior]
     if (found === undefined)
-      problems.add('previous', `expected what defineActor returns, found ${shown(older)}`)
+      problems.add(
+        'previous',
+        `expected a definition from defineActor or workflow, found ${formatted(older)}`,
+      )
     else if (found.type !== type)
       problems.add('previous', `expected versions of '${type}', found '${found.type}'`)
     else if (versions.has(found.version))
-      problems.add('previous', `version '${found.version}' is there twice`)
+      problems.add('previous', `version '${found.version}' is listed twice`)
     versions.add(found?.version)
   }
 }
@@ -122,7 +130,7 @@ function checkFunctions(name: string, found: unknown, problems: Problems): void 
   if (found === undefined) return
   for (const [key, value] of Object.entries(found ?? {}))
     if (typeof value !== 'function')
-      problems.add(`${name}.${key}`, `expected a function, found ${shown(value)}`)
+      problems.add(`${name}.${key}`, `expected a function, found ${formatted(value)}`)
 }
 
 function checkSchemas(schemas: unknown, problems: Problems): void {
@@ -131,28 +139,25 @@ function checkSchemas(schemas: unknown, problems: Problems): void {
   const all = [['input', input] as const, ...Object.entries(events ?? {})]
   for (const [name, schema] of all)
     if (schema !== undefined && typeof (schema as { '~standard'?: unknown })['~standard'] !== 'object')
-      problems.add(`schemas '${name}'`, `expected a Standard Schema, found ${shown(schema)}`)
+      problems.add(`schemas '${name}'`, `expected a Standard Schema, found ${formatted(schema)}`)
 }
 
 function checkNumber(name: string, found: unknown, min: number, problems: Problems): void {
   if (found !== undefined && (!Number.isSafeInteger(found) || (found as number) < min))
-    problems.add(name, `expected an integer of at least ${min}, found ${shown(found)}`)
+    problems.add(name, `expected an integer of at least ${min}, found ${formatted(found)}`)
 }
 
 function isVersion(version: unknown): boolean {
   return typeof version === 'string' && VERSION.test(version)
 }
 
-function shown(value: unknown): string {
+function formatted(value: unknown): string {
   return typeof value === 'string' ? `'${value}'` : String(value)
 }
 
-// Detects two copies of xstate in one program, for example from a linked folder with its own packages. One copy does not
-// recognize the machines of the other.
-
 /**
- * The file that made a machine with another copy of xstate, and the folder of that copy; undefined if the value is no such
- * machine.
+ * The message for a machine that was made with another copy of xstate, for example in a linked folder with its own packages;
+ * undefined for other values. One copy does not recognize the machines of the other.
  */
 function otherXstate(value: unknown): string | undefined {
   if (typeof value !== 'object' || value === null || !('root' in value && 'getInitialSnapshot' in value))
@@ -162,15 +167,15 @@ function otherXstate(value: unknown): string | undefined {
   const other = theirs.find(found => found !== undefined && found !== ours)
   return (
     `expected a machine of the xstate that perdure uses, ${ours ?? 'in this bundle'}, found one of another copy` +
-    `${other === undefined ? '' : `, ${other}`}: a program can have one. A folder is installed without a copy of its own by ` +
+    `${other === undefined ? '' : `, ${other}`}: a program must have only one copy. To install a local folder without its own copy, run ` +
     "'npm install --install-links <folder>'"
   )
 }
 
 /** The calling files, nearest first. */
 function callers(): readonly string[] {
-  const places = new Error().stack?.matchAll(/(file:\/\/[^\s()]+|(?:\/|[A-Z]:\\)[^()]+?):\d+:\d+/g) ?? []
-  return [...places].map(([, file = '']) => file)
+  const locations = new Error().stack?.matchAll(/(file:\/\/[^\s()]+|(?:\/|[A-Z]:\\)[^()]+?):\d+:\d+/g) ?? []
+  return [...locations].map(([, file = '']) => file)
 }
 
 /** The folder of the xstate package that a file imports. */

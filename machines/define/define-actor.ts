@@ -1,6 +1,6 @@
 /**
- * Defines an actor type: a machine or a store with a name, a version and policies. Rejects everything that would fail
- * later.
+ * `defineActor`: a machine or a store with a name, a version and policies. Rejects what would fail later, connects the
+ * schemas, and computes the fingerprint of the definition's structure.
  */
 
 import { types } from 'node:util'
@@ -223,13 +223,13 @@ export function defineActor<
 ): ActorDefinition<StoreActorLogic<Context, Events, Emitted, undefined>, Named, Found>
 export function defineActor(given: object): unknown {
   ACTOR_OPTIONS.assertForSetup(given)
-  const definition = given as Loose
+  const definition = given as UncheckedOptions
   const { machine, store } = definition
   const type = definition.type ?? machine?.config?.id ?? ''
   checkOptions(type, definition)
   if (machine !== undefined) {
     checkMachine(machine)
-    return assembled(
+    return createDefinition(
       'machine',
       type,
       definition,
@@ -243,7 +243,7 @@ export function defineActor(given: object): unknown {
   const logic = storeLogic(store as AnyStore | StoreShape) as ActorLogic
   const structure = storeStructure(store)
   const storeEvents = Array.isArray(structure.on) ? structure.on : Object.keys(structure.on)
-  return assembled(
+  return createDefinition(
     'store',
     type,
     definition,
@@ -261,14 +261,14 @@ function takesArgument(context: unknown): boolean {
   return typeof context === 'function' && context.length > 0
 }
 
-function executed(machine: AnyStateMachine, executor: Loose['executor']): Executed {
+function executed(machine: AnyStateMachine, executor: UncheckedOptions['executor']): Executed {
   if (executor !== 'reference') return chosenLogic(machine)
   const reason = 'the definition asks for it'
   return { logic: referenceLogic(machine), executor: { kind: 'reference', reason } }
 }
 
 /** A definition before it is checked. */
-interface Loose extends DefinitionOptions<never, EventObject> {
+interface UncheckedOptions extends DefinitionOptions<never, EventObject> {
   readonly machine?: AnyStateMachine
   readonly migrate?: (old: never) => unknown
   readonly store?: object
@@ -278,10 +278,11 @@ interface Loose extends DefinitionOptions<never, EventObject> {
 }
 
 /** A definition whose parts are already checked. @param structure the value that is hashed into its fingerprint */
-export function assembled(
+export function createDefinition(
   kind: Behavior['kind'],
   type: string,
-  definition: DefinitionOptions<never, EventObject> & Pick<Loose, 'selectors' | 'attributes' | 'migrate'>,
+  definition: DefinitionOptions<never, EventObject> &
+    Pick<UncheckedOptions, 'selectors' | 'attributes' | 'migrate'>,
   machine: AnyDefinition['machine'],
   executed: Executed,
   structure: unknown,
@@ -290,7 +291,7 @@ export function assembled(
   const selectors = definition.selectors ?? {}
   const hash = fingerprint(structure)
   const version = definition.version ?? hash
-  const carried: Behavior = {
+  const definedBehavior: Behavior = {
     type,
     kind,
     version,
@@ -320,7 +321,7 @@ export function assembled(
       return Object.hasOwn(events, event.type) ? checkAgainst(events[event.type], event) : undefined
     },
   }
-  return { type, version, machine, selectors, ...(attributes && { attributes }), [behavior]: carried }
+  return { type, version, machine, selectors, ...(attributes && { attributes }), [behavior]: definedBehavior }
 }
 
 /** Not what `createStore` or `createStoreLogic` returns. */
@@ -336,31 +337,31 @@ function storeStructure(store: unknown) {
 }
 
 /** A description of what is wrong; undefined when the value is valid. */
-type Verdict = Promise<string | undefined> | string | undefined
+type Validation = Promise<string | undefined> | string | undefined
 
 /**
  * Validates inputs and events with Standard Schemas. They only check: a value that a schema would transform is used
  * unchanged.
  */
-function checkAgainst(schema: StandardSchemaV1 | undefined, value: unknown): Verdict {
+function checkAgainst(schema: StandardSchemaV1 | undefined, value: unknown): Validation {
   if (schema === undefined) return undefined
   try {
     const result = schema['~standard'].validate(value)
     return types.isPromise(result)
-      ? Promise.resolve(result).then(verdictOf).catch(thrownVerdict)
-      : verdictOf(result)
+      ? Promise.resolve(result).then(problemIn).catch(thrownProblem)
+      : problemIn(result)
   } catch (error) {
-    return thrownVerdict(error)
+    return thrownProblem(error)
   }
 }
 
 /** A refinement such as `url => new URL(url)` throws on a bad value, so what a schema throws is a refusal. */
-function thrownVerdict(error: unknown): string {
+function thrownProblem(error: unknown): string {
   const { name, message } = toErrorValue(error)
   return `a value on which the schema threw ${name}: ${message}`
 }
 
-function verdictOf({ issues }: StandardSchemaV1.Result<unknown>): string | undefined {
+function problemIn({ issues }: StandardSchemaV1.Result<unknown>): string | undefined {
   if (issues === undefined) return undefined
   return issues.map(issue => `${pathOf(issue.path)}${issue.message}`).join('; ')
 }
@@ -371,11 +372,10 @@ function pathOf(path: StandardSchemaV1.Issue['path']): string {
   return `${keys.join('.')}: `
 }
 
-// Hashes the structure of a definition. A function counts by its presence and the data it carries (an `assign` has its
-// fields, a `sendTo` its delay), not by its source, which may change without a change in structure. Descriptions are
-// ignored. A second hash includes the sources.
-
-/** 32 hex digits, the same in every process. */
+/**
+ * The hash of a definition's structure: 32 hex digits, the same in every process. A function counts by its presence and its
+ * data (an `assign` has its fields, a `sendTo` its delay), not by its source. Descriptions are ignored.
+ */
 export function fingerprint(definition: unknown): string {
   return digest(structure(definition, new Set(), () => FUNCTION))
 }
@@ -387,31 +387,28 @@ function sourcesFingerprint(definition: unknown): string {
 
 const FUNCTION = 'ƒ'
 
-type ShowFunction = (code: (...args: never[]) => unknown) => string
+type FormatFunction = (code: (...args: never[]) => unknown) => string
 
-function structure(value: unknown, within: ReadonlySet<unknown>, show: ShowFunction): unknown {
+function structure(value: unknown, within: ReadonlySet<unknown>, format: FormatFunction): unknown {
   if (typeof value === 'symbol') return String(value)
   if ((typeof value !== 'object' && typeof value !== 'function') || value === null) return value
   if (within.has(value)) return '↺'
   const inside = new Set(within).add(value)
   const source = sourceStructure(value)
-  if (source !== undefined) return structure(source, inside, show)
+  if (source !== undefined) return structure(source, inside, format)
   if (isMachine(value))
-    return structure({ config: value.config, implementations: value.implementations }, inside, show)
-  if (Array.isArray(value)) return value.map(item => structure(item, inside, show))
+    return structure({ config: value.config, implementations: value.implementations }, inside, format)
+  if (Array.isArray(value)) return value.map(item => structure(item, inside, format))
   if (value instanceof Date || value instanceof RegExp) return value
   if (value instanceof Map || value instanceof Set)
-    return [value.constructor.name, structure([...value], inside, show)]
+    return [value.constructor.name, structure([...value], inside, format)]
   const fields = Object.entries(value)
     .filter(([name]) => name !== 'description')
-    .map(([name, item]) => [name, structure(item, inside, show)])
+    .map(([name, item]) => [name, structure(item, inside, format)])
   if (typeof value !== 'function') return Object.fromEntries(fields)
-  const shown = show(value as Parameters<ShowFunction>[0])
-  return fields.length === 0 ? shown : [shown, Object.fromEntries(fields)]
+  const formatted = format(value as Parameters<FormatFunction>[0])
+  return fields.length === 0 ? formatted : [formatted, Object.fromEntries(fields)]
 }
-
-// Checks that a store's actors can be restored: its initial context must be serializable, and its event types must not be
-// reserved.
 
 interface Parts {
   readonly context?: unknown
@@ -422,13 +419,16 @@ interface Parts {
   getInitialSnapshot?(): { readonly context: unknown }
 }
 
-/** @throws SetupError `InvalidDefinition` for a value that is not a store, or a store that cannot be restored. */
+/** @throws SetupError `InvalidDefinition` unless it is a store with a serializable context and no reserved event types. */
 function checkStore(type: string, store: unknown): void {
   const problems = new Problems(`store '${type}'`)
   const parts: Parts = typeof store === 'object' && store !== null ? store : {}
   if (parts.createStore !== undefined)
-    problems.add('', 'createStoreLogic hides its config: give defineActor the config itself, { context, on }')
-  else if (typeof parts.transition === 'function') checkOpened(parts, problems)
+    problems.add(
+      '',
+      'createStoreLogic hides its config: pass the config itself to defineActor, { context, on }',
+    )
+  else if (typeof parts.transition === 'function') checkStoreInstance(parts, problems)
   else if (typeof parts.on !== 'object' || parts.on === null)
     problems.add('', 'expected createStore(…), or a config { context, on }')
   else {
@@ -438,7 +438,7 @@ function checkStore(type: string, store: unknown): void {
   problems.assertNone()
 }
 
-function checkOpened(store: Parts, problems: Problems): void {
+function checkStoreInstance(store: Parts, problems: Problems): void {
   const types = Object.keys(store.trigger ?? {})
   if (types.length === 0) problems.add('', 'declares no event types, so unknown events could not be detected')
   for (const each of types) checkType(each, problems)

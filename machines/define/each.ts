@@ -1,6 +1,9 @@
 /**
- * Runs a task for each item of an array and collects all results, including failures. The output has one settled result for
- * each item, in the order of the input.
+ * `each`: runs a task or a child for each item of an array. The output has one settled result for each item, in the order
+ * of the input.
+ *
+ * For machines and workflows it is a machine that starts a limited number of children at once. So each child has its own
+ * record, history and address: `order/o-1/<id of the invocation>/<index>`.
  */
 
 import {
@@ -66,10 +69,10 @@ export function each(given: AnyActorLogic | AnyDefinition, options: EachOptions 
     return eachChild(child, concurrency, eachChildStructure(child, options.concurrency))
   const logic = given as AnyActorLogic
   const of = taskOf(logic)
-  const whole = fromPromise<PromiseSettledResult<unknown>[], readonly unknown[]>(({ input, signal, self }) =>
+  const forAll = fromPromise<PromiseSettledResult<unknown>[], readonly unknown[]>(({ input, signal, self }) =>
     settleAll(input, concurrency, runnerOf(of, signal, `${self.sessionId}/${self.id}`)),
   )
-  return tagged(whole, { kind: 'each', of, concurrency }, eachStructure(logic, of, options.concurrency))
+  return tagged(forAll, { kind: 'each', of, concurrency }, eachStructure(logic, of, options.concurrency))
 }
 
 /** The machine or workflow to run as a child; undefined for other logic. */
@@ -123,9 +126,6 @@ async function settleAll(
   await Promise.all(Array.from({ length: Math.min(concurrency, items.length) }, worker))
   return results
 }
-
-// `each` for machines and workflows: a machine that starts a child for each item, a limited number at once, and ends when
-// all have ended. So each child has its own record, history and address: `order/o-1/<id of the invocation>/<index>`.
 
 interface Context {
   readonly concurrency: number

@@ -13,7 +13,7 @@ import { machineOf, rememberMachine } from '../statechart/machine-of.js'
 const IN_PLACE =
   /read only property|is not extensible|Cannot (delete|redefine) property|^Cannot \w+ in place$/m
 /** The file position in a line of a stack trace, if it is in a user's file. */
-const FILE_PLACE = /(?:file:\/\/)?([^\s(]+:\d+:\d+)\)?$/
+const FILE_LOCATION = /(?:file:\/\/)?([^\s(]+:\d+:\d+)\)?$/
 
 /** Only for machines: stores, reducers and workflows store the values that they changed in place. */
 export function frozenLogic(logic: ActorLogic): ActorLogic {
@@ -53,7 +53,7 @@ class FrozenLogic implements ActorLogic {
   }
 
   initial(input: unknown, context: StepContext): Step<unknown> {
-    return this.#watched(context.self, 'its birth', () => this.#logic.initial(freezeDeep(input), context))
+    return this.#watched(context.self, 'start', () => this.#logic.initial(freezeDeep(input), context))
   }
 
   step(state: unknown, stimulus: Stimulus, context: StepContext): Step<unknown> {
@@ -64,7 +64,7 @@ class FrozenLogic implements ActorLogic {
     const step = this.#watched(self, what, () => this.#logic.step(state, freezeDeep(stimulus), context))
     // Bytes cannot be frozen, so they are compared.
     if (Buffer.compare(before, this.#logic.encode(state)) !== 0)
-      throw inPlace(self, what, '', 'bytes in it differ')
+      throw inPlace(self, what, '', 'a byte array in it was changed')
     return step
   }
 
@@ -81,27 +81,27 @@ class FrozenLogic implements ActorLogic {
       return step
     } catch (error) {
       if (!(error instanceof Error) || !IN_PLACE.test(error.message)) throw error
-      throw inPlace(self, what, placeIn(error), error.message, error)
+      throw inPlace(self, what, locationIn(error), error.message, error)
     }
   }
 }
 
 function nameOf(stimulus: Stimulus): string {
   if (stimulus.type === 'event') return `'${stimulus.event.type}'`
-  return stimulus.type === 'fatal' ? 'its end' : `'${stimulus.type}' of '${stimulus.id}'`
+  return stimulus.type === 'fatal' ? 'a fatal error' : `'${stimulus.type}' of '${stimulus.id}'`
 }
 
-function inPlace(self: Address, what: string, place: string, why: string, cause?: Error): Error {
+function inPlace(self: Address, what: string, location: string, why: string, cause?: Error): Error {
   return new Error(
-    `${self}, on ${what}, changes its state or what it was given in place${place}: ${why}. Give assign a copy with the change`,
+    `${self}, on ${what}, changes its context, event or input in place${location}: ${why}. Use assign with a changed copy`,
     { cause },
   )
 }
 
 /** Position of the code that made the change. For a guard, XState's error names the transition instead. */
-function placeIn(error: Error): string {
+function locationIn(error: Error): string {
   const thrown = error instanceof TypeError ? error : error.cause
   const lines = thrown instanceof Error ? (thrown.stack ?? '').split('\n') : []
-  const line = lines.find(one => /^\s+at /.test(one) && FILE_PLACE.test(one))
-  return line === undefined ? '' : ` at ${FILE_PLACE.exec(line)![1]}`
+  const line = lines.find(one => /^\s+at /.test(one) && FILE_LOCATION.test(one))
+  return line === undefined ? '' : ` at ${FILE_LOCATION.exec(line)![1]}`
 }

@@ -1,5 +1,5 @@
 /**
- * Lists the states, transitions, actions and guards of a machine, each with its place for error messages.
+ * Lists the states, transitions, actions and guards of a machine, each with its location for error messages.
  */
 import { type AnyStateMachine, type AnyStateNode, statesById } from '../statechart/interpreter/types.js'
 
@@ -19,8 +19,8 @@ export interface BuiltinAction {
   readonly delay?: unknown
 }
 
-export interface Placed<Part> {
-  readonly place: string
+export interface Located<Part> {
+  readonly location: string
   readonly part: Part
 }
 
@@ -28,39 +28,39 @@ export function statesOf(machine: AnyStateMachine): readonly AnyStateNode[] {
   return [...statesById(machine).values()]
 }
 
-export function placeOf(node: AnyStateNode): string {
+export function locationOf(node: AnyStateNode): string {
   return `state '${node.id}'`
 }
 
-function transitionsOf(node: AnyStateNode): readonly Placed<TransitionPart>[] {
+function transitionsOf(node: AnyStateNode): readonly Located<TransitionPart>[] {
   const ofEvents = [...(node.transitions as Map<string, readonly TransitionPart[]>)]
   const eventless = (node.always ?? []) as unknown as readonly TransitionPart[]
   return [...ofEvents, ['always', eventless] as const].flatMap(([on, parts]) =>
-    parts.map(part => ({ place: `${placeOf(node)} on '${on}'`, part })),
+    parts.map(part => ({ location: `${locationOf(node)} on '${on}'`, part })),
   )
 }
 
 /**
  * All actions, including those in the implementation of a named one; a name without an implementation is returned as it is.
  */
-export function actionsOf(machine: AnyStateMachine): readonly Placed<unknown>[] {
+export function actionsOf(machine: AnyStateMachine): readonly Located<unknown>[] {
   const direct = statesOf(machine).flatMap(node => {
     const initial = node.type === 'compound' ? (node.initial.actions as readonly unknown[]) : []
     return [
-      ...placed(`${placeOf(node)} entry`, node.entry),
-      ...placed(`${placeOf(node)} exit`, node.exit),
-      ...placed(`${placeOf(node)} initial`, initial),
-      ...transitionsOf(node).flatMap(({ place, part }) => placed(place, part.actions)),
+      ...located(`${locationOf(node)} entry`, node.entry),
+      ...located(`${locationOf(node)} exit`, node.exit),
+      ...located(`${locationOf(node)} initial`, initial),
+      ...transitionsOf(node).flatMap(({ location, part }) => located(location, part.actions)),
     ]
   })
-  return direct.map(({ place, part }) => ({ place, part: implementationOf(machine, part) ?? part }))
+  return direct.map(({ location, part }) => ({ location, part: implementationOf(machine, part) ?? part }))
 }
 
-export function guardsOf(machine: AnyStateMachine): readonly Placed<unknown>[] {
+export function guardsOf(machine: AnyStateMachine): readonly Located<unknown>[] {
   return statesOf(machine).flatMap(node =>
     transitionsOf(node)
       .filter(({ part }) => part.guard !== undefined)
-      .map(({ place, part }) => ({ place, part: part.guard })),
+      .map(({ location, part }) => ({ location, part: part.guard })),
   )
 }
 
@@ -80,6 +80,6 @@ function implementationOf(machine: AnyStateMachine, action: unknown): unknown {
   return name === undefined ? action : (machine.implementations.actions as Record<string, unknown>)[name]
 }
 
-function placed(place: string, parts: readonly unknown[]): readonly Placed<unknown>[] {
-  return parts.map(part => ({ place, part }))
+function located(location: string, parts: readonly unknown[]): readonly Located<unknown>[] {
+  return parts.map(part => ({ location, part }))
 }

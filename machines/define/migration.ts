@@ -48,7 +48,7 @@ export function migrationOf(
     },
     resume(migrated, old, context) {
       if (kind === 'workflow') return resumeWorkflow(logic as WorkflowActorLogic, migrated, old, context)
-      if ((workflowIn(old)?.seen.events.length ?? 0) > 0)
+      if ((workflowIn(old)?.data.events.length ?? 0) > 0)
         throw new Error(`it has events that it has not received yet, which a ${kind} cannot keep`)
       const state = migrated as MigratedState
       if (kind === 'machine')
@@ -68,8 +68,8 @@ function assertNoCleanUp(old: OldActor): void {
   if (logic.isCleaningUp?.(logic.decode(state), address) !== true) return
   throw new WorkInProgressError(
     address,
-    workflowIn(old)?.seen.waits ?? [],
-    names => `it runs the finally blocks of a cancellation or a stopped branch, and waits for ${names}`,
+    workflowIn(old)?.data.waits ?? [],
+    names => `it is running the finally blocks of a cancellation or a stopped branch, and waits for ${names}`,
   )
 }
 
@@ -86,7 +86,7 @@ function oldSnapshot(old: OldActor, start: StartInput | undefined): object {
     if (recorded !== undefined)
       return (RecordedSteps.of(recorded).read()[0]!.outcomes[0] as { readonly output: unknown }).output
     if (start === undefined)
-      throw new Error("its 'input' is not known, since its first entry is no longer kept")
+      throw new Error("its 'input' is unknown, because its first entry is no longer kept")
     return start.input
   }
   return Object.defineProperties(logic.snapshot(logic.decode(old.record.state)), {
@@ -98,13 +98,13 @@ function oldSnapshot(old: OldActor, start: StartInput | undefined): object {
 function stateIn(migrated: unknown): MigratedState {
   const { value, context } = (migrated ?? {}) as Partial<MigratedState>
   if (typeof context !== 'object' || context === null)
-    throw new TypeError(`expected migrate to return { context }, found a context that is ${String(context)}`)
+    throw new TypeError(`expected migrate to return { context }, found context: ${String(context)}`)
   return value === undefined ? { context } : { value, context }
 }
 
 /** The timers that belong to no state and no step of the old version. They are always kept. */
 function delayedEvents(old: OldActor): readonly Timer[] {
-  const waits = new Set(workflowIn(old)?.seen.waits)
+  const waits = new Set(workflowIn(old)?.data.waits)
   return old.record.timers.filter(timer => !waits.has(timer.id) && !isAfterTimer(timer))
 }
 
@@ -114,8 +114,8 @@ function resumeWorkflow(
   old: OldActor,
   context: StepContext,
 ): Resumed {
-  const { state, effects } = logic.restart(input, workflowIn(old)?.seen.events ?? [], context)
-  const { error } = state.seen
-  if (error !== undefined) throw new Error(`the new version fails at once: ${error.message}`)
+  const { state, effects } = logic.restart(input, workflowIn(old)?.data.events ?? [], context)
+  const { error } = state.data
+  if (error !== undefined) throw new Error(`the new version failed on start: ${error.message}`)
   return { state: logic.encode(state), invocations: [], timers: delayedEvents(old), effects }
 }

@@ -12,9 +12,9 @@ export class Problems {
     this.#subject = subject
   }
 
-  /** @param place the place in it, such as `state 'order.charging'`; may be empty. */
-  add(place: string, problem: string): void {
-    const text = place === '' ? problem : `${place}: ${problem}`
+  /** @param location the location in it, such as `state 'order.charging'`; may be empty. */
+  add(location: string, problem: string): void {
+    const text = location === '' ? problem : `${location}: ${problem}`
     if (!this.#found.includes(text)) this.#found.push(text)
   }
 

@@ -37,7 +37,7 @@ export function readableState(bytes: Uint8Array, value?: unknown): ReadableState
 }
 
 function readableWorkflow(bytes: Uint8Array): ReadableState {
-  const { value, context, output, error } = new WorkflowSnapshot(readWorkflowState(bytes).seen)
+  const { value, context, output, error } = new WorkflowSnapshot(readWorkflowState(bytes).data)
   return { value, context, ...defined({ output, error }) }
 }
 

@@ -44,16 +44,16 @@ function tagsIn(node: AnyStateNode): string[] {
 }
 
 function eventsIn(root: AnyStateNode): ReadonlyMap<string, readonly string[]> {
-  const takers = new Map<string, string[]>()
+  const handlers = new Map<string, string[]>()
   const visit = (node: AnyStateNode) => {
     for (const type of Object.keys(node.config.on ?? {})) {
-      const paths = takers.get(type)
-      if (paths === undefined) takers.set(type, [node.path.join('.')])
+      const paths = handlers.get(type)
+      if (paths === undefined) handlers.set(type, [node.path.join('.')])
       else paths.push(node.path.join('.'))
     }
     for (const child of regionsOf(node)) visit(child)
   }
   visit(root)
   // The root has an empty path: its events are handled in every state.
-  return new Map([...takers].map(([type, paths]) => [type, paths.includes('') ? [] : paths]))
+  return new Map([...handlers].map(([type, paths]) => [type, paths.includes('') ? [] : paths]))
 }

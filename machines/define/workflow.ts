@@ -23,7 +23,7 @@ import type {
 } from '../workflow/types.js'
 import { WorkflowActorLogic } from '../workflow/workflow-logic.js'
 import { checkOptions } from './check-options.js'
-import { assembled, DEFINITION_NAMES, type DefinitionOptions } from './define-actor.js'
+import { createDefinition, DEFINITION_NAMES, type DefinitionOptions } from './define-actor.js'
 import { withCleanUp } from './each.js'
 import type { OldSnapshot } from './migration.js'
 import { Problems } from './problems.js'
@@ -70,7 +70,7 @@ export type WorkflowOptions<
   /** Named functions of its state, for `select` and `asks`. */
   readonly selectors?: Named &
     Record<string, (snapshot: { readonly context: Context }, nowMs: number) => unknown>
-  /** The attributes that `list` and `count` can search: texts, numbers, booleans, dates. */
+  /** The attributes that `list` and `count` can search: strings, numbers, booleans, dates. */
   readonly attributes?: (snapshot: { readonly context: Context }) => Found
   run(
     steps: WorkflowSteps<Actors, Input, Event, Context, Emitted>,
@@ -109,7 +109,7 @@ export const WORKFLOW_OPTIONS = new OptionNames<AnyOptions>(
 
 /**
  * Sequential code as an actor. When the body is not in memory, it is replayed over its recorded steps, so it must be
- * deterministic: side effects and external data belong in activities; the clock and `Math.random` are recorded. Each wait
+ * deterministic: side effects and external data belong in activities; the clock and `Math.random` are recorded. Each step
  * needs `yield*`.
  * @throws SetupError `InvalidDefinition`
  */
@@ -127,28 +127,28 @@ export function workflow<
   options: WorkflowOptions<Actors, Input, Output, Event, Context, Emitted, Named, Found, Previous>,
 ): ActorDefinition<WorkflowLogic<Input, Output, Event, Context, Emitted>, Named, Found> {
   WORKFLOW_OPTIONS.assertForSetup(options)
-  const { type, actors = {}, addedActors = [], context = {}, run } = options as Loose
+  const { type, actors = {}, addedActors = [], context = {}, run } = options as UncheckedOptions
   checkOptions(type, options, 'workflow')
   const problems = new Problems(`workflow '${type}'`)
   if (typeof run !== 'function') problems.add('run', `expected a generator function, found ${typeof run}`)
   if (types.isAsyncFunction(run))
     problems.add(
       'run',
-      'expected a generator function, found an async one: write *run, and yield* in place of await',
+      'expected a generator function, found an async function: write *run, and yield* in place of await',
     )
   for (const name of addedActors)
     if (!Object.hasOwn(actors, name))
       problems.add('addedActors', `expected names under actors, found '${name}'`)
   for (const name of Object.keys(actors))
     if (Object.hasOwn(TOOLS, name))
-      problems.add(`actors.${name}`, 'this is the name of a tool of run: take another')
+      problems.add(`actors.${name}`, 'this is the name of a function that run gets: choose another name')
   problems.assertNone()
   const sources = new Map(Object.entries(actors).map(([name, actor]) => [name, sourceIn(type, name, actor)]))
   const sourceNames = [...sources.keys()]
   const logic = Object.assign(new WorkflowActorLogic({ run, sources, context }), {
     sourceNames,
   }) as ActorLogic
-  rememberMachine(logic, pictureOf(type, sourceNames))
+  rememberMachine(logic, diagramOf(type, sourceNames))
   const structure = {
     workflow: type,
     actors: Object.fromEntries(
@@ -159,13 +159,13 @@ export function workflow<
     context,
     run,
   }
-  return assembled(
+  return createDefinition(
     'workflow',
     type,
-    options as Loose,
+    options as UncheckedOptions,
     machineOf(
       type,
-      { kind: 'child', logic, cancelEvent: (options as Loose).cancelEvent as ActorEvent },
+      { kind: 'child', logic, cancelEvent: (options as UncheckedOptions).cancelEvent as ActorEvent },
       structure,
     ),
     { logic, readsInput: run.length > 1 },
@@ -173,7 +173,7 @@ export function workflow<
   ) as never
 }
 
-type Loose = DefinitionOptions<never, EventObject> & {
+type UncheckedOptions = DefinitionOptions<never, EventObject> & {
   readonly type: string
   readonly actors?: WorkflowActors
   readonly addedActors?: readonly string[]
@@ -202,7 +202,7 @@ function logicOf([name, actor]: [string, AnyActorLogic | AnyDefinition]): [strin
  * The machine that inspectors draw: one state for each step it can wait for, without their order, which only the code
  * determines.
  */
-function pictureOf(id: string, names: readonly string[]) {
+function diagramOf(id: string, names: readonly string[]) {
   const waiting = [...names, 'receive', 'sleep'].map(name => [name, {}])
   const ends = { done: { type: 'final' as const }, error: { type: 'final' as const } }
   return createMachine({
@@ -219,11 +219,11 @@ function machineOf(type: string, source: ChildSource, structure: object): AnyAct
       `workflow '${type}' needs a Perdure runtime: createRuntime, or createTestRuntime in a test`,
     )
   }
-  const whole = {
+  const logic = {
     getInitialSnapshot: refuse,
     transition: refuse,
     getPersistedSnapshot: refuse,
     restoreSnapshot: refuse,
   }
-  return tagged(whole as unknown as AnyActorLogic, source, structure)
+  return tagged(logic as unknown as AnyActorLogic, source, structure)
 }

@@ -2,8 +2,8 @@
  * The body of a workflow in memory: its generator and, for each `all` and `race`, the generators of its branches.
  *
  * Deterministic: branches take turns in the order in which they became ready, until all of them wait. Only then is the oldest
- * event that has a receiver delivered, and so on. So the same outcomes in the same order lead to the same state. Does not
- * store anything: it receives outcomes and provides its effects, its pending waits and its mailbox.
+ * event that has a receiver delivered. So the same outcomes in the same order lead to the same state. The body stores
+ * nothing: it takes outcomes, and exposes its effects, its pending waits and its mailbox.
  */
 import { copyKnown, normalize } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
@@ -18,7 +18,7 @@ import { type Request, StepMaker, WorkflowMistake } from './steps.js'
 import type { Step, StepRequest } from './types.js'
 import { type Progress, resume, type Settled, STOPPED, Unwinding } from './unwinding.js'
 
-/** A task of the workflow itself, one or several root actors to start, or a child actor that ends at once or after its clean-up. */
+/** How a step runs: as a task of the workflow, as one or several root actors, or as a child with or without clean-up code. */
 export type ActorKind = 'task' | 'start' | 'each start' | 'child' | 'cancellable child'
 
 export interface BodyDefinition {
@@ -124,7 +124,7 @@ export class Body {
     const steps = run(this.#stepsOf(key, patched), input)
     if (typeof steps?.next !== 'function')
       throw new WorkflowMistake(
-        `run: expected a generator function (*run), found one that gives ${typeof steps}`,
+        `run: expected a generator function (*run), found a function that returns ${typeof steps}`,
       )
     this.#main = this.#branch(steps, false, result => {
       this.#result = result
@@ -146,7 +146,7 @@ export class Body {
     return [...this.#waiting.values()]
   }
 
-  /** Ids of the pending waits whose actors were asked to end. Not kept by the first rules. */
+  /** Ids of the pending waits whose actors were asked to end. Always empty under the rules of format 1. */
   get ending(): readonly string[] {
     if (this.#rules === 1 || !this.isCleaningUp) return []
     return [...this.#waiting.values()].filter(({ isEnding }) => isEnding).map(({ id }) => id)
@@ -214,7 +214,7 @@ export class Body {
     this.#replayed = recorded
     this.#maker.isReplay = true
     this.open(at, rules)
-    // By the first rules, a `receive` takes one of the further outcomes when it begins.
+    // Under the rules of format 1, a `receive` takes one of the further outcomes when it begins.
     for (const outcome of rules > 1 ? outcomes : outcomes.slice(0, 1))
       if (outcome.id !== BEGINNING && !this.#settle(outcome, 'nothing')) return outcome.id
     this.#replayed = undefined
@@ -268,7 +268,7 @@ export class Body {
     for (let turn = 0; turn < this.#turns.length && this.#next === undefined; turn++) {
       if (this.#turnsTaken++ > TURNS_MAX)
         throw new WorkflowMistake(
-          `more than ${TURNS_MAX} steps that wait for nothing: it would never come to an end`,
+          `the workflow took more than ${TURNS_MAX} steps without waiting for an activity, a timer or an event: check it for an endless loop`,
         )
       const { branch, how, wasStopping } = this.#turns[turn]!
       if (wasStopping === branch.isStopping) this.#proceed(branch, how)
@@ -321,19 +321,19 @@ export class Body {
         return
       default:
         throw new WorkflowMistake(
-          'the body yielded something that is not a step: write yield* (with the asterisk) before a step',
+          'the workflow yielded a value that is not a step: write yield* (with the asterisk) before each step',
         )
     }
   }
 
   #call(branch: Branch, name: string, input: unknown): void {
     const id = this.#idOf(name)
-    const given = stored(`the input of '${id}'`, input)
+    const copy = stored(`the input of '${id}'`, input)
     const kind = this.#actors.get(name)
     this.#do(
       kind === 'task' || kind === 'start' || kind === 'each start'
-        ? { type: 'invoke', id, src: name, input: given }
-        : { type: 'spawn', id, src: name, input: given, syncSnapshot: false },
+        ? { type: 'invoke', id, src: name, input: copy }
+        : { type: 'spawn', id, src: name, input: copy, syncSnapshot: false },
     )
     const starts = kind === 'start' ? [input] : kind === 'each start' && Array.isArray(input) ? input : []
     this.#wait({ id, branch, kind, endsLate: kind === 'cancellable child' || starts.some(isWaitedFor) })
@@ -361,7 +361,7 @@ export class Body {
     if (isPoll) this.#polls = (this.#polls ?? new Set<Waiting>()).add(waiting)
   }
 
-  /** By the first rules, a `receive` takes an event from the mailbox as soon as it begins. */
+  /** Under the rules of format 1, a `receive` takes an event from the mailbox as soon as it begins. */
   #earlyOutcome(id: string, types: readonly string[], isPoll: boolean): Outcome | undefined {
     if (this.#replayed !== undefined) return this.#replayed.outcomes.find(outcome => outcome.id === id)
     const claim = this.mailbox.claim(type => (types.includes(type) ? id : undefined))
@@ -435,7 +435,7 @@ export class Body {
     this.#turn(branch, 'stop')
   }
 
-  /** By the first rules, the caller of a stopped generator may have continued. */
+  /** Under the rules of format 1, the caller of a stopped generator may have continued. */
   #stopIfEscaped(branch: Branch): void {
     if (branch.unwinding === undefined || branch.unwinding.adopt()) return
     branch.unwinding = undefined
@@ -478,7 +478,7 @@ export class Body {
     return timer
   }
 
-  /** A timer of this entry is not set at all, so that working off a backlog takes no effects. */
+  /** A timer of this entry is not set at all, so that processing a backlog causes no effects. */
   #cancelTimer(id: string, timer: Effect): void {
     const index = this.#rules > 1 ? this.#effects.lastIndexOf(timer) : -1
     if (index === -1) this.#do({ type: 'cancel', id })

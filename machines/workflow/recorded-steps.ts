@@ -22,7 +22,7 @@ export interface Recorded extends WindowContext {
 }
 
 /**
- * The rules by which a body runs, named by the format that brought them. A row is replayed by the rules that it was
+ * The rules by which a body runs, named by the format that introduced them. A row is replayed by the rules that it was
  * recorded with. Those of format 1 lose the events of stopped branches and the errors of their `finally` blocks, and stop
  * only the innermost generator that has a step in such a block.
  */
@@ -72,14 +72,14 @@ export class RecordedSteps {
     if (rules > 1) row.push(rules)
     const bytes = encode(row)
     const length = this.length + LENGTH_BYTES + bytes.length
-    const shared = this.#room(length)
+    const shared = this.#withCapacity(length)
     shared.buffer.writeUInt32LE(bytes.length, this.length)
     shared.buffer.set(bytes, this.length + LENGTH_BYTES)
     shared.filled = length
     return new RecordedSteps(shared, length)
   }
 
-  #room(length: number): { buffer: Buffer; filled: number } {
+  #withCapacity(length: number): { buffer: Buffer; filled: number } {
     if (this.#shared.filled === this.length && length <= this.#shared.buffer.length) return this.#shared
     const buffer = Buffer.allocUnsafeSlow(Math.max(FIRST_BYTES, length * 2))
     buffer.set(this.bytes)

@@ -101,13 +101,15 @@ export class StepMaker {
   }
 
   /** Returns whether the step was made here. */
-  #take(step: unknown, place: string): boolean {
+  #take(step: unknown, location: string): boolean {
     if (typeof step === 'function')
       throw new WorkflowMistake(
-        `${place}: expected a step, found a function: call it, as in ${step.name || 'work'}()`,
+        `${location}: expected a step, found a function: call it, as in ${step.name || 'work'}()`,
       )
     if (typeof (step as Step<unknown> | undefined)?.next !== 'function')
-      throw new TypeError(`${place}: expected a step, as an actor's function makes one, found ${typeof step}`)
+      throw new TypeError(
+        `${location}: expected a step, as an actor's function makes one, found ${typeof step}`,
+      )
     return this.#untaken.delete(step)
   }
 
@@ -121,7 +123,7 @@ export class StepMaker {
     this.#untaken.clear()
     const { what, stack } = first
     const mistake = new WorkflowMistake(
-      `the step '${what}' was made and not awaited, so it would never begin: write yield* ${what}(…), or hand it to all, allSettled or race`,
+      `the step '${what}' was created but not awaited, so it would never run: write yield* ${what}(…), or pass it to all, allSettled or race`,
       { cause },
     )
     // Without the frame of the function that made the step, the stack begins in the workflow's code.

@@ -43,8 +43,8 @@ type Row = [
 const MARK = Buffer.from([0xd4, 0x77])
 const LENGTH_BYTES = 4
 
-export function writeWorkflowState(recorded: Uint8Array, seen: WorkflowData): Uint8Array {
-  const { status, waits, receives, context, events, held, ending, output, error } = seen
+export function writeWorkflowState(recorded: Uint8Array, data: WorkflowData): Uint8Array {
+  const { status, waits, receives, context, events, held, ending, output, error } = data
   const row: Row = [status, waits, receives, context, events]
   if (output !== undefined || error !== undefined) row.push(output)
   if (error !== undefined) row.push(error)
@@ -66,7 +66,7 @@ export function isWorkflowState(bytes: Uint8Array): boolean {
 
 export function readWorkflowState(bytes: Uint8Array): {
   readonly recorded: Uint8Array
-  readonly seen: WorkflowData
+  readonly data: WorkflowData
 } {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const end = bytes.length - LENGTH_BYTES
@@ -76,7 +76,7 @@ export function readWorkflowState(bytes: Uint8Array): {
   ) as Row
   return {
     recorded: bytes.subarray(MARK.length, start),
-    seen: {
+    data: {
       status,
       waits,
       receives,
@@ -84,7 +84,7 @@ export function readWorkflowState(bytes: Uint8Array): {
       events,
       ...(held !== undefined && held !== null && { held }),
       ...(ending !== undefined && { ending }),
-      // Also when it is undefined, as in the state before it was stored: digests tell the two apart.
+      // Also when it is undefined, as in the state before it was stored: digests distinguish the two.
       ...(status === 'done' && { output }),
       ...(error !== undefined && error !== null && { error }),
     },
@@ -93,7 +93,7 @@ export function readWorkflowState(bytes: Uint8Array): {
 
 /** Ids of the children and invocations that a workflow has asked to end and still waits for. None for other states. */
 export function endingIn(state: Uint8Array): readonly string[] {
-  return (isWorkflowState(state) ? readWorkflowState(state).seen.ending : undefined) ?? []
+  return (isWorkflowState(state) ? readWorkflowState(state).data.ending : undefined) ?? []
 }
 
 /** The name of a step without its number: `charge` for `charge.2`. */
@@ -106,49 +106,49 @@ function nameOf(id: string): string {
  * event that it would receive.
  */
 export class WorkflowSnapshot implements ActorSnapshot {
-  // Not a private field, since a terminated actor is shown by an object that inherits from this one.
-  declare private readonly seen: WorkflowData
+  // Not a private field, since a terminated actor is represented by an object that inherits from this one.
+  declare private readonly data: WorkflowData
 
-  constructor(seen: WorkflowData) {
-    Object.defineProperty(this, 'seen', { value: seen })
+  constructor(data: WorkflowData) {
+    Object.defineProperty(this, 'data', { value: data })
   }
 
   get value(): unknown {
-    const { status, waits } = this.seen
+    const { status, waits } = this.data
     if (status !== 'active') return status
     const names = [...new Set(waits.map(nameOf))]
     return names.length === 1 ? names[0] : Object.fromEntries(names.map(name => [name, {}]))
   }
 
   get context(): unknown {
-    return this.seen.context
+    return this.data.context
   }
 
   get status(): ActorStatus {
-    return this.seen.status
+    return this.data.status
   }
 
   get output(): unknown {
-    return this.seen.output
+    return this.data.output
   }
 
   get error(): unknown {
-    return this.seen.error
+    return this.data.error
   }
 
   get tags(): ReadonlySet<string> {
-    return new Set(this.seen.receives)
+    return new Set(this.data.receives)
   }
 
   hasTag(tag: string): boolean {
-    return this.seen.receives.includes(tag)
+    return this.data.receives.includes(tag)
   }
 
   /** Whether the workflow waits for a step with that name. */
   matches(name: string): boolean {
-    return this.seen.status === 'active'
-      ? this.seen.waits.some(id => nameOf(id) === name)
-      : name === this.seen.status
+    return this.data.status === 'active'
+      ? this.data.waits.some(id => nameOf(id) === name)
+      : name === this.data.status
   }
 
   /** Whether the event would be received now. Other events are kept. */

@@ -84,7 +84,7 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
   sendTo<To extends EventObject>(actor: ActorRef<Snapshot<unknown>, To>, event: NoInfer<To>): void
   /** Publishes an event to subscribers (`handle.on`), once. */
   emit(event: Emitted): void
-  /** Whether this workflow runs with that change of its code: true unless it had passed this place before the change. */
+  /** Whether this workflow runs with that change of its code: true unless it had passed this point before the change. */
   patched(change: string): boolean
 }
 

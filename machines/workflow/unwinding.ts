@@ -186,7 +186,7 @@ export class Unwinding {
     this.#isInherited = false
   }
 
-  /** Whether an error at that place is caught by a `try` statement that began after the stop. */
+  /** Whether an error at that position is caught by a `try` statement that began after the stop. */
   #handles({ site }: Frame): boolean {
     const source = this.#source()
     if (source === undefined) return false

@@ -40,7 +40,7 @@ import { STOPPED } from './unwinding.js'
 
 export interface WorkflowState {
   readonly recorded: RecordedSteps
-  readonly seen: WorkflowData
+  readonly data: WorkflowData
 }
 
 export interface WorkflowDefinition extends Pick<BodyDefinition, 'run'> {
@@ -52,9 +52,9 @@ export interface WorkflowDefinition extends Pick<BodyDefinition, 'run'> {
 /** Maximum number of events kept until the body receives them. */
 const EVENTS_MAX = 1_000
 /** Maximum number of restarts by `continueAsNew` in one step without an event in between, to stop workflows that never wait. */
-const BEGINNINGS_MAX = 100
+const RESTARTS_MAX = 100
 /** A step delivers no more events once it has that many deliveries and effects. The timer `RESUME` continues with the rest. */
-const BACKLOG_SHARE_MAX = 100
+const DELIVERIES_MAX = 100
 const RESUME = 'xstate.resume'
 const RESUMING: readonly Effect[] = [
   { type: 'cancel', id: RESUME },
@@ -100,10 +100,10 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   step(state: WorkflowState, stimulus: Stimulus, context: StepContext): Step<WorkflowState> {
-    const { seen } = state
-    const event = eventIn(stimulus, seen)
+    const { data } = state
+    const event = eventIn(stimulus, data)
     const isReserved = event !== undefined && isReservedType(event.type)
-    if (seen.status !== 'active' || isReserved) return { state, effects: [], handled: false }
+    if (data.status !== 'active' || isReserved) return { state, effects: [], handled: false }
     if (stimulus.type === 'fatal')
       return { state: endedIn(stimulus.error, state), effects: [], handled: true }
     if (event !== undefined && !this.#receives(state, event, context)) return this.#kept(state, event)
@@ -115,7 +115,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 
   /** Stops the body's steps like those that lose a race: `finally` blocks run completely. */
   cancel(state: WorkflowState, context: StepContext): Step<WorkflowState> {
-    if (state.seen.status !== 'active') return { state, effects: [], handled: false }
+    if (state.data.status !== 'active') return { state, effects: [], handled: false }
     return this.#proceed(state, context, body => body.cancel())
   }
 
@@ -133,7 +133,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     }
   }
 
-  #proceed(state: WorkflowState, context: StepContext, give: (body: Body) => void): Step<WorkflowState> {
+  #proceed(state: WorkflowState, context: StepContext, apply: (body: Body) => void): Step<WorkflowState> {
     const running = this.#bodies.get(state) ?? this.#runAgain(state, context)
     // The body continues and then belongs to the next state.
     this.#bodies.delete(state)
@@ -142,7 +142,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const progress = firstProgress(context)
     const step = runDeterministically(context, () => {
       body.open(context.at, progress.rules)
-      give(body)
+      apply(body)
       return this.#finish(running, state.recorded, [], context, progress)
     })
     if (step !== undefined) return step
@@ -155,8 +155,8 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
    * @throws WorkflowMistake when the workflow waited for the event and its code no longer does
    */
   #receives(state: WorkflowState, { type }: ActorEvent, context: StepContext): boolean {
-    const wasAwaited = state.seen.receives.includes(type)
-    if (state.seen.receives.length === 0) return false
+    const wasAwaited = state.data.receives.includes(type)
+    if (state.data.receives.length === 0) return false
     try {
       const running = this.#bodies.get(state) ?? this.#runAgain(state, context)
       this.#bodies.set(state, running)
@@ -172,12 +172,12 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 
   /** Keeps an event that the body is not waiting for. */
   #kept(state: WorkflowState, event: ActorEvent): Step<WorkflowState> {
-    const { recorded, seen } = state
-    if (seen.events.length - (seen.held?.length ?? 0) >= EVENTS_MAX)
+    const { recorded, data } = state
+    if (data.events.length - (data.held?.length ?? 0) >= EVENTS_MAX)
       throw new Error(
-        `${EVENTS_MAX} events wait to be received already: the workflow does not ask for '${event.type}'`,
+        `the workflow's mailbox is full (${EVENTS_MAX} events), and it is not waiting for '${event.type}': send the event again when it has received some`,
       )
-    const next = { recorded, seen: { ...seen, events: [...seen.events, event] } }
+    const next = { recorded, data: { ...data, events: [...data.events, event] } }
     const running = this.#bodies.get(state)
     if (running !== undefined) {
       this.#bodies.delete(state)
@@ -195,9 +195,9 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   ): Step<WorkflowState> {
     let { input, events } = first
     for (let own = context; ; progress.beginning++) {
-      if (progress.beginning - progress.deliveredIn > BEGINNINGS_MAX)
+      if (progress.beginning - progress.deliveredIn > RESTARTS_MAX)
         throw new WorkflowMistake(
-          `continueAsNew ${BEGINNINGS_MAX} times without a step that waits in between`,
+          `continueAsNew was called ${RESTARTS_MAX} times in a row without waiting for an activity, a timer or an event: check the workflow for an endless loop`,
         )
       // In a replay, the random numbers of each restart begin with the first.
       own = { ...own, seed: seedAfter(own.seed, progress.beginning - 1) }
@@ -228,15 +228,15 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     progress: Progress,
   ): Step<WorkflowState> | undefined {
     const { body, patches } = running
-    const isWorkedOff = deliverEvents(body, progress)
+    const isDrained = deliverEvents(body, progress)
     const { rules, effects } = progress
     // First, so that it fires before other timers that are due at once.
-    if (!isWorkedOff) effects.unshift(...RESUMING)
+    if (!isDrained) effects.unshift(...RESUMING)
     for (const effect of body.takeEffects()) effects.push(effect)
     if (body.next !== undefined) return undefined
     const outcomes = [...first, ...body.takeOutcomes()]
     const recorded = before.with({ at, seed, outcomes, patches: patches.splice(0), rules })
-    const state = { recorded, seen: seenOf(body) }
+    const state = { recorded, data: dataOf(body) }
     if (body.result === undefined) this.#bodies.set(state, running)
     return { state, effects, handled: true, ...(body.result?.ok === false && { thrown: body.result.error }) }
   }
@@ -251,10 +251,10 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const patched = (change: string): boolean => {
       const known = decided.get(change)
       if (known !== undefined) return known
-      const isSo = running.adoptsChange(change)
-      decided.set(change, isSo)
-      if (isSo) running.patches.push(change)
-      return isSo
+      const isAdopted = running.adoptsChange(change)
+      decided.set(change, isAdopted)
+      if (isAdopted) running.patches.push(change)
+      return isAdopted
     }
     const start = {
       input: codec.normalize(input),
@@ -268,11 +268,11 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   /** Restores the body by a replay. @throws WorkflowMistake when the code asks for other steps than those recorded */
-  #runAgain({ recorded, seen }: WorkflowState, context: Pick<StepContext, 'self'>): Running {
+  #runAgain({ recorded, data }: WorkflowState, context: Pick<StepContext, 'self'>): Running {
     const groups = recorded.read()
     const patches = new Set(groups.flatMap(one => one.patches))
     const { output: input } = groups[0]!.outcomes[0] as { readonly output: unknown }
-    const running = this.#newBody(input, new Mailbox(seen.events, seen.held), context, change =>
+    const running = this.#newBody(input, new Mailbox(data.events, data.held), context, change =>
       patches.has(change),
     )
     const { body } = running
@@ -281,38 +281,38 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       if (unexpected !== undefined) throw changed(unexpected, body)
     }
     const waits = body.waiting.map(one => one.id)
-    const missing = seen.waits.find((id, index) => id !== waits[index])
-    if (missing !== undefined || waits.length > seen.waits.length)
+    const missing = data.waits.find((id, index) => id !== waits[index])
+    if (missing !== undefined || waits.length > data.waits.length)
       throw changed(missing ?? 'nothing more', body)
-    // Effects from a `run` that is no generator itself.
+    // Effects of a `run` that is a plain function and returns a generator.
     body.takeEffects()
     running.patches.length = 0
     return running
   }
 
-  status({ seen }: WorkflowState): ActorStatus {
-    return seen.status
+  status({ data }: WorkflowState): ActorStatus {
+    return data.status
   }
 
-  encode({ recorded, seen }: WorkflowState): Uint8Array {
-    return writeWorkflowState(recorded.bytes, seen)
+  encode({ recorded, data }: WorkflowState): Uint8Array {
+    return writeWorkflowState(recorded.bytes, data)
   }
 
   decode(bytes: Uint8Array): WorkflowState {
-    const { recorded, seen } = readWorkflowState(bytes)
-    return { recorded: RecordedSteps.of(recorded), seen }
+    const { recorded, data } = readWorkflowState(bytes)
+    return { recorded: RecordedSteps.of(recorded), data }
   }
 
-  snapshot({ seen }: WorkflowState): ActorSnapshot {
-    return new WorkflowSnapshot(seen)
+  snapshot({ data }: WorkflowState): ActorSnapshot {
+    return new WorkflowSnapshot(data)
   }
 
   source(src: string): Source | undefined {
     return this.#definition.sources.get(src)
   }
 
-  canonical({ recorded, seen }: WorkflowState): unknown {
-    return [recorded.bytes, seen]
+  canonical({ recorded, data }: WorkflowState): unknown {
+    return [recorded.bytes, data]
   }
 }
 
@@ -338,7 +338,7 @@ function firstProgress(context: StepContext): Progress {
 function deliverEvents(body: Body, progress: Progress): boolean {
   for (;;) {
     const size = progress.deliveries + progress.effects.length + body.effectCount
-    if (progress.deliveries > 0 && size >= BACKLOG_SHARE_MAX && body.hasBacklog) return false
+    if (progress.deliveries > 0 && size >= DELIVERIES_MAX && body.hasBacklog) return false
     if (body.deliver()) {
       progress.deliveries++
       if (progress.rules > 1) progress.deliveredIn = progress.beginning
@@ -352,7 +352,7 @@ function kindOf(source: Source): ActorKind {
   return source.kind === 'start' ? 'start' : 'task'
 }
 
-function seenOf(body: Body): WorkflowData {
+function dataOf(body: Body): WorkflowData {
   const { waiting, ending, mailbox, result } = body
   const held = result === undefined ? mailbox.held : []
   const isStopped = result?.ok === true && result.value === STOPPED
@@ -372,9 +372,9 @@ function seenOf(body: Body): WorkflowData {
 /** Ends the workflow without running its body; the engine cancels what it has started. */
 function endedIn(
   error: ErrorValue,
-  { recorded, seen: { held: _, ending: __, ...seen } }: WorkflowState,
+  { recorded, data: { held: _, ending: __, ...data } }: WorkflowState,
 ): WorkflowState {
-  return { recorded, seen: { ...seen, status: 'error', waits: [], receives: [], events: [], error } }
+  return { recorded, data: { ...data, status: 'error', waits: [], receives: [], events: [], error } }
 }
 
 function changed(recorded: string, body: Body): WorkflowMistake {
@@ -382,8 +382,8 @@ function changed(recorded: string, body: Body): WorkflowMistake {
     body.waiting.map(({ id, types = [] }) => `'${[id, ...types].join(' ')}'`).join(', ') ||
     'nothing: it has ended'
   return new WorkflowMistake(
-    `the code has changed under a workflow that runs: recorded is '${recorded}' next, and the body waits for ${waits}. ` +
-      "Guard the change by patched('…'), or give the new code a version of its own and list the old under 'previous'",
+    `the code of this workflow changed while it was running: its history has '${recorded}' next, but the code waits for ${waits}. ` +
+      "Guard the change with patched('…'), or give the new code a new version and list the old one under 'previous'",
     body.result?.ok === false ? { cause: body.result.error } : {},
   )
 }

@@ -67,17 +67,17 @@ const refused: readonly [what: string, machine: AnyStateMachine, message: string
   [
     'a missing guard',
     stateOf({ always: { guard: 'nothing', target: 'b' } }),
-    "state 'm.a' on 'always': asks the guard 'nothing', which setup({ guards }) does not have",
+    "state 'm.a' on 'always': uses the guard 'nothing', which setup({ guards }) does not have",
   ],
   [
     'a missing guard inside another',
     stateOf({ on: { GO: { guard: and([not('nothing' as never)]), target: 'b' } } }),
-    "asks the guard 'nothing'",
+    "uses the guard 'nothing'",
   ],
   [
     'a missing guard behind a name',
     stateOf({ on: { GO: { guard: 'some', target: 'b' } } }, { guards: { some: not('nothing' as never) } }),
-    "asks the guard 'nothing'",
+    "uses the guard 'nothing'",
   ],
   [
     'a missing delay of after',
@@ -130,12 +130,12 @@ const refused: readonly [what: string, machine: AnyStateMachine, message: string
   [
     'onSnapshot of an activity',
     stateOf({ invoke: { src: 'work', onSnapshot: 'b' } }, { actors: { work: activity(async () => 1) } }),
-    "state 'm.a': listens by onSnapshot to 'work', which has no snapshots",
+    "state 'm.a': has onSnapshot for 'work', which has no snapshots",
   ],
   [
     'onSnapshot of a promise',
     stateOf({ invoke: { src: fromPromise(async () => 1), onSnapshot: 'b' } }),
-    "listens by onSnapshot to 'xstate.invoke.0.m.a'",
+    "has onSnapshot for 'xstate.invoke.0.m.a'",
   ],
   [
     'an id twice in one state',
@@ -221,12 +221,12 @@ const refused: readonly [what: string, machine: AnyStateMachine, message: string
   [
     'an always to itself',
     stateOf({ always: 'a' }),
-    "state 'm.a': has an always without a guard that never settles: 'm.a' → 'm.a'",
+    "state 'm.a': has an endless loop of always transitions without a guard: 'm.a' → 'm.a'",
   ],
   [
     'an always that only assigns',
     stateOf({ always: { actions: assign({}) } }),
-    "never settles: 'm.a' → 'm.a'",
+    "without a guard: 'm.a' → 'm.a'",
   ],
   [
     'a cycle of always',
@@ -234,12 +234,12 @@ const refused: readonly [what: string, machine: AnyStateMachine, message: string
       initial: 'a',
       states: { a: { always: 'b' }, b: { initial: 'c', states: { c: { always: '#m.a' } } } },
     }),
-    "never settles: 'm.a' → 'm.b.c' → 'm.a'",
+    "without a guard: 'm.a' → 'm.b.c' → 'm.a'",
   ],
   [
     'an always of a parent into itself',
     machineOf({ initial: 'p', states: { p: { always: '.c', initial: 'c', states: { c: {} } } } }),
-    "never settles: 'm.p.c' → 'm.p.c'",
+    "without a guard: 'm.p.c' → 'm.p.c'",
   ],
   [
     'a reserved event',

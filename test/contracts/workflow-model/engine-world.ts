@@ -68,7 +68,7 @@ export class EngineWorld implements World {
         name: nameOf(record),
         activities: activitiesOf(record).map(({ tasks }) => tasks[0]!.input),
         timers: record.timers.length,
-        events: readWorkflowState(record.state).seen.events.map(({ number }) => number as number),
+        events: readWorkflowState(record.state).data.events.map(({ number }) => number as number),
       }
     })
   }
@@ -141,7 +141,7 @@ export class EngineWorld implements World {
     for (const { event } of published) this.#log.push(`${nameOf(record)} ${event.label} ${event.value}`)
     if (record.status === 'active') this.#active.add(target)
     else {
-      const { output, error } = readWorkflowState(record.state).seen
+      const { output, error } = readWorkflowState(record.state).data
       this.#log.push(`${nameOf(record)} ${record.status} ${JSON.stringify(error?.message ?? output)}`)
       this.#active.delete(target)
     }

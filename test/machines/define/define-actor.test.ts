@@ -181,8 +181,12 @@ const refused: readonly [what: string, definition: object, message: RegExp][] = 
     { type: 't', machine, store: { context: {}, on: {} } },
     /expected either a machine or a store/,
   ],
-  ['an invalid machine', { type: 't', machine: { config: {} } }, /machine: expected what createMachine/],
-  ['a machine that is a name', { machine: 'order' }, /machine: expected what .* found 'order'/],
+  [
+    'an invalid machine',
+    { type: 't', machine: { config: {} } },
+    /machine: expected the result of createMachine/,
+  ],
+  ['a machine that is a name', { machine: 'order' }, /machine: expected the result of .* found 'order'/],
   [
     'a machine without a name',
     { machine: createMachine({}) },
@@ -201,7 +205,7 @@ const refused: readonly [what: string, definition: object, message: RegExp][] = 
   ],
   ['a version with spaces', { machine, version: 'v 1' }, /visible ASCII characters, found 'v 1'/],
   ['a version that is a number', { machine, version: 1 }, /visible ASCII characters, found 1/],
-  ['previous without version', { machine, previous: [older] }, /previous: expected a version beside it/],
+  ['previous without version', { machine, previous: [older] }, /previous: requires the option 'version'/],
   [
     'previous of another type',
     { machine, type: 'other', version: '2', previous: [older] },
@@ -210,12 +214,12 @@ const refused: readonly [what: string, definition: object, message: RegExp][] = 
   [
     'the same version again',
     { machine, version: '1', previous: [older] },
-    /previous: version '1' is there twice/,
+    /previous: version '1' is listed twice/,
   ],
   [
     'previous that is no definition',
     { machine, version: '2', previous: [{}] },
-    /previous: expected what defineActor returns/,
+    /previous: expected a definition from defineActor/,
   ],
   ['create that is no function', { machine, create: {} }, /create: expected a function of the key/],
   [

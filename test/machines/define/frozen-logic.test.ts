@@ -19,7 +19,7 @@ const changes: Record<string, [change: (context: Context, given: number[]) => un
   MAP: [({ seen }) => seen.set('b', new Set()), /Cannot set in place/],
   DEEP: [({ seen }) => seen.get('a')!.delete(1), /Cannot delete in place/],
   DATE: [({ at }) => at.setFullYear(1999), /Cannot setFullYear in place/],
-  BYTES: [({ bytes }) => bytes.fill(7), /bytes in it differ/],
+  BYTES: [({ bytes }) => bytes.fill(7), /a byte array in it was changed/],
   EVENT: [(_, given) => given.reverse(), /read only property/],
 }
 

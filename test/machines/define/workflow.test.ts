@@ -282,7 +282,7 @@ suite('a mistake in a workflow', () => {
         double(1)
         yield* sleep(5)
       } as never,
-      /'double' was made and not awaited.*yield\* double/,
+      /'double' was created but not awaited.*yield\* double/,
     ))
 
   test('is reported: yield without its asterisk', () =>
@@ -304,7 +304,7 @@ suite('a mistake in a workflow', () => {
   test('is reported: an actor named like a built-in step', () => {
     assert.throws(
       () => workflow({ type: 'x', actors: { sleep: double } as never, *run() {} }),
-      /actors.sleep: this is the name of a tool/,
+      /actors.sleep: this is the name of a function that run gets/,
     )
   })
 })

@@ -135,7 +135,7 @@ test('a body that is replayed for each step behaves like one that stays in memor
           running.note(state.effects)
           if (warm.status(state.state) !== 'active') break
           assert.ok(
-            running.size > 0 || state.state.seen.receives.length > 0,
+            running.size > 0 || state.state.data.receives.length > 0,
             'it waits for something that runs',
           )
           const stimulus = running.next(choice)
