@@ -1,6 +1,6 @@
 /**
- * Encodes values of users and of the engine: MessagePack for plain data, and a form of our own (special.ts) for undefined, Date, Map, Set,
- * Error, bigint, -0, bytes and references. How records and entries are laid out is in journal/segment/.
+ * Encodes, decodes and copies values of users and of the engine, and formats them as JSON. Plain data is MessagePack; Date, Map, Set,
+ * Error, bigint, -0, bytes and references are tagged (special.ts). How records and entries are laid out is in journal/segment/.
  *
  * Invariants: bytes are self-contained; `decode(encode(x))` equals `x`, or `encode` throws. Values are trees: an object that is referenced
  * twice is decoded as two; holes in arrays become undefined; class and stack of an error are not kept.
@@ -15,14 +15,11 @@ import {
   assemble,
   dismantle,
   dismantleBigint,
-  dismantleText,
+  dismantleString,
   LONG_BIGINT,
   type Parts,
   setOwn,
 } from './special.js'
-
-// Without its native addon, msgpackr reads long strings with a `TextDecoder`, which drops one leading U+FEFF. Such strings
-// get a second one before they are read, so stored bytes are the same with the addon and without.
 
 const MARK = Buffer.from('\uFEFF')
 
@@ -44,7 +41,10 @@ const LENGTH_BYTES: Readonly<Record<number, number>> = {
 const STRING_8 = 0xd9
 const STRING_32 = 0xdb
 
-/** `packr.unpack`, which keeps a leading U+FEFF of every string. */
+/**
+ * `packr.unpack`, but it keeps a leading U+FEFF of every string. Without its native addon, msgpackr reads long strings with a `TextDecoder`,
+ * which drops one. Such strings get a second one before they are read, so stored bytes are the same with and without the addon.
+ */
 export function unpackerOf(packr: Packr): (bytes: Uint8Array) => unknown {
   const drops = (string: Uint8Array): boolean => {
     const text = packr.unpack(string) as string
@@ -145,7 +145,7 @@ function plainBytes(value: unknown, levels: number): Uint8Array | undefined {
   }
 }
 
-/** The number of bytes that would make. */
+/** The length of `plainBytes`. */
 function plainLength(value: unknown, levels: number): number | undefined {
   const start = scratch.length
   try {
@@ -156,17 +156,17 @@ function plainLength(value: unknown, levels: number): number | undefined {
 }
 
 function specialBytes(value: unknown, levels: number): Uint8Array {
-  const packed = packr.pack(rewriteWhole(value, stored, levels))
+  const packed = packr.pack(rewriteRoot(value, stored, levels))
   const bytes = Buffer.allocUnsafe(packed.length + 1)
   bytes[0] = SPECIAL
   packed.copy(bytes, 1)
   return bytes
 }
 
-/** Restores the value that `encode` was given. */
+/** The inverse of `encode`. */
 export function decode(bytes: Uint8Array): unknown {
   if (bytes[0] === SPECIAL) {
-    // Unpacked from a Buffer, byte strings become Buffers, which tells them from objects.
+    // Unpacked from a Buffer, byte strings become Buffers, which distinguishes them from objects.
     return revive(unpack(Buffer.from(bytes.buffer, bytes.byteOffset + 1, bytes.byteLength - 1)))
   }
   return unpack(bytes)
@@ -177,7 +177,7 @@ export function decode(bytes: Uint8Array): unknown {
  * @throws UnserialisableError as `encode` does.
  */
 export function normalize<Value>(value: Value): Value {
-  if (plainLength(value, LEVELS_MAX) === undefined) rewriteWhole(value, stored)
+  if (plainLength(value, LEVELS_MAX) === undefined) rewriteRoot(value, stored)
   return copy(value) as Value
 }
 
@@ -223,16 +223,16 @@ export function toTracedError(thrown: unknown): TracedErrorValue {
 }
 
 /**
- * JSON for people, without loss: what JSON lacks is tagged, `{"$date":"2026-01-01T00:00:00.000Z"}`, `{"$map":[[key,value]]}`,
+ * Lossless JSON for display. Values that JSON lacks are tagged: `{"$date":"2026-01-01T00:00:00.000Z"}`, `{"$map":[[key,value]]}`,
  * `{"$undefined":true}`, `{"$number":"-0"}`. A key that begins with `$` itself is written with `$$`.
  */
 export function toJson(value: unknown): string {
-  return JSON.stringify(rewriteWhole(value, shown))
+  return JSON.stringify(rewriteRoot(value, displayed))
 }
 
 /** Like `toJson`, but undefined is left out, or null in a list, as programs expect. */
 export function toReplyJson(value: unknown): string {
-  return JSON.stringify(rewriteWhole(value, replied)) ?? 'null'
+  return JSON.stringify(rewriteRoot(value, replied)) ?? 'null'
 }
 
 /** How special values are written in a target form. */
@@ -259,12 +259,12 @@ const stored: Form = {
 
 const scratch = plainWriter()
 
-const shown: Form = {
+const displayed: Form = {
   number: value =>
     value === 0 && !Object.is(value, -0) ? 0 : { $number: Object.is(value, -0) ? '-0' : String(value) },
   missing: { $undefined: true },
   special: ({ kind, parts }) => {
-    if (kind === 'date') return { $date: shownDate(parts) }
+    if (kind === 'date') return { $date: formatDate(parts) }
     if (kind === 'utf16') return assemble(kind, parts)
     if (kind === 'ref' && Array.isArray(parts)) return { $ref: parts[0], instance: parts[1] }
     return { [`$${kind}`]: Buffer.isBuffer(parts) ? parts.toString('base64') : parts }
@@ -277,20 +277,20 @@ const shown: Form = {
   },
 }
 
-const replied: Form = { ...shown, missing: undefined }
+const replied: Form = { ...displayed, missing: undefined }
 
-function shownDate(time: unknown): string {
+function formatDate(time: unknown): string {
   return typeof time === 'number' ? new Date(time).toISOString() : 'invalid'
 }
 
-/** Keys from the top to the present value, for error messages. */
-const trail: (string | number)[] = []
+/** Keys from the top to the current value, for error messages. */
+const keyPath: (string | number)[] = []
 
 /** Deepest level allowed. */
 let levelsMax = 0
 
-function rewriteWhole(value: unknown, form: Form, levels = LEVELS_MAX): unknown {
-  trail.length = 0
+function rewriteRoot(value: unknown, form: Form, levels = LEVELS_MAX): unknown {
+  keyPath.length = 0
   levelsMax = levels
   return rewrite(value, form, 0)
 }
@@ -299,7 +299,7 @@ function rewriteWhole(value: unknown, form: Form, levels = LEVELS_MAX): unknown 
 function rewrite(value: unknown, form: Form, depth: number): unknown {
   switch (typeof value) {
     case 'string':
-      return value.isWellFormed() ? value : form.special(dismantleText(value))
+      return value.isWellFormed() ? value : form.special(dismantleString(value))
     case 'number':
       return value === 0 || !Number.isFinite(value) ? form.number(value) : value
     case 'boolean':
@@ -331,9 +331,9 @@ function rewriteArray(value: unknown[], form: Form, depth: number): unknown {
   let copied: unknown[] | undefined
   for (let index = 0; index < value.length; index++) {
     const item = value[index]
-    trail.push(index)
+    keyPath.push(index)
     const next = rewrite(item, form, depth + 1)
-    trail.pop()
+    keyPath.pop()
     if (Object.is(next, item)) continue
     copied ??= [...value]
     copied[index] = next
@@ -351,9 +351,9 @@ function rewritePlain(value: Record<string, unknown>, form: Form, depth: number)
       reserved = true
       break
     }
-    trail.push(key)
+    keyPath.push(key)
     const next = rewrite(item, form, depth + 1)
-    trail.pop()
+    keyPath.pop()
     if (Object.is(next, item)) continue
     copied ??= { ...value }
     copied[key] = next
@@ -363,9 +363,9 @@ function rewritePlain(value: Record<string, unknown>, form: Form, depth: number)
 
 function rewriteReserved(value: object, form: Form, depth: number): unknown {
   const entries = Object.entries(value).map(([key, item]): [string, unknown] => {
-    trail.push(key)
+    keyPath.push(key)
     const next = rewrite(item, form, depth + 1)
-    trail.pop()
+    keyPath.pop()
     return [key, next]
   })
   return form.object(entries)
@@ -418,38 +418,36 @@ function storable(details: unknown, bytesMax: number): PayloadCopy {
 }
 
 function refuse(found: string): never {
-  throw new UnserialisableError(written(trail), found)
+  throw new UnserialisableError(pathOf(keyPath), found)
 }
 
-function written(keys: readonly (string | number)[]): string {
+function pathOf(keys: readonly (string | number)[]): string {
   const path = keys.map(key => (typeof key === 'number' ? `[${key}]` : `.${key}`)).join('')
   return path.startsWith('.') ? path.slice(1) : path
 }
 
 function refuseDepth(value: object): never {
-  const period = cycleFrom(value)
+  const period = cycleLength(value)
   if (period === undefined) refuse(`nested deeper than ${levelsMax} levels`)
-  // The walk has gone round the cycle many times: cut the path where it first returned.
-  trail.length = Math.min(trail.length, period)
+  // The path repeats the cycle many times: keep only the first round.
+  keyPath.length = Math.min(keyPath.length, period)
   return refuse('a part of itself (a cycle)')
 }
-
-// Finds how a value contains itself, for an error message that names the place.
 
 /** Number of values that are searched. Cycles beyond that are refused too, for their depth. */
 const CYCLE_VALUES_MAX = 10_000
 
 /** How many keys lead from a value back to itself; undefined when no short path does. */
-export function cycleFrom(start: object): number | undefined {
-  const seen = new Set<unknown>()
+function cycleLength(start: object): number | undefined {
+  const visited = new Set<unknown>()
   const queue: [unknown, number][] = [[start, 0]]
   for (const [value, steps] of queue) {
-    if (typeof value !== 'object' || value === null || seen.has(value)) {
+    if (typeof value !== 'object' || value === null || visited.has(value)) {
       if (value === start && steps > 0) return steps
       continue
     }
-    if (seen.size >= CYCLE_VALUES_MAX) return undefined
-    seen.add(value)
+    if (visited.size >= CYCLE_VALUES_MAX) return undefined
+    visited.add(value)
     for (const item of Object.values(value)) queue.push([item, steps + 1])
   }
   return undefined

@@ -1,8 +1,8 @@
 /**
  * Digests of values: equal values have equal digests, in any process and with any order of keys.
  *
- * Object keys are sorted; the order of a Map and of a Set counts, and so does a key with the value undefined. 128 bits are enough against
- * accidents, not against somebody who searches for two values with the same digest.
+ * Object keys are sorted; the order of a Map and of a Set counts, and so does a key with the value undefined. 128 bits prevent
+ * accidental collisions, not deliberate ones.
  */
 import { hash } from 'node:crypto'
 import { UnserialisableError } from '../errors/errors.js'
@@ -14,16 +14,16 @@ const DIGEST_CHARS = 32
 /** A digest is copied from here, because a substring would keep its whole string in memory and be slow to encode. */
 const hex = Buffer.allocUnsafeSlow(64)
 
-const FIRST_BYTES = 4 * 1024
+const INITIAL_BYTES = 4 * 1024
 /** If a large value has made the buffer larger than that, the buffer is released. */
 const KEPT_BYTES_MAX = 1024 * 1024
-const UTF8_BYTES_A_CHAR = 3
-/** Longer texts are written by native functions; for shorter ones the call costs more than a loop. */
+const UTF8_BYTES_PER_CHAR = 3
+/** Longer strings are written by native functions; for shorter ones the call costs more than a loop. */
 const SHORT_CHARS = 256
 const QUOTES = 2
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
-const FIRST_SHOWN = 0x20
+const FIRST_PRINTABLE = 0x20
 const ASCII_MAX = 0x7e
 
 /**
@@ -34,16 +34,16 @@ export function digest(value: unknown): string {
   end = 0
   putValue(value)
   hex.write(hash('sha256', bytes.subarray(0, end), 'hex'), 'latin1')
-  if (bytes.length > KEPT_BYTES_MAX) bytes = Buffer.allocUnsafeSlow(FIRST_BYTES)
+  if (bytes.length > KEPT_BYTES_MAX) bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES)
   return hex.toString('latin1', 0, DIGEST_CHARS)
 }
 
-/** Hash of a command's payload, by which a second command with the same id and another payload is noticed. */
+/** Hash of a command's payload, to detect a second command with the same id and a different payload. */
 export function payloadHash(payload: unknown): string {
   return digest(payload)
 }
 
-/** Writes an unambiguous text: each part has its type and an end. */
+/** Writes the canonical form, which is unambiguous: each part is typed and delimited. */
 function putValue(value: unknown): void {
   switch (typeof value) {
     case 'string':
@@ -100,11 +100,11 @@ function putFields(value: object): void {
 }
 
 /** The canonical text in UTF-8. As a string it would need five times the memory. */
-let bytes = Buffer.allocUnsafeSlow(FIRST_BYTES)
+let bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES)
 let end = 0
 
 function put(text: string): void {
-  makeSpace(text.length)
+  ensureCapacity(text.length)
   const start = end
   for (let index = 0, length = text.length; index < length; index++) {
     const code = codeAt(text, index)
@@ -116,15 +116,15 @@ function put(text: string): void {
   }
 }
 
-/** A text as JSON. Most need no escapes. */
+/** Writes a string as JSON. Most need no escapes. */
 function putQuoted(text: string): void {
   if (text.length > SHORT_CHARS) return putLong(JSON.stringify(text))
-  makeSpace(text.length)
+  ensureCapacity(text.length)
   const start = end
   bytes[end++] = QUOTE
   for (let index = 0, length = text.length; index < length; index++) {
     const code = codeAt(text, index)
-    if (code < FIRST_SHOWN || code > ASCII_MAX || code === QUOTE || code === BACKSLASH) {
+    if (code < FIRST_PRINTABLE || code > ASCII_MAX || code === QUOTE || code === BACKSLASH) {
       end = start
       return put(JSON.stringify(text))
     }
@@ -134,12 +134,12 @@ function putQuoted(text: string): void {
 }
 
 function putLong(text: string): void {
-  makeSpace(text.length)
+  ensureCapacity(text.length)
   end += bytes.write(text, end, 'utf8')
 }
 
-function makeSpace(chars: number): void {
-  const needed = end + chars * UTF8_BYTES_A_CHAR + QUOTES
+function ensureCapacity(chars: number): void {
+  const needed = end + chars * UTF8_BYTES_PER_CHAR + QUOTES
   if (needed <= bytes.length) return
   const larger = Buffer.allocUnsafeSlow(Math.max(needed, bytes.length * 2))
   bytes.copy(larger, 0, 0, end)
@@ -147,11 +147,11 @@ function makeSpace(chars: number): void {
 }
 
 /** Up to that many keys are sorted faster by a simple loop. */
-const FEW = 16
+const INSERTION_SORT_KEYS_MAX = 16
 
 function sortedKeys(fields: object): readonly string[] {
   const keys = Object.keys(fields)
-  if (keys.length > FEW) return keys.sort()
+  if (keys.length > INSERTION_SORT_KEYS_MAX) return keys.sort()
   for (let index = 1; index < keys.length; index++) {
     const key = keys[index]!
     let at = index

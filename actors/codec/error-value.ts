@@ -24,12 +24,12 @@ export type TakeDetails = (
   bytesMax: number,
 ) => { readonly value: unknown; readonly bytes: number }
 
-/** What is left for an error and everything in it. */
+/** The remaining budget of an error and its nested errors. */
 interface Budget {
   parts: number
   bytes: number
   readonly takeDetails: TakeDetails
-  readonly seen: Set<unknown>
+  readonly visited: Set<unknown>
 }
 
 export function errorValueOf(thrown: unknown, takeDetails: TakeDetails): ErrorValue {
@@ -37,7 +37,7 @@ export function errorValueOf(thrown: unknown, takeDetails: TakeDetails): ErrorVa
     parts: ERROR_PARTS_MAX,
     bytes: ERROR_BYTES_MAX,
     takeDetails,
-    seen: new Set(),
+    visited: new Set(),
   }
   try {
     return storedForm(thrown, budget, 0)
@@ -50,7 +50,7 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
   budget.parts--
   if (typeof thrown !== 'object' || thrown === null)
     return { name: 'Error', message: cut(thrownText(thrown), budget) }
-  budget.seen.add(thrown)
+  budget.visited.add(thrown)
   const name = read(thrown, 'name')
   const code = read(thrown, 'code')
   const value: { -readonly [Field in keyof ErrorValue]: ErrorValue[Field] } = {
@@ -60,7 +60,7 @@ function storedForm(thrown: unknown, budget: Budget, depth: number): ErrorValue 
   value.message = cut(messageOf(thrown), budget)
   if (typeof code === 'string' || typeof code === 'number') value.code = cut(String(code), budget)
   const details = detailsOf(thrown)
-  if (details !== undefined) value.details = kept(details, budget)
+  if (details !== undefined) value.details = storedDetails(details, budget)
   const cause = part(read(thrown, 'cause'), budget, depth)
   if (cause !== undefined) value.cause = cause
   const errors = partsOf(thrown, budget, depth)
@@ -81,15 +81,15 @@ function detailsOf(thrown: object): unknown {
   return Array.isArray(issues) ? issues : undefined
 }
 
-function kept(details: unknown, budget: Budget): unknown {
+function storedDetails(details: unknown, budget: Budget): unknown {
   const taken = budget.takeDetails(details, Math.min(ERROR_DETAILS_BYTES_MAX, budget.bytes))
   budget.bytes -= taken.bytes
   return taken.value
 }
 
-/** An error within another; undefined when there is none, when it was seen before (a cycle), or when the budget is used up. */
+/** An error within another; undefined when there is none, when it was visited before (a cycle), or when the budget is used up. */
 function part(thrown: unknown, budget: Budget, depth: number): ErrorValue | undefined {
-  if (thrown === undefined || thrown === null || budget.seen.has(thrown)) return undefined
+  if (thrown === undefined || thrown === null || budget.visited.has(thrown)) return undefined
   if (depth >= ERROR_DEPTH_MAX || budget.parts <= 0 || budget.bytes <= 0) return undefined
   return storedForm(thrown, budget, depth + 1)
 }
@@ -114,11 +114,11 @@ function partsOf(thrown: object, budget: Budget, depth: number): ErrorValue[] | 
  */
 export function stackOf(thrown: unknown): string {
   const lines: string[] = []
-  const seen = new Set<unknown>()
+  const visited = new Set<unknown>()
   let error = thrown
-  while (error !== undefined && !seen.has(error) && seen.size <= ERROR_DEPTH_MAX) {
-    seen.add(error)
-    lines.push(`${seen.size === 1 ? '' : 'caused by '}${headOf(error)}${framesOf(error)}`)
+  while (error !== undefined && !visited.has(error) && visited.size <= ERROR_DEPTH_MAX) {
+    visited.add(error)
+    lines.push(`${visited.size === 1 ? '' : 'caused by '}${headOf(error)}${framesOf(error)}`)
     error = typeof error === 'object' && error !== null ? read(error, 'cause') : undefined
   }
   return lines.join('\n').slice(0, ERROR_STACK_CHARS_MAX)
@@ -190,7 +190,7 @@ function thrownText(thrown: unknown): string {
   return typeof thrown === 'function' ? describe(thrown) : String(thrown)
 }
 
-/** Shortens a text to what is allowed and left. */
+/** Truncates a string to the limit and the remaining budget. */
 function cut(text: string, budget: Budget): string {
   const charsMax = Math.min(ERROR_MESSAGE_CHARS_MAX, Math.max(0, budget.bytes))
   budget.bytes -= Math.min(text.length, charsMax)

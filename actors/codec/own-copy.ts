@@ -30,7 +30,7 @@ function refuse(message: string): never {
   throw new TypeError(message)
 }
 
-/** Frozen values need no copy. A value that cannot be copied is no actor's state, since it could not be stored either. */
+/** Frozen values need no copy. A value that cannot be copied could not be stored either, so it is not part of an actor's state. */
 export function ownCopy<Value>(value: Value): Value {
   if (typeof value !== 'object' || value === null || frozen.has(value)) return value
   try {

@@ -1,19 +1,19 @@
 /**
- * Writes plain values (numbers, texts, lists, objects) as MessagePack, in one pass into one growing buffer. Nearly all payloads, states, entries and records
+ * Writes plain values (numbers, strings, lists, objects) as MessagePack, in one pass into one growing buffer. Nearly all payloads, states, entries and records
  * are plain. At the first value that is not, `write` returns false and removes what it has written. The bytes are the same as msgpackr's.
  */
 import { prototypeHere } from '../util/realm.js'
 
-const FIRST_BYTES = 16 * 1024
+const INITIAL_BYTES = 16 * 1024
 /** If a large value has made the buffer larger than that, the buffer is released. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024
-/** Most bytes that anything but a text or bytes takes. */
+/** The largest encoded size of a number or header. */
 const WORD_BYTES = 9
-/** Longer texts are written by native functions; for shorter ones the call costs more than a loop. */
+/** Longer strings are written by native functions; for shorter ones the call costs more than a loop. */
 const SHORT_CHARS = 28
-const UTF8_BYTES_A_CHAR = 3
+const UTF8_BYTES_PER_CHAR = 3
 /** Up to that many bytes are copied in a loop, for the same reason. */
-const COPIED_BY_HAND_MAX = 64
+const LOOP_COPY_BYTES_MAX = 64
 
 /** Whether a key has a meaning in the stored form or in JavaScript. */
 export type IsReserved = (key: string) => boolean
@@ -21,11 +21,11 @@ export type IsReserved = (key: string) => boolean
 export class PlainWriter {
   readonly #isReserved: IsReserved
   readonly #levelsMax: number
-  #bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES)
+  #bytes: Buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES)
   #view = viewOf(this.#bytes)
   #end = 0
   #levels = 0
-  #looksForSymbols = true
+  #checksSymbols = true
 
   /** @param levelsMax nesting depth allowed for the engine's own values. */
   constructor(isReserved: IsReserved, levelsMax: number) {
@@ -42,12 +42,12 @@ export class PlainWriter {
   since(start: number): Buffer {
     const length = this.#end - start
     const copy = Buffer.allocUnsafe(length)
-    if (length > COPIED_BY_HAND_MAX) this.#bytes.copy(copy, 0, start, this.#end)
+    if (length > LOOP_COPY_BYTES_MAX) this.#bytes.copy(copy, 0, start, this.#end)
     else for (let at = 0; at < length; at++) copy[at] = this.#bytes[start + at]!
     return copy
   }
 
-  /** Copies everything written since a position into other bytes, which must have space. */
+  /** Copies everything written since a position into other bytes, which must be large enough. */
   copySince(start: number, target: Buffer, at: number): void {
     this.#bytes.copy(target, at, start, this.#end)
   }
@@ -55,17 +55,17 @@ export class PlainWriter {
   /** Removes everything written after a position. */
   truncate(length: number): void {
     this.#end = length
-    if (length === 0 && this.#bytes.length > KEPT_BYTES_MAX) this.#use(Buffer.allocUnsafeSlow(FIRST_BYTES))
+    if (length === 0 && this.#bytes.length > KEPT_BYTES_MAX) this.#use(Buffer.allocUnsafeSlow(INITIAL_BYTES))
   }
 
   /**
    * Writes a value if it is plain and not nested deeper than `levels`.
-   * @param looksForSymbols whether to check objects for symbols as keys, which cannot be stored.
+   * @param checksSymbols whether to check objects for symbols as keys, which cannot be stored.
    */
-  write(value: unknown, levels: number, looksForSymbols: boolean): boolean {
+  write(value: unknown, levels: number, checksSymbols: boolean): boolean {
     const start = this.#end
     this.#levels = levels
-    this.#looksForSymbols = looksForSymbols
+    this.#checksSymbols = checksSymbols
     if (this.#value(value, 0)) return true
     this.#end = start
     return false
@@ -77,8 +77,8 @@ export class PlainWriter {
    */
   list(count: number): void {
     this.#levels = this.#levelsMax
-    this.#looksForSymbols = false
-    this.#makeRoom(WORD_BYTES)
+    this.#checksSymbols = false
+    this.#ensureCapacity(WORD_BYTES)
     this.#head(count, 0x90, 0xdc)
   }
 
@@ -87,26 +87,26 @@ export class PlainWriter {
     return this.#value(value, 1)
   }
 
-  /** `item` for a text. */
+  /** `item` for a string. */
   text(text: string): boolean {
     return this.#text(text)
   }
 
   /** `item` for a number. */
   number(value: number): boolean {
-    this.#makeRoom(WORD_BYTES)
+    this.#ensureCapacity(WORD_BYTES)
     return this.#number(value)
   }
 
   writeBytes(bytes: Uint8Array): void {
-    this.#makeRoom(bytes.length)
+    this.#ensureCapacity(bytes.length)
     this.#bytes.set(bytes, this.#end)
     this.#end += bytes.length
   }
 
   /** Reserves bytes for a number that is set later. Returns their position. */
   reserve(length: number): number {
-    this.#makeRoom(length)
+    this.#ensureCapacity(length)
     this.#end += length
     return this.#end - length
   }
@@ -118,7 +118,7 @@ export class PlainWriter {
   /** Not a `switch`: V8 would compute the name of the type, where it compiles these comparisons to type checks. */
   #value(value: unknown, depth: number): boolean {
     if (typeof value === 'string') return this.#text(value)
-    this.#makeRoom(WORD_BYTES)
+    this.#ensureCapacity(WORD_BYTES)
     if (typeof value === 'number') return this.#number(value)
     if (value === undefined) {
       // An extension type with one byte, as in msgpackr.
@@ -135,7 +135,7 @@ export class PlainWriter {
     const prototype = prototypeHere(value)
     if (prototype === Array.prototype) return this.#list(value as readonly unknown[], depth)
     if (prototype !== Object.prototype) return false
-    if (this.#looksForSymbols && Object.getOwnPropertySymbols(value).length > 0) return false
+    if (this.#checksSymbols && Object.getOwnPropertySymbols(value).length > 0) return false
     // Not `for…in`: after one unusual object, Node 26 optimizes and deoptimizes that loop without end (a quarter more CPU in a member).
     const keys = Object.keys(value)
     this.#head(keys.length, 0x80, 0xde)
@@ -153,7 +153,7 @@ export class PlainWriter {
     return true
   }
 
-  /** The number of items: within the first byte, or after a byte that tells its length. */
+  /** The number of items: within the first byte, or after a byte that gives its length. */
   #head(count: number, short: number, long: number): void {
     if (count < 16) this.#bytes[this.#end++] = short | count
     else if (count <= 0xffff) {
@@ -193,7 +193,7 @@ export class PlainWriter {
 
   #text(text: string): boolean {
     const { length } = text
-    this.#makeRoom(length * UTF8_BYTES_A_CHAR + WORD_BYTES)
+    this.#ensureCapacity(length * UTF8_BYTES_PER_CHAR + WORD_BYTES)
     if (length > SHORT_CHARS) return this.#longText(text)
     const start = this.#end
     let at = this.#textHead(start, length)
@@ -221,7 +221,7 @@ export class PlainWriter {
     return true
   }
 
-  /** Returns the position of the text itself. */
+  /** Returns the position after the header. */
   #textHead(at: number, length: number): number {
     if (length < 32) {
       this.#bytes[at] = 0xa0 | length
@@ -239,7 +239,7 @@ export class PlainWriter {
     return at + (isLong ? 5 : 3)
   }
 
-  #makeRoom(length: number): void {
+  #ensureCapacity(length: number): void {
     const needed = this.#end + length
     if (needed <= this.#bytes.length) return
     const larger = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2))

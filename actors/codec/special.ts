@@ -1,5 +1,5 @@
 /**
- * Special values (Date, Map, Error, …): takes each apart into plainer parts and restores it from them. Storing, showing and comparing values all use this list.
+ * Special values (Date, Map, Error, …): splits each into simpler parts and restores it from them. Encoding, JSON and digests all use this list.
  *
  * Invariant: `assemble` of the parts from `dismantle(x)` equals `x`. Unknown types are refused, never approximated.
  */
@@ -112,7 +112,7 @@ function assembleBigint(digits: string): bigint {
 }
 
 /** A string with a lone surrogate, which has no UTF-8 encoding. */
-export function dismantleText(text: string): Parts {
+export function dismantleString(text: string): Parts {
   return { kind: 'utf16', parts: Buffer.from(text, 'utf16le') }
 }
 
@@ -171,7 +171,9 @@ function assembleBinary(kind: string, parts: Buffer): unknown {
   if (kind === 'bytes') return bytes
   if (kind === 'arraybuffer') return bytes.buffer
   if (Object.hasOwn(arrays, kind)) return new arrays[kind as keyof typeof arrays](bytes.buffer)
-  throw new Error(`stored bytes hold a '${kind}': expected a kind this version knows`)
+  throw new Error(
+    `cannot decode a stored value of kind '${kind}': it was written by a newer version of Perdure`,
+  )
 }
 
 function ownEntries(parts: unknown): object {

@@ -1,6 +1,6 @@
 /**
- * The errors that callers can get, one class for each. A message names the actor or id, what was expected and what was found; `code` is stable and
- * meant for programs; `retryable` tells whether the same call may succeed later without a change.
+ * The errors that callers can get, one class for each. A message says what failed, the value, and what to do. `code` is stable and meant for
+ * programs; `retryable` says whether the same call may succeed later.
  */
 
 import { defined } from '../util/defined.js'
@@ -22,14 +22,14 @@ export const requestErrorCodes = [
 
 export type RequestErrorCode = (typeof requestErrorCodes)[number]
 
-interface Facts {
+interface ErrorFields {
   readonly actorId?: string | undefined
   readonly retryable?: boolean
   readonly details?: Readonly<Record<string, unknown>>
   readonly cause?: unknown
 }
 
-/** A request was refused or failed. Nothing of it is half done. */
+/** A request was refused or failed. It was not partly applied. */
 export class PerdureError extends Error {
   readonly code: RequestErrorCode
   readonly retryable: boolean
@@ -37,17 +37,17 @@ export class PerdureError extends Error {
   readonly actorId?: string
   readonly details?: Readonly<Record<string, unknown>>
 
-  constructor(code: RequestErrorCode, message: string, facts: Facts = {}) {
-    super(message, facts.cause === undefined ? undefined : { cause: facts.cause })
+  constructor(code: RequestErrorCode, message: string, fields: ErrorFields = {}) {
+    super(message, fields.cause === undefined ? undefined : { cause: fields.cause })
     this.name = new.target.name
     this.code = code
-    this.retryable = facts.retryable ?? false
-    if (facts.actorId !== undefined) this.actorId = facts.actorId
-    if (facts.details !== undefined) this.details = facts.details
+    this.retryable = fields.retryable ?? false
+    if (fields.actorId !== undefined) this.actorId = fields.actorId
+    if (fields.details !== undefined) this.details = fields.details
   }
 }
 
-/** The names that there are, the nearest first. */
+/** The known names, the most similar first. */
 function quotedNames(asked: string, names: readonly string[]): string {
   const quoted = nearestFirst(asked, names).map(name => `'${name}'`)
   return quoted.join(', ') || 'none'
@@ -56,14 +56,14 @@ function quotedNames(asked: string, names: readonly string[]): string {
 /** This runtime has no definition of that type. */
 export class UnknownTypeError extends PerdureError {
   constructor(type: string, known: readonly string[]) {
-    super('NotFound', `no actor type '${type}' here: expected one of ${quotedNames(type, known)}`, {
+    super('NotFound', `unknown actor type '${type}': expected one of ${quotedNames(type, known)}`, {
       details: { type, known },
     })
   }
 }
 
 /** A journal without a runtime has no actor of that type, and no definition was given. */
-export class NoneOfTypeError extends PerdureError {
+export class NoActorsOfTypeError extends PerdureError {
   constructor(type: string, found: readonly string[]) {
     super('NotFound', `the journal has no actor of type '${type}': it has ${quotedNames(type, found)}`, {
       details: { type, found },
@@ -72,13 +72,13 @@ export class NoneOfTypeError extends PerdureError {
 }
 
 /** The actor was never started, and its definition has no `create`. */
-export class NotBornError extends PerdureError {
+export class NotStartedError extends PerdureError {
   constructor(actorId: string) {
     super('NotFound', `${actorId} was never started, and its definition has no 'create'`, { actorId })
   }
 }
 
-/** An actor that was waited for is gone, or does not come. */
+/** An actor that was waited for was removed, or was never started. */
 export class RemovedError extends PerdureError {
   constructor(actorId: string, why = 'was erased, or deleted by retention, during the wait') {
     super('NotFound', `${actorId} ${why}`, { actorId })
@@ -90,7 +90,7 @@ export class AlreadyStartedError extends PerdureError {
   constructor(actorId: string, status: string) {
     super(
       'AlreadyExists',
-      `${actorId} was started before, and is ${status}: give each actor a key of its own`,
+      `${actorId} already exists (status '${status}'): use a different key for each actor`,
       {
         actorId,
         details: { status },
@@ -99,20 +99,20 @@ export class AlreadyStartedError extends PerdureError {
   }
 }
 
-/** There is no state to show: the actor does not exist, did not exist then, or that part of its history was removed. */
+/** There is no snapshot: the actor does not exist, did not exist then, or that part of its history was removed. */
 export class NoStateError extends PerdureError {
   constructor(actorId: string, atSeq?: number) {
-    const then = atSeq === undefined ? '' : `, or nothing is kept of it as it was after entry ${atSeq}`
+    const then = atSeq === undefined ? '' : `, or its state after entry ${atSeq} is no longer retained`
     super('NotFound', `${actorId} was never started${then}`, { actorId })
   }
 }
 
-/** The journal began with an image of its shard, which has no history, and the requested entries are older. */
-export class HistoryElsewhereError extends PerdureError {
+/** The journal was started from a checkpoint of its shard, which has no history, and the requested entries are older. */
+export class HistoryBeforeCheckpointError extends PerdureError {
   constructor(actorId: string, after: number, lastSeq: number, historyFrom: number) {
     super(
       'NotFound',
-      `${actorId}: entries ${after + 1} to ${lastSeq} are not here: the journal of its shard began with an image, and has what came from position ${historyFrom} on; another member's, or a backup, may have them`,
+      `${actorId}: entries ${after + 1} to ${lastSeq} are not in this journal, which was started from a checkpoint and begins at position ${historyFrom}: read them from another member or from a backup`,
       { actorId, details: { after, lastSeq, historyFrom } },
     )
   }
@@ -121,14 +121,10 @@ export class HistoryElsewhereError extends PerdureError {
 /** The requested state is from before the part of the history that is kept. */
 export class HistoryPrunedError extends PerdureError {
   constructor(actorId: string, seq: number, firstSeq: number) {
-    super(
-      'NotFound',
-      `${actorId}: entry ${seq} is no longer kept: its history begins with entry ${firstSeq}`,
-      {
-        actorId,
-        details: { seq, firstSeq },
-      },
-    )
+    super('NotFound', `${actorId}: entry ${seq} was pruned: the history begins at entry ${firstSeq}`, {
+      actorId,
+      details: { seq, firstSeq },
+    })
   }
 }
 
@@ -142,16 +138,16 @@ export class LaterEntryError extends PerdureError {
   }
 }
 
-/** There is no such dead letter, or not any more. */
-export class LetterNotFoundError extends PerdureError {
+/** The dead letter does not exist. */
+export class DeadLetterNotFoundError extends PerdureError {
   constructor(id: string) {
-    super('NotFound', `there is no dead letter '${id}': it never was, or it is settled`, {
+    super('NotFound', `dead letter '${id}' does not exist: it may have been retried or dropped already`, {
       details: { letter: id },
     })
   }
 }
 
-/** Nobody waits for the attempt: it has a result, took too long and was repeated, or its invocation was stopped. */
+/** The attempt is over: it has a result, timed out and was retried, or its invocation was stopped. */
 export class AttemptOverError extends PerdureError {
   constructor(actorId: string, attempt: number) {
     super(
@@ -202,7 +198,7 @@ export class TooLargeError extends PerdureError {
   }
 }
 
-/** The actor's state has no transition for the event, and its definition says `unhandled: 'refuse'`. */
+/** The actor's state has no transition for the event, and its definition has `unhandled: 'refuse'`. */
 export class NotHandledError extends PerdureError {
   constructor(actorId: string, event: string, value: unknown) {
     super('NotHandled', `${actorId} does not handle '${event}' in state ${JSON.stringify(value)}`, {
@@ -212,13 +208,17 @@ export class NotHandledError extends PerdureError {
   }
 }
 
-/** The command id was used before with another payload. */
+/** The command id was already used with a different payload. */
 export class IdConflictError extends PerdureError {
   constructor(actorId: string, commandId: string) {
-    super('IdConflict', `${actorId}: command id '${commandId}' was used before with another payload`, {
-      actorId,
-      details: { commandId },
-    })
+    super(
+      'IdConflict',
+      `${actorId}: command id '${commandId}' was already used with a different payload: use a new id`,
+      {
+        actorId,
+        details: { commandId },
+      },
+    )
   }
 }
 
@@ -233,10 +233,10 @@ export class OverloadedError extends PerdureError {
   }
 }
 
-/** The wait was over before the answer. The command may still be applied: ask again with the same id. */
+/** The reply did not arrive in time. The command may still be applied: retry with the same id. */
 export class TimeoutError extends PerdureError {
   constructor(actorId: string, what: string, timeoutMs: number, commandId?: string) {
-    const again = commandId === undefined ? '' : `; ask again with id '${commandId}' to learn the outcome`
+    const again = commandId === undefined ? '' : `; retry with id '${commandId}' to get the outcome`
     super('Timeout', `${actorId}: ${what} took longer than ${timeoutMs} ms${again}`, {
       actorId,
       retryable: true,
@@ -251,14 +251,14 @@ export class NeverReachedError extends PerdureError {
     actorId: string,
     until: string | undefined,
     why: string,
-    facts: {
+    fields: {
       readonly status: string
       readonly value: unknown
       readonly commandId: string | undefined
     },
   ) {
-    const { status, value, commandId } = facts
-    const what = until === undefined ? 'what is waited for' : `'${until}'`
+    const { status, value, commandId } = fields
+    const what = until === undefined ? 'the awaited state' : `'${until}'`
     const applied = commandId === undefined ? '' : `; command '${commandId}' is applied`
     super('NotFound', `${actorId}: ${what} cannot be reached: ${why}${applied}`, {
       actorId,
@@ -271,14 +271,14 @@ export class NeverReachedError extends PerdureError {
 }
 
 /**
- * The runtime ended, or its disk failed, while the command was in progress: it may have been applied. For the sender this is a time-out, with the id
- * to ask again with.
+ * The runtime ended, or its disk failed, while the command was in progress: it may have been applied. For the sender this is a timeout, which names the id
+ * to retry with.
  */
 export class OutcomeUnknownError extends PerdureError {
   constructor(actorId: string, reason: string, commandId: string) {
     super(
       'Timeout',
-      `${actorId}: ${reason}; the outcome is unknown: ask again with id '${commandId}' to learn it`,
+      `${actorId}: ${reason}; the outcome is unknown: retry with id '${commandId}' to get it`,
       { actorId, retryable: true, details: { commandId, outcome: 'unknown' } },
     )
   }
@@ -290,12 +290,12 @@ export class JournalFullError extends PerdureError {
   constructor(actorId: string, reason: string, commandId?: string) {
     const [then, details] =
       commandId === undefined
-        ? ['it is refused, and may be sent again once there is space', undefined]
+        ? ['send it again once there is space', undefined]
         : [
-            `and may be applied once there is space: ask again with id '${commandId}' to learn the outcome`,
+            `it may be applied once there is space, so retry with id '${commandId}' to get the outcome`,
             { commandId, outcome: 'unknown' },
           ]
-    super('JournalFull', `${actorId}: the command cannot be committed now, ${then}: ${reason}`, {
+    super('JournalFull', `${actorId}: no space to commit the command (${reason}): ${then}`, {
       actorId,
       retryable: true,
       details,
@@ -318,28 +318,32 @@ export class StepFailedError extends PerdureError {
 /** The actor is quarantined until an operator releases it. `details.quarantined` holds the reason. */
 export class QuarantinedError extends PerdureError {
   constructor(actorId: string, reason: string) {
-    super('Unavailable', `${actorId} is quarantined (${reason}): it takes nothing until it is released`, {
-      actorId,
-      details: { quarantined: reason },
-    })
+    super(
+      'Unavailable',
+      `${actorId} is quarantined (${reason}): it accepts no commands until it is released`,
+      {
+        actorId,
+        details: { quarantined: reason },
+      },
+    )
   }
 }
 
-/** The runtime cannot take the request now: it is stopping, has lost its journal, or lacks the actor's version. */
+/** The runtime cannot accept the request now: it is stopping, has lost its journal, or lacks the actor's version. */
 export class UnavailableError extends PerdureError {
   constructor(reason: string, actorId?: string, retryable = true) {
     super('Unavailable', actorId === undefined ? reason : `${actorId}: ${reason}`, { actorId, retryable })
   }
 }
 
-/** Another member has committed to the shard, so nothing more of this one's can become durable. */
+/** Another member has committed to the shard, so this member can no longer commit to it. */
 export class FencedError extends PerdureError {
   readonly shard: number
 
   constructor(shard: number, holder: { readonly member: string; readonly epoch: number }, epoch: number) {
     super(
       'Unavailable',
-      `shard ${shard}: expected to be its owner in epoch ${epoch}, found member '${holder.member}' in epoch ${holder.epoch}`,
+      `this member no longer owns shard ${shard}: member '${holder.member}' took it over in epoch ${holder.epoch}, after epoch ${epoch}`,
       { retryable: true, details: { shard, epoch, holder } },
     )
     this.shard = shard
@@ -355,7 +359,7 @@ export class CommitTooLargeError extends PerdureError {
   }
 }
 
-/** Why a position does not hold in a stream any more. */
+/** Why a position in a stream is no longer valid. */
 export type LogMismatch =
   /** The stream ends before the position: it has lost its end, or was restored from an older backup. */
   | 'gone backwards'
@@ -366,14 +370,14 @@ export type LogMismatch =
   /** A commit holds the difference to a state that the journal does not have. */
   | 'another state'
 
-/** A position in a stream does not hold any more. The shard must not continue from it. */
+/** A position in a stream is no longer valid. The shard must not continue from it. */
 export class LogMismatchError extends Error {
   readonly kind: LogMismatch
   readonly details: Readonly<Record<string, unknown>>
 
   constructor(
     kind: LogMismatch,
-    where: { readonly stream: string; readonly shard: number; readonly [fact: string]: unknown },
+    where: { readonly stream: string; readonly shard: number; readonly [field: string]: unknown },
     expected: string,
     found: string,
   ) {
@@ -397,7 +401,7 @@ export const setupErrorCodes = [
   'JournalCorrupt',
   'JournalTruncated',
   'JournalFull',
-  /** The thread that writes the journal has ended or does not answer. */
+  /** The thread that writes the journal has ended or does not respond. */
   'JournalFailed',
   /** SQLite's native module was not built when the package was installed. */
   'NativeModuleMissing',
@@ -405,9 +409,9 @@ export const setupErrorCodes = [
   'PortTaken',
   /** A server of the cluster refused the credentials or the TLS connection. */
   'ClusterRefused',
-  /** A server of the cluster is too old, has no JetStream, or has too low limits. */
+  /** A server of the cluster is too old, has no JetStream, or its limits are too low. */
   'ServerUnfit',
-  /** A stream or bucket of the cluster has other settings than required. */
+  /** A stream or bucket of the cluster does not have the required settings. */
   'StreamMismatch',
 ] as const
 

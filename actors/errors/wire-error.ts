@@ -1,4 +1,4 @@
-/** Errors as they are sent to other processes, in JSON and MessagePack, and back. */
+/** Converts errors to the form that is sent to other processes, and restores errors from their sent or stored form. */
 import { toErrorValue } from '../codec/codec.js'
 import { defined } from '../util/defined.js'
 import {
@@ -82,7 +82,11 @@ export function asPublicError(thrown: unknown): PublicError | undefined {
 
 /** Replaces an internal error. */
 export function internalError(what: string, retryable = false): UnavailableError {
-  return new UnavailableError(`${what} failed for a reason that was logged`, undefined, retryable)
+  return new UnavailableError(
+    `${what} failed with an internal error: see the log of the runtime`,
+    undefined,
+    retryable,
+  )
 }
 
 /** Undefined for anything but a Perdure error. */
@@ -104,10 +108,9 @@ function isOneOf<Code extends string>(codes: Readonly<Record<Code, true>>, code:
   return typeof code === 'string' && Object.hasOwn(codes, code)
 }
 
-// Turns stored errors into errors again, with name, code, details, causes and, if known, their stack. Their class is not restored.
-
 const HIDDEN = { writable: true, enumerable: false, configurable: true }
 
+/** Restores a stored error with its name, code, details, causes and, if known, its stack. Its class is not restored. */
 export function errorOf(value: TracedErrorValue): Error {
   const { name, message, code, details, cause, errors } = value
   const options = cause === undefined ? undefined : { cause: errorOf(cause) }
@@ -116,7 +119,7 @@ export function errorOf(value: TracedErrorValue): Error {
       ? new Error(message, options)
       : new AggregateError(errors.map(errorOf), message, options)
   Object.defineProperty(error, 'name', { value: name, ...HIDDEN })
-  // The place where the error is restored would be misleading.
+  // The stack of this function would be misleading.
   Object.defineProperty(error, 'stack', { value: value.stack ?? `${name}: ${message}`, ...HIDDEN })
   return Object.assign(error, defined({ code, details }))
 }

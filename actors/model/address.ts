@@ -43,7 +43,7 @@ export function encodeToken(text: string): string {
   return token
 }
 
-/** The text an encoded token stands for. */
+/** The inverse of `encodeToken`. */
 export function decodeToken(token: string): string {
   return token.includes('%') ? decodeURIComponent(token) : token
 }

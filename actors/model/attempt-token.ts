@@ -1,5 +1,5 @@
 /**
- * The token of an attempt as text, for whoever completes it outside the runtime. It is fit for URLs and NATS subjects. It only names the
+ * The token of an attempt as a string, for completing it from outside the runtime. It is safe in URLs and NATS subjects. It only names the
  * attempt and is not a secret: authentication is up to the transport.
  */
 
@@ -20,7 +20,11 @@ export function readAttemptToken(text: string): InvocationToken {
   const token = { actor, incarnation, id, epoch, task, attempt } as InvocationToken
   // There is only one way to write a token, so a misspelled one is refused.
   if (!isToken || !rootOf(token.actor).includes('/') || attemptToken(token) !== text)
-    throw new InvalidKeyError('attempt token', 'the token an activity was given', `'${text.slice(0, 64)}'`)
+    throw new InvalidKeyError(
+      'attempt token',
+      'the token that the activity received',
+      `'${text.slice(0, 64)}'`,
+    )
   return token
 }
 

@@ -5,7 +5,7 @@
  * counts as its ISO string, so a date matches a stored string and vice versa.
  */
 
-/** A date is compared as its ISO 8601 text. */
+/** A date is compared as its ISO 8601 string. */
 export type AttributeValue = string | number | boolean | Date
 
 export type Attributes = Readonly<Record<string, AttributeValue>>
@@ -16,7 +16,7 @@ export interface Comparison<Value = AttributeValue> {
   readonly gte?: Value
   readonly lt?: Value
   readonly lte?: Value
-  /** Equal to any of these values. */
+  /** Equal to any of values values. */
   readonly in?: readonly Value[]
 }
 
@@ -52,20 +52,22 @@ export function storedAttributes(
 ): Attributes {
   if (typeof given !== 'object' || given === null)
     throw new Error(`attributes: expected an object, found ${String(given)}`)
-  const stored: Record<string, AttributeValue> = {}
+  // Entries, because assigning to `__proto__` would set the prototype.
+  const stored: [string, AttributeValue][] = []
   for (const [name, value] of Object.entries(given as DeclaredAttributes)) {
     if (value === undefined || value === null) continue
     if (!isAttributeValue(value))
       throw new Error(
-        `attribute '${name}': expected a text, a number, a boolean or a date, found ${shown(value)}`,
+        `attribute '${name}': expected a string, a number, a boolean or a date, found ${describeValue(value)}`,
       )
     if (name.length > attributeCharsMax || (typeof value === 'string' && value.length > attributeCharsMax))
       throw new Error(`attribute '${name}' has more than ${attributeCharsMax} characters`)
-    stored[name] = value instanceof Date ? new Date(value) : value
+    stored.push([name, value instanceof Date ? new Date(value) : value])
   }
-  const count = Object.keys(stored).length
-  if (count > attributesMax) throw new Error(`${count} attributes: at most ${attributesMax} are allowed`)
-  return stored
+  const count = stored.length
+  if (count > attributesMax)
+    throw new Error(`too many attributes (${count}): at most ${attributesMax} are allowed`)
+  return Object.fromEntries(stored)
 }
 
 function isAttributeValue(value: unknown): value is AttributeValue {
@@ -77,7 +79,7 @@ function isDate(value: unknown): boolean {
   return value instanceof Date && !Number.isNaN(value.getTime())
 }
 
-function shown(value: unknown): string {
+function describeValue(value: unknown): string {
   return typeof value === 'object' ? 'an object' : String(value)
 }
 
@@ -94,7 +96,7 @@ export function whereProblem(where: unknown): string | undefined {
       comparison === 'in' ? Array.isArray(bound) && bound.every(isAttributeValue) : isAttributeValue(bound),
     )
     if (parts.length === 0 || !isComparison || !parts.every(([comparison]) => COMPARISONS.has(comparison)))
-      return `for '${name}' a value, or some of ${[...COMPARISONS].join(', ')} with one`
+      return `a value for '${name}', or an object with the operators ${[...COMPARISONS].join(', ')}`
   }
   return undefined
 }
@@ -107,31 +109,31 @@ export function comparisonOf(condition: Condition): Comparison {
 export function matchesWhere(where: Where, attributes: Attributes = {}): boolean {
   for (const name in where) {
     const value = Object.hasOwn(attributes, name) ? attributes[name] : undefined
-    if (value === undefined || !fits(comparisonOf(where[name]!), comparable(value))) return false
+    if (value === undefined || !matches(comparisonOf(where[name]!), comparable(value))) return false
   }
   return true
 }
 
-function fits({ gt, gte, lt, lte, in: these }: Comparison, value: Comparable): boolean {
+function matches({ gt, gte, lt, lte, in: values }: Comparison, value: Comparable): boolean {
   return (
-    (these === undefined || these.some(one => comparable(one) === value)) &&
-    (gt === undefined || (order(value, gt) ?? 0) > 0) &&
-    (gte === undefined || (order(value, gte) ?? -1) >= 0) &&
-    (lt === undefined || (order(value, lt) ?? 0) < 0) &&
-    (lte === undefined || (order(value, lte) ?? 1) <= 0)
+    (values === undefined || values.some(one => comparable(one) === value)) &&
+    (gt === undefined || (compare(value, gt) ?? 0) > 0) &&
+    (gte === undefined || (compare(value, gte) ?? -1) >= 0) &&
+    (lt === undefined || (compare(value, lt) ?? 0) < 0) &&
+    (lte === undefined || (compare(value, lte) ?? 1) <= 0)
   )
 }
 
 /** Negative if `one` sorts first; undefined if the types differ. */
-function order(one: Comparable, bound: AttributeValue): number | undefined {
+function compare(one: Comparable, bound: AttributeValue): number | undefined {
   const other = comparable(bound)
   if (typeof one !== typeof other) return undefined
-  if (typeof one === 'string') return compareTexts(one, other as string)
+  if (typeof one === 'string') return compareStrings(one, other as string)
   return Number(one) - Number(other)
 }
 
 /** Compares by code point, which is UTF-8 byte order. JavaScript's own order differs above U+FFFF. */
-export function compareTexts(one: string, other: string): number {
+export function compareStrings(one: string, other: string): number {
   const length = Math.min(one.length, other.length)
   for (let at = 0; at < length; at++) {
     const [a, b] = [one.charCodeAt(at), other.charCodeAt(at)]

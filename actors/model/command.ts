@@ -17,7 +17,7 @@ export interface ActorEvent {
 }
 
 interface Envelope {
-  /** Identifies the command within its actor. A second one with the same id gets the first answer and is not applied. */
+  /** Identifies the command within its actor. A second one with the same id gets the first reply and is not applied. */
   readonly commandId: string
   readonly target: Address
   /** The actor that sent it; absent for commands from outside. */
@@ -28,7 +28,7 @@ interface Envelope {
   readonly trace?: string
   /** How often a step of it was begun after a process had died. Stored before the step begins. */
   readonly attempts?: number
-  /** Nobody waits for its answer, so it must become a dead letter if it is refused. Set when it is stored before its step. */
+  /** Nobody waits for its reply, so it must become a dead letter if it is refused. Set when it is stored before its step. */
   readonly unheard?: true
   /** Id of the dead letter that it was, for a command that is stepped again; then its own id is not a duplicate. */
   readonly redriven?: string
@@ -54,11 +54,11 @@ export interface MessageCommand extends Envelope {
   readonly start?: { readonly input: unknown }
   /** How long to keep the event, as a timer of the actor, before it is stepped. */
   readonly delayMs?: number
-  /** The one among successive actors at the target that it is for (record.ts). Absent: whichever is there. */
+  /** Which of successive actors at the target is meant (record.ts). Absent: whichever is there. */
   readonly instance?: InstanceId
   /** See sort-key.ts. Set where the parent sets timers later in the same step. */
   readonly place?: TimerSortKey
-  /** Set by another actor's ask: the answer of `selector` after the event is sent to `replyTo`. */
+  /** Set by another actor's ask: the result of `selector` after the event is sent to `replyTo`. */
   readonly ask?: { readonly selector: string; readonly replyTo: InvocationToken }
 }
 
@@ -75,7 +75,7 @@ export interface TimerCommand extends Envelope {
   readonly timer: number
 }
 
-/** An order to the engine, from an operator, a parent or the engine itself. */
+/** An operation, from an operator, a parent or the engine itself. */
 export interface OperatorCommand extends Envelope {
   readonly kind: 'operator'
   readonly order: Operation
@@ -112,15 +112,15 @@ export type Operation =
   | { readonly type: 'watch'; readonly token: InvocationToken }
   /**
    * An attempt begins: after the wait before a retry, or because its start must be known after a crash: of `once`, and of one that is suspected
-   * of ending its process. A suspect begins together with `begunWith` others; the same order without that says that it is no longer a suspect.
+   * of ending its process. A suspect begins together with `begunWith` others; the same operation without that field means that it is no longer a suspect.
    */
   | { readonly type: 'attempt'; readonly token: InvocationToken; readonly begunWith?: number }
   /**
-   * The shard gets another owner. The attempts in `running` continue on the present member, which will send their results. Other attempts have
+   * The shard gets another owner. The attempts in `running` continue on the current member, which will send their results. Other attempts have
    * not begun.
    */
   | { readonly type: 'away'; readonly at: MemberSession; readonly running: readonly InvocationToken[] }
-  /** The session of the member is over on which attempts had continued. They count as lost and are repeated; after an orderly stop, as the same attempts. */
+  /** The session has ended of the member on which attempts had continued. They count as lost and are repeated; after an orderly stop, as the same attempts. */
   | { readonly type: 'gone'; readonly at: MemberSession; readonly isInOrder?: true }
   | RecoverOperation
   /** An offered attempt begins: on the shard's owner, or with `leaseMs` on a worker. */
@@ -143,7 +143,7 @@ export type BatchOperation =
   /** Move it to the newest version. */
   | { readonly upgrade: true }
 
-/** A session of a cluster's member: it ends when the lease is lost. `life` names it. */
+/** A session of a cluster's member: it ends when the lease is lost. `life` is its id. */
 export interface MemberSession {
   readonly member: string
   readonly life: string
@@ -157,10 +157,10 @@ export interface RecoverOperation {
   readonly earlier?: readonly number[]
 }
 
-/** An order about a dead letter of this actor, which need not exist. The letter is removed with the commit. */
+/** An operation on a dead letter of this actor, which need not exist. The letter is removed with the commit. */
 export type DeadLetterOperation =
   /**
-   * Step its command again. If nothing waits for it any more (an ask whose asker got an error, an old timer) it does nothing. If it fails again
+   * Step its command again. If nothing waits for it any more (an ask whose sender got an error, an old timer) it does nothing. If it fails again
    * there is a new letter; if it is refused the letter stays.
    */
   | { readonly type: 'redrive'; readonly letter: string }
@@ -228,9 +228,9 @@ export interface Failure {
   readonly retry: boolean
   /** Details of the attempt's last heartbeat. */
   readonly heartbeat?: unknown
-  /** The least wait before the next attempt. */
+  /** The minimum wait before the next attempt. */
   readonly retryAfterMs?: number
-  /** Where the activity threw, for people who read the entry. */
+  /** Where the activity threw, for display. */
   readonly stack?: string
   /**
    * Set when the actor's own code threw on the result: the invocation ends with this error, or the actor does if its code threw on an error.

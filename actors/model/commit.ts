@@ -1,8 +1,8 @@
 /**
- * A commit: everything that one batch of steps has made in one shard. It becomes durable completely or not at all; before that nothing in it
+ * Commits and their parts. A commit is everything that one batch of steps has produced in one shard. It becomes durable completely or not at all; before that nothing in it
  * has happened.
  *
- * Once it is durable the following is dispatched, in this order: answers to the senders of commands, published events, custom actions, attempts
+ * Once it is durable the following is dispatched, in this order: replies to the senders of commands, published events, custom actions, attempts
  * of activities that the records require.
  */
 
@@ -15,7 +15,7 @@ import type { ActorRecord } from './record.js'
 export interface Commit {
   /** Position of its first entry: one more than the last of the commit before. */
   readonly first: number
-  /** Milliseconds since 1970, for people; nothing is decided by it. */
+  /** Milliseconds since 1970, for display only. */
   readonly at: number
   /** The applied commands in order, at positions `first`, `first + 1`, … */
   readonly entries: readonly JournalEntry[]
@@ -26,7 +26,7 @@ export interface Commit {
   readonly published: readonly PublishedEvent[]
   readonly deadLetters: readonly DeadLetter[]
   /** Dead letters of earlier commits that are removed. */
-  readonly settledLetters: readonly SettledLetter[]
+  readonly settledLetters: readonly ResolvedLetter[]
   /** Commands to actors in other shards, which are written together with the commit, in this order. Absent: none. */
   readonly sent?: readonly Command[]
   /** How far each stream was read, for inboxes whose position has changed. Absent: none has. */
@@ -69,7 +69,7 @@ export interface JournalEntry {
   readonly outcome: 'applied' | 'unhandled' | 'failed' | 'held'
   /** Why the step failed, or the error in which it ended the actor; with the stack, which no replay compares. */
   readonly error?: TracedErrorValue
-  /** The state's value after it, if that has changed, for people. */
+  /** The state's value after it, if that has changed, for display. */
   readonly value?: unknown
   /** Hash of the canonical state and effects after it, on a sample of entries. */
   readonly digest?: string
@@ -95,9 +95,9 @@ export interface RecordIndex {
   readonly timerDueAt?: number
   /** When the engine must act next for the actor, in real time (retries, deadlines). */
   readonly retryDueAt?: number
-  /** Whether it has attempts to dispatch or answers to wait for. */
+  /** Whether it has attempts to dispatch or replies to wait for. */
   readonly owes: boolean
-  /** Set while it is quarantined; then nothing of it is due. */
+  /** Set while it is quarantined; then none of its timers and retries is due. */
   readonly quarantined?: true
   /** Whether an activity of it has failed and waits for its next attempt. */
   readonly retrying?: true
@@ -112,7 +112,7 @@ export interface PublishedEvent {
   readonly event: ActorEvent
 }
 
-/** A command that could not be applied, and why. Kept until somebody retries or drops it. */
+/** A command that could not be applied, and why. Kept until it is retried or dropped. */
 export interface DeadLetter {
   readonly position: number
   readonly at: number
@@ -133,18 +133,11 @@ export interface InboxPosition {
 }
 
 /** How a dead letter was removed. */
-export interface SettledLetter {
+export interface ResolvedLetter {
   readonly id: string
   readonly how: 'redriven' | 'dropped'
   readonly reason?: string
 }
-
-// A commit as it is read from the log of a cluster. The record of a large state may hold only the difference to the state
-// that the commit before left, with the digest of that state; whoever has the state can restore the record. Everything else
-// can be read without it.
-//
-// A state is written whole after a claim of the shard, with a persisted snapshot, after `logPatchesMax` differences in a row,
-// and when these have grown larger than the state itself.
 
 /** An actor's encoded state after entry `seq`. */
 export interface StateAt {
@@ -155,11 +148,18 @@ export interface StateAt {
 /** Returns an actor's state after the commit before; undefined when there is none or it cannot be read. */
 export type StatesBefore = (address: Address) => StateAt | undefined
 
+/**
+ * A commit as it is read from the log of a cluster. The record of a large state may hold only a patch against the state after the previous
+ * commit, with the digest of that state. Everything but the records can be read without it.
+ *
+ * A state is written in full after a claim of the shard, with a persisted snapshot, after `logPatchesMax` patches in a row, and when the patches
+ * have grown larger than the state itself.
+ */
 export interface LoggedCommit extends Omit<Commit, 'records'> {
   /**
    * The complete commit.
    * @param log where it was read, for error messages.
-   * @throws LogMismatchError `another state` when a difference was made against another state than `before` returns.
+   * @throws LogMismatchError `another state` when a patch was not made against the state that `before` returns.
    */
   whole(before: StatesBefore, log: { readonly stream: string; readonly shard: number }): Commit
 }

@@ -32,7 +32,7 @@ export interface Behavior {
   /** Named functions of a state that other actors and clients may call. */
   readonly selectors: Readonly<Record<string, (snapshot: ActorSnapshot, nowMs: number) => unknown>>
   /** Computes the search attributes of an actor. */
-  readonly attributes?: SearchedBy
+  readonly attributes?: AttributeFunction
   /** Older versions, for actors that were started on them. */
   readonly previous: readonly Behavior[]
   readonly migration: Migration
@@ -46,9 +46,9 @@ export interface Behavior {
   readonly retainMs?: number
   /** The part of a history that is kept: the newest `entries`, and all entries younger than `ms`. Absent: all. */
   readonly keep?: { readonly entries?: number; readonly ms?: number }
-  /** Validators return a problem, or undefined. They run before a command is accepted, not in a step. */
   /** Whether it declares an input: by a schema, or by a parameter of its `run` or its `context`. */
   readonly readsInput?: boolean
+  /** Validators return a problem, or undefined. They run before a command is accepted, not in a step. */
   checkInput(input: unknown): Promise<string | undefined> | string | undefined
   checkEvent(event: ActorEvent): Promise<string | undefined> | string | undefined
 }
@@ -73,7 +73,7 @@ export interface Resumed extends Pick<ActorRecord, 'state' | 'invocations' | 'ti
   readonly effects: readonly Effect[]
 }
 
-export interface SearchedBy {
+export interface AttributeFunction {
   /** User code: call it within a step or another deterministic window. */
   of(snapshot: ActorSnapshot): unknown
   /** Changes when the code of `of` changes. */

@@ -1,36 +1,36 @@
 /**
- * Formats: what entries, records, orders, messages between members, and images may contain. An older version drops fields that it does not know and
- * ignores orders that it does not know. So nothing new is written until all living members read it; they announce their format with their heartbeats
+ * Formats: what entries, records, operations, messages between members, and checkpoints may contain. An older version drops fields that it does not know and
+ * ignores operations that it does not know. So nothing new is written until all live members read it; they announce their format with their heartbeats
  * (cluster/members/failure-detector.ts).
  *
  * To write something new:
  * 1. Add it to the list of the current format below; if that was released already, raise the format first.
- * 2. Where it is written, ask `draft.mayUse(3)` in a step, or `mayUse(context, 3)` in an actor's logic. If the answer is no, write what was written
- *    before. A yes is remembered in the entry, so a replay decides the same.
+ * 2. Where it is written, ask `draft.mayUse(3)` in a step, or `mayUse(context, 3)` in an actor's logic. If it returns false, write what was written
+ *    before. A true result is recorded in the entry, so a replay decides the same.
  * 3. Outside of steps compare with `format()` of the shard host's options, or `membership.format` in a cluster. For a new schema of journals, add its
  *    format to `schemaFormats`.
- * 4. Read it wherever it occurs, whatever the present format is.
+ * 4. Read it wherever it occurs, whatever the current format is.
  */
 
 /**
  * 1: what the first release reads.
  * 2: `JournalEntry.format` and `JournalEntry.patches`; `error.stack` of an entry; `Failure.retryAfterMs` and `Failure.ends`; `instance` in references,
- *    messages and timers; `Timer.position`; `isInOrder` of the order `gone`.
- * 3: `place` in messages, timers and the order `spawn`; `Task.deaths`, `Task.begunWith` and `begunWith` of the order `attempt`;
- *    `link` of a start and of a record; the order `cancel`; the task state `linked`; `ActorRecord.attributes`.
- * 4: the orders `reset`, `fork` and `upgrade`; a start at the address of a root that has ended.
+ *    messages and timers; `Timer.position`; `isInOrder` of the operation `gone`.
+ * 3: `place` in messages, timers and the operation `spawn`; `Task.deaths`, `Task.begunWith` and `begunWith` of the operation `attempt`;
+ *    `link` of a start and of a record; the operation `cancel`; the task state `linked`; `ActorRecord.attributes`.
+ * 4: the operations `reset`, `fork` and `upgrade`; a start at the address of a root that has ended.
  *    Actors of the built-in type `perdure:group`.
  *    `Commit.removals`.
- *    The task state `offered`, `Task.lease`, the orders `claim` and `unclaim`, and the requests `poll`, `report` and `queue` between members.
+ *    The task state `offered`, `Task.lease`, the operations `claim` and `unclaim`, and the requests `poll`, `report` and `queue` between members.
  *    The state of an agent without recorded steps, and its pages of messages (machines/agent/agent.ts).
  * 5: rows of a workflow's state that name their rules (machines/workflow/recorded-steps.ts), the events that it holds, and
  *    the steps whose actors it has asked to end. It waits for the clean-up of the items of an `each`.
- *    `cleansUp` of the order `stop`; `Failure.isOfCleanUp`; `ActorRecord.successor`.
+ *    `cleansUp` of the operation `stop`; `Failure.isOfCleanUp`; `ActorRecord.successor`.
  *    `JournalEntry.error` of a step that ends its actor in an error.
  *    A store applies events that have a handler but no entry in its `schemas.events` (machines/store/store-logic.ts).
  *    A misspelled name in the input of `starts` or `asks` fails the invocation (runtime/engine/step/linked-actors.ts).
- *    The order `watch` and `ActorRecord.watchers`; the state of a schedule with `runs` (runtime/features/schedules/schedule-step.ts).
- *    `Command.onlyIf`, the order `retry`, the request `applyIf` between members, and `skipped` in the state of a batch.
+ *    The operation `watch` and `ActorRecord.watchers`; the state of a schedule with `runs` (runtime/features/schedules/schedule-step.ts).
+ *    `Command.onlyIf`, the operation `retry`, the request `applyIf` between members, and `skipped` in the state of a batch.
  *    Seeds of more than 32 bits in the rows of a workflow's state (machines/common/random.ts); values of the global `crypto` that depend on the actor.
  *    `MemberAbout.directory`, and the keys `cluster`, `recovery` and `empty.N` of the bucket of shards. Older members ignore them, so they are
  *    written at once.
@@ -39,14 +39,14 @@ export const CURRENT_FORMAT = 5
 
 export const FIRST_FORMAT = 1
 
-/** The format that each schema of journals belongs to. Images with it are made once all members read that format. */
+/** The format that each schema of journals belongs to. Checkpoints with it are made once all members read that format. */
 export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT, 10: 3, 11: 4 }
 
-/** Tells during a step what may be written. */
+/** Decides during a step what may be written. */
 export interface FormatGate {
-  /** Whether all readers of the step know that format. A yes is remembered in the entry. */
+  /** Whether all readers of the step know that format. A true result is recorded in the entry. */
   mayUse(format: number): boolean
-  /** Whether a workflow adopts a change of its code in this step. In a replay the answer is as it was then. */
+  /** Whether a workflow adopts a change of its code in this step. A replay makes the recorded decision. */
   adoptsChange(change: string): boolean
 }
 

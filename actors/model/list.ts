@@ -1,11 +1,11 @@
 /**
- * The order of a list, and the position after which its next page begins. Without `orderBy` both are by address. With it, actors are in the
- * order of that attribute (`-name`: descending; numbers and booleans before texts), then by address; a position is `<address>,<value as JSON>`.
+ * Filters and order of lists of actors, and the position after which the next page begins. Without `orderBy` order and position are by address. With it, actors are in the
+ * order of that attribute (`-name`: descending; numbers and booleans before strings), then by address; a position is `<address>,<value as JSON>`.
  */
 
 import { InvalidEventError } from '../errors/errors.js'
 import type { Address } from './address.js'
-import { type Attributes, comparable, compareTexts, type Where } from './attributes.js'
+import { type Attributes, comparable, compareStrings, type Where } from './attributes.js'
 
 export interface SortKey {
   readonly address: Address
@@ -38,12 +38,12 @@ export class AttributeOrder {
 
   compareValues(one: SortKey['value'], other: SortKey['value']): number {
     const [a, b] = this.isDescending ? [other, one] : [one, other]
-    if (typeof a === 'string') return typeof b === 'string' ? compareTexts(a, b) : 1
+    if (typeof a === 'string') return typeof b === 'string' ? compareStrings(a, b) : 1
     return typeof b === 'string' ? -1 : a - b
   }
 
   compare(one: SortKey, other: SortKey): number {
-    return this.compareValues(one.value, other.value) || compareTexts(one.address, other.address)
+    return this.compareValues(one.value, other.value) || compareStrings(one.address, other.address)
   }
 
   isAfterPosition(key: SortKey): boolean {
@@ -78,7 +78,7 @@ function readPosition(position: string): SortKey {
   if (comma === -1 || value === undefined || typeof value === 'object')
     throw new InvalidEventError(
       "'after'",
-      "the last actor and its value, as in 'order/o-1,250'",
+      "the address and sort value of the last actor of a page, as in 'order/o-1,250'",
       `'${position}'`,
     )
   return { address: position.slice(0, comma), value: typeof value === 'string' ? value : Number(value) }

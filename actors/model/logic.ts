@@ -47,7 +47,7 @@ export interface Step<State> {
   /** Whether the state had a transition for the stimulus, even one that changes nothing. */
   readonly handled: boolean
   /** True when no user code had access to the state, so it cannot have been changed in place. */
-  readonly isUnseen?: boolean
+  readonly isUntouched?: boolean
   /** What user code threw, if that ended the actor. Only its stack is used, for the log and the entry. */
   readonly thrown?: unknown
 }
@@ -102,7 +102,7 @@ export interface ActivitySource {
   readonly policy: ActivityPolicy
 }
 
-/** A question to another actor. Its input is `{ key, event }`. */
+/** A request to another actor. Its input is `{ key, event }`. */
 export interface AskSource {
   readonly kind: 'ask'
   readonly actorType: string
@@ -150,7 +150,7 @@ export interface ActivityCall {
   heartbeat(details?: unknown): void
   /** Details that were stored last, by an earlier attempt, or by this one before its process stopped. */
   readonly lastHeartbeat?: unknown
-  /** Sends an event to present listeners; it is not stored. */
+  /** Sends an event to current listeners; it is not stored. */
   emit(live: ActorEvent): void
   /** Identifies the attempt, for completing it from outside. */
   readonly token: string
@@ -195,7 +195,7 @@ export interface ActivityPolicy {
  */
 export type Effect =
   /**
-   * Start an activity, an ask or an `each` under `id`; `src` names it among the logic's sources. `epoch` tells it from earlier ones under that id,
+   * Start an activity, an ask or an `each` under `id`; `src` names it among the logic's sources. `epoch` distinguishes it from earlier ones under that id,
    * if the logic has to know it (`StepContext.epoch`). Absent: the next epoch.
    */
   | {

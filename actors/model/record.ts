@@ -25,7 +25,7 @@ export interface ActorRecord {
   readonly status: ActorStatus
   /** State of its logic, encoded. */
   readonly state: Uint8Array
-  /** For a child: its logic, and whom to tell when it ends. */
+  /** For a child: its logic, and the invocation to notify when it ends. */
   readonly child?: ParentLink
   readonly timers: readonly Timer[]
   readonly invocations: readonly Invocation[]
@@ -41,11 +41,11 @@ export interface ActorRecord {
   readonly quarantine?: Quarantine
   /** Of a root that another actor started: the invocation that gets its end as a result. */
   readonly link?: InvocationToken
-  /** Invocations of other actors that wait for its end: the order `watch`. */
+  /** Invocations of other actors that wait for its end: the operation `watch`. */
   readonly watchers?: readonly InvocationToken[]
-  /** What it is searched by, as its definition said when it was last stepped: no part of its state. */
+  /** Search attributes, as computed in its last step. They are not part of its state. */
   readonly attributes?: Attributes
-  /** Of a child that cleans up: the order `spawn` of the next child at its address, and the messages for that one. */
+  /** Of a child that cleans up: the operation `spawn` of the next child at its address, and the messages for that one. */
   readonly successor?: readonly Command[]
 }
 
@@ -103,7 +103,7 @@ export interface Invocation {
   readonly epoch: number
   /** `at` of the entry that has started it. */
   readonly startedAt: number
-  /** Position of that entry, or of the one that recovered it; tells whether its attempts were begun by this process. */
+  /** Position of that entry, or of the one that recovered it; shows whether its attempts were begun by this process. */
   readonly position: number
   /** After that time no attempt begins, and an ask is given up. */
   readonly deadlineAt: number
@@ -118,7 +118,7 @@ export interface Task {
   /** The attempt that is running or will run next, from 1. */
   readonly attempt: number
   readonly state: TaskState
-  /** When `waiting`: when the next attempt is due. When `elsewhere`: when the attempt has been silent for too long. When `offered`: since when, if not since the invocation began. */
+  /** When `waiting`: when the next attempt is due. When `elsewhere`: when its heartbeat times out. When `offered`: since when, if not since the invocation began. */
   readonly dueAt?: number
   readonly output?: unknown
   readonly error?: ErrorValue
@@ -126,13 +126,13 @@ export interface Task {
   readonly heartbeat?: unknown
   /** The member on which the attempt runs, if the shard has moved since it began. */
   readonly away?: MemberSession
-  /** When an attempt that is `elsewhere` has taken too long, with or without heartbeats. */
+  /** When an attempt that is `elsewhere` times out, with or without heartbeats. */
   readonly endsAt?: number
   /** Number of processes in a row that ended while it ran. After three it is suspected of ending them. */
   readonly deaths?: number
   /** Of a suspect: number of others that were started together with it the last time. */
   readonly begunWith?: number
-  /** Of an attempt that a worker holds: the position of its claim, and the longest silence that the worker asked for (0: any). */
+  /** Of an attempt that a worker holds: the position of its claim, and the heartbeat timeout that the worker asked for (0: none). */
   readonly lease?: { readonly id: number; readonly ms: number }
 }
 
@@ -142,9 +142,9 @@ export interface Task {
  * - `started`: to be dispatched, for `once` and for suspects.
  * - `waiting`: for the time of its next attempt.
  * - `elsewhere`: completed from outside by its token; no process runs it.
- * - `asked`: the question to another actor is sent.
+ * - `asked`: the request to another actor was sent.
  * - `linked`: another actor was started, and its end is awaited.
- * - `queued`: waits for a free place in its `each`.
+ * - `queued`: waits for a free slot in its `each`.
  * - `parked`: its result is on its way after a recovery, or has come and the machine failed on it (a dead letter holds it).
  * - `done`, `failed`.
  */
@@ -161,7 +161,7 @@ export type TaskState =
   | 'done'
   | 'failed'
 
-/** A recently applied command, with everything needed to answer the same id again. */
+/** A recently applied command, with everything needed to reply to the same id again. */
 export interface RecentCommand {
   readonly commandId: string
   /** Hash of the payload. The same id with another payload is a conflict. */
@@ -176,15 +176,15 @@ export interface RecentCommand {
   readonly created?: boolean
 }
 
-// Distinguishes successive actors at one address: a child that was stopped and invoked again is another one, and must not get messages for the one before.
-//
-// A parent names its child by the epoch of the invocation, which is known before the child exists. The child itself and its own children use its
-// incarnation. Roots are addressed without an instance, since users and `ref(type, key)` do not know it.
-
+/**
+ * Instance ids distinguish successive actors at one address: a child that was stopped and invoked again must not get messages for its predecessor.
+ * A child and its own children use its incarnation. Roots are addressed without an instance, since users and `ref(type, key)` do not know it.
+ */
 export function ownInstance(incarnation: number): InstanceId {
   return String(incarnation)
 }
 
+/** A parent names its child by the epoch of the invocation, which is known before the child exists. */
 export function childInstance(parentIncarnation: number, epoch: number): InstanceId {
   return `${parentIncarnation}.${epoch}`
 }

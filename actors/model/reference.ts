@@ -1,5 +1,5 @@
 /**
- * A reference to another actor. It can be part of events, contexts and answers, can be stored, and means the same actor in any process. To send to the actor,
+ * A reference to another actor. It can be part of events, contexts and replies, can be stored, and means the same actor in any process. To send to the actor,
  * use `sendTo` in a machine.
  */
 import type { Address, InstanceId } from './address.js'
@@ -18,7 +18,7 @@ export class Reference {
     return this.#instance
   }
 
-  /** For XState, which shows it. */
+  /** XState displays this. */
   get id(): string {
     return this.address
   }

@@ -1,5 +1,5 @@
 /**
- * Revisions: the orders `reset`, `fork` and `upgrade`, which give an actor a state that no event led to. The order carries that state, so
+ * Revisions: the operations `reset`, `fork` and `upgrade`, which give an actor a state that no event led to. The operation carries that state, so
  * a record stays a fold of its own entries. A revision that cannot be applied is refused and leaves no entry.
  */
 
@@ -35,7 +35,7 @@ export function isRevision(command: Command): command is RevisionCommand {
   return type === 'reset' || type === 'fork' || type === 'upgrade'
 }
 
-/** An order as it was requested, without the state that a revision carries. Equal for each repetition of the request. */
+/** An operation as it was requested, without the state that a revision carries. Equal for each repetition of the request. */
 export function requestOf(order: Operation): {
   readonly type: string
   readonly [field: string]: unknown

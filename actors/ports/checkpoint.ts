@@ -1,15 +1,15 @@
 /**
- * An image of a shard: its journal at one commit without the history before it, packed into one file. A member that has nothing of the shard starts with
- * it and reads on in the log.
+ * A checkpoint of a shard: its journal at one commit without the history before it, packed into one file. A member that has no copy of the shard starts from
+ * it and continues with the log.
  *
  * It contains the records of all actors with their indexes, also of finished ones, pending commands, dead letters, the read positions of the inboxes,
- * and the positions in the chain of commits and in the log. It does not contain entries that were settled before. So the history of a journal that began
- * with an image begins there (`Journal.historyFrom`). Without history an image has less than a tenth of the journal's size (orders of six entries), and
+ * and the positions in the chain of commits and in the log. It does not contain entries that were materialized before. So the history of a journal that was started
+ * from a checkpoint begins there (`Journal.historyFrom`). Without history a checkpoint has less than a tenth of the journal's size (orders of six entries), and
  * does not grow with its age.
  */
 import type { LogPosition } from './journal.js'
 
-/** The description of an image, by which it is checked on arrival. */
+/** Describes a checkpoint, and is used to verify it after a download. */
 export interface CheckpointMetadata {
   /** Position of the last entry whose effect is in its state; number and hash of that commit in the chain. */
   readonly position: number

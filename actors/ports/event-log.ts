@@ -2,7 +2,7 @@
  * The event log: the events that the root actors of one type have published, in one order. Embedded it is read from the journal's commits, in a
  * cluster from the stream `EVENTS`.
  *
- * An offset is a list of whole numbers joined by dots. The first two give the order; further ones help its reader to find the place.
+ * An offset is a list of integers joined by dots. The first two give the order; further ones help its reader to find the location.
  */
 
 import {
@@ -46,7 +46,7 @@ export function parseOffset(offset: string): readonly [number, number, ...number
   if (!/^\d{1,15}(\.\d{1,15}){1,3}$/.test(offset))
     throw new InvalidEventError(
       'the event log',
-      `an offset that it gave, or '${START_OFFSET}'`,
+      `an offset that it returned, or '${START_OFFSET}'`,
       `'${offset}'`,
     )
   return offset.split('.').map(Number) as [number, number]

@@ -5,7 +5,7 @@ import type { Command } from '../model/command.js'
 import type { InboxPosition } from '../model/commit.js'
 import type { ActorLogic, ActorSnapshot } from '../model/logic.js'
 
-/** A command with everything needed to answer it. */
+/** A command with everything needed to reply to it. */
 export interface Delivery {
   readonly command: Command
   /** Encoded size. */
@@ -14,17 +14,17 @@ export interface Delivery {
   readonly place?: InboxPosition
   /** An error found before any step, with which the command is refused. */
   readonly refusal?: PerdureError
-  /** Whether nobody waits for an answer: if refused, the command becomes a dead letter. */
+  /** Whether nobody waits for a reply: if refused, the command becomes a dead letter. */
   readonly wantsNoReply?: boolean | undefined
   /**
-   * A state's path, `#tag` or `done`: the answer may wait, for a limited time, for the first state at or after the command that fits. The sender checks
+   * A state's path, `#tag` or `done`: the reply may wait, for a limited time, for the first state at or after the command that matches. The sender checks
    * the state it gets.
    */
   readonly until?: string | undefined
   /**
    * Called once, after the command's commit is durable or when it was refused. Before that it may be called with `JournalFull` while there is no space.
    */
-  readonly settle: (answer: CommandOutcome) => void
+  readonly settle: (outcome: CommandOutcome) => void
 }
 
 export type CommandOutcome =
@@ -53,7 +53,7 @@ export interface AppliedCommand {
   readonly snapshot: ActorSnapshot
 }
 
-/** Receipt for an order about a dead letter; there may be no actor to show. */
+/** Receipt for an operation on a dead letter, whose actor may not exist. */
 export interface LetterReceipt {
   readonly commandId: string
   readonly position: number

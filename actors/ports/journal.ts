@@ -25,7 +25,7 @@ export interface CommitLog {
   /**
    * Resolves once the commit is durable; until then all reads show the commit before. Only one at a time, each beginning at the position where the last
    * one ended.
-   * @param at the commit's position in the log that has made it durable already. After a crash the journal may stand at an earlier commit; later ones are
+   * @param at the commit's position in the log that has made it durable already. After a crash the journal may be at an earlier commit; later ones are
    * still in the log.
    * @throws SetupError `JournalFull` when there is no space: nothing was written, and the call may be repeated.
    */
@@ -55,7 +55,7 @@ export interface Journal extends CommitLog {
   /** Position of the newest commit in a cluster's log; undefined if it never was in one. */
   readonly logPosition: LogPosition | undefined
   /**
-   * Position of the first entry it may have, apart from pruning: 1, or the position after the image that the journal began with. Actors whose last entry
+   * Position of the first entry it may have, apart from pruning: 1, or the position after the checkpoint that the journal was started from. Actors whose last entry
    * is older have no history here.
    */
   readonly historyFrom: number
@@ -81,29 +81,29 @@ export interface Journal extends CommitLog {
   /** A page of actors, in address order: fewer than `limit` are the last. */
   list(query: ListQuery): readonly ListedActor[]
   count(query: ListFilter): number
-  /** `list` in shares. An actor that changes meanwhile is judged by its state when it is read. */
+  /** `list` in time slices. An actor that changes meanwhile is matched by its state when it is read. */
   listing(query: ListQuery): TimeSliced<readonly ListedActor[]>
-  /** `count` in shares. */
+  /** `count` in time slices. */
   counting(query: ListFilter): TimeSliced<number>
   /** Number of roots by type, version and status. */
   counts(): readonly ActorCount[]
-  /** How far idle actors of a version are in the attribute index; undefined: none of them. */
-  attributesEntered(type: string, version: string): AttributesEntered | undefined
+  /** How far the idle actors of a version have been added to the attribute index; undefined: none has been. */
+  attributeIndexProgress(type: string, version: string): AttributeIndexProgress | undefined
   /**
-   * Adds idle actors to the attribute index, now or soon after. Skips actors whose last entry is not `seq` any more, and the whole entry when the
-   * index has not come as far as `from`.
+   * Adds idle actors to the attribute index, now or soon after. Skips actors whose last entry is not `seq` any more, and the whole batch if the
+   * index has not reached `from`.
    */
-  enterAttributes(entry: AttributesEntry): void
+  indexAttributes(batch: AttributeIndexBatch): void
   /** Dead letters after the one with that id, oldest first. */
   deadLetters(after: string | undefined, limit: number): readonly StoredDeadLetter[]
-  /** Undefined when there is no such letter, or not any more. */
+  /** Undefined when the dead letter does not exist. */
   deadLetter(id: string): StoredDeadLetter | undefined
   countDeadLetters(): number
   /** All commits after a position, in order, as far as they are kept. For `verify`. */
   commits(after: number): IterableIterator<StoredCommit>
   /** The fingerprint stored for a version of a type. If there is none, `found` is stored. */
   fingerprint(type: string, version: string, found: string): string
-  /** The published events of each kept commit that reaches past a position, in order. Decodes no entries. */
+  /** The published events of each kept commit that ends after a position, in order. Decodes no entries. */
   published(after: number): IterableIterator<CommitEvents>
   /** Roots of a type that have ended between two times, both included, oldest first. */
   ended(type: string, until: number, limit: number, from?: number): readonly EndedActor[]
@@ -113,7 +113,7 @@ export interface Journal extends CommitLog {
   readonly removedSince: number
   /**
    * Rewrites the file without free pages and without anything that was removed before the call. Commits continue meanwhile.
-   * @throws SetupError `JournalFull` without room for the copy, `DirectoryHeld` while another program reads the file.
+   * @throws SetupError `JournalFull` without space for the copy, `DirectoryHeld` while another program reads the file.
    */
   compact(): Promise<Compacted>
   /** Size of all files. */
@@ -132,18 +132,18 @@ export interface Journal extends CommitLog {
   close(): void
 }
 
-export interface AttributesEntered {
+export interface AttributeIndexProgress {
   /** Fingerprint of the code that computed the attributes. */
   readonly by: string
   /** The last actor; undefined: all actors are done. */
   readonly to: Address | undefined
 }
 
-export interface AttributesEntry {
+export interface AttributeIndexBatch {
   readonly type: string
   readonly version: string
-  readonly from: AttributesEntered | undefined
-  readonly entered: AttributesEntered
+  readonly from: AttributeIndexProgress | undefined
+  readonly entered: AttributeIndexProgress
   readonly actors: readonly {
     readonly address: Address
     readonly seq: number
@@ -166,7 +166,7 @@ export interface StoredRecord {
   readonly stale?: { readonly seq: number; readonly reason: string }
 }
 
-/** A commit from the journal. Removed entries and their events may be missing; once it is settled, so may its dead letters. */
+/** A commit from the journal. Removed entries and their events may be missing; once it is materialized, so may its dead letters. */
 export interface StoredCommit extends Omit<Commit, 'records' | 'pending' | 'removals'> {
   /** Records that are still kept in the form they were committed in, for comparison by `verify`. */
   readonly records: readonly ActorRecord[]
@@ -186,7 +186,7 @@ export interface DueActor {
   readonly dueAt: number
 }
 
-/** Work divided into shares of about half a millisecond. The caller lets other work run between them. */
+/** Work divided into time slices of about half a millisecond. The caller lets other work run between them. */
 export type TimeSliced<Result> = Generator<undefined, Result, undefined>
 
 export interface ListQuery extends ListFilter {

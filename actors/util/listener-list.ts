@@ -1,49 +1,49 @@
 /**
- * A list of listeners that come and go all the time. The last one takes the place of a removed one, so the order is undefined.
+ * A list of listeners that come and go all the time. The last one is moved into the slot of a removed one, so the order is undefined.
  *
  * A `Set` would copy itself every few hundred changes, and its old tables keep the listeners alive until the next full collection (measured, see
  * runtime/util/system-clock.ts).
  */
 
-/** A listener's place in the list, by which it is removed. */
+/** A listener's slot in the list, by which it is removed. */
 export interface Slot<Listener> {
-  /** Cleared on leaving: a dead place in the old generation would keep its listener until the next full collection. */
+  /** Cleared on leaving: a dead slot in the old generation would keep its listener until the next full collection. */
   listener: Listener | undefined
   at: number
 }
 
 export class ListenerList<Listener> {
-  readonly #places: Slot<Listener>[] = []
+  readonly #slots: Slot<Listener>[] = []
 
   /** Returns a function that removes the listener; calling it twice does no harm. */
   add(listener: Listener): () => void {
-    const place = this.enter(listener)
-    return () => this.leave(place)
+    const slot = this.enter(listener)
+    return () => this.leave(slot)
   }
 
-  /** Like `add`, without a closure: pass the place to `leave`. */
+  /** Like `add`, without a closure: pass the slot to `leave`. */
   enter(listener: Listener): Slot<Listener> {
-    const place = { listener, at: this.#places.length }
-    this.#places.push(place)
-    return place
+    const slot = { listener, at: this.#slots.length }
+    this.#slots.push(slot)
+    return slot
   }
 
   /** Calling it twice does no harm. */
-  leave(place: Slot<Listener>): void {
-    if (this.#places[place.at] !== place) return
-    place.listener = undefined
-    const last = this.#places.pop()!
-    if (last === place) return
-    last.at = place.at
-    this.#places[place.at] = last
+  leave(slot: Slot<Listener>): void {
+    if (this.#slots[slot.at] !== slot) return
+    slot.listener = undefined
+    const last = this.#slots.pop()!
+    if (last === slot) return
+    last.at = slot.at
+    this.#slots[slot.at] = last
   }
 
   get size(): number {
-    return this.#places.length
+    return this.#slots.length
   }
 
   /** A copy, so that listeners may come and go while it is used. */
   all(): Listener[] {
-    return this.#places.map(({ listener }) => listener!)
+    return this.#slots.map(({ listener }) => listener!)
   }
 }

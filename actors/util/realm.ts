@@ -6,7 +6,7 @@
 /** For each prototype of another realm, the one of the same name here. */
 const counterparts = new WeakMap<object, object>()
 
-/** The prototype that the value would have in this realm; its own if that is no built-in class. */
+/** The prototype that the value would have in this realm; its own if that is not a built-in class. */
 export function prototypeHere(value: object): object | null {
   const prototype: object | null = Object.getPrototypeOf(value)
   if (prototype === Object.prototype || prototype === Array.prototype || prototype === null) return prototype

@@ -56,7 +56,7 @@ function isMistyped(written: string, name: string): boolean {
   return edits <= (Math.min(written.length, name.length) < 8 ? 1 : 2)
 }
 
-/** Whether two adjacent letters have changed places. */
+/** Whether two adjacent letters are swapped. */
 function isSwapped(written: string, name: string): boolean {
   const at = [...name].findIndex((letter, index) => letter !== written[index])
   return written === `${name.slice(0, at)}${name[at + 1]}${name[at]}${name.slice(at + 2)}`

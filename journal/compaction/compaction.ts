@@ -12,7 +12,7 @@ import { closeSync, mkdtempSync, openSync, readdirSync, rmSync, statfsSync } fro
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isJournalFull, SetupError, UnavailableError } from '../../actors/errors/errors.js'
-import type { AttributesEntry, Compacted } from '../../actors/ports/journal.js'
+import type { AttributeIndexBatch, Compacted } from '../../actors/ports/journal.js'
 import { type JournalFiles, journalFiles } from '../files/directory.js'
 import { compactionBytes, type FileSpace, megabytes } from '../files/file-space.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
@@ -48,7 +48,7 @@ export class Compaction {
   #running: { readonly upTo: number; readonly done: Promise<Compacted> } | undefined
   #onCleaned: (() => void) | undefined
   /** Attributes backfilled during the copy. They are in no commit, so they are written to the new file afterwards. */
-  #attributes: AttributesEntry[] | undefined
+  #attributes: AttributeIndexBatch[] | undefined
   #retry: NodeJS.Timeout | undefined
   /** Descriptor of the journal's file. It stays open after a failed copy, since closing it would drop SQLite's locks. */
   #descriptor: number | undefined
@@ -86,7 +86,7 @@ export class Compaction {
     this.#onCleaned?.()
   }
 
-  noteAttributes(entry: AttributesEntry): void {
+  noteAttributes(entry: AttributeIndexBatch): void {
     this.#attributes?.push(entry)
   }
 
@@ -188,7 +188,7 @@ export class Compaction {
 
   async #copy(upTo: number): Promise<void> {
     const { files, limits, writing } = this.#deps
-    const attributes: AttributesEntry[] = []
+    const attributes: AttributeIndexBatch[] = []
     this.#attributes = attributes
     await this.#clean(upTo)
     this.#assertSpace()

@@ -9,7 +9,7 @@ import type {
   JournalEntry,
   PublishedEvent,
   RecordIndex,
-  SettledLetter,
+  ResolvedLetter,
 } from '../../actors/model/commit.js'
 import type { ActorRecord, Child, Invocation, RecentCommand, Task, Timer } from '../../actors/model/record.js'
 
@@ -92,7 +92,7 @@ export const entryFields = fields<JournalEntry>()(
 )
 export const publishedFields = fields<PublishedEvent>()('address', 'seq', 'position', 'at', 'event')
 export const deadLetterFields = fields<DeadLetter>()('position', 'at', 'command', 'error')
-export const settledLetterFields = fields<SettledLetter>()('id', 'how', 'reason')
+export const settledLetterFields = fields<ResolvedLetter>()('id', 'how', 'reason')
 export const indexFields = fields<RecordIndex>()(
   'value',
   'tags',

@@ -14,7 +14,7 @@ import type {
   JournalEntry,
   PublishedEvent,
   RecordIndex,
-  SettledLetter,
+  ResolvedLetter,
   StateAt,
 } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
@@ -64,8 +64,8 @@ export const deadLetterRow = {
 }
 
 export const settledLetterRow = {
-  pack: (letter: SettledLetter): Row => pack(settledLetterFields, letter),
-  unpack: (row: Row) => unpack(settledLetterFields, row) as unknown as SettledLetter,
+  pack: (letter: ResolvedLetter): Row => pack(settledLetterFields, letter),
+  unpack: (row: Row) => unpack(settledLetterFields, row) as unknown as ResolvedLetter,
 }
 
 type IndexRow = [

@@ -14,7 +14,7 @@ import type {
   JournalEntry,
   RecordIndex,
   Removals,
-  SettledLetter,
+  ResolvedLetter,
   StatesBefore,
 } from '../../actors/model/commit.js'
 import {
@@ -136,7 +136,7 @@ export interface SegmentContents {
   readonly entries: readonly EntryHead[]
   readonly records: readonly RecordContents[]
   readonly deadLetters: readonly DeadLetter[]
-  readonly settledLetters: readonly SettledLetter[]
+  readonly settledLetters: readonly ResolvedLetter[]
   readonly removals?: Removals
 }
 

@@ -17,8 +17,8 @@ import type { Commit, InboxPosition, Loss } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type {
   ActorCount,
-  AttributesEntered,
-  AttributesEntry,
+  AttributeIndexBatch,
+  AttributeIndexProgress,
   BackedUp,
   CommitEvents,
   Compacted,
@@ -273,11 +273,11 @@ export class SqliteJournal implements Journal {
     return this.#readInTransaction(() => this.#readers.lists.counts())
   }
 
-  attributesEntered(type: string, version: string): AttributesEntered | undefined {
+  attributeIndexProgress(type: string, version: string): AttributeIndexProgress | undefined {
     return this.#read(() => this.#readers.attributeProgress.read(type, version))
   }
 
-  enterAttributes(entry: AttributesEntry): void {
+  indexAttributes(entry: AttributeIndexBatch): void {
     this.#writer().runLater({ kind: 'attributes', entry })
     this.#compaction?.noteAttributes(entry)
   }

@@ -182,7 +182,7 @@ class AgentActorLogic implements Logic {
 
 function stepOf(transition: Transition): Step<WorkflowState> {
   const state = { recorded: RecordedSteps.none(), data: transition.finish() }
-  return { state, effects: transition.effects, handled: true, isUnseen: true }
+  return { state, effects: transition.effects, handled: true, isUntouched: true }
 }
 
 /** The state of an agent does not depend on its settings, so `upgrade` keeps it as it is. */

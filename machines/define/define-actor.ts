@@ -27,7 +27,7 @@ import { digest } from '../../actors/codec/digest.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { type Behavior, behavior, type SearchedBy } from '../../actors/model/definition.js'
+import { type AttributeFunction, type Behavior, behavior } from '../../actors/model/definition.js'
 import type { ActorLogic } from '../../actors/model/logic.js'
 import { type Names, OptionNames } from '../../actors/options/option-names.js'
 import type { ActorDefinition, AnyDefinition, Selectors } from '../common/definition-types.js'
@@ -303,7 +303,7 @@ export function createDefinition(
     ...(create !== undefined && { create }),
     selectors: selectors as Behavior['selectors'],
     ...(attributes !== undefined && {
-      attributes: { of: attributes as SearchedBy['of'], fingerprint: sourcesFingerprint(attributes) },
+      attributes: { of: attributes as AttributeFunction['of'], fingerprint: sourcesFingerprint(attributes) },
     }),
     previous: previous.map(older => older[behavior]),
     migration: executed.migration ?? migrationOf(kind, executed.logic, definition.migrate),

@@ -4,7 +4,7 @@
 
 import type { Input } from '../../actors/contract/contract.js'
 import type { ListedView } from '../../actors/contract/views.js'
-import { InvalidEventError, NoneOfTypeError, UnknownTypeError } from '../../actors/errors/errors.js'
+import { InvalidEventError, NoActorsOfTypeError, UnknownTypeError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { whereProblem } from '../../actors/model/attributes.js'
 import { AttributeOrder } from '../../actors/model/list.js'
@@ -25,7 +25,7 @@ export interface ListingDeps {
   scan<Result>(shares: TimeSliced<Result>): Promise<Result>
 }
 
-/** A page, in address order. @throws UnknownTypeError, NoneOfTypeError, InvalidEventError for invalid conditions */
+/** A page, in address order. @throws UnknownTypeError, NoActorsOfTypeError, InvalidEventError for invalid conditions */
 export async function listed(
   { after, limit, ...asked }: Input<'list'>,
   deps: ListingDeps,
@@ -73,7 +73,7 @@ function assertKnownType({ type, where }: Filter, { journal, bindings }: Listing
   if (type === undefined || bindings?.has(type) === true) return
   const found = new Set(journal.counts().map(one => one.type))
   if (found.has(type)) return
-  if (bindings === undefined) throw new NoneOfTypeError(type, [...found])
+  if (bindings === undefined) throw new NoActorsOfTypeError(type, [...found])
   throw new UnknownTypeError(type, [...new Set([...bindings.types, ...found])])
 }
 

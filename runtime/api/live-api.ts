@@ -22,7 +22,7 @@ import type {
   Stats,
   TellReply,
 } from '../../actors/contract/views.js'
-import { InvalidEventError, NotBornError } from '../../actors/errors/errors.js'
+import { InvalidEventError, NotStartedError } from '../../actors/errors/errors.js'
 import { type Address, addressOf, idOf, parentOf } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import type { ActorEvent, MessageCommand, StartCommand } from '../../actors/model/command.js'
@@ -178,7 +178,7 @@ export class LiveApi implements Api {
   async retry({ address }: { address: Address }): Promise<RetryReply> {
     this.#assertKnown(address)
     const instance = this.#deps.shard().host.read(address)
-    if (instance === undefined) throw new NotBornError(address)
+    if (instance === undefined) throw new NotStartedError(address)
     const attempts = earlyRetries(instance)
     await Promise.all(attempts.map(attempt => this.#deps.service.submit(attempt)))
     return { begun: attempts.length }

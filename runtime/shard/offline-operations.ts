@@ -4,7 +4,7 @@
  */
 
 import type { EraseReply, ReceiptReply } from '../../actors/contract/views.js'
-import { NotBornError, UnavailableError } from '../../actors/errors/errors.js'
+import { NotStartedError, UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { type Address, rootOf } from '../../actors/model/address.js'
 import type { Command, OperatorCommand } from '../../actors/model/command.js'
@@ -30,7 +30,7 @@ interface AtRestDeps {
 
 /**
  * Quarantines or releases an actor with its children. Commands that a release frees become pending, for the next runtime.
- * @throws NotBornError
+ * @throws NotStartedError
  */
 export async function commitOperation(order: OperatorCommand, deps: AtRestDeps): Promise<ReceiptReply> {
   const { journal } = deps
@@ -121,7 +121,7 @@ function commitAtRest(fields: Partial<Commit>, { journal, clock }: AtRestDeps): 
 /** The actor with a logic that leaves its state encoded, and takes its value and tags from the journal's index. */
 function withoutCode(address: Address, journal: Journal): ActorInstance {
   const stored = journal.read(address)
-  if (stored === undefined) throw new NotBornError(address)
+  if (stored === undefined) throw new NotStartedError(address)
   if (stored.stale !== undefined)
     throw new UnavailableError('its record is damaged: start a runtime to rebuild it', address, false)
   const { record } = stored

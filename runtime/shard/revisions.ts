@@ -8,7 +8,7 @@ import type { Input } from '../../actors/contract/contract.js'
 import {
   InvalidEventError,
   LaterEntryError,
-  NotBornError,
+  NotStartedError,
   PerdureError,
   UnavailableError,
 } from '../../actors/errors/errors.js'
@@ -200,7 +200,7 @@ export class OwnerRevisions implements Revisions {
       throw new InvalidEventError(address, 'a root actor to reset, fork or upgrade', 'the address of a child')
     this.#deps.bindings.current(typeOf(address))
     const instance = this.#deps.instance(address)
-    if (instance === undefined) throw new NotBornError(address)
+    if (instance === undefined) throw new NotStartedError(address)
     return instance.record
   }
 

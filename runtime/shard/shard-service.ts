@@ -3,7 +3,7 @@
 import { encodedLength } from '../../actors/codec/codec.js'
 import type { Input } from '../../actors/contract/contract.js'
 import type { CompactReply, EraseReply, PublishedPage } from '../../actors/contract/views.js'
-import { LaterEntryError, LetterNotFoundError, type PerdureError } from '../../actors/errors/errors.js'
+import { DeadLetterNotFoundError, LaterEntryError, type PerdureError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent, Command, DeadLetterOperation } from '../../actors/model/command.js'
@@ -116,12 +116,12 @@ export class EmbeddedService implements ActorService {
 
   /**
    * Redrives or drops a dead letter; resolves once that is durable.
-   * @throws LetterNotFoundError when there is no such letter any more; StepFailedError when the command failed again, which made a new
+   * @throws DeadLetterNotFoundError when there is no such letter any more; StepFailedError when the command failed again, which made a new
    * letter; any other PerdureError when the order was refused and the letter is still there.
    */
   async settleLetter(order: DeadLetterOperation): Promise<LetterReceipt> {
     const letter = this.journal.deadLetter(order.letter)
-    if (letter === undefined) throw new LetterNotFoundError(order.letter)
+    if (letter === undefined) throw new DeadLetterNotFoundError(order.letter)
     const { target } = letter.command
     const command: Command = { kind: 'operator', commandId: this.mintId(), target, order }
     return this.#offer(command, answer => 'letter' in answer && answer.letter)

@@ -108,7 +108,7 @@ async function fill(path: string, actors: number, told: (share: string) => void)
   // Mark the attributes as indexed: the commits above already contain them.
   const { fingerprint: by } = order[behavior].attributes!
   const { type, version } = order
-  journal.enterAttributes({ type, version, from: undefined, entered: { by, to: undefined }, actors: [] })
+  journal.indexAttributes({ type, version, from: undefined, entered: { by, to: undefined }, actors: [] })
   journal.materialize()
   journal.close()
 }

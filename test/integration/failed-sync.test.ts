@@ -58,7 +58,7 @@ test('a failed sync gives an unknown outcome, and the resent command is applied 
     details: { commandId: 'second', outcome: 'unknown' },
     isStillOwned: true,
   })
-  assert.match(message, /^counter\/a: the commit failed: .*ask again with id 'second'/)
+  assert.match(message, /^counter\/a: the commit failed: .*retry with id 'second'/)
 
   const runtime = await createRuntime({ actors: [counter], path: at('data'), control: false })
   const handle = runtime.actor(counter, 'a')

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { assign, setup } from 'xstate'
-import { compareTexts } from '../../actors/model/attributes.js'
+import { compareStrings } from '../../actors/model/attributes.js'
 import { createRuntime, defineActor } from '../../runtime/index.js'
 import { historyOf } from '../support/engine-world.js'
 import { temporaryDirectory } from '../support/journal-files.js'
@@ -23,7 +23,7 @@ const ODD = [
   '\ufeff',
   '\ufffd',
 ]
-const TEXTS = [...ODD, ...ODD.map(text => `a${text}`), '\ufeff'.padEnd(100, 'x')].sort(compareTexts)
+const TEXTS = [...ODD, ...ODD.map(text => `a${text}`), '\ufeff'.padEnd(100, 'x')].sort(compareStrings)
 const NAME = 'na\ud83dme'
 
 const note = defineActor({
@@ -58,7 +58,7 @@ test('states, histories, ids, tags and attributes are the same after a restart, 
     for await (const { attributes } of runtime.list(note, query)) texts.push(attributes.text)
     return texts
   }
-  const all = [...TEXTS, ...Array.from({ length: 300 }, (_, n) => `M${n}`)].sort(compareTexts)
+  const all = [...TEXTS, ...Array.from({ length: 300 }, (_, n) => `M${n}`)].sort(compareStrings)
   for (const [n, text] of TEXTS.entries()) {
     const actor = runtime.actor(note, `\ufeff\0${n}`)
     assert.deepEqual((await actor.getSnapshot())?.context, { text, by: { [text]: text } })
@@ -93,4 +93,25 @@ test("a leading U+FEFF is kept without msgpackr's native addon", () => {
   const env = { ...process.env, MSGPACKR_NATIVE_ACCELERATION_DISABLED: 'true' }
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { env })
   assert.equal(status, 0, String(stderr).slice(0, 2_000))
+})
+
+test('an attribute may be named __proto__', async t => {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  const named = defineActor({
+    version: '1',
+    machine: setup({ types: { input: {} as string, context: {} as { text: string } } }).createMachine({
+      id: 'named',
+      context: ({ input }) => ({ text: input }),
+    }),
+    attributes: ({ context: { text } }) => ({ ['__proto__']: text }),
+  })
+  for (const key of ['before', 'after']) {
+    await using runtime = await createRuntime({ actors: [named], path })
+    await runtime.actor(named, key).start(key)
+    const found = []
+    for await (const one of runtime.list(named, { where: { ['__proto__']: 'before' } }))
+      found.push([one.key, Object.entries(one.attributes)])
+    assert.deepEqual(found, [['before', [['__proto__', 'before']]]])
+  }
 })

@@ -3,7 +3,7 @@
  * a letter remains if the request was refused or lost in a crash. The operator also quarantines random actors, and
  * releases them at the latest when the run winds down.
  */
-import { LetterNotFoundError, PerdureError } from '../../actors/errors/errors.js'
+import { DeadLetterNotFoundError, PerdureError } from '../../actors/errors/errors.js'
 import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
@@ -118,7 +118,7 @@ export class Operator {
         isGone(order.type === 'drop' ? 'dropped' : handled ? 'redriven' : 'redriven for nothing'),
       (error: unknown) => {
         if (!(error instanceof PerdureError)) return fail(`${order.type} of ${letter}: ${String(error)}`)
-        if (error instanceof LetterNotFoundError) return count('letter gone')
+        if (error instanceof DeadLetterNotFoundError) return count('letter gone')
         if (error.code === 'StepFailed') return isGone('redriven in vain')
         trace(`operator: ${letter} ${error.code}`)
         count(`letter refused: ${error.code}`)

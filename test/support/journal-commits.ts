@@ -10,7 +10,7 @@ import type {
   PublishedEvent,
   RecordIndex,
   Removals,
-  SettledLetter,
+  ResolvedLetter,
 } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type { Journal } from '../../actors/ports/journal.js'
@@ -32,7 +32,7 @@ export interface CommitExtras {
   readonly pending?: readonly Command[]
   readonly published?: readonly PublishedEvent[]
   readonly deadLetters?: readonly DeadLetter[]
-  readonly settledLetters?: readonly SettledLetter[]
+  readonly settledLetters?: readonly ResolvedLetter[]
   readonly losses?: readonly Loss[]
   readonly removals?: Removals
 }

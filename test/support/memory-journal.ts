@@ -23,8 +23,8 @@ import { AttributeOrder } from '../../actors/model/list.js'
 import type { ActorRecord } from '../../actors/model/record.js'
 import type {
   ActorCount,
-  AttributesEntered,
-  AttributesEntry,
+  AttributeIndexBatch,
+  AttributeIndexProgress,
   CommitEvents,
   Compacted,
   DueActor,
@@ -59,7 +59,7 @@ export class MemoryJournal implements Journal {
   #bases = new Map<Address, ActorRecord>()
   #letters: StoredDeadLetter[] = []
   #fingerprints = new Map<string, string>()
-  #attributes = new Map<string, AttributesEntered>()
+  #attributes = new Map<string, AttributeIndexProgress>()
   #position = 0
   #metadata: JournalMetadata = emptyMetadata
 
@@ -210,12 +210,12 @@ export class MemoryJournal implements Journal {
     return [...counts.values()].sort(byKind)
   }
 
-  attributesEntered(type: string, version: string): AttributesEntered | undefined {
+  attributeIndexProgress(type: string, version: string): AttributeIndexProgress | undefined {
     return this.#attributes.get(JSON.stringify([type, version]))
   }
 
-  enterAttributes({ type, version, from, entered, actors }: AttributesEntry): void {
-    const found = this.attributesEntered(type, version)
+  indexAttributes({ type, version, from, entered, actors }: AttributeIndexBatch): void {
+    const found = this.attributeIndexProgress(type, version)
     if (found?.by !== from?.by || found?.to !== from?.to) return
     this.#attributes.set(JSON.stringify([type, version]), entered)
     for (const { address, seq, attributes } of normalize(actors)) {

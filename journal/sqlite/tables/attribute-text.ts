@@ -23,7 +23,7 @@ export function readAttributes(text: string): Attributes {
 }
 
 /**
- * Where the index's order of strings may differ from that of `compareTexts`: at the first code unit from U+D800 on; -1
+ * Where the index's order of strings may differ from that of `compareStrings`: at the first code unit from U+D800 on; -1
  * if there is none. SQLite sorts half a surrogate pair before U+E000, and cannot be given one or return one.
  */
 export function unorderedFrom(text: string): number {

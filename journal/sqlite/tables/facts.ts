@@ -3,7 +3,7 @@
  * checkpoint and the progress of backfills; `fingerprint` has a row for each version of a type.
  */
 
-import type { AttributesEntered } from '../../../actors/ports/journal.js'
+import type { AttributeIndexProgress } from '../../../actors/ports/journal.js'
 import { emptyMetadata, type JournalMetadata } from '../../common/journal-metadata.js'
 import type { Connection, Statement } from '../../files/database.js'
 
@@ -56,14 +56,14 @@ export class AttributeProgress {
     this.#write = db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)')
   }
 
-  read(type: string, version: string): AttributesEntered | undefined {
+  read(type: string, version: string): AttributeIndexProgress | undefined {
     const written = this.#read.get(nameOf(type, version)) as string | undefined
     if (written === undefined) return undefined
-    const { by, to } = JSON.parse(written) as AttributesEntered
+    const { by, to } = JSON.parse(written) as AttributeIndexProgress
     return { by, to }
   }
 
-  write(type: string, version: string, entered: AttributesEntered): void {
+  write(type: string, version: string, entered: AttributeIndexProgress): void {
     this.#write.run(nameOf(type, version), JSON.stringify(entered))
   }
 }

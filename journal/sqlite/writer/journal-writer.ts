@@ -2,7 +2,7 @@
  * The interface between a journal and its writer, whether that runs in the same thread or another. Reports arrive in
  * the order of the writer's actions.
  */
-import type { AttributesEntry } from '../../../actors/ports/journal.js'
+import type { AttributeIndexBatch } from '../../../actors/ports/journal.js'
 import type { JournalMetadata } from '../../common/journal-metadata.js'
 import type { PackedSegment } from '../../segment/segment.js'
 import type { Damage } from '../tables/actor-table.js'
@@ -30,7 +30,7 @@ export type Report =
 export type MaintenanceTask =
   /** Only writes the buffered commits, as happens before every task. */
   | { readonly kind: 'catch-up' }
-  | { readonly kind: 'attributes'; readonly entry: AttributesEntry }
+  | { readonly kind: 'attributes'; readonly entry: AttributeIndexBatch }
   /** Compacts the file in place. The result is 0 when a reader kept the write-ahead log from being emptied. */
   | { readonly kind: 'vacuum'; readonly upTo: number }
   | {

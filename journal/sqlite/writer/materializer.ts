@@ -7,7 +7,7 @@
 
 import { crc32 } from 'node:zlib'
 import type { Address } from '../../../actors/model/address.js'
-import type { AttributesEntry } from '../../../actors/ports/journal.js'
+import type { AttributeIndexBatch } from '../../../actors/ports/journal.js'
 import { statePaths } from '../../common/query.js'
 import { MILESTONE_ENTRIES, SNAPSHOTS_KEPT } from '../../common/snapshots.js'
 import type { Connection, Statement } from '../../files/database.js'
@@ -238,7 +238,7 @@ export class AttributeRows {
   }
 
   /** Returns the number of actors; 0 if the previous page of the backfill was not written. */
-  enter({ type, version, from, entered, actors }: AttributesEntry): number {
+  enter({ type, version, from, entered, actors }: AttributeIndexBatch): number {
     const found = this.#progress.read(type, version)
     if (found?.by !== from?.by || found?.to !== from?.to) return 0
     for (const { address, seq, attributes } of actors)

@@ -164,7 +164,7 @@ export class CompiledLogic implements ActorLogic<MachineState> {
     }
     const next = state as MachineState
     const handled = system.handled || (next !== before && next.status === 'error')
-    if (system.noted.length === 0) return { state: next, effects: none, handled, isUnseen: !taken.isSeen }
+    if (system.noted.length === 0) return { state: next, effects: none, handled, isUntouched: !taken.isSeen }
     const children = before === undefined ? noChildren : before.children
     const machineId = this.#compiled.machine.id
     const effects = effectsOf({ machineId, self, system, children, epochs, isTask: this.#isTask, release })

@@ -11,7 +11,7 @@ import type {
   TimerView,
   TypeView,
 } from '../../../actors/contract/views.js'
-import { HistoryElsewhereError, HistoryPrunedError } from '../../../actors/errors/errors.js'
+import { HistoryBeforeCheckpointError, HistoryPrunedError } from '../../../actors/errors/errors.js'
 import { type Address, childAddress, idOf } from '../../../actors/model/address.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
@@ -171,7 +171,7 @@ function timerView({ id, event, dueAt, to }: ActorRecord['timers'][number]): Tim
 
 /**
  * To be called when the journal has no entries of an actor after `after`.
- * @throws HistoryElsewhereError when there were some, which the journal lacks because it began with an image.
+ * @throws HistoryBeforeCheckpointError when there were some, which the journal lacks because it began with an image.
  */
 export function assertNoneElsewhere(
   address: Address,
@@ -181,7 +181,7 @@ export function assertNoneElsewhere(
   if (journal.historyFrom === 1) return
   const stored = journal.read(address)
   const seq = stored?.stale?.seq ?? stored?.record.seq ?? 0
-  if (seq > after) throw new HistoryElsewhereError(address, after, seq, journal.historyFrom)
+  if (seq > after) throw new HistoryBeforeCheckpointError(address, after, seq, journal.historyFrom)
 }
 
 /** To be called when the state after an entry could not be folded. @throws HistoryPrunedError when the history begins later. */

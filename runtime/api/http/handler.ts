@@ -8,8 +8,8 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
 import type { Verb } from '../../../actors/contract/schema.js'
 import {
+  DeadLetterNotFoundError,
   LaterEntryError,
-  LetterNotFoundError,
   NoStateError,
   type PerdureError,
   UnavailableError,
@@ -130,7 +130,7 @@ function answerOnce(
 ): void {
   if (result === undefined && http.reply !== 'value')
     throw address === undefined
-      ? new LetterNotFoundError(String(id))
+      ? new DeadLetterNotFoundError(String(id))
       : new NoStateError(String(address), atSeq as number | undefined)
   const status = http.gives201 && (result as { created: boolean }).created ? 201 : 200
   const shown = http.reply === undefined ? (result as object) : { [http.reply]: result }

@@ -4,7 +4,7 @@
 import { Command } from 'commander'
 import type { Api } from '../../../actors/contract/contract.js'
 import type { DeadLetterView, ReceiptReply, TellReply } from '../../../actors/contract/views.js'
-import { LetterNotFoundError, PerdureError } from '../../../actors/errors/errors.js'
+import { DeadLetterNotFoundError, PerdureError } from '../../../actors/errors/errors.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import { idOf } from '../../../actors/model/address.js'
 import { parseInteger, pastTime, someText } from '../input/arguments.js'
@@ -163,7 +163,7 @@ function showing(): Command {
 
 async function show(id: string, flags: Flags): Promise<void> {
   const letter = await withApi(flags, api => api.deadLetter({ id }))
-  if (letter === undefined) throw new LetterNotFoundError(id)
+  if (letter === undefined) throw new DeadLetterNotFoundError(id)
   if (flags.json) return printJson(letter)
   const { address, at, position, event, command, error } = letter
   printText(

@@ -7,7 +7,7 @@ import type { Api } from '../../../actors/contract/contract.js'
 import type { ActorView, AskReply, ListedView } from '../../../actors/contract/views.js'
 import {
   InvalidEventError,
-  NotBornError,
+  NotStartedError,
   TimeoutError,
   UnavailableError,
 } from '../../../actors/errors/errors.js'
@@ -221,7 +221,7 @@ async function backfill(id: string, from: number, to: number, flags: Flags): Pro
   await withApi(flags, async api => {
     const { snapshot } = await askSchedule(api, id, { type: 'BACKFILL', id: period, from, to })
     const view = await firstView(api, snapshot, ({ backfills }) => backfills.every(one => one.id !== period))
-    if (isRemoved(view)) throw new NotBornError(view.id)
+    if (isRemoved(view)) throw new NotStartedError(view.id)
     const { ticks, error } = contextOf(view).backfilled ?? {}
     if (ticks === undefined) throw new InvalidEventError(view.id, 'ticks to start', error ?? 'none')
     if (flags.json) return printJson({ handled: true, ticks, ...shownSchedule(view) })
@@ -277,10 +277,10 @@ function steering(
   ])
 }
 
-/** @throws NotBornError if the schedule does not exist or was removed. */
+/** @throws NotStartedError if the schedule does not exist or was removed. */
 async function askSchedule(api: Api, id: string, event: ActorEvent, until?: string): Promise<AskReply> {
   const address: Address = addressOf(SCHEDULE_TYPE, id)
   const reply = await api.ask({ address, event, until })
-  if (isRemoved(reply.snapshot) && event.type !== 'REMOVE') throw new NotBornError(address)
+  if (isRemoved(reply.snapshot) && event.type !== 'REMOVE') throw new NotStartedError(address)
   return reply
 }

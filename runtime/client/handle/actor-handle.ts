@@ -6,7 +6,7 @@ import { ownCopy } from '../../../actors/codec/own-copy.js'
 import {
   InvalidEventError,
   LaterEntryError,
-  NotBornError,
+  NotStartedError,
   PerdureError,
   RemovedError,
   StepFailedError,
@@ -243,7 +243,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   async pending(): Promise<readonly PendingWork[]> {
     const seen = await this.#service.see(this.id)
-    if (seen === undefined) throw new NotBornError(this.id)
+    if (seen === undefined) throw new NotStartedError(this.id)
     const beats = new Map(seen.heartbeats?.map(({ id, task = 0, details }) => [`${task} ${id}`, details]))
     return (seen.waiting?.().pending ?? []).map(({ id, src, state, attempt, task, error, dueAt }) => {
       const heartbeat = beats.get(`${task ?? 0} ${id}`)

@@ -2,7 +2,7 @@
 import { inspect } from 'node:util'
 import type { AnyActorLogic } from 'xstate'
 import { normalize, toErrorValue } from '../../../actors/codec/codec.js'
-import { InvalidEventError, NotBornError, StepFailedError } from '../../../actors/errors/errors.js'
+import { InvalidEventError, NotStartedError, StepFailedError } from '../../../actors/errors/errors.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import { parentOf } from '../../../actors/model/address.js'
 import type { ActorSnapshot } from '../../../actors/model/logic.js'
@@ -137,7 +137,7 @@ export async function selected(
   // The runtime knows the selectors of roots only; those of a child are in the definition that its handle was given.
   if (service.select !== undefined && parentOf(address) === undefined) return service.select(address, name)
   const seen = await service.see(address)
-  if (seen === undefined) throw new NotBornError(address)
+  if (seen === undefined) throw new NotStartedError(address)
   try {
     return selector(show(seen) as ActorSnapshot, service.clock.now())
   } catch (error) {

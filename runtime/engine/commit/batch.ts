@@ -5,9 +5,9 @@
 
 import { toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
 import {
+  DeadLetterNotFoundError,
   type ErrorValue,
-  LetterNotFoundError,
-  NotBornError,
+  NotStartedError,
   type PerdureError,
 } from '../../../actors/errors/errors.js'
 import { stepFailed } from '../../../actors/errors/wire-error.js'
@@ -219,7 +219,8 @@ export class Batch {
   /** Applies a command, first starting its actor if that does not exist. */
   #step(command: Command): Stepped {
     const application = this.#tryApply(command)
-    if (application.kind !== 'refused' || !(application.error instanceof NotBornError)) return { application }
+    if (application.kind !== 'refused' || !(application.error instanceof NotStartedError))
+      return { application }
     const implicitStart = this.#startImplicitly(command)
     if (implicitStart === undefined) return { application }
     // The dead letter holds the original message, not the start derived from it.
@@ -237,7 +238,8 @@ export class Batch {
       if (delivery !== undefined) this.answers.push({ delivery, answer })
     }
     const letter = this.#letters.find(order)
-    if (letter === undefined) return answer({ ok: false, error: new LetterNotFoundError(order.order.letter) })
+    if (letter === undefined)
+      return answer({ ok: false, error: new DeadLetterNotFoundError(order.order.letter) })
     const { commandId } = order
     const receipt = (handled: boolean): CommandOutcome => ({
       ok: true,

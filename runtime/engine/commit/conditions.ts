@@ -1,6 +1,6 @@
 /** Checks the condition of a command (`onlyIf`) against its actor as it is immediately before the step. */
 
-import { NotBornError, PerdureError } from '../../../actors/errors/errors.js'
+import { NotStartedError, PerdureError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
 import type { Command } from '../../../actors/model/command.js'
@@ -27,7 +27,7 @@ export function unmetCondition(
 ): PerdureError | undefined {
   const { onlyIf, target } = command
   if (onlyIf === undefined) return undefined
-  if (actor === undefined) return new NotBornError(target)
+  if (actor === undefined) return new NotStartedError(target)
   if (repetition(actor, command) !== undefined) return undefined
   const listed = listedActor(actor.record, indexOf(actor))
   const current = onlyIf.where === undefined ? listed : { ...listed, attributes: attributesOf(actor, limits) }

@@ -11,7 +11,7 @@ import type {
   InvocationToken,
   OperatorCommand,
 } from '../../../actors/model/command.js'
-import type { DeadLetter, SettledLetter } from '../../../actors/model/commit.js'
+import type { DeadLetter, ResolvedLetter } from '../../../actors/model/commit.js'
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { isDeadLetterOperation } from '../step/apply-operation.js'
 
@@ -51,7 +51,7 @@ export function isPoisonous({ error }: Pick<StoredDeadLetter, 'error'>): boolean
 
 export class Letters {
   readonly dead: DeadLetter[] = []
-  readonly #settled = new Map<string, SettledLetter>()
+  readonly #settled = new Map<string, ResolvedLetter>()
   readonly #committed: (id: string) => StoredDeadLetter | undefined
 
   /** @param committed looks up a letter in the journal. */
@@ -73,7 +73,7 @@ export class Letters {
     else this.#settled.set(id, order.reason === undefined ? dropped : { ...dropped, reason: order.reason })
   }
 
-  get settled(): readonly SettledLetter[] {
+  get settled(): readonly ResolvedLetter[] {
     return [...this.#settled.values()]
   }
 

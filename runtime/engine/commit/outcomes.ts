@@ -7,7 +7,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import {
   AttemptOverError,
   type ErrorValue,
-  NotBornError,
+  NotStartedError,
   PerdureError,
   QuarantinedError,
   UnavailableError,
@@ -113,7 +113,7 @@ export function wantsNoReply(command: Command, delivery: Delivery | undefined): 
 
 /** The reply to a dropped command. An external result or heartbeat for an obsolete attempt gets an error. */
 export function replyToDropped(command: Command, instance: ActorInstance | undefined): CommandOutcome {
-  if (instance === undefined) return { ok: false, error: new NotBornError(command.target) }
+  if (instance === undefined) return { ok: false, error: new NotStartedError(command.target) }
   const token = attemptOf(command)
   if (token !== undefined) return { ok: false, error: new AttemptOverError(command.target, token.attempt) }
   return { ok: true, applied: unchangedResult(command, instance) }

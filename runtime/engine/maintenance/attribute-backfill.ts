@@ -10,7 +10,7 @@ import type { Address } from '../../../actors/model/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
-import type { AttributesEntered, ListedActor } from '../../../actors/ports/journal.js'
+import type { AttributeIndexProgress, ListedActor } from '../../../actors/ports/journal.js'
 import { runDeterministically } from '../../../machines/index.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { revive, snapshotOf } from '../step/actor-instance.js'
@@ -34,7 +34,7 @@ export class AttributeBackfill {
   readonly #since: number
   /** Definitions still to backfill. */
   #left: readonly Behavior[]
-  #progress: AttributesEntered | undefined
+  #progress: AttributeIndexProgress | undefined
   #failed = 0
   #waitMs = 0
   #cancel: (() => void) | undefined
@@ -44,7 +44,7 @@ export class AttributeBackfill {
     this.#since = deps.clock.now()
     this.#left = deps.bindings.all.filter(one => {
       if (one.attributes === undefined) return false
-      const entered = deps.journal.attributesEntered(one.type, one.version)
+      const entered = deps.journal.attributeIndexProgress(one.type, one.version)
       return entered?.by !== one.attributes.fingerprint || entered.to !== undefined
     })
     this.#next()
@@ -58,7 +58,7 @@ export class AttributeBackfill {
   #next(): void {
     const [behavior] = this.#left
     if (behavior === undefined) return
-    this.#progress = this.#deps.journal.attributesEntered(behavior.type, behavior.version)
+    this.#progress = this.#deps.journal.attributeIndexProgress(behavior.type, behavior.version)
     this.#failed = 0
     this.#waitMs = this.#deps.limits.settleAfterMs
     this.#later(this.#waitMs)
@@ -102,7 +102,7 @@ export class AttributeBackfill {
       const attributes = this.#attributesOf(address, behavior)
       return attributes === undefined ? [] : [{ address, seq, attributes }]
     })
-    journal.enterAttributes({ type, version, from: this.#progress, entered, actors })
+    journal.indexAttributes({ type, version, from: this.#progress, entered, actors })
     this.#progress = entered
     return isEnd
   }

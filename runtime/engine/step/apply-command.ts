@@ -11,8 +11,8 @@ import { stackOf } from '../../../actors/codec/error-value.js'
 import {
   AlreadyStartedError,
   type ErrorValue,
-  NotBornError,
   NotHandledError,
+  NotStartedError,
   OverloadedError,
   type TracedErrorValue,
 } from '../../../actors/errors/errors.js'
@@ -211,7 +211,7 @@ function subject(
   if (command.kind === 'operator' && command.order.type === 'spawn')
     return childCreation(before, command, deps)
   if (command.kind === 'operator' && command.order.type === 'watch' && before?.record.status !== 'active')
-    return { kind: 'refused', error: new NotBornError(command.target), isKept: true }
+    return { kind: 'refused', error: new NotStartedError(command.target), isKept: true }
   if (before === undefined) return rootCreation(command, deps)
   if (command.kind === 'start')
     return deps.isReplay === true || mayReopen(before.record, deps)

@@ -3,7 +3,7 @@
 import { copyKnown, decode, normalize, toErrorValue } from '../../../actors/codec/codec.js'
 import {
   AlreadyStartedError,
-  NotBornError,
+  NotStartedError,
   PerdureError,
   QuarantinedError,
   TooLargeError,
@@ -64,7 +64,7 @@ export function revise(
       recorded: command,
     }
   }
-  if (before === undefined) throw new NotBornError(target)
+  if (before === undefined) throw new NotStartedError(target)
   const { record } = before
   if (record.quarantine !== undefined) throw new QuarantinedError(target, record.quarantine.reason)
   if (order.type === 'upgrade')

@@ -4,7 +4,7 @@
  */
 
 import { decode, encodePayload } from '../../../actors/codec/codec.js'
-import { NotBornError } from '../../../actors/errors/errors.js'
+import { NotStartedError } from '../../../actors/errors/errors.js'
 import { addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
 import type { Command, OperatorCommand, StartCommand } from '../../../actors/model/command.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
@@ -71,11 +71,11 @@ export function rootCreation(
 }
 
 /** Without a stack, which costs as much as a step: every actor that is created by its first message comes this way. */
-function notBorn(address: string): NotBornError {
+function notBorn(address: string): NotStartedError {
   const { stackTraceLimit } = Error
   // An assignment would throw under `--frozen-intrinsics`.
   Reflect.set(Error, 'stackTraceLimit', 0)
-  const error = new NotBornError(address)
+  const error = new NotStartedError(address)
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
   return error
 }

@@ -211,7 +211,7 @@ export class Draft implements FormatGate {
     return this.#take(this.binding.logic.cancel!(this.state, this.context))
   }
 
-  #take({ state, effects, isUnseen, thrown }: Step<unknown>): readonly Effect[] {
+  #take({ state, effects, isUntouched, thrown }: Step<unknown>): readonly Effect[] {
     this.thrown = thrown
     const { logic } = this.binding
     const before = this.#before
@@ -223,7 +223,7 @@ export class Draft implements FormatGate {
       this.status = logic.status(state)
       if (this.bytes.length > this.#stateBytesMax)
         throw new TooLargeError(this.address, 'its state', this.bytes.length, this.limits.stateBytesMax)
-    } else if (isUnseen !== true && before !== undefined && before.state === state)
+    } else if (isUntouched !== true && before !== undefined && before.state === state)
       this.state = keptState(before)
     // There is one set of effects in each step, so the lists are rarely joined.
     this.effects = this.effects.length === 0 ? effects : [...this.effects, ...effects]

@@ -1,7 +1,7 @@
 /** The verb `applyIf`: applies the operation of a batch to one actor, on the owner of that actor. */
 import type { Input } from '../../../actors/contract/contract.js'
 import type { BatchOutcome } from '../../../actors/contract/views.js'
-import { NotBornError } from '../../../actors/errors/errors.js'
+import { NotStartedError } from '../../../actors/errors/errors.js'
 import { messageCommand, type Recipient, terminateCommand } from '../../client/handle/sending.js'
 import { ConditionNotMetError } from '../../engine/commit/conditions.js'
 import type { OwnerRevisions } from '../../shard/revisions.js'
@@ -15,7 +15,7 @@ export async function appliedIf(
     return (await isHandled(to, revisions, request)) ? 'applied' : 'unhandled'
   } catch (error) {
     if (error instanceof ConditionNotMetError) return 'skipped'
-    if (error instanceof NotBornError) return 'missing'
+    if (error instanceof NotStartedError) return 'missing'
     throw error
   }
 }

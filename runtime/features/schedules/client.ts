@@ -8,7 +8,7 @@ import type { AnyActorLogic, InputFrom, Snapshot } from 'xstate'
 import {
   InvalidEventError,
   InvalidOptionError,
-  NotBornError,
+  NotStartedError,
   PerdureError,
   TimeoutError,
   UnavailableError,
@@ -50,7 +50,7 @@ const OPTIONS = new OptionNames<ScheduleOptions<AnyActorLogic>>(
   },
 )
 
-/** @throws InvalidEventError for an invalid pattern, time zone or input; NotBornError if there is no such schedule */
+/** @throws InvalidEventError for an invalid pattern, time zone or input; NotStartedError if there is no such schedule */
 export async function scheduleOf<L extends AnyActorLogic>(
   service: ActorService,
   id: string,
@@ -60,7 +60,7 @@ export async function scheduleOf<L extends AnyActorLogic>(
   const handle: Handle = new LocalActorHandle(address, scheduleBehavior(), service)
   if (options === undefined) {
     const found = await handle.getSnapshot()
-    if (found === undefined || found.matches({ clock: 'removed' })) throw new NotBornError(address)
+    if (found === undefined || found.matches({ clock: 'removed' })) throw new NotStartedError(address)
     return new ScheduleHandle(id, handle, service)
   }
   if ((options as { readonly paused?: unknown } | null)?.paused === true)
@@ -245,7 +245,7 @@ class ScheduleHandle implements Schedule {
   async trigger(): Promise<string> {
     const { snapshot, handled } = await this.#actor.ask({ type: 'TRIGGER' })
     const key = snapshot.context.triggered
-    if (!handled || key === undefined) throw new NotBornError(this.#actor.id)
+    if (!handled || key === undefined) throw new NotStartedError(this.#actor.id)
     const { context } = await this.#actor.waitFor(state => state.context.queue.every(one => one.key !== key))
     if (context.failed > snapshot.context.failed)
       throw new UnavailableError(`${key} could not be started: ${context.failure}`, this.#actor.id)
@@ -260,7 +260,7 @@ class ScheduleHandle implements Schedule {
     const { snapshot, handled } = await this.#actor.ask(event, {
       until: state => state.context.backfills.every(one => one.id !== id),
     })
-    if (!handled || snapshot.matches({ clock: 'removed' })) throw new NotBornError(this.#actor.id)
+    if (!handled || snapshot.matches({ clock: 'removed' })) throw new NotStartedError(this.#actor.id)
     const { ticks, error } = snapshot.context.backfilled ?? {}
     if (ticks === undefined) throw new InvalidEventError(this.#actor.id, 'ticks to start', error ?? 'none')
     return ticks

@@ -17,7 +17,7 @@ test('null and undefined attributes are dropped; invalid ones are refused by nam
     [{ on: new Date(Number.NaN) }, /attribute 'on'/],
     [{ who: { name: 'ann' } }, /attribute 'who': .* found an object/],
     [{ who: 'joanna' }, /attribute 'who' has more than 5 characters/],
-    [{ a: 1, b: 2, c: 3, d: 4 }, /4 attributes: at most 3/],
+    [{ a: 1, b: 2, c: 3, d: 4 }, /too many attributes \(4\): at most 3/],
   ] as const)
     assert.throws(() => storedAttributes(said, bounds), message)
 })
@@ -27,5 +27,5 @@ test('whereProblem accepts valid conditions and describes invalid ones', () => {
     assert.equal(whereProblem(where), undefined)
   for (const where of [null, [], 'a=1']) assert.match(whereProblem(where)!, /^an object/)
   for (const a of [null, {}, { like: 'x' }, { gt: null }, { in: 'x' }, { gt: 1, in: [[]] }])
-    assert.match(whereProblem({ a })!, /^for 'a' a value/)
+    assert.match(whereProblem({ a })!, /^a value for 'a'/)
 })

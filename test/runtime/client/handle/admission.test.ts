@@ -3,8 +3,8 @@ import { suite, test } from 'node:test'
 import {
   InvalidEventError,
   InvalidKeyError,
-  NotBornError,
   NotHandledError,
+  NotStartedError,
   PerdureError,
   TooLargeError,
   UnknownTypeError,
@@ -97,7 +97,7 @@ suite('unknown actors', () => {
   test('commands and selectors on an actor that was never started give NotFound', async () => {
     await using rt = await engineWorld([counter])
     const c = rt.actor(counter, 'nobody')
-    const notBorn = { is: NotBornError, code: 'NotFound', says: [/counter\/nobody/, /never started/] }
+    const notBorn = { is: NotStartedError, code: 'NotFound', says: [/counter\/nobody/, /never started/] }
     await refused(c.send({ type: 'ADD', n: 1 }), notBorn)
     await refused(c.send({ type: 'ADD', n: 1 }, { delayMs: 5 }), notBorn)
     await refused(c.ask({ type: 'ADD', n: 1 }), notBorn)

@@ -2,7 +2,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { assign, sendTo, setup } from 'xstate'
-import { LetterNotFoundError, NotBornError, StepFailedError } from '../../../../actors/errors/errors.js'
+import {
+  DeadLetterNotFoundError,
+  NotStartedError,
+  StepFailedError,
+} from '../../../../actors/errors/errors.js'
 import type { DeadLetterOperation } from '../../../../actors/model/command.js'
 import { asks, defineActor, ref } from '../../../../runtime/index.js'
 import type { VirtualTimeRuntime } from '../../../../runtime/testing/test-runtime.js'
@@ -134,8 +138,8 @@ suite('a redriven dead letter', () => {
     assert.equal(receipt.handled, true)
     assert.equal((await one.getSnapshot())?.context.n, 1)
     assert.deepEqual(deadLetters(rt), [])
-    await assert.rejects(settle(rt, { type: 'redrive', letter }), LetterNotFoundError)
-    await assert.rejects(settle(rt, { type: 'drop', letter }), LetterNotFoundError)
+    await assert.rejects(settle(rt, { type: 'redrive', letter }), DeadLetterNotFoundError)
+    await assert.rejects(settle(rt, { type: 'drop', letter }), DeadLetterNotFoundError)
     // Repeating the original command id now reports the successful redrive.
     assert.equal((await one.send({ type: 'GO' }, { id: 'go' })).duplicate, true)
     assert.equal((await one.getSnapshot())?.context.n, 1)
@@ -297,7 +301,7 @@ test('a dead letter stays when its redrive is refused', async () => {
     settledLetters: [],
   })
   const letter = only(rt)
-  await assert.rejects(settle(rt, { type: 'redrive', letter }), NotBornError)
+  await assert.rejects(settle(rt, { type: 'redrive', letter }), NotStartedError)
   assert.equal(only(rt), letter)
   // An order addressed to another actor cannot drop it either.
   const order = { type: 'drop', letter } as const
@@ -309,6 +313,6 @@ test('a dead letter stays when its redrive is refused', async () => {
     })
   })
   const answer = (await settled) as { ok: boolean; error: Error }
-  assert.ok(!answer.ok && answer.error instanceof LetterNotFoundError)
+  assert.ok(!answer.ok && answer.error instanceof DeadLetterNotFoundError)
   assert.equal(only(rt), letter)
 })

@@ -92,7 +92,10 @@ suite('a repeated command id', () => {
       await assert.rejects(conflict, error => {
         assert.ok(error instanceof IdConflictError)
         assert.equal(error.code, 'IdConflict')
-        assert.match(error.message, /counter\/c: command id '(x|birth)' was used before with another payload/)
+        assert.match(
+          error.message,
+          /counter\/c: command id '(x|birth)' was already used with a different payload: use a new id/,
+        )
         return true
       })
     assert.equal((await historyOf(c)).length, 2)
