@@ -117,9 +117,6 @@ function format3ToolOptions({ timeout }: Settings): ActivityOptions {
   return { retry: { attempts: TOOL_ATTEMPTS }, attemptMs: toolMs ?? ATTEMPT_MS }
 }
 
-// An agent as ActorLogic. Its state has the stored form of a workflow without recorded steps, so whatever reads workflows
-// reads agents. A state with recorded steps was started before format 4, and is stepped as a workflow.
-
 const SOURCES = new Map<string, Source>([
   ['stopping', { kind: 'activity', run: async call => streamedParts(call), policy: activityPolicy() }],
   ['messages', { kind: 'child', logic: pageDefinition[behavior].logic }],
@@ -127,6 +124,10 @@ const SOURCES = new Map<string, Source>([
 
 type Logic = ActorLogic<WorkflowState>
 
+/**
+ * The state has the stored form of a workflow without recorded steps, so whatever reads workflows reads agents. A state with
+ * recorded steps was started before format 4, and is stepped as a workflow.
+ */
 class AgentActorLogic implements Logic {
   readonly status: Logic['status'] = state => this.#workflow.status(state)
   readonly encode: Logic['encode'] = state => this.#workflow.encode(state)
@@ -145,7 +146,7 @@ class AgentActorLogic implements Logic {
     if (!mayUse(context, 4)) {
       if (input && this.#rules.actors === undefined) return this.#workflow.initial(input, context)
       throw new Error(
-        'conversations and agents with actors need format 4: upgrade all members of the cluster first',
+        'cannot start a conversation or an agent with actors: they need format 4. Upgrade all members of the cluster first',
       )
     }
     const transition = new Transition(this.#rules, NEW_AGENT, context)
@@ -191,7 +192,11 @@ const agentMigration: Migration = {
   run({ record: { address, state, invocations, children } }) {
     const stored = isWorkflowState(state) ? readWorkflowState(state) : undefined
     if (stored?.recorded.length !== 0)
-      throw new InvalidEventError(address, 'an agent of format 4', 'another kind of actor')
+      throw new InvalidEventError(
+        address,
+        'an agent that was started in format 4 or later',
+        'an older agent or another kind of actor',
+      )
     // A tool call names what runs it, and the new version may not have that.
     const calls = (stored.data.context as AgentData).answer?.calls ?? []
     const open = calls.filter(one => one.state !== 'running').map(one => ({ id: one.toolCallId }))

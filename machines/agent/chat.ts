@@ -1,5 +1,4 @@
-/** What a server gives to `useChat`: the messages of an agent, and its answer as a stream. Works through any handle. */
-
+/** Reads an agent's messages, and its answer as a UI message stream, for `useChat`. Works through any handle. */
 import { getToolName, isToolUIPart, type UIMessageChunk } from 'ai'
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
@@ -16,7 +15,7 @@ import {
   recentPage,
   type ToolPart,
 } from './messages.js'
-import type { AgentData, Answer, FinalReply } from './state.js'
+import type { AgentData, Answer, EndedAnswer } from './state.js'
 
 interface Snapshot<Message = unknown> {
   readonly seq: number
@@ -38,7 +37,7 @@ interface Chat<Message = unknown> {
 export interface ChatStreamOptions {
   /** Ends the stream. The answer continues. */
   readonly signal?: AbortSignal
-  /** When no answer is in progress, plays the last one: it may have ended while the browser was not connected. */
+  /** When no answer is in progress, replays the last one: it may have ended while the browser was not connected. */
   readonly replay?: boolean
   /** The text that the browser gets for an error. Default: only its code, since a provider's message may contain secrets. */
   readonly onError?: (error: ErrorValue) => string
@@ -76,7 +75,7 @@ export async function chatMessages<Message>(
  */
 export function chatStream(chat: Chat, options: ChatStreamOptions = {}): ReadableStream<UIMessageChunk> {
   STREAM_OPTIONS.assertForSetup(options)
-  const reader = new ReplyReader(chat, options)
+  const reader = new AnswerReader(chat, options)
   const chunks = reader.read()
   let isCancelled = false
   return new ReadableStream({
@@ -95,7 +94,7 @@ export function chatStream(chat: Chat, options: ChatStreamOptions = {}): Readabl
 }
 
 /** Chunks are made when they are read, so nothing accumulates for a slow reader. */
-class ReplyReader {
+class AnswerReader {
   readonly #chat: Chat
   readonly #options: ChatStreamOptions
   readonly #ending = new AbortController()
@@ -193,7 +192,7 @@ class ReplyReader {
     }
   }
 
-  #lastChunk({ end, error }: Partial<FinalReply>): UIMessageChunk {
+  #lastChunk({ end, error }: Partial<EndedAnswer>): UIMessageChunk {
     if (error !== undefined) return this.#errorChunk(error)
     if (end === undefined || end === 'stopped' || end === 'failed') return { type: 'abort' }
     return { type: 'finish', finishReason: end }

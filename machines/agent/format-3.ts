@@ -1,6 +1,6 @@
 /**
- * Agents that were started before format 4 are workflows with this body. They finish on it, and their histories are replayed
- * by it, so its steps must not change.
+ * The workflow body and the activities of agents that were started before format 4. They finish on this code, and their
+ * histories are replayed by it, so its steps must not change.
  */
 import {
   type FinishReason,
@@ -35,10 +35,10 @@ export interface LoopRules extends ToolRules {
 /** With it the messages fit into an activity's input (`limits.payloadBytesMax`). */
 const HISTORY_TOKENS = 100_000
 const STEPS_MAX = 20
-/** Answers in a row that do not fit the setting `output`. */
-const MISFITS_MAX = 3
-/** After others the SDK runs no tools: the answer was cut off. */
-const WHOLE: readonly string[] = ['stop', 'tool-calls']
+/** Consecutive responses that may fail the `output` schema. */
+const INVALID_OUTPUTS_MAX = 3
+/** After any other finish reason the SDK runs no tools. */
+const COMPLETE: readonly string[] = ['stop', 'tool-calls']
 
 class AgentError extends Error {
   override readonly name: string
@@ -62,9 +62,9 @@ export function* runLoop(
   for (;;) {
     const answer = yield* askModel(rules, steps, history)
     const { text, finishReason, usage, calls, refused, messages } = answer
-    const isOver = (calls.length === 0 && refused.length === 0) || !WHOLE.includes(finishReason)
+    const isOver = (calls.length === 0 && refused.length === 0) || !COMPLETE.includes(finishReason)
     if (isOver) return ended(answer, context.usage)
-    const content = yield* answerTools(steps, answer, rules)
+    const content = yield* runTools(steps, answer, rules)
     history.add([...messages, { role: 'tool', content }])
     taken.push({ stepNumber: taken.length, text, finishReason, usage, toolCalls: calls })
     if (isStopped(rules.stopWhen, taken)) return ended(answer, context.usage)
@@ -75,19 +75,22 @@ function* askModel(
   { tokenBudget }: LoopRules,
   { model, context }: AgentSteps,
   history: History,
-): Step<ModelAnswer> {
-  for (let misfits = 1; ; misfits++) {
+): Step<ModelResponse> {
+  for (let attempt = 1; ; attempt++) {
     const used = context.usage.totalTokens ?? 0
     if (tokenBudget !== undefined && used >= tokenBudget)
       throw new AgentError('BudgetSpent', `${used} tokens are used, of ${tokenBudget}`)
     const answer = yield* model({ messages: history.messages })
     context.usage = addUsage(context.usage, answer.usage)
     if (answer.misfit === undefined) return answer
-    if (misfits === MISFITS_MAX) throw new AgentError('NoOutput', answer.misfit)
+    if (attempt === INVALID_OUTPUTS_MAX) throw new AgentError('NoOutput', answer.misfit)
   }
 }
 
-function ended({ text, output, finishReason }: ModelAnswer, usage: LanguageModelUsage): AgentOutput<unknown> {
+function ended(
+  { text, output, finishReason }: ModelResponse,
+  usage: LanguageModelUsage,
+): AgentOutput<unknown> {
   if (output !== undefined) return { text, output, usage }
   throw new AgentError(
     'NoOutput',
@@ -111,7 +114,7 @@ function isStopped(
 const BYTES_PER_TOKEN = 4
 
 /**
- * The messages that the model is sent: the prompt, then the newest steps that there is room for. A step is the assistant's
+ * The messages that the model is sent: the prompt, then the newest steps that fit. A step is the assistant's
  * message with the results of its tool calls; providers refuse one without the other, so they stay together.
  */
 class History {
@@ -144,10 +147,8 @@ function tokensOf(messages: readonly ModelMessage[]): number {
   return Math.ceil(Buffer.byteLength(JSON.stringify(messages)) / BYTES_PER_TOKEN)
 }
 
-// The results of one step's tool calls: of those that run at once, and of those that wait for somebody.
-
 export type AgentSteps = WorkflowSteps<
-  { model: PromiseActorLogic<ModelAnswer, object>; tool: PromiseActorLogic<ToolOutput, ToolCall> },
+  { model: PromiseActorLogic<ModelResponse, object>; tool: PromiseActorLogic<ToolOutput, ToolCall> },
   AgentInput,
   AgentEvent,
   Pick<AgentContext, 'waiting' | 'usage'>,
@@ -159,12 +160,12 @@ export interface ToolRules {
   readonly approvalMs?: number
 }
 
-const ANSWERS = ['TOOL_APPROVAL', 'TOOL_OUTPUT'] as const
+const TOOL_EVENTS = ['TOOL_APPROVAL', 'TOOL_OUTPUT'] as const
 
 /** In the order of the calls. */
-function* answerTools(
+function* runTools(
   steps: AgentSteps,
-  { calls, refused }: ModelAnswer,
+  { calls, refused }: ModelResponse,
   { toolCallConcurrency: concurrency = Number.POSITIVE_INFINITY, approvalMs }: ToolRules,
 ): Step<ToolResultPart[]> {
   const waits = calls.filter(isWaiting)
@@ -175,7 +176,7 @@ function* answerTools(
       runs.map(one => execute(steps, one)),
       { concurrency },
     ),
-    answerWaiting(steps, waits, deadline),
+    resolveWaiting(steps, waits, deadline),
   ])
   const results = new Map([...refused, ...ran, ...answered].map(one => [one.toolCallId, one]))
   return [...refused, ...calls.flatMap(({ toolCallId }) => results.get(toolCallId) ?? [])]
@@ -194,7 +195,7 @@ function* execute({ tool }: AgentSteps, call: ToolCall): Step<ToolResultPart> {
 }
 
 /** Takes events until none of the calls waits. An approved tool runs while others still wait. */
-function* answerWaiting(
+function* resolveWaiting(
   steps: AgentSteps,
   calls: readonly ToolCall[],
   deadline: number | undefined,
@@ -202,8 +203,8 @@ function* answerWaiting(
   const waiting = new Map(calls.map(one => [one.toolCallId, one]))
   const results: ToolResultPart[] = []
   while (waiting.size > 0) {
-    steps.context.waiting = [...waiting.values()].map(shown)
-    const event = yield* nextAnswer(steps, [...waiting.values()], deadline)
+    steps.context.waiting = [...waiting.values()].map(asWaitingCall)
+    const event = yield* nextEvent(steps, [...waiting.values()], deadline)
     if (event === undefined) {
       for (const call of [...waiting.values()].filter(one => one.needsApproval)) {
         waiting.delete(call.toolCallId)
@@ -220,8 +221,11 @@ function* answerWaiting(
     else if (call.isAnsweredOutside) waiting.set(call.toolCallId, { ...call, needsApproval: false })
     else {
       const others = [...waiting.values()]
-      steps.context.waiting = others.map(shown)
-      const [ran, answered] = yield* steps.all([execute(steps, call), answerWaiting(steps, others, deadline)])
+      steps.context.waiting = others.map(asWaitingCall)
+      const [ran, answered] = yield* steps.all([
+        execute(steps, call),
+        resolveWaiting(steps, others, deadline),
+      ])
       return [...results, ran, ...answered]
     }
   }
@@ -229,16 +233,16 @@ function* answerWaiting(
   return results
 }
 
-function* nextAnswer(
+function* nextEvent(
   { receive }: AgentSteps,
   calls: readonly ToolCall[],
   deadline: number | undefined,
 ): Step<Extract<AgentEvent, { toolCallId: string }> | undefined> {
-  if (deadline === undefined || !calls.some(one => one.needsApproval)) return yield* receive(ANSWERS)
-  return yield* receive(ANSWERS, { timeoutMs: Math.max(0, deadline - Date.now()) })
+  if (deadline === undefined || !calls.some(one => one.needsApproval)) return yield* receive(TOOL_EVENTS)
+  return yield* receive(TOOL_EVENTS, { timeoutMs: Math.max(0, deadline - Date.now()) })
 }
 
-function shown({ toolCallId, toolName, input, needsApproval, reason }: ToolCall): WaitingCall {
+function asWaitingCall({ toolCallId, toolName, input, needsApproval, reason }: ToolCall): WaitingCall {
   const why = reason === undefined || !needsApproval ? {} : { reason }
   return { toolCallId, toolName, input, for: needsApproval ? 'approval' : 'output', ...why }
 }
@@ -251,8 +255,6 @@ function resultOf({ toolCallId, toolName }: ToolCall, output: ToolOutput): ToolR
   return { type: 'tool-result', toolCallId, toolName, output }
 }
 
-// Model and tool calls with the inputs and results that agents recorded before format 4.
-
 export type ToolOutput = ToolResultPart['output']
 
 export interface ToolCall extends Omit<WaitingCall, 'for'> {
@@ -261,7 +263,7 @@ export interface ToolCall extends Omit<WaitingCall, 'for'> {
   readonly isAnsweredOutside: boolean
 }
 
-export interface ModelAnswer {
+export interface ModelResponse {
   readonly usage: LanguageModelUsage
   readonly finishReason: FinishReason
   readonly text: string
@@ -270,22 +272,22 @@ export interface ModelAnswer {
   /** Results of calls that were denied or have an invalid input. */
   readonly refused: readonly ToolResultPart[]
   readonly output?: unknown
-  /** Why the answer does not fit the setting `output`. */
+  /** Why the response does not match the `output` schema. */
   readonly misfit?: string
 }
 
-export async function callModel(settings: Settings, call: ActivityCall): Promise<ModelAnswer> {
+export async function callModel(settings: Settings, call: ActivityCall): Promise<ModelResponse> {
   try {
     const { messages } = call.input as { messages: ModelMessage[] }
     const { step, output = step.text } = await generateStep(settings, messages, call)
     const { parts, calls } = recordStep(step, settings)
-    const said = await modelMessages([{ id: '', role: 'assistant', parts: [...parts] }], settings.tools)
-    const results = said.flatMap(one => (one.role === 'tool' ? one.content : []))
+    const converted = await modelMessages([{ id: '', role: 'assistant', parts: [...parts] }], settings.tools)
+    const results = converted.flatMap(one => (one.role === 'tool' ? one.content : []))
     return {
       usage: step.usage,
       finishReason: step.finishReason,
       text: step.text,
-      messages: said.filter(one => one.role === 'assistant'),
+      messages: converted.filter(one => one.role === 'assistant'),
       refused: results.filter(one => one.type === 'tool-result'),
       calls: calls.map(({ toolCallId, toolName, state, runner }) => ({
         toolCallId,

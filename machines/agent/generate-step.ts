@@ -63,7 +63,7 @@ export async function generateStep(
   if (error !== undefined) throw error
   const step = await result.finalStep
   if (step.finishReason === 'other' && step.rawFinishReason === undefined)
-    throw new Error("the model's stream ended before its answer did")
+    throw new Error("the model's stream ended before the response was complete")
   return generated(settings, step, result)
 }
 
@@ -73,7 +73,7 @@ async function generated(
   result: { readonly output: unknown },
 ): Promise<Generated> {
   const { finishReason, toolCalls, content, text } = step
-  if (finishReason === 'error') throw new Error('the model ended its answer with an error')
+  if (finishReason === 'error') throw new Error("the model's response ended with the finish reason 'error'")
   const answered = new Set(
     content.map(one => (one.type === 'tool-result' || one.type === 'tool-error') && one.toolCallId),
   )

@@ -13,7 +13,8 @@ export function inputProblem(input: unknown, bytesMax: number): string | undefin
   if (input === undefined || input === null) return undefined
   const { prompt } = input as AgentInput
   if (typeof prompt !== 'string') {
-    if (!Array.isArray(prompt) || prompt.length === 0) return 'prompt: expected a text or model messages'
+    if (!Array.isArray(prompt) || prompt.length === 0)
+      return 'prompt: expected a string or a non-empty array of model messages'
     const wrong = prompt.findIndex(one => !modelMessageSchema.safeParse(one).success)
     if (wrong !== -1) return `prompt.${wrong}: expected a model message`
   }
@@ -36,13 +37,13 @@ export function eventProblem(event: ActorEvent, bytesMax: number): string | unde
     case 'STOP':
       return undefined
     default:
-      return 'type: expected MESSAGE, TOOL_APPROVAL, TOOL_OUTPUT or STOP'
+      return `type: expected MESSAGE, TOOL_APPROVAL, TOOL_OUTPUT or STOP, found '${event.type}'`
   }
 }
 
 function messageProblem(message: unknown, bytesMax: number): string | undefined {
   const parts = typeof message === 'string' ? [] : (message as UIMessage | undefined)?.parts
-  if (!Array.isArray(parts)) return 'message: expected a text, or a message with parts'
+  if (!Array.isArray(parts)) return 'message: expected a string, or a UIMessage with parts'
   for (const [index, part] of parts.entries()) {
     const problem = partProblem(part)
     if (problem !== undefined) return `message.parts.${index}.${problem}`
@@ -75,7 +76,7 @@ export function promptParts({ prompt }: AgentInput): Part[] {
   return [typeof prompt === 'string' ? { type: 'text', text: prompt } : { type: PROMPT_PART, data: prompt }]
 }
 
-/** Text and files only. None of an assistant message, which `useChat` posts back after it has changed a tool part. */
+/** Text and files only. Empty for an assistant message, which `useChat` posts back after it has changed a tool part. */
 export function userParts(message: string | UIMessage): Part[] {
   if (typeof message !== 'string' && message.role === 'assistant') return []
   const parts = typeof message === 'string' ? promptParts({ prompt: message }) : message.parts

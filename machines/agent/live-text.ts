@@ -1,6 +1,6 @@
 /**
  * The text of a model call in progress, sent to listeners as live events. It is not stored, since a call that a crash cuts off
- * starts again. Besides each delta the whole text is sent at intervals, for listeners that came late or missed an event.
+ * starts again. Besides each delta the full text is sent at intervals, for listeners that came late or missed an event.
  */
 import type { ActivityCall } from '../../actors/model/logic.js'
 import type { Part } from './messages.js'

@@ -85,20 +85,20 @@ export function takePages(transcript: Transcript, seq: number): Map<string, Page
   if (bytes <= RECENT_BYTES_MAX) return pages
   const pieces = piecesOf(transcript.messages)
   let filling: UIMessage[] = []
-  let room = 0
+  let space = 0
   while (pieces.length > 1 && bytes > RECENT_BYTES_MAX / 2) {
     const piece = pieces.shift()!
     const size = encodedLength(piece)
     const { pieces: first, newestPage: previous, storing } = transcript.archive
-    if (size > room) {
+    if (size > space) {
       const id = `messages-${first}-${seq}`
       filling = []
-      room = RECENT_BYTES_MAX
+      space = RECENT_BYTES_MAX
       pages.set(id, { first, pieces: filling, previous })
       transcript.archive = { pieces: first, newestPage: id, storing: [...storing, id] }
     }
     filling.push(piece)
-    room -= size
+    space -= size
     bytes -= size
     transcript.archive = { ...transcript.archive, pieces: first + 1 }
   }

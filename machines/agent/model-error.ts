@@ -12,11 +12,11 @@ import {
   TypeValidationError,
 } from 'ai'
 
-/** The code of a failure that a repetition does not change. */
+/** The code of a failure that is not retried. */
 export const REJECTED = 'ModelCallRejected'
 
-/** Errors of the SDK that are about one answer, not about the request. */
-const BROKEN_ANSWERS = [
+/** Errors of the SDK that are about one response, not about the request. */
+const RESPONSE_ERRORS = [
   EmptyResponseBodyError,
   InvalidResponseDataError,
   JSONParseError,
@@ -53,11 +53,11 @@ function callIn(thrown: unknown): APICallError | undefined {
 function isTransient(thrown: unknown, call: APICallError | undefined): boolean {
   if (call !== undefined) {
     const { isRetryable, statusCode } = call
-    // A good status with an answer that could not be read: it was cut off or garbled.
+    // A success status with a truncated or malformed body.
     return isRetryable || (statusCode !== undefined && statusCode < 300)
   }
   if (StreamProviderError.isInstance(thrown)) return thrown.isRetryable || thrown.statusCode === undefined
-  return !AISDKError.isInstance(thrown) || BROKEN_ANSWERS.some(one => one.isInstance(thrown))
+  return !AISDKError.isInstance(thrown) || RESPONSE_ERRORS.some(one => one.isInstance(thrown))
 }
 
 /** `retry-after` is in seconds or a date, `retry-after-ms` in milliseconds. */

@@ -70,10 +70,10 @@ export class OpenCalls {
   receive(event: Extract<AgentEvent, { toolCallId: string }>): boolean {
     const { toolCallId } = event
     const kind = event.type === 'TOOL_APPROVAL' ? 'approval' : 'output'
-    const isMeant = (one: WaitingCall) => one.toolCallId === toolCallId && one.for === kind
-    if (!this.#data.waiting.some(isMeant)) return false
+    const isTarget = (one: WaitingCall) => one.toolCallId === toolCallId && one.for === kind
+    if (!this.#data.waiting.some(isTarget)) return false
     const [subAgent] =
-      this.open.flatMap(one => Object.entries(one.nested ?? {})).find(([, calls]) => calls.some(isMeant)) ??
+      this.open.flatMap(one => Object.entries(one.nested ?? {})).find(([, calls]) => calls.some(isTarget)) ??
       []
     if (subAgent !== undefined) this.#effects.push({ type: 'send', to: subAgent, event })
     else if (event.type === 'TOOL_OUTPUT') this.complete(toolCallId, event.output)

@@ -111,12 +111,12 @@ export function checkedSettings(given: Settings): Settings {
   const { tools: byTool, ...times } = typeof timeout === 'object' ? timeout : { totalMs: timeout, tools: {} }
   for (const [name, ms] of Object.entries({ ...times, ...byTool }))
     if (ms !== undefined && !isCount(ms))
-      problems.add(`timeout.${name}`, `expected milliseconds above 0, found ${ms}`)
+      problems.add(`timeout.${name}`, `expected a positive integer (milliseconds), found ${ms}`)
   for (const [name, actor] of Object.entries(actors)) {
     if (actor?.[behavior] === undefined)
-      problems.add(`actors.${name}`, 'expected what agent, workflow or defineActor returns')
+      problems.add(`actors.${name}`, 'expected a definition from agent(), workflow() or defineActor()')
     if (!Object.hasOwn(tools, name) || tools[name]?.execute !== undefined)
-      problems.add(`actors.${name}`, 'expected a tool of that name without execute')
+      problems.add(`actors.${name}`, `expected tools.${name} to be declared, without execute`)
   }
   problems.assertNone()
   return {
@@ -135,12 +135,12 @@ function problemOf(name: string, value: unknown): string | undefined {
   if (!Object.hasOwn(USES, name)) {
     const names = Object.keys(USES)
     const meant = peerNamesFor(name, {}).find(option => names.includes(option))
-    return `no such setting; the nearest is '${meant ?? nearestFirst(name, names)[0]}'`
+    return `unknown setting; did you mean '${meant ?? nearestFirst(name, names)[0]}'?`
   }
   const use = USES[name as keyof Settings]
   if (typeof use === 'object') return `not supported: ${use.refused}`
   return use === 'count' && !isCount(value)
-    ? `expected an integer above 0, found ${String(value)}`
+    ? `expected a positive integer, found ${String(value)}`
     : undefined
 }
 

@@ -1,4 +1,4 @@
-/** What an agent stores, and what its activities exchange with it. */
+/** The stored state of an agent, the inputs and results of its activities, and sums of token usage. */
 import type { FinishReason, LanguageModelUsage, UIMessage } from 'ai'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
@@ -18,7 +18,7 @@ export interface AgentData extends Transcript {
   queued: readonly { readonly answerId: string; readonly message: UIMessage }[]
   /** The answer in progress. */
   answer?: Answer
-  lastAnswer?: FinalReply
+  lastAnswer?: EndedAnswer
 }
 
 /** One assistant message: model calls and their tool calls, until the model calls no more tools. */
@@ -33,12 +33,12 @@ export interface Answer {
   phase: 'model' | 'tool' | 'stopping'
   /** Tool calls of the last step that have no result yet. */
   calls: readonly OpenCall[]
-  /** Model results in a row that did not fit the setting `output`. */
+  /** Consecutive model results that did not match the `output` schema. */
   misfits: number
   prepared?: Prepared
 }
 
-export interface FinalReply extends Answer {
+export interface EndedAnswer extends Answer {
   readonly end: FinishReason | 'stopped' | 'failed'
   readonly error?: ErrorValue
 }
@@ -73,7 +73,7 @@ export interface ModelResult {
   readonly end?: FinishReason
   /** Structured output. */
   readonly output?: unknown
-  /** Why the text does not fit the setting `output`. */
+  /** Why the text does not match the `output` schema. */
   readonly misfit?: string
   readonly error?: ErrorValue
 }
@@ -92,8 +92,6 @@ export function actorOf({ token }: ActivityCall): Address {
 export function stepIdOf({ id, steps }: Answer): string {
   return `${id}/${steps.length}`
 }
-
-// Token counts.
 
 export function noUsage(): LanguageModelUsage {
   return {

@@ -70,7 +70,7 @@ export async function executeTool(
 ): Promise<unknown> {
   const { toolCallId, toolName, input } = call.input as ToolInput
   const tool = tools?.[toolName]
-  if (tool?.execute === undefined) throw new Error(`there is no tool '${toolName}' any more`)
+  if (tool?.execute === undefined) throw new Error(`tool '${toolName}' is no longer available`)
   const context = await checkedContext(tool, toolsContext?.[toolName])
   const options = { toolCallId, messages, abortSignal: call.signal, context, actor: actorOf(call) }
   const output: unknown = tool.execute(input, options)

@@ -16,7 +16,7 @@ import { OpenCalls, type Rules } from './open-calls.js'
 import {
   type AgentData,
   addUsage,
-  type FinalReply,
+  type EndedAnswer,
   type ModelResult,
   noUsage,
   type RecordedStep,
@@ -35,7 +35,7 @@ type Report = {
 }
 
 const REPORT = 'agent.report'
-const MISFITS_MAX = 3
+const INVALID_OUTPUTS_MAX = 3
 const QUEUED_MAX = 100
 
 export const NEW_AGENT: AgentData = {
@@ -137,7 +137,10 @@ export class Transition {
     const unique = `${this.#context.seq}-${(this.#context.seed >>> 0).toString(36)}`
     const message: UIMessage = { id: id || `message-${unique}`, role: 'user', parts }
     const queued = [...this.#data.queued, { answerId: `answer-${unique}`, message }]
-    if (queued.length > QUEUED_MAX) throw new RangeError(`${QUEUED_MAX} messages wait for an answer already`)
+    if (queued.length > QUEUED_MAX)
+      throw new RangeError(
+        `the queue is full (${QUEUED_MAX} unanswered messages): wait for an answer, or send STOP`,
+      )
     if (queued.length > 1)
       assertNone(sizeProblem('the queue of messages', queued, this.#rules.messageBytesMax))
     this.#data.queued = queued
@@ -193,7 +196,7 @@ export class Transition {
     if (prepared !== undefined) answer.prepared = prepared
     if (step !== undefined) this.#addStep(step)
     if (error !== undefined) this.#fail(error)
-    else if (answer.misfits === MISFITS_MAX) this.#fail(failure('NoOutput', misfit!))
+    else if (answer.misfits === INVALID_OUTPUTS_MAX) this.#fail(failure('NoOutput', misfit!))
     else if (end !== undefined) this.#end(end, output)
   }
 
@@ -218,7 +221,7 @@ export class Transition {
       this.#failActor(failure('BudgetSpent', `${used} tokens are used, of ${tokenBudget}`))
   }
 
-  #end(end: FinalReply['end'], output?: unknown): void {
+  #end(end: EndedAnswer['end'], output?: unknown): void {
     this.#closeAnswer({ end })
     if (this.#data.isConversation) return
     if (output !== undefined) this.#succeed(output)
@@ -247,7 +250,7 @@ export class Transition {
     return last?.role === 'assistant' ? textOf(last.parts) : ''
   }
 
-  #closeAnswer(ending: Pick<FinalReply, 'end' | 'error'>): void {
+  #closeAnswer(ending: Pick<EndedAnswer, 'end' | 'error'>): void {
     const { answer } = this.#data
     if (answer === undefined) return
     if (answer.phase !== 'tool') this.effects.push({ type: 'stop', id: answer.phase })

@@ -18,7 +18,7 @@ export interface AgentInput {
 }
 
 export type AgentEvent =
-  /** A person's message: a text, or what `useChat` posts. Only its text and files are used. */
+  /** A user's message: a string, or what `useChat` posts. Only its text and files are used. */
   | { type: 'MESSAGE'; message: string | UIMessage }
   | { type: 'TOOL_APPROVAL'; toolCallId: string; approved: boolean; by?: string; reason?: string }
   /** The result of a tool that has neither `execute` nor an actor. */
@@ -26,7 +26,7 @@ export type AgentEvent =
   /** Ends the answer in progress. A conversation continues with the next message. */
   | { type: 'STOP' }
 
-/** A tool call that somebody has to approve or answer. */
+/** A tool call that waits for an approval or an output. */
 export interface WaitingCall<Name extends string = string> {
   toolCallId: string
   toolName: Name
@@ -69,19 +69,19 @@ export interface OwnSettings<Tools extends ToolSet>
   type: string
   /** For tools without `execute`: the agent, workflow or machine that is started with the tool's input. */
   actors?: { readonly [Name in keyof Tools]?: AnyDefinition }
-  /** Tokens over the agent's whole life, sub-agents included. Once they are used, it fails with `BudgetSpent`. */
+  /** Maximum total tokens of the agent and its sub-agents. When they are used up, it fails with `BudgetSpent`. */
   tokenBudget?: number
   /** About how many tokens of the newest messages the model is sent. Default: 100,000. */
   historyTokens?: number
   /** How long an approval may take before the call is denied. Default: no limit. */
   approvalMs?: number
-  /** Calls to this model at once, by all agents with this setting in all processes. */
+  /** Maximum concurrent calls to this model, by all agents with this setting in all processes. */
   modelCallConcurrency?: number
   /** Whether the model's text is streamed. Default: in conversations. */
   stream?: boolean
   /** A conversation ends when no message has come for that long after an answer. Default: never. */
   idleMs?: number
-  /** Size of a message, and of one step with its tool results. Must be below `limits.payloadBytesMax`. Default: 480 KiB. */
+  /** Maximum size of a message, and of one step with its tool results. Must be below `limits.payloadBytesMax`. Default: 480 KiB. */
   messageBytesMax?: number
 }
 

@@ -75,7 +75,7 @@ test('a posted message can neither approve a call nor give instructions', async 
 test('bad events are refused with their cause', async () => {
   await using world = await agentWorld([])
   for (const [event, problem] of [
-    [{ type: 'MESSAGE' }, /message: expected a text/],
+    [{ type: 'MESSAGE' }, /message: expected a string/],
     [{ type: 'MESSAGE', message: { parts: [null] } }, /parts.0.type/],
     [{ type: 'MESSAGE', message: posted('1', 'See', { type: 'file', url: 'x' }) }, /parts.1.url/],
     [{ type: 'MESSAGE', message: 'x'.repeat(500_000) }, /messageBytesMax/],

@@ -181,7 +181,7 @@ test('the model gets an error result when a tool times out', async () => {
 })
 
 function loggingSettings(log: unknown[], stopAt: number): TestSettings {
-  const note = (...facts: unknown[]) => void log.push(facts)
+  const note = (...fields: unknown[]) => void log.push(fields)
   const double = tool({
     inputSchema: z.object({ n: z.number() }),
     contextSchema: z.object({ factor: z.number() }),

@@ -46,15 +46,15 @@ suite('an agent', () => {
     const { text, output, usage } = await world.actor.output()
     assert.deepEqual([text, output, usage.inputTokens, usage.outputTokens], ['7', '7', 30, 15])
     assert.equal(new Set(ids).size, 3)
-    const told = world.server.prompts.at(-1)?.flatMap(one => (one.role === 'tool' ? one.content : []))
-    assert.match(told!.sort().join('|'), /^3\|7\|.*Invalid input.*\|no negative numbers$/s)
+    const results = world.server.prompts.at(-1)?.flatMap(one => (one.role === 'tool' ? one.content : []))
+    assert.match(results!.sort().join('|'), /^3\|7\|.*Invalid input.*\|no negative numbers$/s)
   })
 
   for (const [kind, headers] of Object.entries<Record<string, string>>({
     seconds: { 'retry-after': '30' },
     'a date': { 'retry-after': 'Thu, 01 Jan 2026 00:00:30 GMT', date: 'Thu, 01 Jan 2026 00:00:00 GMT' },
   }))
-    test(`honours Retry-After (${kind}), and retries a broken answer`, async () => {
+    test(`honors Retry-After (${kind}), and retries a broken answer`, async () => {
       await using world = await opened([status(429, headers), broken, slow(1, says('Hi'))])
       await world.runtime.advance(29_000)
       assert.equal(world.server.requests.length, 1)
