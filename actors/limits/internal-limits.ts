@@ -23,7 +23,7 @@ export const internalLimits = {
   evictionLooksMax: 32,
   /** Due actors read from the journal at a time, and actors with work that are read ahead. */
   dueActorsPageMax: 1_000,
-  /** Losses kept outside the records. With one more, the attempts of the oldest are counted in the records. */
+  /** Crashes whose lost attempts are not counted in the records yet. With one more, the attempts of the oldest are counted in the records. */
   lossesMax: 8,
   /** Attempts queued for a free slot; further ones wait only in their actors' records. */
   dispatchQueueMax: 10_000,

@@ -1,6 +1,6 @@
 /**
- * The limits and defaults that concern users (docs/reference/limits.md); the others are in internal-limits.ts. Names end with their unit. `Max` marks
- * a limit that is enforced; others are defaults or intervals. `npm run docs` makes that page from the comments.
+ * The limits and defaults that concern users; the others are in internal-limits.ts. Names end with their unit. `Max` marks a
+ * limit that is enforced; others are defaults or intervals. `npm run docs` generates docs/reference/limits.md from the comments.
  */
 
 import { SetupError } from '../errors/errors.js'
@@ -45,9 +45,9 @@ export const documentedLimits = {
   askTimeoutMs: 30_000,
   /** Command ids that an actor remembers. */
   recentCommandsMax: 64,
-  /** How long it remembers them. */
+  /** How long an actor remembers a command id. */
   recentCommandAgeMsMax: 24 * 3600_000,
-  /** Processes that a command may kill before it becomes a dead letter; an activity may kill two more. At least 2, in a cluster 3. */
+  /** Crashes that a command may cause before it becomes a dead letter; an activity may cause two more. At least 2, in a cluster 3. */
   poisonAttemptsMax: 3,
   /** Commands kept for one quarantined actor, not counting results of its own work; further ones become dead letters. */
   heldCommandsMax: 256,
@@ -76,11 +76,11 @@ export const documentedLimits = {
 
   // Memory and disk
 
-  /** Actors in the memory of a process; its shards have equal shares. The least recently used one is removed. */
+  /** Actors in the memory of a process, divided equally among its shards. The least recently used one is evicted. */
   activeActorsMax: 20_000,
-  /** An actor that was unused that long is removed from memory. */
+  /** Idle time after which an actor is evicted from memory. */
   idleMsMax: 60_000,
-  /** One in so many entries of an actor has a digest for `perdure verify`, besides those with a persisted snapshot. */
+  /** Interval, in entries of an actor, at which a digest for `perdure verify` is stored. Entries with a persisted snapshot have one too. */
   digestEvery: 16,
   /**
    * Committed bytes that wait in memory to be materialized, in all journals of one writer thread, including states restored
@@ -93,9 +93,9 @@ export const documentedLimits = {
   retentionSweepMs: 60_000,
   /** Expired actors of a type that a process removes in a second; more when it steps more actors than that. */
   retentionPerSecond: 8_000,
-  /** A period in which actors expired ends with a compaction, which removes their bytes from the files. */
+  /** Interval of the compactions that remove the bytes of expired actors from the files. None runs if no actor has expired. */
   retentionEraseMs: 86_400_000,
-  /** A journal compacts itself when so many bytes, and half of its file, are free. */
+  /** A journal compacts itself when at least this many bytes, and half of its file, are free. */
   compactFreeBytesMin: 64 * 1024 * 1024,
 
   // Reading
@@ -117,22 +117,22 @@ export const documentedLimits = {
 
   /** How long a stop waits for work in progress, after it has aborted the activities. */
   stopMsMax: 10_000,
-  /** How long a client waits for a runtime that is away. */
+  /** How long a client waits for a runtime that is unreachable. */
   remoteAwayMsMax: 20_000,
 
   // A cluster
 
-  /** How long a member's heartbeat is valid. A member that is silent for longer loses its shards. */
+  /** How long a member's heartbeat is valid. A member that sends none for longer loses its shards. */
   leaseMs: 3_000,
   /** How far a member's wall clock may differ from the servers'; beyond that it may not own shards. */
   clockSkewMsMax: 2_000,
-  /** Shards that a member takes from living members, or hands to them, at a time. */
+  /** Shards that a member takes over from live members, or hands over to them, at a time. */
   shardMovesMax: 4,
   /** How long a request waits for a shard that has no owner. */
   shardAwayMsMax: 5_000,
   /** How long a leaving member waits until others have taken its shards. */
   leaveMsMax: 10_000,
-  /** Entries since the last checkpoint of a shard after which the next may be due. */
+  /** Minimum number of entries between two checkpoints of a shard. */
   imageEntriesMin: 50_000,
   /** How long a new format waits after the last member that does not read it has left, since that member may be restarting. */
   formatWaitMs: 60_000,
@@ -170,7 +170,7 @@ export const TIMEOUT_MS_MAX = 10 * 365 * 24 * 3600_000
 export const RECONNECT_INITIAL_MS = 25
 export const RECONNECT_MS_MAX = 1_000
 
-/** Longest delay of an event: any whole number of milliseconds that can be added to a time. */
+/** Longest delay of an event: any integer number of milliseconds that can be added to a time. */
 export const DELAY_MS_MAX = Number.MAX_SAFE_INTEGER
 
 const FOR_CONSUMERS = 'applies to consumers of groups, not to activities'
@@ -200,13 +200,13 @@ export function limitsWith(given: Partial<Limits> = {}, logger?: WarningLogger):
     if (!Object.hasOwn(limits, name) && !FIXED_NAMES.has(name))
       throw new SetupError(
         'InvalidDefinition',
-        `there is no limit '${name}'${suggestion(name, Object.keys(limits))}`,
+        `unknown limit '${name}'${suggestion(name, Object.keys(limits))}`,
         { name },
       )
-    if (typeof value !== 'number' || !Number.isFinite(value) || value < leastOf(name))
+    if (typeof value !== 'number' || !Number.isFinite(value) || value < minimumOf(name))
       throw new SetupError(
         'InvalidDefinition',
-        `limit '${name}': expected a number of at least ${leastOf(name)}, found ${String(value)}`,
+        `limit '${name}': expected a number of at least ${minimumOf(name)}, found ${String(value)}`,
         { name, found: value },
       )
     const advice = FIXED_NAMES.has(name)
@@ -220,13 +220,13 @@ export function limitsWith(given: Partial<Limits> = {}, logger?: WarningLogger):
   }
 }
 
-/** Times may be 0; a number or size of 0 would let nothing pass. */
-function leastOf(name: string): number {
+/** Durations may be 0; a count or size of 0 would block everything. */
+function minimumOf(name: string): number {
   if (name === 'poisonAttemptsMax') return 2
   return /Ms(Max)?$/.test(name) ? 0 : 1
 }
 
-/** After the first death it is not known which command was the cause; at the second, each shard may have marked one. */
+/** After the first crash it is not known which command caused it; at the second, each shard may have marked one. */
 const MEMBER_POISON_ATTEMPTS_MIN = 3
 
 /** @throws SetupError `InvalidDefinition` for limits that are allowed for a single shard but not for a member. */

@@ -9,7 +9,7 @@ export type Check = (value: unknown) => string | undefined
 
 type Fields = Readonly<Record<string, Check>>
 
-export const isText: Check = value => (typeof value === 'string' ? undefined : 'must be a text')
+export const isString: Check = value => (typeof value === 'string' ? undefined : 'must be a string')
 export const isNumber: Check = value => (Number.isFinite(value) ? undefined : 'must be a number')
 export const isObject: Check = value =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? undefined : 'must be an object'
@@ -26,7 +26,7 @@ export function hasFields(required: Fields, optional: Fields = {}): Check {
     const given = value as Readonly<Record<string, unknown>>
     const unknown = Object.keys(given).find(name => !Object.hasOwn(all, name))
     if (unknown !== undefined)
-      return `'${unknown}' is none of ${names}${suggestion(unknown, Object.keys(all))}`
+      return `unknown field '${unknown}': expected one of ${names}${suggestion(unknown, Object.keys(all))}`
     for (const [name, check] of Object.entries(all)) {
       const problem = given[name] === undefined && name in optional ? undefined : check(given[name])
       if (problem !== undefined) return `${name}: ${problem}`
@@ -37,10 +37,10 @@ export function hasFields(required: Fields, optional: Fields = {}): Check {
 
 /** The conditions of `list`, `count` and `batch`. */
 export const filterFields = {
-  state: isText,
-  tag: isText,
+  state: isString,
+  tag: isString,
   status: isOneOf('active', 'done', 'error', 'stopped'),
-  version: isText,
+  version: isString,
   retrying: isOneOf(true, false),
   idleMs: isNumber,
   where: value => {

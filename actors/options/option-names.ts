@@ -1,13 +1,13 @@
 /**
- * Checks the names in an object of options. A near miss of a known name, or the name that another library has for it, is
- * refused with the right one. Any other unknown name gets one warning, because programs pass objects that hold more than
+ * Checks the names in an object of options. A misspelled name, or the name that another library uses for the option, is
+ * refused with a suggestion. Any other unknown name gets one warning, because programs pass objects that hold more than
  * options.
  */
 
 import { InvalidOptionError, SetupError } from '../errors/errors.js'
 import { nearMiss, plainName } from '../util/similar-names.js'
 
-/** Receives warnings. Without one they are warnings of the process. */
+/** Receives warnings. Without one they go to `process.emitWarning`. */
 export interface WarningLogger {
   warn(fields: object, message: string): void
 }
@@ -96,39 +96,44 @@ export class OptionNames<Options> {
   #unknown(name: string, options: object, logger: WarningLogger | undefined): OptionProblem | undefined {
     const { others = 'warn', refused, ignored } = this.#rules
     const option = name.slice(0, NAME_CHARS_MAX)
-    const lacks = `${this.#subject} has no option '${option}'`
+    const unknownOption = `${this.#subject} has no option '${option}'`
     if (options instanceof AbortSignal) return this.#notAnObject(options)
     const advice = adviceIn(ignored, name)
     if (advice === undefined) {
       const instead = adviceIn(refused, name)
-      if (instead !== undefined) return { message: `${lacks}: ${instead}`, details: { option } }
+      if (instead !== undefined) return { message: `${unknownOption}: ${instead}`, details: { option } }
       // Whether a peer's name is refused can depend on the other options, so only the edit distances are skipped.
-      const isHarmless = hasWarned(lacks, logger) && peerNamesFor(option, options).length === 0
+      const isHarmless = hasWarned(unknownOption, logger) && peerNamesFor(option, options).length === 0
       const meant = isHarmless ? undefined : this.meant(option, options)
       const listed = others === 'refuse' ? `${this.#expected()}; ` : ''
       if (meant !== undefined)
-        return { message: `${lacks}: ${listed}did you mean '${meant}'?`, details: { option, meant } }
+        return { message: `${unknownOption}: ${listed}did you mean '${meant}'?`, details: { option, meant } }
     }
-    if (others === 'refuse') return { message: `${lacks}: ${this.#expected()}`, details: { option } }
-    if (!hasWarned(lacks, logger))
-      warnOnce(lacks, `${lacks}, so it is ignored: ${advice ?? this.#expected()}`, { option }, logger)
+    if (others === 'refuse') return { message: `${unknownOption}: ${this.#expected()}`, details: { option } }
+    if (!hasWarned(unknownOption, logger))
+      warnOnce(
+        unknownOption,
+        `${unknownOption}, so it is ignored: ${advice ?? this.#expected()}`,
+        { option },
+        logger,
+      )
     return undefined
   }
 
   #expected(): string {
-    return this.names.length === 0 ? 'it takes none' : `expected one of ${this.names.join(', ')}`
+    return this.names.length === 0 ? 'it takes no options' : `expected one of ${this.names.join(', ')}`
   }
 
   #notAnObject(found: unknown): OptionProblem {
-    const shown =
+    const description =
       found instanceof AbortSignal
         ? 'an AbortSignal'
         : Array.isArray(found)
           ? 'an array'
           : `a ${typeof found}`
     return {
-      message: `${this.#subject} expects its options as an object { ${this.names.join(', ')} }, found ${shown}`,
-      details: { found: shown },
+      message: `${this.#subject} expects its options as an object { ${this.names.join(', ')} }, found ${description}`,
+      details: { found: description },
     }
   }
 }
@@ -173,10 +178,10 @@ export function warnOnce(key: string, message: string, fields: object, logger = 
   logger.warn(fields, `${message}${last}`)
 }
 
-// What Temporal, BullMQ, Restate, Inngest, DBOS, p-retry, XState, cron schedulers and the clients of NATS call the options
-// of Perdure. A name counts only in a function that has the option it stands for.
-
-/** For each option, its names elsewhere. Where a name is listed twice, the earlier option is suggested first. */
+/**
+ * For each option, its names in Temporal, BullMQ, Restate, Inngest, DBOS, p-retry, XState, cron schedulers and NATS clients. A
+ * name counts only in a function that has the option. Where a name is listed twice, the earlier option is suggested first.
+ */
 const PEER_NAMES: Readonly<Record<string, string>> = {
   // Calls.
   id: 'idempotencyKey idempotencyId idempotency dedupeKey dedupKey dedupeId dedupId deduplicationId deduplicationKey deduplication jobId requestId messageId msgId updateId eventId commandId workflowId',

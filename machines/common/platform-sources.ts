@@ -83,8 +83,8 @@ function uuidV7(next: RandomBits, at: number): string {
 
 function hrtime(at: number, [seconds, nanoseconds] = [0, 0]): [number, number] {
   const left = Math.floor(at % 1_000) * 1e6 - nanoseconds
-  const whole = Math.floor(at / 1_000) - seconds
-  return left < 0 ? [whole - 1, left + 1e9] : [whole, left]
+  const wholeSeconds = Math.floor(at / 1_000) - seconds
+  return left < 0 ? [wholeSeconds - 1, left + 1e9] : [wholeSeconds, left]
 }
 
 interface Zoned {

@@ -79,7 +79,7 @@ export function hasActor(seed: number): boolean {
   return seed >= WORD
 }
 
-/** Counts on in the lower 32 bits of a seed, and keeps the upper ones. */
+/** Adds `count` to the lower 32 bits of a seed, and keeps the upper ones. */
 export function seedAfter(seed: number, count: number): number {
   return seed - (seed >>> 0) + ((seed + count) >>> 0)
 }

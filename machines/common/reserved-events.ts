@@ -7,7 +7,12 @@ export function isReservedType(type: string): boolean {
   return type.startsWith('xstate.') || type.startsWith('$')
 }
 
-const audible = ['xstate.done.actor.', 'xstate.error.actor.', 'xstate.snapshot.', 'xstate.done.state.']
+const observablePrefixes = [
+  'xstate.done.actor.',
+  'xstate.error.actor.',
+  'xstate.snapshot.',
+  'xstate.done.state.',
+]
 
 /**
  * Whether a machine may name this type in `on`. Reserved types are allowed only where XState offers no other way to observe
@@ -15,6 +20,7 @@ const audible = ['xstate.done.actor.', 'xstate.error.actor.', 'xstate.snapshot.'
  */
 export function mayListenFor(type: string): boolean {
   return (
-    !isReservedType(type) || audible.some(prefix => type.startsWith(prefix) && type.length > prefix.length)
+    !isReservedType(type) ||
+    observablePrefixes.some(prefix => type.startsWith(prefix) && type.length > prefix.length)
   )
 }

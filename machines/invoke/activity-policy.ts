@@ -12,7 +12,7 @@ export interface RetryOptions {
   readonly attempts?: number
   /** The wait before the second attempt, in milliseconds. Default: 100. */
   readonly initialMs?: number
-  /** Each further wait is so many times longer. Default: 2. */
+  /** Each further wait is multiplied by this factor. Default: 2. */
   readonly factor?: number
   /** The longest wait, in milliseconds. Default: 60,000. */
   readonly maxMs?: number
@@ -32,11 +32,11 @@ export interface ActivityOptions {
   readonly once?: boolean
   /** The queue from which workers take it. The runtime runs it itself while there is no worker, unless its option `queues` forbids that. */
   readonly queue?: string
-  /** Attempts that run at a time, over all processes. */
+  /** Maximum number of concurrent attempts, across all processes. */
   readonly concurrency?: number
-  /** Attempts that begin in a second, over all processes. */
+  /** Maximum number of attempts that start per second, across all processes. */
   readonly perSecond?: number
-  /** Activities with the same key are counted together for `concurrency` and `perSecond`. Default: the name that the actor knows it by. */
+  /** Activities with the same key are counted together for `concurrency` and `perSecond`. Default: the activity's name in `actors`. */
   readonly limitKey?: string
 }
 
@@ -83,7 +83,7 @@ export function activityPolicy(
   if (typeof once !== 'boolean') refuseOption('once', 'true or false', once)
   const attempts = integer('retry.attempts', retry.attempts, once ? 1 : defaults.retryAttempts, 1)
   if (once && attempts !== 1)
-    refuseOption('retry.attempts', '1 or nothing, since `once` never tries again', attempts)
+    refuseOption('retry.attempts', '1, because an activity with `once` is not retried', attempts)
   const initialMs = number('retry.initialMs', retry.initialMs, defaults.retryInitialMs, 0)
   const maxMs = number('retry.maxMs', retry.maxMs, Math.max(defaults.retryMaxMs, initialMs), 0)
   if (maxMs < initialMs) refuseOption('retry.maxMs', `at least retry.initialMs (${initialMs})`, maxMs)
@@ -125,19 +125,23 @@ export function number(name: string, found: number | undefined, fallback: number
   return found
 }
 
-/** A class counts by its name too: that is all that a fingerprint, a worker or a reported error knows of it. */
+/** A class also matches by name, since fingerprints, workers and reported errors have only its name. */
 function nonRetryableOf(
   found: readonly (string | ErrorClass)[],
 ): Pick<ActivityPolicy, 'nonRetryable' | 'nonRetryableClasses'> {
   const expected = 'an array of error names or codes, or of error classes'
   if (!Array.isArray(found))
-    refuseOption('retry.nonRetryable', expected, typeof found === 'function' ? 'a class alone' : found)
+    refuseOption(
+      'retry.nonRetryable',
+      expected,
+      typeof found === 'function' ? 'a class that is not in an array' : found,
+    )
   for (const item of found)
     if (typeof item === 'function' ? item.prototype === undefined : typeof item !== 'string' || item === '')
       refuseOption(
         'retry.nonRetryable',
         expected,
-        typeof item === 'function' ? 'a function that is no class' : found,
+        typeof item === 'function' ? 'a function that is not a class' : found,
       )
   const classes = found.filter(item => typeof item !== 'string')
   const names = found.map(item => (typeof item === 'string' ? item : item.name)).filter(name => name !== '')

@@ -1,6 +1,7 @@
 /**
  * Activities: work with side effects, as XState promise logic. An activity goes into `setup({ actors })` and is invoked
- * like any promise. A runtime retries, times and records it by its policy; plain `createActor` runs it once.
+ * like any promise. A runtime retries, times and records it by its policy; plain `createActor` runs it once. Plain
+ * `fromPromise` logic runs as an activity with the default policy.
  */
 import { type EventObject, fromPromise, type NonReducibleUnknown, type PromiseActorLogic } from 'xstate'
 import { SetupError } from '../../actors/errors/errors.js'
@@ -31,7 +32,7 @@ export interface ActivityArguments<Input, Live extends EventObject = EventObject
    */
   token: string
   /**
-   * Hands the attempt off to an external worker that has its token: `return elsewhere()`. It then takes no place in this
+   * Hands the attempt off to an external worker that has its token: `return elsewhere()`. It then uses no slot in this
    * process, continues after the process ends, and ends with its result or at its deadlines (`attemptMs`, and `heartbeatMs`
    * between two heartbeats).
    */
@@ -72,9 +73,6 @@ export function activity<Output, Input = NonReducibleUnknown, Live extends Event
   }
   return tagged(logic, source, activityStructure(options))
 }
-
-// Runs plain `fromPromise` logic as an activity with the default policy. The runtime calls its function outside XState,
-// with the arguments that XState would pass.
 
 /** The function of XState's promise logic, with the arguments that are available here. */
 type Creator = (call: Record<string, unknown>) => PromiseLike<unknown> | unknown

@@ -1,6 +1,6 @@
 /**
- * Asks another actor, as promise logic: invoked with `{ key, event }`, it sends the event and returns what the named
- * selector computes from the state after it.
+ * How an actor reaches other root actors: `asks` sends an event and returns a selector's result, `starts` starts an actor
+ * and returns its output, and `ref` addresses one for `sendTo`.
  */
 
 import {
@@ -31,7 +31,7 @@ export interface Question<Event> {
 }
 
 export interface AskOptions {
-  /** Milliseconds to wait for the answer, before it fails with `Timeout`. Default: 30 s. */
+  /** Milliseconds to wait for the reply before it fails with `Timeout`. Default: 30 s. */
   readonly timeoutMs?: number
 }
 
@@ -73,9 +73,6 @@ export function asks(
   return tagged(logic, source, askStructure(source, options.timeoutMs))
 }
 
-// Starts another root actor, as promise logic: invoked with `{ key, input }`, it starts the actor and returns its output.
-// The actor has its own key, version and history, in the shard of its key.
-
 /** The input for starting an actor. */
 export type Start<Input> = {
   key: string
@@ -86,19 +83,19 @@ export type Start<Input> = {
   cancel?: 'wait' | 'request' | 'abandon'
 } & (undefined extends Input ? { input?: Input } : { input: Input })
 
-const WITH_THE_KEY = 'give it with each start: { key, input, cancel }'
+const PASS_WITH_KEY = 'pass it with each start: { key, input, cancel }'
 
-/** It has none, but `asks`, `each` and `activity` take theirs in that place. */
+/** `starts` has no options, but users expect them in the argument where `asks`, `each` and `activity` take theirs. */
 const START_OPTIONS = new OptionNames<object>(
   'starts',
   {},
   {
     refused: {
-      key: WITH_THE_KEY,
-      input: WITH_THE_KEY,
-      cancel: WITH_THE_KEY,
-      parentClosePolicy: WITH_THE_KEY,
-      cancellationType: WITH_THE_KEY,
+      key: PASS_WITH_KEY,
+      input: PASS_WITH_KEY,
+      cancel: PASS_WITH_KEY,
+      parentClosePolicy: PASS_WITH_KEY,
+      cancellationType: PASS_WITH_KEY,
     },
   },
 )
@@ -122,8 +119,6 @@ export function starts(
   const source = { kind: 'start', actorType } as const
   return tagged(logic, source, source)
 }
-
-// Another root actor, addressed from within a machine: `sendTo(ref('profile', key), event)`.
 
 /**
  * A reference to the actor `type/key`, which need not exist yet. It may be stored in events and contexts.

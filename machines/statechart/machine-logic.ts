@@ -1,12 +1,12 @@
 /**
- * Selects the executor of a machine: compiled, or the reference executor if the compiler does not support one of its
- * constructs. The choice is made once for each machine, on first use, and can be inspected.
+ * Selects the executor of a machine: compiled, or the reference executor if the machine has a construct that the compiler
+ * does not support. The choice is made once for each machine, on first use, and can be inspected.
  */
 import type { Executor } from '../../actors/model/definition.js'
 import type { ActorLogic } from '../../actors/model/logic.js'
-import { isStrangeAction } from './compiled/actions.js'
+import { isUnsupportedAction } from './compiled/actions.js'
 import { CompiledLogic } from './compiled/compiled-logic.js'
-import { isStrangeGuard } from './compiled/guards.js'
+import { isUnsupportedGuard } from './compiled/guards.js'
 import { historyDefault, initialTarget, isHistory, regionsOf } from './compiled/state-tree.js'
 import type { AnyStateMachine, AnyStateNode } from './interpreter/types.js'
 import { ReferenceLogic } from './interpreter/xstate-logic.js'
@@ -27,7 +27,7 @@ const byReference = new WeakMap<AnyStateMachine, ActorLogic>()
 export function chosenLogic(machine: AnyStateMachine): Chosen {
   const known = byDefault.get(machine)
   if (known !== undefined) return known
-  const reason = reasonAgainst(machine)
+  const reason = whyNotCompilable(machine)
   const chosen: Chosen =
     reason === undefined
       ? { logic: new CompiledLogic(machine, machineLogic) as ActorLogic, executor: { kind: 'compiled' } }
@@ -55,45 +55,47 @@ export function referenceLogic(machine: AnyStateMachine): ActorLogic {
   return logic
 }
 
-// Finds the constructs that the compiler does not support. Machines with any of them use the reference executor.
-
 interface TransitionParts {
   readonly actions: readonly unknown[]
   readonly guard: unknown
 }
 
-/** Why a machine cannot be compiled, with the place; undefined when it can. */
-function reasonAgainst(machine: AnyStateMachine): string | undefined {
-  const nodes = withBelow(machine.root)
+/** Why a machine cannot be compiled, with the location; undefined when it can. */
+function whyNotCompilable(machine: AnyStateMachine): string | undefined {
+  const nodes = withDescendants(machine.root)
   if (new Set(nodes.map(node => node.id)).size < nodes.length) return 'two states have the same id'
   const { actions, guards } = machine.implementations as Record<'actions' | 'guards', Record<string, unknown>>
   for (const [name, action] of Object.entries(actions))
-    if (isStrangeAction(action)) return `action '${name}' is XState's own and of an unknown kind`
+    if (isUnsupportedAction(action))
+      return `action '${name}' is a built-in of XState that the compiler does not support`
   for (const [name, guard] of Object.entries(guards))
-    if (isStrangeGuard(guard)) return `guard '${name}' is XState's own and of an unknown kind`
+    if (isUnsupportedGuard(guard))
+      return `guard '${name}' is a built-in of XState that the compiler does not support`
   for (const node of nodes) {
-    const reason = reasonAgainstState(node)
+    const reason = whyStateNotCompilable(node)
     if (reason !== undefined) return `state '${node.id}' ${reason}`
   }
   return undefined
 }
 
-function reasonAgainstState(node: AnyStateNode): string | undefined {
+function whyStateNotCompilable(node: AnyStateNode): string | undefined {
   // XState does not read such a key as the name of a state, or reads it as an id.
-  if (node.parent !== undefined && (node.key === '' || node.key.startsWith('#'))) return 'has an unusual key'
-  if (isHistory(node) && !hasDefault(node)) return 'is a history state whose default target is not there'
+  if (node.parent !== undefined && (node.key === '' || node.key.startsWith('#')))
+    return 'has a key that is empty or starts with #'
+  if (isHistory(node) && !hasDefault(node)) return 'is a history state whose default target does not exist'
   if (isHistory(node) && entersItself(node, new Set())) return 'is a history state that leads to itself'
   const on = [...(node.transitions as unknown as Map<string, readonly TransitionParts[]>).values()].flat()
   const transitions = [...on, ...((node.always ?? []) as unknown as readonly TransitionParts[])]
   const initial = node.initial.actions as readonly unknown[]
   const actions = [...node.entry, ...node.exit, ...initial, ...transitions.flatMap(({ actions }) => actions)]
-  if (actions.some(isStrangeAction)) return "has an action of XState's own of an unknown kind"
-  if (transitions.some(({ guard }) => isUnknown(guard))) return 'has a guard of an unknown kind'
+  if (actions.some(isUnsupportedAction)) return 'has a built-in action that the compiler does not support'
+  if (transitions.some(({ guard }) => isUnknown(guard)))
+    return 'has a guard that the compiler does not support'
   return undefined
 }
 
 function isUnknown(guard: unknown): boolean {
-  return guard !== undefined && (!guard || isStrangeGuard(guard))
+  return guard !== undefined && (!guard || isUnsupportedGuard(guard))
 }
 
 /** Whether the default entry of a state would enter it again; XState would loop forever. */
@@ -117,6 +119,6 @@ function hasDefault(node: AnyStateNode): boolean {
   }
 }
 
-function withBelow(node: AnyStateNode): AnyStateNode[] {
-  return [node, ...Object.values(node.states as Record<string, AnyStateNode>).flatMap(withBelow)]
+function withDescendants(node: AnyStateNode): AnyStateNode[] {
+  return [node, ...Object.values(node.states as Record<string, AnyStateNode>).flatMap(withDescendants)]
 }

@@ -69,15 +69,15 @@ export interface StoreConfig<
 }
 
 /** For plain `createActor`: the number of the first entry, and a time and seed that no real step has. */
-const alone: StepContext = { self: 'store/alone', parent: undefined, seq: 1, at: 0, seed: 0 }
+const standalone: StepContext = { self: 'store/alone', parent: undefined, seq: 1, at: 0, seed: 0 }
 
 /** The XState form of a store's logic. */
 export function storeActorLogic(logic: ActorLogic): AnyActorLogic {
-  const whole = {
+  const xstateLogic = {
     getInitialSnapshot: (_scope: unknown, input: unknown) =>
-      logic.snapshot(logic.initial(input, alone).state),
+      logic.snapshot(logic.initial(input, standalone).state),
     transition: (snapshot: unknown, event: EventObject, scope: { emit(event: EventObject): void }) => {
-      const { state, effects } = logic.step(snapshot, { type: 'event', event }, alone)
+      const { state, effects } = logic.step(snapshot, { type: 'event', event }, standalone)
       for (const effect of effects) {
         if (effect.type === 'publish') scope.emit(effect.event)
         if (effect.type === 'act') effect.run()
@@ -87,5 +87,5 @@ export function storeActorLogic(logic: ActorLogic): AnyActorLogic {
     getPersistedSnapshot: (snapshot: unknown) => snapshot,
     restoreSnapshot: (snapshot: unknown) => snapshot,
   }
-  return tagged(whole as unknown as AnyActorLogic, { kind: 'child', logic }, storeChildStructure(logic))
+  return tagged(xstateLogic as unknown as AnyActorLogic, { kind: 'child', logic }, storeChildStructure(logic))
 }

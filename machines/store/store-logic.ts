@@ -33,7 +33,7 @@ type StoreEffect = ActorEvent | ((enqueue: object) => unknown)
  * @throws SetupError `InvalidDefinition` when it is neither a store nor a store's config.
  */
 export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState> {
-  const { instance, contextOf } = opened(store)
+  const { instance, contextOf } = openStore(store)
   // With schemas for events, `trigger` has only the types that have a schema.
   const listed = new Set(Object.keys(instance.trigger))
   const hasSchemas = (instance.schemas as { events?: object } | undefined)?.events !== undefined
@@ -74,7 +74,7 @@ export function storeLogic(store: AnyStore | StoreShape): ActorLogic<StoreState>
   }
 }
 
-function opened(store: AnyStore | StoreShape): { instance: AnyStore; contextOf(input: unknown): unknown } {
+function openStore(store: AnyStore | StoreShape): { instance: AnyStore; contextOf(input: unknown): unknown } {
   if (isStore(store))
     return { instance: store, contextOf: () => codec.normalize(store.getInitialSnapshot().context) }
   if (typeof store !== 'object' || store === null || typeof store.on !== 'object')

@@ -6,7 +6,7 @@ import { type Address, addressOf, idOf } from '../../actors/model/address.js'
 import type { Where } from '../../actors/model/attributes.js'
 import { behavior, type Definition } from '../../actors/model/definition.js'
 import { positionOf } from '../../actors/model/list.js'
-import { filterFields, hasFields, isText } from '../../actors/options/field-checks.js'
+import { filterFields, hasFields, isString } from '../../actors/options/field-checks.js'
 import type { ListFilter } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
@@ -115,7 +115,7 @@ export class LocalClient {
 }
 
 /** `count` takes the query of a list too. */
-const isQuery = hasFields({}, { ...filterFields, orderBy: isText, limit: () => undefined })
+const isQuery = hasFields({}, { ...filterFields, orderBy: isString, limit: () => undefined })
 
 function assertQuery({ type }: Definition, query: object): void {
   const problem = isQuery(query)

@@ -185,7 +185,7 @@ const refused: readonly [what: string, machine: AnyStateMachine, message: string
   [
     'a callback',
     machineOf({}, { actors: { cb: fromCallback(() => {}) } }),
-    "machine 'm': actor 'cb' is a callback, which cannot outlive its process: use activity()",
+    "machine 'm': actor 'cb' is a callback, which cannot be restored after a restart: use activity()",
   ],
   [
     'a callback inline',
@@ -198,7 +198,7 @@ const refused: readonly [what: string, machine: AnyStateMachine, message: string
       {},
       { actors: { ob: fromObservable(() => ({ subscribe: () => ({ unsubscribe() {} }) }) as never) } },
     ),
-    "actor 'ob' is an observable, which cannot outlive its process",
+    "actor 'ob' is an observable, which cannot be restored after a restart",
   ],
   [
     'an event observable',
@@ -211,7 +211,7 @@ const refused: readonly [what: string, machine: AnyStateMachine, message: string
   [
     'fromStore',
     machineOf({}, { actors: { st: fromStore({ context: { n: 0 }, on: { inc: (c: { n: number }) => c } }) } }),
-    "actor 'st' is logic of an unknown kind, which cannot outlive its process: use activity(), asks(), each(), a machine, fromTransition, or the machine of a store definition",
+    "actor 'st' is logic of an unknown kind, which cannot be restored after a restart: use activity(), asks(), each(), a machine, fromTransition, or the machine of a store definition",
   ],
   [
     'something else as actor',

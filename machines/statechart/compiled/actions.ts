@@ -1,6 +1,6 @@
 /**
- * Compiles an action to an op. XState's own actions are compiled from their configuration; all others are collected and run
- * after the commit.
+ * Compiles actions to ops. XState's built-in actions are compiled from their configuration (those that concern children in
+ * child-actions.ts); custom actions are collected and run after the commit.
  */
 import { assign, cancel, emit, enqueueActions, log, raise, sendTo, spawnChild, stopChild } from 'xstate'
 import type { ActorEvent } from '../../../actors/model/command.js'
@@ -34,8 +34,8 @@ function resolveOf(action: unknown): unknown {
   return (action as BuiltinAction).resolve
 }
 
-/** Whether an action is one of XState's own, but of an unsupported kind. */
-export function isStrangeAction(action: unknown): boolean {
+/** Whether an action is built into XState, but of an unsupported kind. */
+export function isUnsupportedAction(action: unknown): boolean {
   return typeof action === 'function' && 'resolve' in action && !known.has(action.resolve)
 }
 
@@ -73,7 +73,7 @@ function implemented(machine: AnyStateMachine, action: unknown, implementation: 
   const type = nameOf(action) ?? ((action as { name: string }).name || '(anonymous)')
   const exec = implementation as ListedAction['exec']
   return (step, params) => {
-    step.system.noted.push({ kind: 'action', action: { type, info: step.args(), params, exec } })
+    step.system.recorded.push({ kind: 'action', action: { type, info: step.args(), params, exec } })
   }
 }
 
@@ -124,8 +124,6 @@ function delayed(options: Delayed | undefined): Delayed {
   return { id: options?.id, delay: options?.delay }
 }
 
-// Actions that send events or messages: `raise`, `sendTo`, `cancel`, `emit`, `log`.
-
 type Expression = (args: ActionArgs, params: unknown) => unknown
 
 export interface Raise {
@@ -140,14 +138,14 @@ export interface SendTo extends Raise {
 
 function raiseOp(machine: AnyStateMachine, { event, id, delay }: Raise): Op {
   if (isPlain(event) && typeof delay === 'number')
-    return step => step.note('xstate.raise', { event, id, delay })
+    return step => step.record('xstate.raise', { event, id, delay })
   return (step, params) => {
     assertEvent('raise', event)
     const args = step.args()
     const raised = resolve(event, args, params)
     const after = delayOf(machine, delay, args, params)
     if (typeof after !== 'number') step.internalQueue.push(raised as ActorEvent)
-    step.note('xstate.raise', { event: raised, id, delay: after })
+    step.record('xstate.raise', { event: raised, id, delay: after })
   }
 }
 
@@ -160,26 +158,26 @@ function sendToOp(machine: AnyStateMachine, { to, event, id, delay }: SendTo): O
     const target = resolve(to, args, params)
     const send = { to: targetOf(machine, step, target), event: sent, id, delay: after }
     if (typeof send.to === 'string') step.deferredSends.push(send as DeferredSend)
-    step.note('xstate.sendTo', send)
+    step.record('xstate.sendTo', send)
   }
 }
 
 function cancelOp(sendId: unknown): Op {
-  if (typeof sendId === 'string') return step => step.note('xstate.cancel', { sendId })
+  if (typeof sendId === 'string') return step => step.record('xstate.cancel', { sendId })
   return (step, params) => {
-    step.note('xstate.cancel', { sendId: resolve(sendId, step.args(), params) })
+    step.record('xstate.cancel', { sendId: resolve(sendId, step.args(), params) })
   }
 }
 
 function emitOp(event: unknown): Op {
   return (step, params) => {
-    step.note('xstate.emit', { event: resolve(event, step.args(), params) })
+    step.record('xstate.emit', { event: resolve(event, step.args(), params) })
   }
 }
 
 function logOp(value: unknown, label: unknown): Op {
   return (step, params) => {
-    step.note('xstate.log', { value: resolve(value, step.args(), params), label })
+    step.record('xstate.log', { value: resolve(value, step.args(), params), label })
   }
 }
 

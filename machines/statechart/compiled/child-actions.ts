@@ -1,5 +1,6 @@
 /**
- * `spawnChild`, which also starts a state's invocations, and `stopChild`.
+ * The actions that start and stop children: `spawnChild`, which also starts a state's invocations, `stopChild`, and `assign`
+ * with its `spawn`.
  */
 
 import type { AnyStateMachine } from '../interpreter/types.js'
@@ -23,10 +24,10 @@ export function spawnChildOp(machine: AnyStateMachine, action: SpawnChild): Op {
     let given: unknown
     if (logic) {
       given = typeof input === 'function' ? input(step.data()) : input
-      actorRef = step.bear(logic, src, { id: resolvedId, input: given, syncSnapshot, systemId })
+      actorRef = step.spawn(logic, src, { id: resolvedId, input: given, syncSnapshot, systemId })
     }
     step.addChild(String(resolvedId), actorRef)
-    step.note('xstate.spawnChild', { id, systemId, actorRef, src, input: given })
+    step.record('xstate.spawnChild', { id, systemId, actorRef, src, input: given })
   }
 }
 
@@ -38,7 +39,7 @@ export function stopChildOp(child: StoppedChild): Op {
     const found = (typeof named === 'string' ? step.children[named] : named) as { id: string } | undefined
     if (found) step.removeChild(found.id)
     else step.changed = true
-    step.note('xstate.stopChild', found)
+    step.record('xstate.stopChild', found)
   }
 }
 
@@ -69,7 +70,7 @@ export function assignOp(machine: AnyStateMachine, assignment: Assignment): Op {
     const { context, event, self, system } = step
     let spawned: Record<string, SpawnedChild> | undefined
     const spawn: Spawn = (src, options) => {
-      const child = bear(machine, step, context, src, options)
+      const child = spawnFromAssign(machine, step, context, src, options)
       spawned ??= {}
       spawned[child.id] = child
       return child
@@ -96,7 +97,7 @@ function byField(
   return update
 }
 
-function bear(
+function spawnFromAssign(
   machine: AnyStateMachine,
   step: RunningStep,
   context: unknown,
@@ -105,12 +106,12 @@ function bear(
 ): SpawnedChild {
   const { id, systemId, syncSnapshot } = options
   if (typeof src !== 'string')
-    return step.bear(src as object, src, { id, systemId, syncSnapshot, input: options.input })
+    return step.spawn(src as object, src, { id, systemId, syncSnapshot, input: options.input })
   const logic = namedLogic(machine, src)
   if (!logic) throw new Error(`Actor logic '${src}' not implemented in machine '${machine.id}'`)
   const { event, self } = step
   const input = typeof options.input === 'function' ? options.input({ context, event, self }) : options.input
-  return step.bear(logic, src, { id, systemId, syncSnapshot, input })
+  return step.spawn(logic, src, { id, systemId, syncSnapshot, input })
 }
 
 const inline = /^xstate\.invoke\.(\d+)\.(.*)/s

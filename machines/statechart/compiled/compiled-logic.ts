@@ -3,7 +3,7 @@
  * executor lets XState compute each step. No snapshot is cloned and no actor is created.
  *
  * Invariant: state, effects, errors, stored bytes and the arguments of user code are the same as those of the reference
- * executor (machines/xstate-logic), so each can continue with states that the other stored.
+ * executor (interpreter/xstate-logic.ts), so each can continue with states that the other stored.
  */
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type {
@@ -27,7 +27,7 @@ import {
   unchanged,
 } from '../interpreter/spawned-children.js'
 import { stimulusEvent } from '../interpreter/stimulus-event.js'
-import { noteAdded } from '../interpreter/stored-children.js'
+import { recordAdded } from '../interpreter/stored-children.js'
 import {
   canonicalSnapshot,
   encodeSnapshot,
@@ -144,27 +144,28 @@ export class CompiledLogic implements ActorLogic<MachineState> {
       closeWindow(window)
       system.end()
     }
-    return this.#settled(before, taken, context)
+    return this.#toStep(before, taken, context)
   }
 
   /** Converts the result of the step to a new state and its effects. */
-  #settled(before: MachineState | undefined, taken: Macrostep, context: StepContext): Step<MachineState> {
+  #toStep(before: MachineState | undefined, taken: Macrostep, context: StepContext): Step<MachineState> {
     const system = this.#system
     const { self } = context
-    const epochs = spawnEpochs(system.noted, context, this.#isTask)
+    const epochs = spawnEpochs(system.recorded, context, this.#isTask)
     let state = before
     let release: Release = unchanged
     if (before === undefined || taken.changed) {
-      const configuration = this.#compiled.configurations.settled(taken.configuration)
+      const configuration = this.#compiled.configurations.normalized(taken.configuration)
       state = new MachineState(this.#compiled, configuration, taken.step)
-      release = resolveSpawnedChildren(system.noted, before, state, self, epochs?.instanceOf)
+      release = resolveSpawnedChildren(system.recorded, before, state, self, epochs?.instanceOf)
       const { added } = taken.step
       if (before !== undefined && added !== undefined && added.length > 0)
-        noteAdded(state.children, before.children, added)
+        recordAdded(state.children, before.children, added)
     }
     const next = state as MachineState
     const handled = system.handled || (next !== before && next.status === 'error')
-    if (system.noted.length === 0) return { state: next, effects: none, handled, isUntouched: !taken.isSeen }
+    if (system.recorded.length === 0)
+      return { state: next, effects: none, handled, isUntouched: !taken.isExposed }
     const children = before === undefined ? noChildren : before.children
     const machineId = this.#compiled.machine.id
     const effects = effectsOf({ machineId, self, system, children, epochs, isTask: this.#isTask, release })

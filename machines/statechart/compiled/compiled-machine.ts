@@ -36,7 +36,7 @@ export class CompiledMachine implements Planner {
   constructor(machine: AnyStateMachine) {
     this.machine = machine
     this.root = machine.root
-    const nodes = withBelow(machine.root)
+    const nodes = withDescendants(machine.root)
     this.states = compileStates(machine, nodes)
     this.configurations = new Configurations(this.root, active => eventlessOf(this.states, active))
     this.before = this.configurations.of([this.root])
@@ -81,28 +81,28 @@ export class CompiledMachine implements Planner {
   ): MicrostepPlan {
     const { plans } = configuration
     const [first] = enabled as readonly [Transition]
-    const key = enabled.length === 1 && !first.recalls ? first : planKey(enabled, history)
+    const key = enabled.length === 1 && !first.usesHistory ? first : planKey(enabled, history)
     return plans.get(key) ?? plans.keep(key, microstep(this, configuration, enabled, history))
   }
 
-  /** The settled configuration for a stored value. `nodesOf` computes its states on first use. */
+  /** The normalized configuration for a stored value. `nodesOf` computes its states on first use. */
   configurationAt(value: unknown, nodesOf: () => readonly AnyStateNode[]): Configuration {
     const key = JSON.stringify(value)
     const known = this.#byValue.get(key)
     if (known !== undefined) return known
-    return this.#byValue.keep(key, this.configurations.settled(this.configurations.of(nodesOf())))
+    return this.#byValue.keep(key, this.configurations.normalized(this.configurations.of(nodesOf())))
   }
 }
 
 function planKey(enabled: readonly Transition[], history: HistoryValue): string {
   const numbers = enabled.map(({ number }) => number).join()
-  if (!enabled.some(({ recalls }) => recalls)) return numbers
+  if (!enabled.some(({ usesHistory }) => usesHistory)) return numbers
   const recalled = Object.entries(history).map(
     ([id, nodes]) => `${id}=${nodes.map(node => node.order).join()}`,
   )
   return `${numbers} ${recalled.join()}`
 }
 
-function withBelow(node: AnyStateNode): AnyStateNode[] {
-  return [node, ...childrenOf(node).flatMap(withBelow)]
+function withDescendants(node: AnyStateNode): AnyStateNode[] {
+  return [node, ...childrenOf(node).flatMap(withDescendants)]
 }

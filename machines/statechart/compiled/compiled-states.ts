@@ -53,8 +53,8 @@ export function compileStates(machine: AnyStateMachine, nodes: readonly AnyState
       guard: guard === undefined ? undefined : compileGuard(machine, guard),
       guardName: guardName(guard),
       ops: actions.map(action => compileAction(machine, action)),
-      does: target !== undefined || actions.length > 0,
-      recalls: always || (target?.some(isHistory) ?? false),
+      hasEffect: target !== undefined || actions.length > 0,
+      usesHistory: always || (target?.some(isHistory) ?? false),
       alone,
     }
     alone.push(compiled)

@@ -3,7 +3,7 @@
  * computed so far.
  *
  * Within a macrostep, the states are in the order in which they became active, since XState takes simultaneous transitions
- * in that order. Between macrosteps they are in document order; only this settled form is stored.
+ * in that order. Between macrosteps they are in document order; only this normalized form is stored.
  */
 import { limits } from '../../../actors/limits/limits.js'
 import { BoundedMap } from '../../../actors/util/bounded-map.js'
@@ -26,7 +26,7 @@ export interface MicrostepPlan {
   /** The next configuration; undefined when it does not change. */
   readonly next: Configuration | undefined
   /** Whether one of the transitions has a target or actions. */
-  readonly does: boolean
+  readonly hasEffect: boolean
 }
 
 export class Configuration implements ActiveStates {
@@ -38,7 +38,7 @@ export class Configuration implements ActiveStates {
   /** For each atomic state, the eventless transitions to check, innermost first. */
   readonly eventless: readonly (readonly Transition[])[]
   readonly plans = new BoundedMap<Transition | string, MicrostepPlan>(CACHED_PLANS_MAX)
-  settled: Configuration | undefined
+  normalized: Configuration | undefined
 
   constructor(
     root: AnyStateNode,
@@ -77,18 +77,18 @@ export class Configurations {
 
   /**
    * The configuration of the same states in document order.
-   * @throws Error when they are no legal configuration.
+   * @throws Error when they are not a legal configuration.
    */
-  settled(configuration: Configuration): Configuration {
-    configuration.settled ??= this.#settle(configuration)
-    return configuration.settled
+  normalized(configuration: Configuration): Configuration {
+    configuration.normalized ??= this.#normalize(configuration)
+    return configuration.normalized
   }
 
-  #settle({ nodes }: Configuration): Configuration {
+  #normalize({ nodes }: Configuration): Configuration {
     const inOrder = [...nodes].sort((one, other) => one.order - other.order)
     assertLegalConfiguration(this.#root, inOrder)
-    const settled = this.of(inOrder)
-    settled.settled = settled
-    return settled
+    const normalized = this.of(inOrder)
+    normalized.normalized = normalized
+    return normalized
   }
 }

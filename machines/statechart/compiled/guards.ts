@@ -41,8 +41,8 @@ function checkOf(guard: unknown): unknown {
   return (guard as BuiltinGuard).check
 }
 
-/** Whether a guard is one of XState's own, but of an unsupported kind. */
-export function isStrangeGuard(guard: unknown): boolean {
+/** Whether a guard is built into XState, but of an unsupported kind. */
+export function isUnsupportedGuard(guard: unknown): boolean {
   return typeof guard === 'function' && 'check' in guard && !known.has(guard.check)
 }
 

@@ -22,7 +22,7 @@ export interface StateParts {
   readonly error: unknown
 }
 
-/** The settled configuration of a state. */
+/** The normalized configuration of a state. */
 export function configurationOf(state: MachineState): Configuration {
   return state[active]
 }
@@ -69,7 +69,7 @@ export class MachineState implements OpenSnapshot {
   /** Whether the event has an enabled transition with a target or actions. Runs guards. */
   can(event: ActorEvent): boolean {
     const scope = { context: this.context, event, configuration: this[active] }
-    return this[compiled].selectTransitions(this[active], scope).some(({ does }) => does)
+    return this[compiled].selectTransitions(this[active], scope).some(({ hasEffect }) => hasEffect)
   }
 
   getMeta(): Record<string, unknown> {

@@ -17,7 +17,7 @@ export class Macrostep {
   /** Whether the step made a new state object, even if it is equal. */
   changed = false
   /** Whether user code may have received the state. */
-  isSeen = false
+  isExposed = false
 
   constructor(machine: CompiledMachine, step: RunningStep, configuration: Configuration) {
     this.#machine = machine
@@ -28,7 +28,7 @@ export class Macrostep {
   /** Enters the initial states and runs the transitions that follow. */
   initialMacrostep(): void {
     this.#take(this.#machine.initialPlan())
-    this.#settle()
+    this.#runToCompletion()
   }
 
   /** Processes the step's event. */
@@ -48,14 +48,14 @@ export class Macrostep {
       }
       this.#microstep(enabled)
     }
-    this.#settle()
+    this.#runToCompletion()
   }
 
-  #settle(): void {
+  #runToCompletion(): void {
     const { step } = this
     let eventless = true
     for (let iteration = 1; step.status === 'active'; iteration++) {
-      if (iteration > this.#machine.iterationsMax) endless(this.#machine.iterationsMax)
+      if (iteration > this.#machine.iterationsMax) throwInfiniteLoop(this.#machine.iterationsMax)
       const enabled = eventless ? this.#selectEventlessTransitions() : none
       if (enabled.length > 0) {
         eventless = this.#microstep(enabled)
@@ -71,14 +71,14 @@ export class Macrostep {
 
   #selectTransitions(): readonly Transition[] {
     const enabled = this.#machine.selectTransitions(this.configuration, this.step)
-    if (enabled !== unhandled) this.isSeen = true
+    if (enabled !== unhandled) this.isExposed = true
     return enabled
   }
 
   #selectEventlessTransitions(): readonly Transition[] {
     const { eventless } = this.configuration
     if (eventless.length === 0) return none
-    this.isSeen = true
+    this.isExposed = true
     return selectEventlessTransitions(eventless, this.step)
   }
 
@@ -97,7 +97,7 @@ export class Macrostep {
       this.configuration = plan.next
       step.configuration = plan.next
     }
-    if (plan.does) step.system.handled = true
+    if (plan.hasEffect) step.system.handled = true
     if (step.changed) this.changed = true
     return step.changed
   }
@@ -114,7 +114,7 @@ export class Macrostep {
 }
 
 /** XState's message. */
-function endless(iterationsMax: number): never {
+function throwInfiniteLoop(iterationsMax: number): never {
   throw new Error(
     `Infinite loop detected: the machine has processed more than ${iterationsMax} microsteps without reaching a stable state. This usually happens when there's a cycle of transitions (e.g., eventless transitions or raised events causing state A -> B -> C -> A).`,
   )

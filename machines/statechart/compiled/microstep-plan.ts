@@ -1,6 +1,8 @@
 /**
- * Plans a microstep: the actions and the next configuration for a set of transitions. A plan depends on an actor only by
- * the values of its history states.
+ * Plans a microstep: the states that a set of transitions exits and enters, their actions, and the next configuration. A plan
+ * depends on an actor only through the values of its history states.
+ *
+ * The procedures of SCXML's algorithm keep their names, but `reenter` has XState's meaning.
  */
 import type { AnyStateNode } from '../interpreter/types.js'
 import type { CompiledStates } from './compiled-states.js'
@@ -8,6 +10,7 @@ import type { Configuration, MicrostepPlan } from './configuration.js'
 import type { Op, RunningStep } from './running-step.js'
 import {
   childrenOf,
+  defaultsToInitial,
   findLeastCommonAncestor,
   getProperAncestors,
   type HistoryValue,
@@ -17,10 +20,9 @@ import {
   isDescendant,
   isHistory,
   isInFinalState,
-  recallsByInitial,
   regionsOf,
 } from './state-tree.js'
-import { type Arc, getEffectiveTargetStates, type Transition } from './transition.js'
+import { getEffectiveTargetStates, type Transition, type TransitionEdge } from './transition.js'
 
 /** The input for planning: the states of a machine, and its configurations. */
 export interface Planner {
@@ -41,8 +43,8 @@ export function microstep(
   const recorded = exitStates(planner, transitions, active, history, ops)
   for (const transition of transitions) ops.push(...transition.ops)
   const done = enterStates(planner, transitions, active, { ...history, ...recorded }, ops)
-  const does = selected.some(each => each.does)
-  return { ops, recorded, next: nextOf(planner, from, active, done, recorded, ops), does }
+  const hasEffect = selected.some(each => each.hasEffect)
+  return { ops, recorded, next: nextOf(planner, from, active, done, recorded, ops), hasEffect }
 }
 
 /** The first microstep of an actor: it enters the root. */
@@ -54,9 +56,14 @@ export function initialMicrostep(
   const { root } = planner
   const active = new Set(from.nodes)
   const ops: Op[] = []
-  const arc: Arc = { source: root, target: [...initial], reenter: true }
-  const done = enterStates(planner, [arc], active, {}, ops, root)
-  return { ops, recorded: undefined, next: nextOf(planner, from, active, done, undefined, ops), does: false }
+  const edge: TransitionEdge = { source: root, target: [...initial], reenter: true }
+  const done = enterStates(planner, [edge], active, {}, ops, root)
+  return {
+    ops,
+    recorded: undefined,
+    next: nextOf(planner, from, active, done, undefined, ops),
+    hasEffect: false,
+  }
 }
 
 /** Completes a plan. A machine that is done exits all its states. */
@@ -81,12 +88,12 @@ function nextOf(
 /** Returns the new values of the history states. */
 function exitStates(
   { states }: Planner,
-  arcs: readonly Arc[],
+  edges: readonly TransitionEdge[],
   active: Set<AnyStateNode>,
   history: HistoryValue,
   ops: Op[],
 ): HistoryValue | undefined {
-  const exiting = [...computeExitSet(arcs, active, history)].sort(innermostFirst)
+  const exiting = [...computeExitSet(edges, active, history)].sort(innermostFirst)
   let recorded: Record<string, readonly AnyStateNode[]> | undefined
   for (const node of exiting)
     for (const child of childrenOf(node).filter(isHistory)) {
@@ -109,13 +116,13 @@ function recordedBy(history: AnyStateNode, parent: AnyStateNode): (node: AnyStat
 /** Returns whether this completes the machine. `root`: entered by default although it is active already. */
 function enterStates(
   { states, root: top }: Planner,
-  arcs: readonly Arc[],
+  edges: readonly TransitionEdge[],
   active: Set<AnyStateNode>,
   history: HistoryValue,
   ops: Op[],
   root?: AnyStateNode,
 ): boolean {
-  const entry = computeEntrySet(arcs, history)
+  const entry = computeEntrySet(edges, history)
   const finished = new Set<AnyStateNode>()
   let done = false
   for (const node of entry.states) {
@@ -160,9 +167,6 @@ function innermostFirst(one: AnyStateNode, other: AnyStateNode): number {
   return other.order - one.order
 }
 
-// Which states a set of transitions enters: `computeEntrySet` of SCXML's algorithm and the procedures it calls, under their
-// original names, but with XState's meaning of `reenter`.
-
 export interface EntrySet {
   /** In document order. */
   readonly states: readonly AnyStateNode[]
@@ -170,9 +174,9 @@ export interface EntrySet {
   readonly byDefault: ReadonlySet<AnyStateNode>
 }
 
-function computeEntrySet(arcs: readonly Arc[], history: HistoryValue): EntrySet {
+function computeEntrySet(edges: readonly TransitionEdge[], history: HistoryValue): EntrySet {
   const entry = new Entry(history)
-  for (const arc of arcs) entry.add(arc)
+  for (const edge of edges) entry.add(edge)
   return {
     states: [...entry.states].sort((one, other) => one.order - other.order),
     byDefault: entry.byDefault,
@@ -188,16 +192,16 @@ class Entry {
     this.#history = history
   }
 
-  add(arc: Arc): void {
-    const domain = getTransitionDomain(arc, this.#history)
-    for (const target of arc.target ?? []) {
-      const stays = arc.source === target && arc.source === domain && !arc.reenter
+  add(edge: TransitionEdge): void {
+    const domain = getTransitionDomain(edge, this.#history)
+    for (const target of edge.target ?? []) {
+      const stays = edge.source === target && edge.source === domain && !edge.reenter
       if (!isHistory(target) && !stays) this.#enterByDefault(target)
       this.#addDescendantStatesToEnter(target)
     }
     // The root has no ancestor, so when it is re-entered it is itself part of the entry set.
-    const within = arc.source.parent === undefined && arc.reenter ? undefined : domain
-    for (const target of getEffectiveTargetStates(arc.target, this.#history)) {
+    const within = edge.source.parent === undefined && edge.reenter ? undefined : domain
+    for (const target of getEffectiveTargetStates(edge.target, this.#history)) {
       const ancestors = getProperAncestors(target, domain)
       if (domain?.type === 'parallel') ancestors.push(domain)
       this.#addAncestorStatesToEnter(ancestors, within)
@@ -230,7 +234,7 @@ class Entry {
     const states = recalled ?? historyDefault(state)
     for (const each of states) {
       this.states.add(each)
-      if (recalled === undefined && recallsByInitial(state)) this.byDefault.add(parent)
+      if (recalled === undefined && defaultsToInitial(state)) this.byDefault.add(parent)
       this.#addDescendantStatesToEnter(each)
     }
     for (const each of states) this.#addAncestorStatesToEnter(getProperAncestors(each, parent))
@@ -255,15 +259,12 @@ class Entry {
   }
 }
 
-// Which states a set of transitions leaves, and which transitions conflict: the procedures of SCXML's algorithm under their
-// original names, but with XState's meaning of `reenter`.
-
 /**
  * The state that contains all changes of a transition: no state outside it is left or entered. Undefined for the whole
  * machine, including the root.
  */
-function getTransitionDomain(arc: Arc, history: HistoryValue): AnyStateNode | undefined {
-  const { source, target, reenter } = arc
+function getTransitionDomain(edge: TransitionEdge, history: HistoryValue): AnyStateNode | undefined {
+  const { source, target, reenter } = edge
   const states = [...getEffectiveTargetStates(target, history)]
   const stays = states.every(state => state === source || isDescendant(state, source))
   if (stays && !reenter) return source
@@ -273,22 +274,22 @@ function getTransitionDomain(arc: Arc, history: HistoryValue): AnyStateNode | un
 }
 
 function computeExitSet(
-  arcs: readonly Arc[],
+  edges: readonly TransitionEdge[],
   active: Iterable<AnyStateNode>,
   history: HistoryValue,
 ): Set<AnyStateNode> {
   const left = new Set<AnyStateNode>()
-  for (const arc of arcs) {
-    if (arc.target === undefined || arc.target.length === 0) continue
-    const domain = getTransitionDomain(arc, history)
-    if (arc.reenter && domain !== undefined && arc.source === domain) left.add(domain)
+  for (const edge of edges) {
+    if (edge.target === undefined || edge.target.length === 0) continue
+    const domain = getTransitionDomain(edge, history)
+    if (edge.reenter && domain !== undefined && edge.source === domain) left.add(domain)
     for (const state of active) if (isDescendant(state, domain)) left.add(state)
   }
   return left
 }
 
 /** When several transitions would leave the same state, the innermost one is taken, else the first. */
-function removeConflictingTransitions<Some extends Arc>(
+function removeConflictingTransitions<Some extends TransitionEdge>(
   enabled: readonly Some[],
   active: readonly AnyStateNode[],
   history: HistoryValue,
@@ -297,20 +298,18 @@ function removeConflictingTransitions<Some extends Arc>(
   const exits = new Map(enabled.map(one => [one, computeExitSet([one], active, history)]))
   const filtered = new Set<Some>()
   for (const one of enabled) {
-    const rivals = [...filtered].filter(other => meet(exits.get(one)!, exits.get(other)!))
-    if (rivals.some(rival => !isDescendant(one.source, rival.source))) continue
-    for (const rival of rivals) filtered.delete(rival)
+    const conflicts = [...filtered].filter(other => intersects(exits.get(one)!, exits.get(other)!))
+    if (conflicts.some(conflict => !isDescendant(one.source, conflict.source))) continue
+    for (const conflict of conflicts) filtered.delete(conflict)
     filtered.add(one)
   }
   return [...filtered]
 }
 
-function meet(one: ReadonlySet<AnyStateNode>, other: ReadonlySet<AnyStateNode>): boolean {
+function intersects(one: ReadonlySet<AnyStateNode>, other: ReadonlySet<AnyStateNode>): boolean {
   for (const state of one) if (other.has(state)) return true
   return false
 }
-
-// Internal ops that run when final states are entered and when states start their invocations.
 
 /** Raises SCXML's `done.state.id` event for the state `id`, with the output of its final child. */
 function raiseDoneState(id: string, output: unknown): Op {

@@ -1,7 +1,6 @@
 /**
- * The mutable data of one macrostep: what it has changed so far, and the arguments for user code.
- *
- * Records effects in the same order as XState. Used for one step only.
+ * The mutable data of one macrostep: what it has changed so far, the children that it has spawned, and the arguments for user
+ * code. Records effects in the same order as XState.
  */
 
 import { setOwn } from '../../../actors/codec/special.js'
@@ -11,7 +10,7 @@ import type { StepSystem } from '../interpreter/system.js'
 import type { OpenSnapshot, SpawnedActor } from '../interpreter/types.js'
 import type { ActiveStates, HistoryValue } from './state-tree.js'
 
-/** One operation of a plan. `params` are those that the machine gives to an action at this place. */
+/** One operation of a plan. `params` are those that the machine gives to an action where it names it. */
 export type Op = (step: RunningStep, params?: unknown) => void
 
 /** The arguments that XState passes to actions. */
@@ -78,16 +77,16 @@ export class RunningStep {
     return { context: this.context, event: this.event, self: this.self }
   }
 
-  /** Records an action of XState's own. */
-  note(type: string, params: unknown): void {
-    this.system.noted.push({ kind: 'action', action: { type, info: nothing, params, exec: undefined } })
+  /** Records a built-in action. */
+  record(type: string, params: unknown): void {
+    this.system.recorded.push({ kind: 'action', action: { type, info: nothing, params, exec: undefined } })
   }
 
   /** Creates a child without running any of its logic. */
-  bear(logic: object, src: unknown, options: SpawnedChildOptions): SpawnedChild {
-    const minted = this.system.mint()
-    const child = new SpawnedChild(options.id ?? minted, src, logic, options)
-    this.system.noteSpawn(child)
+  spawn(logic: object, src: unknown, options: SpawnedChildOptions): SpawnedChild {
+    const generatedId = this.system.nextId()
+    const child = new SpawnedChild(options.id ?? generatedId, src, logic, options)
+    this.system.recordSpawn(child)
     return child
   }
 
@@ -109,9 +108,7 @@ export class RunningStep {
   }
 }
 
-// Copies small records with a change. They are built key by key: in V8 that is ten times as fast as a spread with a
-// computed key, or a `delete`.
-
+/** Records are copied key by key: in V8 that is ten times as fast as a spread with a computed key, or a `delete`. */
 type Entries<Value> = Readonly<Record<string, Value>>
 
 function withEntry<Value>(record: Entries<Value>, key: string, value: Value): Record<string, Value> {
@@ -139,9 +136,6 @@ function copied<Value>(record: Entries<Value>): Record<string, Value> {
   return next
 }
 
-// A child that was created in the current step. User code may store it or send it; after the step it is replaced by a
-// reference.
-
 export interface SpawnedChildOptions {
   readonly id?: string | undefined
   readonly input?: unknown
@@ -149,8 +143,9 @@ export interface SpawnedChildOptions {
   readonly syncSnapshot?: boolean | undefined
 }
 
-const asBorn = Object.freeze({ status: 'active', output: undefined, error: undefined })
+const initialSnapshot = Object.freeze({ status: 'active', output: undefined, error: undefined })
 
+/** A child created in the current step. User code may store or send it; after the step it is replaced by a reference. */
 export class SpawnedChild implements SpawnedActor {
   readonly id: string
   readonly src: unknown
@@ -170,6 +165,6 @@ export class SpawnedChild implements SpawnedActor {
   send(): void {}
 
   getSnapshot(): unknown {
-    return asBorn
+    return initialSnapshot
   }
 }

@@ -1,5 +1,6 @@
 /**
- * `selectTransitions` and `selectEventlessTransitions`: the transitions that an event enables in a configuration.
+ * `selectTransitions` and `selectEventlessTransitions`: the transitions that an event enables in a configuration, and the state
+ * value by which they are selected.
  *
  * For each configuration and event type, a program is computed once: the states with candidate transitions, and these in
  * order. Running it only evaluates guards.
@@ -107,14 +108,12 @@ export function selectEventlessTransitions(
   return selected
 }
 
-// The state value of a set of active states, computed as XState does.
-//
-// Between the microsteps of one macrostep the set may be temporarily illegal. XState then computes a value as if the
-// missing states had been entered by default, and uses it to select transitions, so this does the same.
-
 export type StateValue = string | { readonly [key: string]: StateValue }
 
-/** Frozen, since all actors in these states share it. */
+/**
+ * Between the microsteps of one macrostep the set of states may be illegal. As in XState, the value is then computed as if the
+ * missing states had been entered by default. It is frozen, since all actors in these states share it.
+ */
 export function stateValueOf(root: AnyStateNode, nodes: readonly AnyStateNode[]): StateValue {
   return valueBelow(root, childrenWithin(completed(nodes)))
 }
@@ -144,20 +143,20 @@ function childrenWithin(nodes: Iterable<AnyStateNode>): Map<AnyStateNode, AnySta
 }
 
 function completed(nodes: readonly AnyStateNode[]): Set<AnyStateNode> {
-  const whole = new Set(nodes)
+  const all = new Set(nodes)
   const within = childrenWithin(nodes)
   // The loop also visits the states that it adds.
-  for (const node of whole) {
-    if (node.type === 'compound' && (within.get(node) ?? []).length === 0) addInitial(node, whole)
+  for (const node of all) {
+    if (node.type === 'compound' && (within.get(node) ?? []).length === 0) addInitial(node, all)
     if (node.type === 'parallel')
-      for (const region of regionsOf(node)) if (!whole.has(region)) addInitial(region, whole)
+      for (const region of regionsOf(node)) if (!all.has(region)) addInitial(region, all)
   }
-  for (const node of whole) for (const above of getProperAncestors(node)) whole.add(above)
-  return whole
+  for (const node of all) for (const above of getProperAncestors(node)) all.add(above)
+  return all
 }
 
-function addInitial(node: AnyStateNode, whole: Set<AnyStateNode>): void {
+function addInitial(node: AnyStateNode, all: Set<AnyStateNode>): void {
   const initial = initialStates(node)
   for (const state of initial) for (const above of getProperAncestors(state, node)) initial.add(above)
-  for (const state of initial) whole.add(state)
+  for (const state of initial) all.add(state)
 }

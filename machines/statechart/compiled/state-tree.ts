@@ -91,7 +91,7 @@ export function historyDefault(node: AnyStateNode): readonly AnyStateNode[] {
 }
 
 /** Whether the default target is the parent's initial transition, whose actions then run. */
-export function recallsByInitial(node: AnyStateNode): boolean {
+export function defaultsToInitial(node: AnyStateNode): boolean {
   return historyTargets(node) === undefined && node.parent?.type !== 'parallel'
 }
 

@@ -7,14 +7,14 @@ import type { Op } from './running-step.js'
 import { type HistoryValue, historyDefault, isHistory } from './state-tree.js'
 
 /** The part of a transition that determines which states are left and entered. */
-export interface Arc {
+export interface TransitionEdge {
   readonly source: AnyStateNode
   /** Undefined: the transition has no target. */
   readonly target: readonly AnyStateNode[] | undefined
   readonly reenter: boolean
 }
 
-export interface Transition extends Arc {
+export interface Transition extends TransitionEdge {
   /** A number that is unique within the machine; plans are found by it. */
   readonly number: number
   /** Undefined: always enabled. */
@@ -23,9 +23,9 @@ export interface Transition extends Arc {
   readonly guardName: string | undefined
   readonly ops: readonly Op[]
   /** Whether it has a target or actions. A transition without either forbids its event. */
-  readonly does: boolean
+  readonly hasEffect: boolean
   /** Whether its result may depend on the value of a history state. */
-  readonly recalls: boolean
+  readonly usesHistory: boolean
   /** An array with only this transition, to avoid allocating one for each selection. */
   readonly alone: readonly Transition[]
 }

@@ -1,9 +1,9 @@
 /**
- * Exports a definition's machine as a Mermaid `stateDiagram-v2`, for READMEs and pull requests.
+ * Exports a definition's machine as a Mermaid `stateDiagram-v2`, or as code that Stately Studio imports.
  *
- * States are nested and parallel as in the machine; a transition is labelled `EVENT [guard] / actions`. Transitions without a target,
- * invocations, entry and exit actions are written in the state's box; if the state has children, in a note, because Mermaid draws no text in
- * such a box. All states are declared before any transition, because Mermaid puts a state where it is first named.
+ * In Mermaid, a transition is labeled `EVENT [guard] / actions`. Transitions without a target, invocations, entry and exit
+ * actions are written in the state's box; if the state has children, in a note, because Mermaid draws no text in such a box.
+ * All states are declared before any transition, because Mermaid puts a state where it is first named.
  */
 
 import type { AnyStateMachine } from 'xstate'
@@ -15,7 +15,7 @@ import { type GraphState, type GraphTransition, graphView } from './graph-view.j
 
 /** @throws SetupError `InvalidDefinition` for a store, which has no states. */
 export function toMermaid(definition: Definition): string {
-  return `${new Diagram(graphView(machineToShow(definition))).lines().join('\n')}\n`
+  return `${new Diagram(graphView(machineToExport(definition))).lines().join('\n')}\n`
 }
 
 class Diagram {
@@ -39,7 +39,7 @@ class Diagram {
     return [
       'stateDiagram-v2',
       ...indented(this.#declare(this.#root)),
-      ...indented(states.flatMap(state => this.#remarks(state))),
+      ...indented(states.flatMap(state => this.#annotations(state))),
       ...indented(states.flatMap(state => state.transitions.flatMap(one => this.#arrows(state, one)))),
     ]
   }
@@ -51,8 +51,8 @@ class Diagram {
   /** The declaration of a state and its descendants. */
   #declare(state: GraphState): string[] {
     const name = this.#name(state.id)
-    const shown = state.type === 'history' ? (state.isDeepHistory ? 'H*' : 'H') : state.key
-    const head = `state "${escaped(shown)}" as ${name}`
+    const title = state.type === 'history' ? (state.isDeepHistory ? 'H*' : 'H') : state.key
+    const head = `state "${escaped(title)}" as ${name}`
     if (state.children.length === 0) return [head]
     const regions = state.children.map(child => this.#declare(child))
     const inside =
@@ -69,17 +69,17 @@ class Diagram {
   }
 
   /** What a state does without being left. */
-  #remarks(state: GraphState): string[] {
-    const remarks = [
+  #annotations(state: GraphState): string[] {
+    const annotations = [
       ...state.entry.map(action => `entry / ${action}`),
       ...state.invokes.map(src => `invoke ${src}`),
       ...state.transitions.filter(one => one.targets.length === 0).map(labelOf),
       ...state.exit.map(action => `exit / ${action}`),
     ].map(escaped)
-    if (remarks.length === 0) return []
+    if (annotations.length === 0) return []
     const name = this.#name(state.id)
-    if (state.children.length === 0) return remarks.map(remark => `${name} : ${remark}`)
-    return [`note right of ${name}`, ...indented(remarks), 'end note']
+    if (state.children.length === 0) return annotations.map(annotation => `${name} : ${annotation}`)
+    return [`note right of ${name}`, ...indented(annotations), 'end note']
   }
 
   #arrows(state: GraphState, transition: GraphTransition): string[] {
@@ -110,12 +110,12 @@ function indented(lines: readonly string[]): string[] {
   return lines.map(line => `  ${line}`)
 }
 
-// Exports a definition's machine as text for *Import from code* in Stately Studio, which any XState 5 can read too: one `createMachine` call
-// with plain JSON. Actions, guards, delays and actors are only named; their code is not exported.
-
-/** @throws SetupError `InvalidDefinition` for a store, which has no states. */
+/**
+ * One `createMachine` call with plain JSON, for *Import from code* in Stately Studio. Actions, guards, delays and actors are only named.
+ * @throws SetupError `InvalidDefinition` for a store, which has no states.
+ */
 export function toStately(definition: Definition): string {
-  const config = JSON.stringify(configView(machineToShow(definition)), null, 2)
+  const config = JSON.stringify(configView(machineToExport(definition)), null, 2)
   return [
     "import { createMachine } from 'xstate'",
     '',
@@ -133,10 +133,8 @@ function identifier(type: string): string {
   return /^[A-Za-z]/.test(joined) ? joined : `the${joined}`
 }
 
-// The machine of a definition, for exports that can only draw machines.
-
 /** @throws SetupError `InvalidDefinition` for a store, which has no states. */
-function machineToShow(definition: Definition): AnyStateMachine {
+function machineToExport(definition: Definition): AnyStateMachine {
   const machine = machineOf(definition[behavior].logic)
   if (machine !== undefined) return machine
   throw new SetupError(

@@ -21,7 +21,7 @@ export interface GraphState {
 }
 
 export interface GraphTransition {
-  /** What causes the transition: an event type, `after 1000 ms`, `done charge`, or an empty text for an eventless one. */
+  /** What causes the transition: an event type, `after 1000 ms`, `done charge`, or an empty string for an eventless one. */
   readonly trigger: string
   readonly guard: string | undefined
   readonly actions: readonly string[]

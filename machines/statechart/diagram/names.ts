@@ -24,18 +24,18 @@ function named(part: unknown, ownName: (part: Fields) => string | undefined): Na
   if (typeof part === 'string') return { type: part }
   if (typeof part === 'function') return { type: ownName(part as unknown as Fields) ?? functionName(part) }
   const { type, params } = part as Fields
-  const shown = plain(params)
-  return { type: String(type), ...defined({ params: shown }) }
+  const json = plain(params)
+  return { type: String(type), ...defined({ params: json }) }
 }
 
 /** The data in one of XState's own functions. */
 type Fields = Readonly<Record<string, unknown>>
 
 /** Names that a function gets from its property, such as `actions`, say nothing about it. */
-const PLACES = new Set(['', 'actions', 'entry', 'exit', 'guard', 'guards', 'anonymous'])
+const PROPERTY_NAMES = new Set(['', 'actions', 'entry', 'exit', 'guard', 'guards', 'anonymous'])
 
 function functionName(part: { readonly name: string }): string {
-  return PLACES.has(part.name) ? 'inline' : part.name
+  return PROPERTY_NAMES.has(part.name) ? 'inline' : part.name
 }
 
 /** Describes an action made by XState's creators: `assign(a, b)`, `raise(NEXT)`, `sendTo(child, GO)`. */
@@ -44,26 +44,26 @@ function builtinName(action: Fields): string | undefined {
   if (typeof type !== 'string' || !type.startsWith('xstate.')) return undefined
   const kind = type.slice('xstate.'.length)
   const eventName = (event as Fields | undefined)?.type
-  const said = (...parts: unknown[]) => {
+  const label = (...parts: unknown[]) => {
     const known = parts.filter(part => typeof part === 'string' || typeof part === 'number')
     const later = typeof delay === 'string' || typeof delay === 'number' ? ` after ${delay}` : ''
     return `${kind}${known.length === 0 ? '' : `(${known.join(', ')})`}${later}`
   }
   switch (kind) {
     case 'assign':
-      return typeof action.assignment === 'object' ? said(...Object.keys(action.assignment as object)) : kind
+      return typeof action.assignment === 'object' ? label(...Object.keys(action.assignment as object)) : kind
     case 'sendTo':
       return action.to === '#_parent'
-        ? `sendParent${said(eventName).slice(kind.length)}`
-        : said(action.to, eventName)
+        ? `sendParent${label(eventName).slice(kind.length)}`
+        : label(action.to, eventName)
     case 'spawnChild':
-      return said(action.src, id)
+      return label(action.src, id)
     case 'cancel':
-      return said(action.sendId)
+      return label(action.sendId)
     case 'stopChild':
-      return said(action.actorRef)
+      return label(action.actorRef)
     default:
-      return said(eventName)
+      return label(eventName)
   }
 }
 

@@ -12,7 +12,7 @@ import type { AnyStateNode, OpenSnapshot } from './types.js'
  * Sorts the nodes of a fresh snapshot and updates its value and tags, in place.
  * @throws Error when the active states are not a legal configuration.
  */
-export function settleConfiguration(snapshot: OpenSnapshot): void {
+export function normalizeConfiguration(snapshot: OpenSnapshot): void {
   const nodes = snapshot._nodes
   nodes.sort((one, other) => one.order - other.order)
   const { root } = snapshot.machine

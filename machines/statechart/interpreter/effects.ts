@@ -3,7 +3,7 @@
  * sent to it, although XState lists entry actions before invocations. A child that is started and stopped within one
  * macrostep is left out, since XState would not have started it either.
  *
- * Runs no user code; custom actions are wrapped and run after the commit.
+ * Runs no user code. Custom actions run after the commit, with copies of their arguments, so they cannot change the state.
  */
 
 import { ownCopy } from '../../../actors/codec/own-copy.js'
@@ -24,7 +24,7 @@ import type { StepSystem } from './system.js'
 import type { ListedAction, SpawnedActor } from './types.js'
 
 /** The data of the machine and the step that is needed to convert actions. */
-export interface Workshop {
+export interface EffectContext {
   readonly machineId: string
   readonly self: Address
   readonly system: StepSystem
@@ -41,26 +41,28 @@ export interface Workshop {
 interface Draft {
   readonly effect: Effect
   /** The new child that the effect starts. */
-  readonly birth?: SpawnedActor
+  readonly spawn?: SpawnedActor
   /** The new child that the effect sends to. */
-  readonly towards?: SpawnedActor
+  readonly recipient?: SpawnedActor
 }
 
-/** The effects of the step, from the actions that `workshop.system` recorded. */
-export function effectsOf(workshop: Workshop): Effect[] {
-  const { noted } = workshop.system
+/** The effects of the step, from the actions that `context.system` recorded. */
+export function effectsOf(context: EffectContext): Effect[] {
+  const { recorded } = context.system
   const stoppedBeforeStart: SpawnedActor[] = []
   const drafts: Draft[] = []
-  let births = 0
-  for (const each of noted) {
+  let spawns = 0
+  for (const each of recorded) {
     const draft =
-      each.kind === 'birth' ? birth(workshop, each.actor) : drafted(workshop, each.action, stoppedBeforeStart)
+      each.kind === 'spawn'
+        ? spawnDraft(context, each.actor)
+        : draftOf(context, each.action, stoppedBeforeStart)
     if (draft === undefined) continue
-    if (draft.birth !== undefined) births++
+    if (draft.spawn !== undefined) spawns++
     drafts.push(draft)
   }
-  if (births > 0 && !isArranged(drafts, stoppedBeforeStart, workshop.children))
-    return arranged(drafts, stoppedBeforeStart, workshop.children, workshop.epochs)
+  if (spawns > 0 && !isArranged(drafts, stoppedBeforeStart, context.children))
+    return arranged(drafts, stoppedBeforeStart, context.children, context.epochs)
   return drafts.map(draft => draft.effect)
 }
 
@@ -75,27 +77,27 @@ function isArranged(
 ): boolean {
   if (stoppedBeforeStart.length > 0 || drafts.length > SEARCHED_MAX) return false
   for (let at = 0; at < drafts.length; at++) {
-    const { effect, birth, towards } = drafts[at]!
-    if (towards !== undefined) return false
+    const { effect, spawn, recipient } = drafts[at]!
+    if (recipient !== undefined) return false
     const isStop = effect.type === 'stop'
-    if (birth === undefined && !isStop) continue
-    const id = birth === undefined ? (effect as { id: string }).id : birth.id
+    if (spawn === undefined && !isStop) continue
+    const id = spawn === undefined ? (effect as { id: string }).id : spawn.id
     // A stopped child must have existed before the step and a started one must not, and each id may occur only once.
-    if (Object.hasOwn(children, id) !== isStop || speaksOf(id, drafts, at)) return false
+    if (Object.hasOwn(children, id) !== isStop || startsOrStops(id, drafts, at)) return false
   }
   return true
 }
 
-type Children = Workshop['children']
+type Children = EffectContext['children']
 
 /** Above this number of effects, they are always arranged, which takes linear time. */
 const SEARCHED_MAX = 32
 
 /** Whether one of the first `end` effects starts or stops a child with that id. */
-function speaksOf(id: string, drafts: readonly Draft[], end: number): boolean {
+function startsOrStops(id: string, drafts: readonly Draft[], end: number): boolean {
   for (let at = 0; at < end; at++) {
-    const { effect, birth } = drafts[at]!
-    if ((birth !== undefined || effect.type === 'stop') && (effect as { id: string }).id === id) return true
+    const { effect, spawn } = drafts[at]!
+    if ((spawn !== undefined || effect.type === 'stop') && (effect as { id: string }).id === id) return true
   }
   return false
 }
@@ -112,39 +114,39 @@ function arranged(
 ): Effect[] {
   const areNumbered = epochs !== undefined
   const areSorted = epochs?.areSentAfterSpawns() === true
-  const dead = new Set(stoppedBeforeStart)
-  const unborn = new Map<SpawnedActor, Draft>()
-  for (const draft of drafts) if (draft.birth !== undefined) unborn.set(draft.birth, draft)
-  const living = new LivingIds(children)
+  const stopped = new Set(stoppedBeforeStart)
+  const unstarted = new Map<SpawnedActor, Draft>()
+  for (const draft of drafts) if (draft.spawn !== undefined) unstarted.set(draft.spawn, draft)
+  const used = new UsedIds(children)
   /** Ids taken over by a new child in this step. An existing reference still means the previous child. */
-  const heirs = new Set<string>()
+  const reusedIds = new Set<string>()
   const effects: Effect[] = []
-  for (const { effect, birth, towards } of areSorted ? sentAfterBirths(drafts) : drafts) {
-    const child = birth ?? towards
+  for (const { effect, spawn, recipient } of areSorted ? sendsAfterSpawns(drafts) : drafts) {
+    const child = spawn ?? recipient
     // A delayed event does not need the child yet, so it stays in the order of the timers.
-    const isLater = areSorted && birth === undefined && effect.type === 'timer'
-    const due = child === undefined || isLater ? undefined : unborn.get(child)
+    const isLater = areSorted && spawn === undefined && effect.type === 'timer'
+    const due = child === undefined || isLater ? undefined : unstarted.get(child)
     if (child !== undefined && due !== undefined) {
-      unborn.delete(child)
+      unstarted.delete(child)
       // XState would leave the previous child running without an id. Here the new child replaces it.
-      if (living.remove(child.id)) {
+      if (used.remove(child.id)) {
         effects.push({ type: 'stop', id: child.id })
-        if (areNumbered) heirs.add(child.id)
+        if (areNumbered) reusedIds.add(child.id)
       }
-      if (!dead.has(child)) {
+      if (!stopped.has(child)) {
         effects.push(due.effect)
-        living.add(child.id)
+        used.add(child.id)
       }
     }
     if (effect.type === 'stop') {
-      if (!heirs.has(effect.id) && living.remove(effect.id)) effects.push(effect)
-    } else if (birth === undefined && (child === undefined || !dead.has(child))) effects.push(effect)
+      if (!reusedIds.has(effect.id) && used.remove(effect.id)) effects.push(effect)
+    } else if (spawn === undefined && (child === undefined || !stopped.has(child))) effects.push(effect)
   }
   return effects
 }
 
 /** The ids in use while effects are arranged. Stores only the changes, since there may be thousands of children. */
-class LivingIds {
+class UsedIds {
   readonly #before: Children
   readonly #changed = new Map<string, boolean>()
 
@@ -164,60 +166,60 @@ class LivingIds {
   }
 }
 
-/** Moves sends to a new child after its start, as XState does, instead of moving the start forwards. */
-function sentAfterBirths(drafts: readonly Draft[]): readonly Draft[] {
+/** Moves sends to a new child after its start, as XState does, instead of moving the start forward. */
+function sendsAfterSpawns(drafts: readonly Draft[]): readonly Draft[] {
   const waiting = new Map<SpawnedActor, Draft[]>()
-  for (const { birth } of drafts) if (birth !== undefined) waiting.set(birth, [])
+  for (const { spawn } of drafts) if (spawn !== undefined) waiting.set(spawn, [])
   const ordered: Draft[] = []
   for (const draft of drafts) {
-    const { effect, birth, towards } = draft
-    const queue = towards === undefined || effect.type === 'timer' ? undefined : waiting.get(towards)
+    const { effect, spawn, recipient } = draft
+    const queue = recipient === undefined || effect.type === 'timer' ? undefined : waiting.get(recipient)
     if (queue === undefined) ordered.push(draft)
     else queue.push(draft)
-    if (birth === undefined) continue
-    for (const sent of waiting.get(birth)!) ordered.push(sent)
-    waiting.delete(birth)
+    if (spawn === undefined) continue
+    for (const sent of waiting.get(spawn)!) ordered.push(sent)
+    waiting.delete(spawn)
   }
   return ordered
 }
 
-function birth(workshop: Workshop, actor: SpawnedActor): Draft {
+function spawnDraft(context: EffectContext, actor: SpawnedActor): Draft {
   const { id } = actor
   const src = actor.src as string
-  const input = workshop.release(actor.options.input)
-  const { epochs } = workshop
+  const input = context.release(actor.options.input)
+  const { epochs } = context
   const numbered = epochs === undefined ? undefined : { epoch: epochs.of(actor) }
-  if (workshop.isTask(src)) return { birth: actor, effect: { type: 'invoke', id, src, input, ...numbered } }
+  if (context.isTask(src)) return { spawn: actor, effect: { type: 'invoke', id, src, input, ...numbered } }
   const syncSnapshot = actor._syncSnapshot ?? false
-  return { birth: actor, effect: { type: 'spawn', id, src, input, syncSnapshot, ...numbered } }
+  return { spawn: actor, effect: { type: 'spawn', id, src, input, syncSnapshot, ...numbered } }
 }
 
-function drafted(
-  workshop: Workshop,
+function draftOf(
+  context: EffectContext,
   action: ListedAction,
   stoppedBeforeStart: SpawnedActor[],
 ): Draft | undefined {
   switch (action.type) {
     case 'xstate.spawnChild':
-      return checkSpawn(workshop, action.params as SpawnParams)
+      return checkSpawn(context, action.params as SpawnParams)
     case 'xstate.stopChild':
-      return stop(workshop, action.params as SpawnedActor | Reference | undefined, stoppedBeforeStart)
+      return stop(context, action.params as SpawnedActor | Reference | undefined, stoppedBeforeStart)
     case 'xstate.raise':
-      return raised(workshop, action.params as RaiseParams)
+      return raised(context, action.params as RaiseParams)
     case 'xstate.sendTo':
-      return sent(workshop, action.params as SendParams)
+      return sent(context, action.params as SendParams)
     case 'xstate.cancel':
       return { effect: { type: 'cancel', id: (action.params as { sendId: string }).sendId } }
     case 'xstate.emit':
       return {
-        effect: { type: 'publish', event: checkEvent(workshop, 'emit', (action.params as SendParams).event) },
+        effect: { type: 'publish', event: checkEvent(context, 'emit', (action.params as SendParams).event) },
       }
     case 'xstate.log':
       return {
-        effect: { type: 'log', ...workshop.release(action.params as { value: unknown; label?: string }) },
+        effect: { type: 'log', ...context.release(action.params as { value: unknown; label?: string }) },
       }
     default:
-      return custom(workshop, action)
+      return custom(context, action)
   }
 }
 
@@ -228,7 +230,7 @@ interface SpawnParams {
 }
 
 /** The start was recorded when XState created the child; this action only shows its source. */
-function checkSpawn({ machineId }: Workshop, { id, src, actorRef }: SpawnParams): undefined {
+function checkSpawn({ machineId }: EffectContext, { id, src, actorRef }: SpawnParams): undefined {
   if (actorRef === undefined)
     throw new Error(
       `machine '${machineId}' spawns '${String(src)}', which is not among its actors: add it to setup({ actors })`,
@@ -240,7 +242,7 @@ function checkSpawn({ machineId }: Workshop, { id, src, actorRef }: SpawnParams)
 }
 
 function stop(
-  workshop: Workshop,
+  context: EffectContext,
   child: SpawnedActor | Reference | undefined,
   stoppedBeforeStart: SpawnedActor[],
 ): Draft | undefined {
@@ -249,17 +251,17 @@ function stop(
     stoppedBeforeStart.push(child)
     return undefined
   }
-  const id = child instanceof ChildReference ? child.id : childIdUnder(workshop.self, child)
+  const id = child instanceof ChildReference ? child.id : childIdUnder(context.self, child)
   if (id === undefined)
     throw new Error(
-      `${workshop.self} cannot stop ${child.address}: stopChild works on the machine's own children`,
+      `${context.self} cannot stop ${child.address}: stopChild works on the machine's own children`,
     )
-  if (isGone(workshop, id, child)) return undefined
+  if (isGone(context, id, child)) return undefined
   return { effect: { type: 'stop', id } }
 }
 
 /** Whether the reference names a child whose id now belongs to another one. */
-function isGone({ children }: Workshop, id: string, { instance }: Reference): boolean {
+function isGone({ children }: EffectContext, id: string, { instance }: Reference): boolean {
   const current = Object.hasOwn(children, id) ? (children[id] as ChildReference) : undefined
   return instance !== undefined && current !== undefined && current.instance !== instance
 }
@@ -270,38 +272,38 @@ interface RaiseParams {
   readonly delay: number | undefined
 }
 
-function raised(workshop: Workshop, { event, id, delay }: RaiseParams): Draft | undefined {
+function raised(context: EffectContext, { event, id, delay }: RaiseParams): Draft | undefined {
   if (typeof delay !== 'number') {
     // XState has already processed an event without a delay. For `after`, this means that the delay was invalid.
     if (event.type.startsWith('xstate.after.'))
       throw new Error(
-        `machine '${workshop.machineId}': the delay of '${event.type}' is ${String(delay)}, expected milliseconds`,
+        `machine '${context.machineId}': the delay of '${event.type}' is ${String(delay)}, expected milliseconds`,
       )
     return undefined
   }
-  return { effect: timer(workshop, id, delay, checkEvent(workshop, 'raise', event)) }
+  return { effect: timer(context, id, delay, checkEvent(context, 'raise', event)) }
 }
 
 interface SendParams extends RaiseParams {
   readonly to: unknown
 }
 
-function sent(workshop: Workshop, { to, event: sentEvent, id, delay }: SendParams): Draft | undefined {
-  const target = targetOf(workshop, to)
+function sent(context: EffectContext, { to, event: sentEvent, id, delay }: SendParams): Draft | undefined {
+  const target = targetOf(context, to)
   if (target === undefined) return undefined
-  const { address, instance, towards } = target
-  const event = checkEvent(workshop, 'sendTo', sentEvent)
-  if (isReservedType(event.type) && address !== workshop.self)
+  const { address, instance, recipient } = target
+  const event = checkEvent(context, 'sendTo', sentEvent)
+  if (isReservedType(event.type) && address !== context.self)
     throw new Error(
-      `machine '${workshop.machineId}' sends '${event.type}' to ${address}: that type is reserved`,
+      `machine '${context.machineId}' sends '${event.type}' to ${address}: that type is reserved`,
     )
-  const born = towards === undefined ? {} : { towards }
+  const toSpawned = recipient === undefined ? {} : { recipient }
   if (delay === undefined)
-    return { ...born, effect: addressed({ type: 'send', to: address, event }, instance) }
-  const set = timer(workshop, id, delay, event)
-  if (address === workshop.self && (instance === undefined || to instanceof SelfReference))
-    return { ...born, effect: set }
-  return { ...born, effect: addressed({ ...set, to: address }, instance) }
+    return { ...toSpawned, effect: addressed({ type: 'send', to: address, event }, instance) }
+  const set = timer(context, id, delay, event)
+  if (address === context.self && (instance === undefined || to instanceof SelfReference))
+    return { ...toSpawned, effect: set }
+  return { ...toSpawned, effect: addressed({ ...set, to: address }, instance) }
 }
 
 type Addressed = Extract<Effect, { type: 'send' | 'timer' }>
@@ -313,52 +315,52 @@ function addressed(effect: Addressed, instance: InstanceId | undefined): Effect 
 interface Target {
   readonly address: Address
   readonly instance: InstanceId | undefined
-  readonly towards?: SpawnedActor
+  readonly recipient?: SpawnedActor
 }
 
 /** The target of a send; undefined for a running activity, which receives no events. */
-function targetOf(workshop: Workshop, to: unknown): Target | undefined {
+function targetOf(context: EffectContext, to: unknown): Target | undefined {
   if (to instanceof Reference) {
-    const isActivity = to instanceof ChildReference && to.src !== undefined && workshop.isTask(to.src)
+    const isActivity = to instanceof ChildReference && to.src !== undefined && context.isTask(to.src)
     return isActivity ? undefined : { address: to.address, instance: to.instance }
   }
-  if (workshop.system.isBorn(to)) {
-    if (workshop.isTask(to.src as string)) return undefined
-    const instance = workshop.epochs?.instanceOf(to)
-    return { address: childAddressOf(workshop.self, to.id), instance, towards: to }
+  if (context.system.isSpawned(to)) {
+    if (context.isTask(to.src as string)) return undefined
+    const instance = context.epochs?.instanceOf(to)
+    return { address: childAddressOf(context.self, to.id), instance, recipient: to }
   }
   throw new Error(
-    `machine '${workshop.machineId}' sends to ${typeof to === 'object' ? 'a live actor' : String(to)}: expected self, a child, or ref(type, key)`,
+    `machine '${context.machineId}' sends to ${typeof to === 'object' ? 'a live actor' : String(to)}: expected self, a child, or ref(type, key)`,
   )
 }
 
 function timer(
-  workshop: Workshop,
+  context: EffectContext,
   id: string | undefined,
   delay: number,
   event: ActorEvent,
 ): Extract<Effect, { type: 'timer' }> {
   if (!Number.isFinite(delay))
     throw new Error(
-      `machine '${workshop.machineId}': the delay of '${event.type}' is ${delay}, expected milliseconds`,
+      `machine '${context.machineId}': the delay of '${event.type}' is ${delay}, expected milliseconds`,
     )
   if (id !== undefined && typeof id !== 'string')
     throw new Error(
-      `machine '${workshop.machineId}': the id of the delayed '${event.type}' is a ${typeof id}, expected a string`,
+      `machine '${context.machineId}': the id of the delayed '${event.type}' is a ${typeof id}, expected a string`,
     )
-  return { type: 'timer', id: id ?? workshop.system.mint(), delayMs: Math.max(0, delay), event }
+  return { type: 'timer', id: id ?? context.system.nextId(), delayMs: Math.max(0, delay), event }
 }
 
-function custom(workshop: Workshop, { type, info, params, exec }: ListedAction): Draft {
+function custom(context: EffectContext, { type, info, params, exec }: ListedAction): Draft {
   if (exec === undefined)
-    throw new Error(`machine '${workshop.machineId}' runs the action '${type}', which has no implementation`)
-  const { release } = workshop
+    throw new Error(`machine '${context.machineId}' runs the action '${type}', which has no implementation`)
+  const { release } = context
   const run = () => exec(ownInfo(info, release), ownParts(release(params), [info.context, info.event]))
   return { effect: { type: 'act', name: type, run } }
 }
 
 /** Checks an event and replaces new children in it by references. */
-function checkEvent({ machineId, release }: Workshop, action: string, event: unknown): ActorEvent {
+function checkEvent({ machineId, release }: EffectContext, action: string, event: unknown): ActorEvent {
   const type = (event as ActorEvent | undefined)?.type
   if (typeof event !== 'object' || typeof type !== 'string')
     throw new Error(
@@ -366,8 +368,6 @@ function checkEvent({ machineId, release }: Workshop, action: string, event: unk
     )
   return release(event as ActorEvent)
 }
-
-// Copies the arguments of a custom action, which runs after the commit and must not change the actor's state.
 
 /** Context and event are copied on first access, since most actions use little of them. */
 function ownInfo(info: ListedAction['info'], release: Release): ListedAction['info'] {

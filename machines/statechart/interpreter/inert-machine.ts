@@ -1,7 +1,7 @@
 /**
- * A copy of a machine that only computes transitions: its children are stand-ins, its microsteps are bounded, each actor
- * gets its own copy of a static context, and unknown event types use no memory. The rest of the user's config and
- * implementations is unchanged.
+ * A copy of a machine that only computes transitions. Invoked and spawned logic is replaced by stand-ins, so XState creates
+ * a child without running its code. Microsteps are bounded, each actor gets its own copy of a static context, and unknown
+ * event types use no memory. The rest of the user's config and implementations is unchanged.
  */
 import { type AnyActorLogic, StateMachine } from 'xstate'
 import { normalize } from '../../../actors/codec/codec.js'
@@ -33,7 +33,7 @@ export function inertMachine(original: AnyStateMachine): InertMachine {
     ...original.implementations,
     actors: actors as never,
   })
-  for (const node of statesById(machine).values()) forgetStrangers(node)
+  for (const node of statesById(machine).values()) skipCacheForUnknownTypes(node)
   return { machine, logics }
 }
 
@@ -78,16 +78,13 @@ function microstepsMax(machine: AnyStateMachine): number {
  * A state node caches its candidate transitions for every event type it ever gets. Event types that no transition names are
  * looked up through a temporary object that inherits from the node, so that the cache does not grow.
  */
-function forgetStrangers(state: AnyStateNode): void {
+function skipCacheForUnknownTypes(state: AnyStateNode): void {
   const node = state as AnyStateNode & SelectingNode
   const select = node.next
   const { transitions } = node
   node.next = (snapshot, event) =>
     select.call(transitions.has(event.type) ? node : Object.create(node), snapshot, event)
 }
-
-// Replaces the logic that a machine invokes or spawns. It has no initial state to compute and nothing to run, so XState
-// creates a child without running its code.
 
 const standIns = new WeakSet<object>()
 const nothing = Object.freeze({ status: 'active', output: undefined, error: undefined })

@@ -1,6 +1,6 @@
 /**
- * References to the machine itself and to its children while XState computes a step. They are data with an address, without
- * a running actor, and are stored as plain references.
+ * References to the machine itself and to its children while XState computes a step, and their replacement within values.
+ * A reference is an address without a running actor, and is stored as a plain `Reference`.
  */
 
 import { limits } from '../../../actors/limits/limits.js'
@@ -110,12 +110,10 @@ export function childIdUnder(parent: Address, reference: Reference): string | un
   return childIdOf(reference.address)
 }
 
-// Replaces live actors from `spawn()` by references, wherever user code stored them: in the context, an event or an input.
-// Copies only the objects that it changes.
-
 /** Returns the replacement for a value; undefined to keep it. */
 export type Replacement = (value: object) => object | undefined
 
+/** Replaces objects at any depth of a value, such as live actors from `spawn()`. Copies only the containers that change. */
 export function replaceReferences<Value>(value: Value, replacement: Replacement): Value {
   return replaced(value, replacement, 0) as Value
 }

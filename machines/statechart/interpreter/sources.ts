@@ -18,15 +18,15 @@ interface Refusal {
 const refusals: Readonly<Record<string, Refusal>> = {
   callback: {
     what: 'a callback',
-    instead: 'use activity() (emit and heartbeat while it runs), or let the outside send events to the actor',
+    instead: 'use activity() (emit and heartbeat while it runs), or send events to the actor from a client',
   },
   observable: {
     what: 'an observable',
-    instead: 'use activity() to read a source, or let the outside send each value as an event',
+    instead: 'use activity() to read a source, or send each value as an event from a client',
   },
 }
 
-const stranger: Refusal = {
+const unknownLogic: Refusal = {
   what: 'logic of an unknown kind',
   instead: 'use activity(), asks(), each(), a machine, fromTransition, or the machine of a store definition',
 }
@@ -53,10 +53,10 @@ export function sourceOf(
   const kind = kindOf(logic)
   if (kind === 'transition')
     return { kind: 'child', logic: transitionLogic(logic as LogicShape) as ActorLogic }
-  const { what, instead } = refusals[kind] ?? stranger
+  const { what, instead } = refusals[kind] ?? unknownLogic
   throw new SetupError(
     'InvalidDefinition',
-    `machine '${machineId}': actor '${src}' is ${what}, which cannot outlive its process: ${instead}`,
+    `machine '${machineId}': actor '${src}' is ${what}, which cannot be restored after a restart: ${instead}`,
     { machine: machineId, src, kind },
   )
 }

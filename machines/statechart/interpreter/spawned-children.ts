@@ -1,6 +1,6 @@
 /**
- * Assigns the epochs of the children and invocations that a step starts, so that references can name a specific child
- * before the engine has applied the effects.
+ * The children and invocations that a step starts. Assigns their epochs, so that references can name a specific child before
+ * the engine has applied the effects, and replaces their temporary objects by references at the end of the step.
  */
 
 import { setOwn } from '../../../actors/codec/special.js'
@@ -9,30 +9,30 @@ import { mayUse } from '../../../actors/model/formats.js'
 import type { StepContext } from '../../../actors/model/logic.js'
 import { childInstance } from '../../../actors/model/record.js'
 import { ChildReference, replaceReferences } from './references.js'
-import { type Noted, SpawnList } from './system.js'
+import { type Recorded, SpawnList } from './system.js'
 import { home, type OpenSnapshot, type SpawnedActor } from './types.js'
 
 /** The instance id of a child started in this step; undefined where references contain only an address. */
 export type InstanceOf = (actor: SpawnedActor) => InstanceId | undefined
 
 export class SpawnEpochs {
-  readonly #births: SpawnList
+  readonly #spawns: SpawnList
   readonly #incarnation: number
   /** The last epoch assigned before the step. */
   readonly #before: number
 
-  /** Whether sends to a new child come after its start, as in XState. Before format 3, the start was moved forwards. */
+  /** Whether sends to a new child come after its start, as in XState. Before format 3, the start was moved forward. */
   readonly areSentAfterSpawns: () => boolean
 
-  constructor(births: SpawnList, incarnation: number, before: number, areSentAfterSpawns: () => boolean) {
+  constructor(spawns: SpawnList, incarnation: number, before: number, areSentAfterSpawns: () => boolean) {
     this.areSentAfterSpawns = areSentAfterSpawns
-    this.#births = births
+    this.#spawns = spawns
     this.#incarnation = incarnation
     this.#before = before
   }
 
   of(actor: SpawnedActor): number {
-    return this.#before + this.#births.indexOf(actor) + 1
+    return this.#before + this.#spawns.indexOf(actor) + 1
   }
 
   instanceOf: InstanceOf = actor => childInstance(this.#incarnation, this.of(actor))
@@ -43,39 +43,37 @@ export class SpawnEpochs {
  * and activities receive no events.
  */
 export function spawnEpochs(
-  noted: readonly Noted[],
+  recorded: readonly Recorded[],
   context: StepContext,
   isTask: (src: string) => boolean,
 ): SpawnEpochs | undefined {
   const { incarnation, epoch } = context
   if (incarnation === undefined || epoch === undefined) return undefined
-  if (!noted.some(each => each.kind === 'birth')) return undefined
-  if (!hasChild(noted, isTask) && isKnownByName(noted)) return undefined
+  if (!recorded.some(each => each.kind === 'spawn')) return undefined
+  if (!hasChild(recorded, isTask) && isKnownByName(recorded)) return undefined
   if (!mayUse(context, 2)) return undefined
-  const actors = noted.flatMap(each => (each.kind === 'birth' ? [each.actor] : []))
+  const actors = recorded.flatMap(each => (each.kind === 'spawn' ? [each.actor] : []))
   return new SpawnEpochs(new SpawnList(actors), incarnation, epoch, () => mayUse(context, 3))
 }
 
 const unnumbered: InstanceOf = () => undefined
 
-function hasChild(noted: readonly Noted[], isTask: (src: string) => boolean): boolean {
-  return noted.some(each => each.kind === 'birth' && !isTask(each.actor.src as string))
+function hasChild(recorded: readonly Recorded[], isTask: (src: string) => boolean): boolean {
+  return recorded.some(each => each.kind === 'spawn' && !isTask(each.actor.src as string))
 }
 
 /**
  * Whether all new children were invoked, or spawned by an action that names them, so that user code has no reference to
  * them.
  */
-function isKnownByName(noted: readonly Noted[]): boolean {
+function isKnownByName(recorded: readonly Recorded[]): boolean {
   let unnamed = 0
-  for (const each of noted)
-    if (each.kind === 'birth') unnamed++
+  for (const each of recorded)
+    if (each.kind === 'spawn') unnamed++
     else if (each.action.type === 'xstate.spawnChild')
       if ((each.action.params as { actorRef: unknown }).actorRef !== undefined) unnamed--
   return unnamed === 0
 }
-
-// Replaces the temporary objects for new children by references at the end of a step.
 
 /** Replaces new children, which user code may hold, by references. */
 export type Release = <Value>(value: Value) => Value
@@ -87,18 +85,18 @@ export const unchanged: Release = value => value
  * values in effects.
  */
 export function resolveSpawnedChildren(
-  noted: readonly Noted[],
+  recorded: readonly Recorded[],
   before: OpenSnapshot | undefined,
   next: OpenSnapshot,
   self: Address,
   instanceOf: InstanceOf = unnumbered,
 ): Release {
-  const newborns = newbornsOf(noted, self, instanceOf)
-  if (newborns !== undefined || before?.[home] !== undefined) next[home] = self
-  if (newborns !== undefined) nameChildren(next.children, newborns)
+  const spawned = spawnedChildrenOf(recorded, self, instanceOf)
+  if (spawned !== undefined || before?.[home] !== undefined) next[home] = self
+  if (spawned !== undefined) nameChildren(next.children, spawned)
   if (next.status !== 'active') next.children = {}
-  if (newborns === undefined || isKnownByName(noted)) return unchanged
-  const release: Release = value => replaceReferences(value, found => referenceTo(newborns, found))
+  if (spawned === undefined || isKnownByName(recorded)) return unchanged
+  const release: Release = value => replaceReferences(value, found => referenceTo(spawned, found))
   next.context = release(next.context)
   next.output = release(next.output)
   return release
@@ -106,19 +104,19 @@ export function resolveSpawnedChildren(
 
 /** The children started by the step, each with its reference. */
 interface SpawnedChildren {
-  readonly births: SpawnList
+  readonly spawns: SpawnList
   readonly references: readonly ChildReference[]
 }
 
 /** Undefined when there are none. */
-function newbornsOf(
-  noted: readonly Noted[],
+function spawnedChildrenOf(
+  recorded: readonly Recorded[],
   self: Address,
   instanceOf: InstanceOf,
 ): SpawnedChildren | undefined {
   let actors: SpawnedActor[] | undefined
-  for (const each of noted) {
-    if (each.kind !== 'birth') continue
+  for (const each of recorded) {
+    if (each.kind !== 'spawn') continue
     if (actors === undefined) actors = [each.actor]
     else actors.push(each.actor)
   }
@@ -126,26 +124,26 @@ function newbornsOf(
   const references = actors.map(
     actor => new ChildReference(self, actor.id, String(actor.src), instanceOf(actor)),
   )
-  return { births: new SpawnList(actors), references }
+  return { spawns: new SpawnList(actors), references }
 }
 
-function referenceTo({ births, references }: SpawnedChildren, found: unknown): ChildReference | undefined {
-  const at = births.indexOf(found)
+function referenceTo({ spawns, references }: SpawnedChildren, found: unknown): ChildReference | undefined {
+  const at = spawns.indexOf(found)
   return at === -1 ? undefined : references[at]
 }
 
 /** Changes the object in place: it was made in this step and is not shared yet. */
-function nameChildren(children: Record<string, unknown>, newborns: SpawnedChildren): void {
-  const { births, references } = newborns
+function nameChildren(children: Record<string, unknown>, spawned: SpawnedChildren): void {
+  const { spawns, references } = spawned
   let isComplete = true
-  for (const [index, actor] of births.actors.entries())
+  for (const [index, actor] of spawns.actors.entries())
     if (Object.hasOwn(children, actor.id) && children[actor.id] === actor)
       setOwn(children, actor.id, references[index])
     else isComplete = false
   if (isComplete) return
   // Removes children that were stopped in the same step. A child spawned without an id has another key than its own id.
   for (const id in children) {
-    const reference = referenceTo(newborns, children[id])
+    const reference = referenceTo(spawned, children[id])
     if (reference !== undefined) setOwn(children, id, reference)
   }
 }

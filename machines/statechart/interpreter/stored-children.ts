@@ -10,11 +10,11 @@ type Children = OpenSnapshot['children']
 export type StoredChild = readonly [id: string, src: string | undefined, instance?: string]
 
 /** Below this number, encoding is faster than the cache. */
-const KEPT_MIN = 64
+const CACHED_CHILDREN_MIN = 64
 /** Nesting levels of a child's entry. */
 const LEVELS = 2
 
-export interface Many {
+export interface EncodedChildren {
   readonly count: number
   /** The encoded children without the header of the list. */
   readonly items: Buffer
@@ -25,13 +25,13 @@ interface Origin {
   readonly added: readonly string[]
 }
 
-const kept = new WeakMap<Children, Many>()
+const cache = new WeakMap<Children, EncodedChildren>()
 const origins = new WeakMap<Children, Origin>()
 const writer = plainWriter()
 
 /** Records that `children` are those of `before` followed by `added`. */
-export function noteAdded(children: Children, before: Children, added: readonly string[]): void {
-  if (kept.has(before)) origins.set(children, { before, added })
+export function recordAdded(children: Children, before: Children, added: readonly string[]): void {
+  if (cache.has(before)) origins.set(children, { before, added })
 }
 
 export function storedChild(id: string, { src, instance }: ChildReference): StoredChild {
@@ -39,18 +39,18 @@ export function storedChild(id: string, { src, instance }: ChildReference): Stor
 }
 
 /** Undefined for few children, and for ids that are not plain strings. */
-export function manyAsBytes(children: Children): Many | undefined {
-  const known = kept.get(children)
+export function encodeManyChildren(children: Children): EncodedChildren | undefined {
+  const known = cache.get(children)
   if (known !== undefined) return known
   const origin = origins.get(children)
-  const before = origin && kept.get(origin.before)
+  const before = origin && cache.get(origin.before)
   const ids = before === undefined ? Object.keys(children) : origin!.added
   const count = ids.length + (before?.count ?? 0)
-  if (count < KEPT_MIN) return undefined
+  if (count < CACHED_CHILDREN_MIN) return undefined
   const items = itemsOf(children, ids, before?.items)
   if (items === undefined) return undefined
   const made = { count, items }
-  kept.set(children, made)
+  cache.set(children, made)
   origins.delete(children)
   return made
 }

@@ -9,9 +9,9 @@ import * as codec from '../../../actors/codec/codec.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { type Address, childIdOf, parentOf } from '../../../actors/model/address.js'
 import { Reference } from '../../../actors/model/reference.js'
-import { settleConfiguration } from './configuration.js'
+import { normalizeConfiguration } from './configuration.js'
 import { ChildReference, replaceReferences } from './references.js'
-import { type Many, manyAsBytes, type StoredChild, storedChild } from './stored-children.js'
+import { type EncodedChildren, encodeManyChildren, type StoredChild, storedChild } from './stored-children.js'
 import { type AnyStateMachine, type AnyStateNode, home, type OpenSnapshot, statesById } from './types.js'
 
 export interface Rest {
@@ -29,7 +29,7 @@ export interface Rest {
 export type Stored = readonly [value: unknown, context: unknown, rest?: Rest]
 
 export function encodeSnapshot(snapshot: OpenSnapshot): Uint8Array {
-  const many = hasChildren(snapshot) ? manyAsBytes(snapshot.children) : undefined
+  const many = hasChildren(snapshot) ? encodeManyChildren(snapshot.children) : undefined
   const bytes = many && encodeAround(snapshot, many)
   if (bytes !== undefined) return bytes
   const rest = restOf(snapshot)
@@ -41,14 +41,14 @@ export function encodeSnapshot(snapshot: OpenSnapshot): Uint8Array {
 /** Only the fields that exist, in a fixed order, so that equal states have equal bytes. Undefined when there are none. */
 function restOf(snapshot: OpenSnapshot): Rest | undefined {
   const { status, output, error, children, historyValue, [home]: address } = snapshot
-  const recalls = !isEmpty(historyValue)
+  const hasHistory = !isEmpty(historyValue)
   const bare = status === 'active' && output === undefined && error === undefined
-  if (bare && !recalls && address === undefined && isEmpty(children)) return undefined
+  if (bare && !hasHistory && address === undefined && isEmpty(children)) return undefined
   const rest: { -readonly [Part in keyof Rest]: Rest[Part] } = {}
   if (status !== 'active') rest.status = status
   if (output !== undefined) rest.output = output
   if (error !== undefined) rest.error = error
-  if (recalls) rest.history = historyOf(snapshot)
+  if (hasHistory) rest.history = historyOf(snapshot)
   const ids = Object.keys(children)
   if (ids.length > 0) rest.children = ids.map(id => storedChild(id, children[id] as ChildReference))
   if (address !== undefined) rest.home = address
@@ -67,7 +67,7 @@ function hasChildren(snapshot: OpenSnapshot): boolean {
 }
 
 /** Encodes these parts exactly as `codec.encode` would. Undefined if one of them is not plain data. */
-function encodeAround(snapshot: OpenSnapshot, { count, items }: Many): Uint8Array | undefined {
+function encodeAround(snapshot: OpenSnapshot, { count, items }: EncodedChildren): Uint8Array | undefined {
   const { value, context } = snapshot
   const rest = restOf({ ...snapshot, children: placeholder, [home]: snapshot[home] })!
   try {
@@ -98,7 +98,7 @@ export function decodeSnapshot(machine: AnyStateMachine, bytes: Uint8Array): Ope
   const snapshot = restoring(machine, value, () =>
     resolved(machine, value, historyNodes(machine, rest.history)),
   )
-  settleConfiguration(snapshot)
+  normalizeConfiguration(snapshot)
   return revive(snapshot, context, rest)
 }
 

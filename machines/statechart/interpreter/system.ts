@@ -7,17 +7,17 @@ import { isStandIn } from './inert-machine.js'
 import type { InspectionEvent, ListedAction, SpawnedActor } from './types.js'
 
 /** The children and actions of a step, in XState's order. */
-export type Noted =
-  | { readonly kind: 'birth'; readonly actor: SpawnedActor }
+export type Recorded =
+  | { readonly kind: 'spawn'; readonly actor: SpawnedActor }
   | { readonly kind: 'action'; readonly action: ListedAction }
 
 export class StepSystem {
-  noted: Noted[] = []
+  recorded: Recorded[] = []
   /** Whether a transition with a target or actions was taken. */
   handled = false
-  #births: SpawnList | undefined
+  #spawns: SpawnList | undefined
   #seq = 0
-  #minted = 0
+  #generatedIds = 0
   #self: unknown
   #before: unknown
   readonly #machineId: string
@@ -28,11 +28,11 @@ export class StepSystem {
   }
 
   begin(context: StepContext, self: unknown, before: unknown): void {
-    this.noted = []
-    this.#births = undefined
+    this.recorded = []
+    this.#spawns = undefined
     this.handled = false
     this.#seq = context.seq
-    this.#minted = 0
+    this.#generatedIds = 0
     this.#self = self
     this.#before = before
   }
@@ -43,9 +43,9 @@ export class StepSystem {
   }
 
   /** Whether the step started that child. Valid after all its actions have run. */
-  isBorn(actor: unknown): actor is SpawnedActor {
-    this.#births ??= new SpawnList(this.noted.flatMap(each => (each.kind === 'birth' ? [each.actor] : [])))
-    return this.#births.indexOf(actor) !== -1
+  isSpawned(actor: unknown): actor is SpawnedActor {
+    this.#spawns ??= new SpawnList(this.recorded.flatMap(each => (each.kind === 'spawn' ? [each.actor] : [])))
+    return this.#spawns.indexOf(actor) !== -1
   }
 
   /** The state before the current step. */
@@ -55,31 +55,31 @@ export class StepSystem {
   }
 
   /** An id that is unique among the actor's entries, for spawned children and timers without one. */
-  mint(): string {
-    return `x:${this.#seq}-${this.#minted++}`
+  nextId(): string {
+    return `x:${this.#seq}-${this.#generatedIds++}`
   }
 
-  _bookId = (): string => this.mint()
+  _bookId = (): string => this.nextId()
 
   _sendInspectionEvent = (event: InspectionEvent): void => {
     if (event.type === '@xstate.microstep')
       this.handled ||= event._transitions.some(
         taken => taken.target !== undefined || taken.actions.length > 0,
       )
-    else if (event.type === '@xstate.actor') this.noteSpawn(event.actorRef)
+    else if (event.type === '@xstate.actor') this.recordSpawn(event.actorRef)
   }
 
   /**
    * Called before XState asks the child's logic for its initial state, so that no code of the child runs in its parent's
    * step.
    */
-  noteSpawn(actor: SpawnedActor): void {
+  recordSpawn(actor: SpawnedActor): void {
     if (!isStandIn(actor.logic))
       throw new Error(
         `machine '${this.#machineId}' spawned logic given inline (child '${actor.id}'): name it in setup({ actors }) and spawn it by that name, so that it can be found again after a restart`,
       )
     if (actor.options.systemId !== undefined) this._set(actor.options.systemId)
-    this.noted.push({ kind: 'birth', actor })
+    this.recorded.push({ kind: 'spawn', actor })
   }
 
   _set = (systemId: string): never => {

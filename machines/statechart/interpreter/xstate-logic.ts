@@ -18,7 +18,7 @@ import type {
 } from '../../../actors/model/logic.js'
 import { closeWindow, openWindow } from '../../common/deterministic-window.js'
 import { isReservedType } from '../../common/reserved-events.js'
-import { settleConfiguration } from './configuration.js'
+import { normalizeConfiguration } from './configuration.js'
 import { effectsOf } from './effects.js'
 import { inertMachine } from './inert-machine.js'
 import { SelfReference } from './references.js'
@@ -50,7 +50,7 @@ export class ReferenceLogic implements ActorLogic<OpenSnapshot> {
     )
     // XState catches errors of user code here.
     if (next.status === 'error') throw next.error
-    return this.#settled(undefined, next, context)
+    return this.#toStep(undefined, next, context)
   }
 
   step(state: OpenSnapshot, stimulus: Stimulus, context: StepContext): Step<OpenSnapshot> {
@@ -60,7 +60,7 @@ export class ReferenceLogic implements ActorLogic<OpenSnapshot> {
     const next = this.#compute(state, context, scope =>
       this.#machine.transition(state as never, event, scope as never),
     )
-    return this.#settled(state, next, context)
+    return this.#toStep(state, next, context)
   }
 
   status(state: OpenSnapshot): OpenSnapshot['status'] {
@@ -112,16 +112,16 @@ export class ReferenceLogic implements ActorLogic<OpenSnapshot> {
    * Converts XState's result to a stored state and the step's effects. The fresh snapshot is not shared yet, so it is
    * changed in place.
    */
-  #settled(before: OpenSnapshot | undefined, next: OpenSnapshot, context: StepContext): Step<OpenSnapshot> {
+  #toStep(before: OpenSnapshot | undefined, next: OpenSnapshot, context: StepContext): Step<OpenSnapshot> {
     const system = this.#system
     const { self } = context
     const isTask = (src: string) => (this.#sources.get(src)?.kind ?? 'child') !== 'child'
-    const epochs = spawnEpochs(system.noted, context, isTask)
+    const epochs = spawnEpochs(system.recorded, context, isTask)
     const handled = system.handled || (next !== before && next.status === 'error')
     let release: Release = unchanged
     if (next !== before) {
-      if (next._nodes !== before?._nodes) settleConfiguration(next)
-      release = resolveSpawnedChildren(system.noted, before, next, self, epochs?.instanceOf)
+      if (next._nodes !== before?._nodes) normalizeConfiguration(next)
+      release = resolveSpawnedChildren(system.recorded, before, next, self, epochs?.instanceOf)
     }
     const children = before?.children ?? {}
     const effects = effectsOf({
@@ -155,7 +155,7 @@ function scopeOver(system: StepSystem): Scope {
     emit: nothing,
     stopChild: nothing,
     actionExecutor: (action: ListedAction) => {
-      system.noted.push({ kind: 'action', action })
+      system.recorded.push({ kind: 'action', action })
     },
   }
 }

@@ -2,7 +2,7 @@
  * Puts a machine into the state that `migrate` returned. No entry or exit action runs. The invocations and `after` timers of the new
  * states are paired with those of the old states: paired ones continue, the other new ones start, the other old ones stop.
  *
- * Invariant: a running activity is never stopped or started again; if the new states have no place for it, the upgrade is refused.
+ * Invariant: a running activity is never stopped or started again; if the new states do not invoke it, the upgrade is refused.
  */
 
 import { copyKnown, encode } from '../../../actors/codec/codec.js'
@@ -90,23 +90,23 @@ export function resumeMachine(
     ...(hasHome && { children: work.children, home: step.self }),
   }
   const state = logic.decode(encode([value, context, rest]))
-  const settled = change.to.nodes.some(node => node.always !== undefined)
+  const stepped = change.to.nodes.some(node => node.always !== undefined)
     ? logic.step(state, { type: 'timer', id: UPGRADE.type, event: UPGRADE }, { ...step, epoch: work.epoch })
     : { state, effects: [] }
-  const stopped = new Set(settled.effects.map(effect => effect.type === 'stop' && effect.id))
+  const stopped = new Set(stepped.effects.map(effect => effect.type === 'stop' && effect.id))
   assertNotRunning(
     step.self,
     work.invocations.filter(({ id }) => stopped.has(id)),
   )
   return {
-    state: logic.encode(settled.state),
+    state: logic.encode(stepped.state),
     invocations: work.invocations,
     timers: [...old.timers, ...delays.timers].sort((one, other) => one.number - other.number),
-    effects: [...work.effects, ...delays.effects, ...settled.effects],
+    effects: [...work.effects, ...delays.effects, ...stepped.effects],
   }
 }
 
-/** Only a transition into a final state raises the done event: without it the machine would wait there for ever. */
+/** Only a transition into a final state raises the done event: without it the machine would wait there forever. */
 function assertNotFinal({ to: { nodes } }: Change): void {
   const isDone = (node: AnyStateNode): boolean => {
     const inside = nodes.filter(one => one.parent === node)
@@ -154,11 +154,13 @@ function pairWork({ from, to, record, step, resolve }: Change, stored: readonly 
     ({ src }) => src,
     ({ id }) => id,
   ])
-  /** Undefined when the new version has no place for it. What was spawned belongs to no state. */
+  /** Undefined when the new version does not invoke it. What was spawned belongs to no state. */
   const successorOf = ({ id, src }: { id: string; src: string }) => {
     const invoked = olds.find(one => one.id === id)
     const next = invoked === undefined ? { id, src } : successors.get(invoked)
-    return next && { ...next, fits: kindOf(to.logic.source(next.src)) === kindOf(from.logic.source(src)) }
+    return (
+      next && { ...next, isCompatible: kindOf(to.logic.source(next.src)) === kindOf(from.logic.source(src)) }
+    )
   }
   const instances = new Map(stored.map(([id, , instance]) => [id, instance]))
   const work: Work = { invocations: [], children: [], effects: [], epoch: record.epoch }
@@ -168,7 +170,7 @@ function pairWork({ from, to, record, step, resolve }: Change, stored: readonly 
     const next = successorOf(running)
     const isChild = !('tasks' in running)
     // The id of a child is part of its address, so it cannot change.
-    if (next?.fits === true && (!isChild || next.id === running.id)) {
+    if (next?.isCompatible === true && (!isChild || next.id === running.id)) {
       const instance = instances.get(running.id)
       work.children.push(instance === undefined ? [next.id, next.src] : [next.id, next.src, instance])
       if (!isChild) work.invocations.push({ ...running, id: next.id, src: next.src })

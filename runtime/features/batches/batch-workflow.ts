@@ -15,7 +15,7 @@ import {
   filterFields,
   hasFields,
   isOneOf,
-  isText,
+  isString,
 } from '../../../actors/options/field-checks.js'
 import { workflow } from '../../../machines/define/workflow.js'
 import { activity } from '../../../machines/invoke/activity.js'
@@ -34,10 +34,10 @@ const isEvent: Check = event =>
   typeof (event as { type?: unknown } | null)?.type === 'string'
     ? undefined
     : "must be an event with a 'type'"
-const operations = { send: isEvent, terminate: isText, retry: isOneOf(true), upgrade: isOneOf(true) }
+const operations = { send: isEvent, terminate: isString, retry: isOneOf(true), upgrade: isOneOf(true) }
 
 const isBatch = hasFields({
-  query: hasFields({ type: isText }, { ...filterFields, quarantined: isOneOf(true, false) }),
+  query: hasFields({ type: isString }, { ...filterFields, quarantined: isOneOf(true, false) }),
   order: order => {
     const given = Object.values(order ?? {})
     const isSingle = given.length === 1 && given[0] !== undefined

@@ -21,7 +21,7 @@ import {
   isNumber,
   isObject,
   isOneOf,
-  isText,
+  isString,
 } from '../../../actors/options/field-checks.js'
 import { defineActor } from '../../../machines/define/define-actor.js'
 import { machineOf, rememberMachine } from '../../../machines/statechart/machine-of.js'
@@ -42,7 +42,9 @@ const FINGERPRINT = '4c3349a23c96da5af51e268f8aa7b96d'
 
 const isPattern: Check = pattern => {
   try {
-    return hasFields({ cron: isText, timeZone: isText })(pattern) ?? void assertPattern(pattern as Pattern)
+    return (
+      hasFields({ cron: isString, timeZone: isString })(pattern) ?? void assertPattern(pattern as Pattern)
+    )
   } catch (error) {
     return (error as Error).message
   }
@@ -50,7 +52,7 @@ const isPattern: Check = pattern => {
 
 export const isPlan = hasFields({
   pattern: isPattern,
-  type: isText,
+  type: isString,
   input: isObject,
   missed: isOneOf('last', 'all', 'skip'),
   overlap: isOneOf('skip', 'queue', 'allow'),
@@ -58,12 +60,12 @@ export const isPlan = hasFields({
 
 const schemas = {
   input: asSchema<{ readonly id: string; readonly plan: SchedulePlan }>(
-    hasFields({ id: isText, plan: isPlan }),
+    hasFields({ id: isString, plan: isPlan }),
   ),
   events: {
-    SET: asSchema(hasFields({ type: isText, plan: isPlan })),
-    PAUSE: asSchema(hasFields({ type: isText, reason: isText })),
-    BACKFILL: asSchema(hasFields({ type: isText, id: isText, from: isNumber, to: isNumber })),
+    SET: asSchema(hasFields({ type: isString, plan: isPlan })),
+    PAUSE: asSchema(hasFields({ type: isString, reason: isString })),
+    BACKFILL: asSchema(hasFields({ type: isString, id: isString, from: isNumber, to: isNumber })),
   },
 }
 

@@ -125,7 +125,7 @@ const bad: readonly [options: unknown, message: RegExp][] = [
   [{ once: 'yes' }, /once: expected true or false, found yes/],
   [
     { once: true, retry: { attempts: 2 } },
-    /retry\.attempts: expected 1 or nothing, since `once` never tries again, found 2/,
+    /retry\.attempts: expected 1, because an activity with `once` is not retried, found 2/,
   ],
   [{ queue: '' }, /queue: expected a name/],
   [{ timeoutMs: 5 }, /activity has no option 'timeoutMs'/],

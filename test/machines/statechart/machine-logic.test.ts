@@ -28,17 +28,17 @@ test('a definition reports its executor: compiled, unless it asks for the refere
 })
 
 const unknown = {
-  "state 'm.a' has a guard of an unknown kind": {
+  "state 'm.a' has a guard that the compiler does not support": {
     initial: 'a',
     states: { a: { on: { GO: { guard: strangeGuard, target: 'b' } } }, b: {} },
   },
-  "state 'm' has an action of XState's own of an unknown kind": { entry: strangeAction },
-  "state 'm.#b' has an unusual key": { initial: 'a', states: { a: {}, '#b': {} } },
+  "state 'm' has a built-in action that the compiler does not support": { entry: strangeAction },
+  "state 'm.#b' has a key that is empty or starts with #": { initial: 'a', states: { a: {}, '#b': {} } },
   "state 'm.h' is a history state that leads to itself": {
     initial: 'h',
     states: { h: { type: 'history' }, a: {} },
   },
-  "state 'm.h' is a history state whose default target is not there": {
+  "state 'm.h' is a history state whose default target does not exist": {
     initial: 'a',
     states: { a: {}, h: { type: 'history', target: 'nowhere' } },
   },
@@ -55,12 +55,12 @@ test('named guards and actions of an unknown kind also cause the fallback', () =
   const machine = setup({ guards: { odd: strangeGuard } }).createMachine({ id: 'm' })
   assert.deepEqual(executorOf(machine), {
     kind: 'reference',
-    reason: "guard 'odd' is XState's own and of an unknown kind",
+    reason: "guard 'odd' is a built-in of XState that the compiler does not support",
   })
   const acting = setup({ actions: { odd: strangeAction as never } }).createMachine({ id: 'm' })
   assert.deepEqual(executorOf(acting), {
     kind: 'reference',
-    reason: "action 'odd' is XState's own and of an unknown kind",
+    reason: "action 'odd' is a built-in of XState that the compiler does not support",
   })
 })
 

@@ -161,5 +161,8 @@ test('a class in nonRetryable has the fingerprint of its name', () => {
 })
 
 test('a predicate in nonRetryable is refused', () => {
-  assert.throws(() => paying({ retry: { nonRetryable: [() => true] } }), /found a function that is no class/)
+  assert.throws(
+    () => paying({ retry: { nonRetryable: [() => true] } }),
+    /found a function that is not a class/,
+  )
 })
