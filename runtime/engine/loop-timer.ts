@@ -10,7 +10,7 @@ export class LoopTimer {
   readonly #turn: () => void
   #cancels: (() => void)[] = []
   #isSoon = false
-  #isLeftAlone = false
+  #isPaused = false
 
   constructor(clock: Clock, turn: () => void) {
     this.#clock = clock
@@ -19,12 +19,12 @@ export class LoopTimer {
 
   /** Schedules a turn soon and cancels any other. */
   soon(): void {
-    if (this.#isSoon || this.#isLeftAlone) return
+    if (this.#isSoon || this.#isPaused) return
     this.#isSoon = true
     this.cancel()
     this.#clock.soon(() => {
       this.#isSoon = false
-      if (!this.#isLeftAlone) this.#turn()
+      if (!this.#isPaused) this.#turn()
     })
   }
 
@@ -36,9 +36,9 @@ export class LoopTimer {
   /** Pauses the loop for that many milliseconds, ignoring wake-ups; then schedules a turn. */
   backOff(forMs: number): void {
     this.cancel()
-    this.#isLeftAlone = true
+    this.#isPaused = true
     this.in(forMs, () => {
-      this.#isLeftAlone = false
+      this.#isPaused = false
       this.soon()
     })
   }

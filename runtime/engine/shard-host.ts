@@ -47,7 +47,7 @@ import { createDispatch, type Dispatcher } from './dispatch/dispatcher.js'
 import { CommandSources } from './inbox/command-sources.js'
 import { LoopTimer } from './loop-timer.js'
 import { AttributeBackfill } from './maintenance/attribute-backfill.js'
-import { LetterBounds } from './maintenance/dead-letter-limits.js'
+import { DeadLetterLimiter } from './maintenance/dead-letter-limits.js'
 import { Retention } from './maintenance/retention.js'
 import { LostAttempts } from './recovery/lost-attempts.js'
 import { abandon, abandonSent, assertOwned, rollBack } from './recovery/lost-batches.js'
@@ -77,7 +77,7 @@ export class ShardHost {
   readonly #poisonDetector: PoisonDetector
   readonly #sampler: Sampler | undefined
   readonly #attributeBackfill: AttributeBackfill
-  readonly #letterBounds: LetterBounds
+  readonly #deadLetterLimiter: DeadLetterLimiter
   readonly #lostAttempts: LostAttempts
   readonly #workScan: PendingWorkScan
   readonly #commitSlot: CommitSlot | undefined
@@ -110,12 +110,12 @@ export class ShardHost {
     this.#poisonDetector = new PoisonDetector(wasKilled, pending, limits, journal, options.poisonLock)
     this.#sampler = samplerFor(options, command => this.submit(command))
     this.#attributeBackfill = new AttributeBackfill(options)
-    this.#letterBounds = new LetterBounds(options, command => this.submit(command))
+    this.#deadLetterLimiter = new DeadLetterLimiter(options, command => this.submit(command))
     this.queues = options.features.createQueues(options, this)
-    const { runner, dispatcher, walk } = createDispatch(options, this.#lostAttempts, this.#sources, this)
+    const { runner, dispatcher, workScan } = createDispatch(options, this.#lostAttempts, this.#sources, this)
     this.runner = runner
     this.#dispatcher = dispatcher
-    this.#workScan = walk
+    this.#workScan = workScan
     this.#commitSlot = options.commitScheduler?.slot({
       sendCommit: () => this.#runTurn(() => this.#sendCommit()),
       gathered: () => this.#open?.batch.size ?? 0,
@@ -127,14 +127,14 @@ export class ShardHost {
     this.#wake()
   }
 
-  /** Queues an internal command, such as a result or an order of the engine. It is never refused. */
+  /** Queues an internal command, such as a result or an operation of the engine. It is never refused. */
   submit(command: Command): void {
     if (this.isOver) return this.#options.onLate?.(command)
     this.#sources.submit(command)
     this.#wake()
   }
 
-  /** A command of the engine that needs an answer. It does not wait for room in the inbox. Only while there is no `refusal`. */
+  /** A command of the engine that needs a reply. It bypasses the limit of the inbox. Call it only while there is no `refusal`. */
   deliver(delivery: Delivery): void {
     this.#sources.deliver(delivery)
     this.#wake()
@@ -173,7 +173,7 @@ export class ShardHost {
 
   /** Queued internal commands, messages between actors, and commands that wait for a version. */
   get waiting(): { readonly inside: number; readonly pending: readonly Command[]; readonly held: number } {
-    return { inside: this.#sources.insideSize, pending: this.#base.pending, held: this.#held.length }
+    return { inside: this.#sources.internalSize, pending: this.#base.pending, held: this.#held.length }
   }
 
   /** Resolves when nothing waits to be stepped. */
@@ -204,10 +204,10 @@ export class ShardHost {
     if (this.#state !== 'running') return undefined
     this.#state = 'stopping'
     this.queues.close()
-    const how = await ending()
+    const result = await ending()
     this.#end('stopped')
-    for (const late of this.#sources.leftInside()) this.submit(late)
-    return how
+    for (const late of this.#sources.remainingInternal()) this.submit(late)
+    return result
   }
 
   /** Stops immediately, like a crash: nothing more is committed. */
@@ -224,8 +224,8 @@ export class ShardHost {
     this.#sampler?.stop()
     this.#attributeBackfill.stop()
     this.retention.stop()
-    this.#letterBounds.stop()
-    refuse(this.#sources.leftOutside(), 'the runtime ended before the command was applied')
+    this.#deadLetterLimiter.stop()
+    refuse(this.#sources.remainingExternal(), 'the runtime ended before the command was applied')
     leaveUnknown(this.#poisonDetector.waiting, ENDED)
     this.#poisonDetector.end()
     abandon(this.#open, 'the runtime ended before the command was committed')
@@ -295,7 +295,7 @@ export class ShardHost {
     const now = clock.now()
     if (this.#state === 'running') {
       this.#sources.replenish(now, address => this.read(address))
-      this.#workScan.advance(this.#sources.insideSize === 0 && this.#base.pending.length === 0)
+      this.#workScan.advance(this.#sources.internalSize === 0 && this.#base.pending.length === 0)
     }
     const observer = this.#open === undefined ? this.#options.observer?.batch() : this.#open.observer
     const deps = this.#deps(now, observer)
@@ -411,7 +411,7 @@ export class ShardHost {
   #dispatch({ batch, commit }: InFlightCommit): void {
     this.#dispatcher.dispatch(batch, this.#options.clock.now())
     this.#sampler?.note(commit)
-    this.#letterBounds.committed(commit)
+    this.#deadLetterLimiter.committed(commit)
     this.#options.onCommitted?.(batch.instances.values())
   }
 
@@ -498,7 +498,7 @@ const COMMIT_MS = 5_000
  */
 async function drain(
   host: EndingHost,
-  walk: Pick<PendingWorkScan, 'leaveInOrder'>,
+  workScan: Pick<PendingWorkScan, 'leaveCleanly'>,
   clock: Clock,
   withinMs: number,
 ): Promise<void> {
@@ -512,7 +512,7 @@ async function drain(
   await within(clock, COMMIT_MS, async () => {
     await host.whenIdle()
     if (host.isOver) return
-    walk.leaveInOrder()
+    workScan.leaveCleanly()
     await host.whenIdle()
   })
 }
@@ -528,7 +528,7 @@ async function detach(host: EndingHost, clock: Clock, withinMs: number, at: Memb
   const isInTime = await within(clock, withinMs, async () => {
     await host.whenIdle()
     leaving = host.runner.leaving(at)
-    for (const order of leaving) host.submit(order)
+    for (const operation of leaving) host.submit(operation)
     await host.whenIdle()
   })
   if (isInTime && !host.isOver) return true

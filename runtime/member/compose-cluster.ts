@@ -164,7 +164,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     id: `${id}-${parts.mintId()}`,
     clock,
     limits,
-    noSpace: () => storage.troubleWith('cluster'),
+    noSpace: () => storage.problemAt('cluster'),
   })
   const { api, service } = clientOf(client, parts)
   parts.own.client = { service, api, format: () => membership.format }

@@ -79,10 +79,10 @@ export class BatchBuilder implements FilledBatch {
     const { pending } = this.batch
     const { pendingCommandsMax, pendingBytesMax } = this.#limits
     if (pending.size >= pendingCommandsMax / 2 || pending.bytes >= pendingBytesMax / 2)
-      return sources.takeInside()
+      return sources.takeInternal()
     if (!isLast) return sources.take()
     // If two timers are due at the same time, the second must not overtake messages sent by the first.
-    return pending.size === 0 ? sources.takeOutsideFirst() : sources.takeOutside()
+    return pending.size === 0 ? sources.takeExternalFirst() : sources.takeExternal()
   }
 }
 

@@ -43,7 +43,7 @@ import { Suspects } from './suspects.js'
 export interface RunnerDeps {
   readonly clock: Clock
   readonly limits: Limits
-  /** Puts a command into the inbox. Room for it was reserved when the attempt began. */
+  /** Puts a command into the inbox. Space for it was reserved when the attempt began. */
   submit(command: Command): void
   /** The actor as last committed. */
   read(address: Address): ActorWork | undefined
@@ -55,17 +55,17 @@ export interface RunnerDeps {
   /** Whether the cluster knows that this member session has ended. */
   isGone(at: MemberSession): boolean
   /**
-   * Submits the order that the attempts of another member are lost. It is applied after all commands that the member has
+   * Submits the operation that marks the attempts of another member as lost. It is applied after all commands that the member has
    * sent.
    */
-  lose(order: Command): void
+  lose(operation: Command): void
   /** Whether attempts may begin here now. Only the owner of a shard begins its attempts. */
   mayBegin(): boolean
   /** Called when an attempt begins, for metrics. */
-  began?(order: AttemptRequest): void
+  began?(request: AttemptRequest): void
   /** Decides which shard of the process may begin suspected attempts. */
   readonly suspectsLock: PoisonLock
-  warn(facts: object, message: string): void
+  warn(fields: object, message: string): void
   readonly queues: Pick<Queues, 'note' | 'activate' | 'isElsewhere'>
   readonly observer?: Observer
 }
@@ -80,8 +80,8 @@ export class ActivityRunner {
   readonly #attempts = new Map<Address, Attempts>()
   readonly #pools: SlotPools
   readonly #suspects: Suspects
-  /** Ids of the orders already submitted for lost attempts; at most one for each attempt of another member. */
-  readonly #lossOrders = new Set<string>()
+  /** Ids of the operations already submitted for lost attempts; at most one for each attempt of another member. */
+  readonly #lossOperations = new Set<string>()
   #runningCount = 0
   #stopping = false
   #isStopped = false
@@ -97,19 +97,19 @@ export class ActivityRunner {
       limits: deps.limits,
       lock: deps.suspectsLock,
       submit: command => deps.submit(command),
-      isOwed: token => this.#findCurrent(token) !== undefined,
+      isPending: token => this.#findCurrent(token) !== undefined,
       isQueued: token => this.#pools.of(token.actor).isQueued(token),
-      warn: (facts, message) => deps.warn(facts, message),
+      warn: (fields, message) => deps.warn(fields, message),
     })
     this.#attemptDeps = {
       clock: deps.clock,
       limits: deps.limits,
-      emit: (attempt, event) => deps.live(attempt.order.token.actor, event),
+      emit: (attempt, event) => deps.live(attempt.request.token.actor, event),
       storedState: address => deps.read(address)?.record.state,
       ended: (attempt, outcome) => this.#ended(attempt, outcome),
-      beat: ({ order: { token, trace } }, details) =>
-        this.#submitOrder({ type: 'beat', token, details }, trace),
-      handedOff: ({ order: { token, trace } }) => this.#submitOrder({ type: 'handOff', token }, trace),
+      beat: ({ request: { token, trace } }, details) =>
+        this.#submitOperation({ type: 'beat', token, details }, trace),
+      handedOff: ({ request: { token, trace } }) => this.#submitOperation({ type: 'handOff', token }, trace),
     }
   }
 
@@ -119,7 +119,7 @@ export class ActivityRunner {
 
   /** Names of the attempts that run now. */
   runningKeys(): string[] {
-    return this.#unended().map(attempt => nameOf(attempt.order.token))
+    return this.#unended().map(attempt => nameOf(attempt.request.token))
   }
 
   /** Attempts waiting for a slot. */
@@ -167,11 +167,11 @@ export class ActivityRunner {
   #cancelObsolete(instance: ActorWork, attempts: Attempts): void {
     for (let at = attempts.length - 1; at >= 0; at--) {
       const attempt = attempts[at]!
-      if (this.#taskOf(instance, attempt.order.token) !== undefined) continue
+      if (this.#taskOf(instance, attempt.request.token) !== undefined) continue
       // Usually it is the last one, and `pop` moves no items.
       if (at === attempts.length - 1) attempts.pop()
       else attempts.splice(at, 1)
-      if (isElsewhere(instance, attempt.order.token)) this.#leave(attempt)
+      if (isElsewhere(instance, attempt.request.token)) this.#leave(attempt)
       else this.#cancel(attempt)
     }
   }
@@ -190,16 +190,16 @@ export class ActivityRunner {
         continue
       }
       const token: InvocationToken = { actor, incarnation, id, epoch, task: index, attempt: task.attempt }
-      if (attempts?.some(({ order }) => isSame(order.token, token)) === true) continue
-      const type = task.state === 'ready' ? this.#orderBefore(source) : undefined
-      if (type !== undefined) this.#submitOrder({ type, token }, trace)
+      if (attempts?.some(({ request }) => isSame(request.token, token)) === true) continue
+      const type = task.state === 'ready' ? this.#operationBefore(source) : undefined
+      if (type !== undefined) this.#submitOperation({ type, token }, trace)
       else if (!isSuspect(task) || !this.#suspects.holdsBack({ token, src: invocation.src, task, trace }))
         this.#enqueue(invocation, task, source, token, now)
     }
   }
 
-  /** The order that a ready attempt needs instead of being run. An earlier process may have claimed what is now for workers only. */
-  #orderBefore({ policy }: ActivitySource): 'unclaim' | 'attempt' | undefined {
+  /** The operation that a ready attempt needs instead of being run. An earlier process may have claimed what is now for workers only. */
+  #operationBefore({ policy }: ActivitySource): 'unclaim' | 'attempt' | undefined {
     if (this.#deps.queues.isElsewhere(policy)) return 'unclaim'
     return policy.once ? 'attempt' : undefined
   }
@@ -220,18 +220,18 @@ export class ActivityRunner {
     return source === undefined || (task.state === 'ready' && source.policy.once) ? undefined : task
   }
 
-  /** Submits the order that counts the attempts of that member as lost. */
+  /** Submits the operation that counts the attempts of that member as lost. */
   #lose(target: Address, at: MemberSession): void {
-    const order = goneFrom(target, at)
-    if (this.#lossOrders.has(order.commandId)) return
-    this.#lossOrders.add(order.commandId)
-    this.#deps.lose(order)
+    const operation = goneFrom(target, at)
+    if (this.#lossOperations.has(operation.commandId)) return
+    this.#lossOperations.add(operation.commandId)
+    this.#deps.lose(operation)
   }
 
-  /** Submits an order about an attempt: that it begins, has a heartbeat or is handed off. */
-  #submitOrder(order: AttemptReport, trace: string | undefined): void {
-    if (!this.#stopping || order.type === 'beat' || order.type === 'handOff')
-      this.#deps.submit(orderOf(order, trace))
+  /** Submits an operation about an attempt: that it begins, has a heartbeat or is handed off. */
+  #submitOperation(report: AttemptReport, trace: string | undefined): void {
+    if (!this.#stopping || report.type === 'beat' || report.type === 'handOff')
+      this.#deps.submit(orderOf(report, trace))
   }
 
   /** Starts the attempt if a slot is free and no other attempt waits; otherwise queues it. */
@@ -247,15 +247,15 @@ export class ActivityRunner {
     if (this.#stopping && (this.#isStopped || task.state !== 'started')) return
     const pool = this.#pools.of(token.actor)
     if (pool.waiting > 0 || !pool.hasFreeSlot) pool.push(token)
-    else this.#startUnlessLate(this.#order(invocation, task, source, token), now)
+    else this.#startUnlessLate(this.#request(invocation, task, source, token), now)
   }
 
   #fill(pool: SlotPool): void {
     while (!this.#stopping && pool.hasFreeSlot) {
       const token = pool.shift()
       if (token === undefined) return
-      const order = this.#findCurrent(token)
-      if (order !== undefined) this.#startUnlessLate(order, this.#deps.clock.now())
+      const request = this.#findCurrent(token)
+      if (request !== undefined) this.#startUnlessLate(request, this.#deps.clock.now())
     }
   }
 
@@ -269,38 +269,43 @@ export class ActivityRunner {
     const task = invocation?.tasks[token.task]
     if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
     const source = taskSource(instance.binding.logic.source(invocation.src))
-    return source?.kind === 'activity' ? this.#order(invocation, task, source, token) : undefined
+    return source?.kind === 'activity' ? this.#request(invocation, task, source, token) : undefined
   }
 
-  #order(invocation: Invocation, task: Task, source: ActivitySource, token: InvocationToken): AttemptRequest {
+  #request(
+    invocation: Invocation,
+    task: Task,
+    source: ActivitySource,
+    token: InvocationToken,
+  ): AttemptRequest {
     const { src, trace } = invocation
     const deadlineAt = this.#deps.hasDeadlines ? invocation.deadlineAt : Number.POSITIVE_INFINITY
     return { token, task, source, src, deadlineAt, trace }
   }
 
-  #startUnlessLate(order: AttemptRequest, now: number): void {
+  #startUnlessLate(request: AttemptRequest, now: number): void {
     if (!this.#deps.mayBegin()) return
-    if (now < order.deadlineAt) this.#start(order, now)
+    if (now < request.deadlineAt) this.#start(request, now)
     else {
-      this.#submit(order.token, idempotencyKeyOf(order.token), TOO_LATE, order.trace)
-      this.#suspects.ended(order.token)
+      this.#submit(request.token, idempotencyKeyOf(request.token), TOO_LATE, request.trace)
+      this.#suspects.ended(request.token)
     }
   }
 
-  #start(order: AttemptRequest, now: number): void {
-    const { actor } = order.token
-    const attempt = new Attempt(order, this.#attemptDeps, this.#deps.observer?.attempt(order))
+  #start(request: AttemptRequest, now: number): void {
+    const { actor } = request.token
+    const attempt = new Attempt(request, this.#attemptDeps, this.#deps.observer?.attempt(request))
     const attempts = this.#attempts.get(actor)
     if (attempts === undefined) this.#attempts.set(actor, [attempt])
     else attempts.push(attempt)
     this.#runningCount++
     this.#pools.of(actor).running++
-    this.#deps.began?.(order)
+    this.#deps.began?.(request)
     attempt.start(now)
   }
 
   #ended(attempt: Attempt, outcome: Outcome | undefined): void {
-    const { token } = attempt.order
+    const { token } = attempt.request
     if (outcome === undefined) this.#interrupted.add(token.actor)
     else this.#submit(token, attempt.idempotencyKey, outcome, attempt.observer?.trace)
     this.#release(attempt)
@@ -324,10 +329,10 @@ export class ActivityRunner {
     this.#release(attempt)
   }
 
-  #release({ order }: Attempt): void {
+  #release({ request }: Attempt): void {
     this.#runningCount--
-    this.#pools.of(order.token.actor).running--
-    this.#suspects.ended(order.token)
+    this.#pools.of(request.token.actor).running--
+    this.#suspects.ended(request.token)
     if (this.#runningCount === 0) this.#idleListener?.()
   }
 
@@ -338,7 +343,7 @@ export class ActivityRunner {
   }
 
   /**
-   * Orders that detach the running attempts from the shard, so that they continue here, and return the queued ones to its
+   * Operations that detach the running attempts from the shard, so that they continue here, and return the queued ones to its
    * new owner. Requires `close`.
    */
   leaving(at: MemberSession): readonly Command[] {
@@ -347,7 +352,7 @@ export class ActivityRunner {
     for (const [actor, attempts] of this.#attempts)
       running.set(
         actor,
-        attempts.flatMap(({ isOver, order }) => (isOver ? [] : [order.token])),
+        attempts.flatMap(({ isOver, request }) => (isOver ? [] : [request.token])),
       )
     return [...running].map(([target, tokens]) => awayAt(target, at, tokens))
   }
@@ -372,7 +377,7 @@ export class ActivityRunner {
     for (const attempt of this.#unended()) attempt.abandon()
   }
 
-  /** For a shard that has a new owner: orders that return the interrupted attempts to it. */
+  /** For a shard that has a new owner: operations that return the interrupted attempts to it. */
   returning(at: MemberSession): readonly Command[] {
     return [...this.#interrupted].map(target => goneFrom(target, at, true))
   }

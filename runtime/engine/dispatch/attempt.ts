@@ -1,6 +1,6 @@
 /**
  * One running attempt of an activity: its deadline, heartbeat, cancellation, and its outcome as it is recorded. It ends
- * exactly once, whatever the user's function does.
+ * exactly once, whatever the user's function does. Also holds the argument of that function and the store of heartbeat details.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -16,7 +16,7 @@ import type { Clock } from '../../../actors/ports/clock.js'
 import type { AttemptObserver } from '../shared/observer.js'
 import { type AttemptRequest, idempotencyKeyOf } from '../step/attempt-commands.js'
 import { OUTCOME_UNKNOWN } from '../step/lost-attempts.js'
-import { failureOf, isCutOff } from './thrown-failure.js'
+import { failureOf, isAbortError } from './thrown-failure.js'
 
 /** Shared by all attempts of a runner. */
 export interface AttemptDeps {
@@ -38,7 +38,7 @@ const nothing = () => {}
 const UNKNOWN: Outcome = { status: 'error', error: OUTCOME_UNKNOWN, retry: false }
 
 export class Attempt {
-  readonly order: AttemptRequest
+  readonly request: AttemptRequest
   readonly idempotencyKey: string
   readonly observer: AttemptObserver | undefined
   readonly #deps: AttemptDeps
@@ -52,9 +52,9 @@ export class Attempt {
   #ended = false
   #isInterrupted = false
 
-  constructor(order: AttemptRequest, deps: AttemptDeps, observer: AttemptObserver | undefined) {
-    this.order = order
-    this.idempotencyKey = idempotencyKeyOf(order.token)
+  constructor(request: AttemptRequest, deps: AttemptDeps, observer: AttemptObserver | undefined) {
+    this.request = request
+    this.idempotencyKey = idempotencyKeyOf(request.token)
     this.observer = observer
     this.#deps = deps
   }
@@ -65,8 +65,8 @@ export class Attempt {
   }
 
   start(now: number): void {
-    const { policy } = this.order.source
-    const left = this.order.deadlineAt - now
+    const { policy } = this.request.source
+    const left = this.request.deadlineAt - now
     const attemptMs = Math.min(policy.attemptMs, left)
     this.#cancelDeadline = this.#deps.clock.after(attemptMs, () =>
       this.#expire(`no result within ${attemptMs} ms`, left > policy.attemptMs),
@@ -88,9 +88,9 @@ export class Attempt {
   }
 
   #threw(thrown: unknown): void {
-    const { policy } = this.order.source
+    const { policy } = this.request.source
     // The activity may have done its work before it was interrupted.
-    const isUnknown = policy.once && this.#isInterrupted && isCutOff(thrown, this.#aborted)
+    const isUnknown = policy.once && this.#isInterrupted && isAbortError(thrown, this.#aborted)
     this.#end(isUnknown ? UNKNOWN : failureOf(thrown, policy, this.#heartbeat?.latest))
   }
 
@@ -116,11 +116,11 @@ export class Attempt {
 
   /** Ends the attempt because it did not return in time after the interruption. */
   abandon(): void {
-    if (!this.#ended) this.#end(this.order.source.policy.once ? UNKNOWN : undefined)
+    if (!this.#ended) this.#end(this.request.source.policy.once ? UNKNOWN : undefined)
   }
 
   #run(): Promise<unknown> {
-    const { source } = this.order
+    const { source } = this.request
     const call = new Call(this)
     return this.observer === undefined ? source.run(call) : this.observer.within(() => source.run(call))
   }
@@ -155,7 +155,7 @@ export class Attempt {
   beat(details: unknown): void {
     if (this.#ended) return
     if (details !== undefined) {
-      const { value, bytes } = this.#taken('the details of a heartbeat', details)
+      const { value, bytes } = this.#storable('the details of a heartbeat', details)
       this.#heartbeat ??= this.#heartbeatStore()
       this.#heartbeat.record(value, bytes)
     }
@@ -165,11 +165,11 @@ export class Attempt {
   #heartbeatStore(): HeartbeatStore {
     const { clock, limits } = this.#deps
     const store = (details: unknown) => this.#deps.beat(this, details)
-    return new HeartbeatStore({ clock, limits, store }, this.order.task.heartbeat)
+    return new HeartbeatStore({ clock, limits, store }, this.request.task.heartbeat)
   }
 
   #watchHeartbeat(): void {
-    const { heartbeatMs } = this.order.source.policy
+    const { heartbeatMs } = this.request.source.policy
     if (heartbeatMs === 0) return
     this.#cancelHeartbeat()
     this.#cancelHeartbeat = this.#deps.clock.after(heartbeatMs, () =>
@@ -178,7 +178,7 @@ export class Attempt {
   }
 
   #expire(reason: string, retry: boolean): void {
-    this.#fail({ name: 'Timeout', message: `${this.order.src}: ${reason}`, code: 'Timeout' }, retry)
+    this.#fail({ name: 'Timeout', message: `${this.request.src}: ${reason}`, code: 'Timeout' }, retry)
     this.#abortSignal(new Error(reason))
   }
 
@@ -193,29 +193,29 @@ export class Attempt {
    */
   #outcomeOf(output: unknown): Outcome {
     try {
-      return { status: 'done', output: this.#taken('a result', output).value }
+      return { status: 'done', output: this.#storable('a result', output).value }
     } catch (cause) {
-      const refused = new Error(`activity '${this.order.src}' succeeded, but its result cannot be stored`, {
+      const refused = new Error(`activity '${this.request.src}' succeeded, but its result cannot be stored`, {
         cause,
       })
       return { status: 'error', error: toErrorValue(cause), retry: false, stack: stackOf(refused) }
     }
   }
 
-  #taken(what: string, value: unknown): ReturnType<typeof takePayload> {
+  #storable(what: string, value: unknown): ReturnType<typeof takePayload> {
     const { payloadBytesMax } = this.#deps.limits
     const taken = takePayload(value)
     if (taken.bytes > payloadBytesMax)
-      throw new TooLargeError(this.order.token.actor, what, taken.bytes, payloadBytesMax)
+      throw new TooLargeError(this.request.token.actor, what, taken.bytes, payloadBytesMax)
     return taken
   }
 
   /** A retryable failure after the interruption is attributed to the stop: the attempt is repeated and not counted. */
   #end(outcome: Outcome | undefined): void {
     if (this.#ended) return
-    const isCut =
-      this.#isInterrupted && outcome?.status === 'error' && outcome.retry && !this.order.source.policy.once
-    const recorded = isCut ? undefined : outcome
+    const isRepeated =
+      this.#isInterrupted && outcome?.status === 'error' && outcome.retry && !this.request.source.policy.once
+    const recorded = isRepeated ? undefined : outcome
     if (recorded === undefined) this.#heartbeat?.flush()
     this.#finish()
     this.observer?.ended(recorded ?? 'cancelled')
@@ -246,9 +246,9 @@ class Call implements ActivityCall {
   readonly #of: Attempt
 
   constructor(of: Attempt) {
-    const { token, task } = of.order
+    const { token, task } = of.request
     this.input = copyKnown(task.input)
-    Object.defineProperty(this, 'signal', Call.#signalled)
+    Object.defineProperty(this, 'signal', Call.#signalProperty)
     this.attempt = token.attempt
     this.idempotencyKey = of.idempotencyKey
     this.heartbeat = details => of.beat(details)
@@ -259,7 +259,7 @@ class Call implements ActivityCall {
 
   /** Computed on each use, since most functions do not need it. */
   get token(): string {
-    return attemptToken(this.#of.order.token)
+    return attemptToken(this.#of.request.token)
   }
 
   storedState(address: Address): Uint8Array | undefined {
@@ -271,7 +271,7 @@ class Call implements ActivityCall {
   }
 
   /** Shared by all calls: defining a getter for each would cost as much as the rest of the attempt. */
-  static readonly #signalled = {
+  static readonly #signalProperty = {
     get(this: Call): AbortSignal {
       return this.#of.signal
     },
@@ -296,7 +296,7 @@ export class HeartbeatStore {
   #stored: unknown
   /** In the time of `clock.elapsed()`. */
   #nextMs = Number.NEGATIVE_INFINITY
-  #cancelAlarm: (() => void) | undefined
+  #cancelTimer: (() => void) | undefined
 
   /** @param stored details left by an earlier attempt. */
   constructor(deps: HeartbeatStoreDeps, stored: unknown) {
@@ -312,10 +312,10 @@ export class HeartbeatStore {
   record(details: unknown, bytes: number): void {
     this.#latest = details
     this.#bytes = bytes
-    if (this.#cancelAlarm !== undefined) return
+    if (this.#cancelTimer !== undefined) return
     const leftMs = this.#nextMs - this.#deps.clock.elapsed()
     if (leftMs <= 0) this.flush()
-    else this.#cancelAlarm = this.#deps.clock.after(leftMs, () => this.flush())
+    else this.#cancelTimer = this.#deps.clock.after(leftMs, () => this.flush())
   }
 
   /** Stores the latest details now, if they are not stored yet. */
@@ -323,15 +323,15 @@ export class HeartbeatStore {
     this.end()
     if (this.#latest === undefined || isDeepStrictEqual(this.#latest, this.#stored)) return
     const { clock, limits, store } = this.#deps
-    const shares = Math.max(1, this.#bytes / limits.heartbeatStoreBytes)
-    this.#nextMs = clock.elapsed() + shares * limits.heartbeatStoreMs
+    const intervals = Math.max(1, this.#bytes / limits.heartbeatStoreBytes)
+    this.#nextMs = clock.elapsed() + intervals * limits.heartbeatStoreMs
     this.#stored = this.#latest
     store(this.#latest)
   }
 
   /** Stores nothing more, except by `flush`. */
   end(): void {
-    this.#cancelAlarm?.()
-    this.#cancelAlarm = undefined
+    this.#cancelTimer?.()
+    this.#cancelTimer = undefined
   }
 }

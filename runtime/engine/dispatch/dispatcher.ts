@@ -1,7 +1,7 @@
 /**
  * Publishes the effects of a durable commit, in the order that `Commit` defines: replies, notifications to subscribers,
- * custom actions, attempts. `createDispatch` connects the dispatcher with the activity runner and the scan for pending
- * work.
+ * custom actions, attempts. Replies that wait for a later state are held here. `createDispatch` connects the dispatcher
+ * with the activity runner and the scan for pending work.
  */
 
 import { types } from 'node:util'
@@ -37,7 +37,7 @@ export interface DispatcherDeps {
   readonly limits: Limits
   readonly followers: Followers
   readonly runner: ActivityRunner
-  warn(facts: object, message: string): void
+  warn(fields: object, message: string): void
 }
 
 export class Dispatcher {
@@ -51,19 +51,19 @@ export class Dispatcher {
 
   dispatch(batch: Batch, now: number): void {
     const { followers, runner } = this.#deps
-    for (const due of batch.answers) this.#answer(due)
-    followers.tellSteps(batch.entries, batch.stepped)
-    followers.tellPublished(batch.published)
+    for (const due of batch.answers) this.#reply(due)
+    followers.notifySteps(batch.entries, batch.stepped)
+    followers.notifyPublished(batch.published)
     for (const { facts, message } of batch.failures) this.#deps.warn(facts, message)
     for (const act of batch.acts) this.#act(act)
     for (const instance of batch.instances.values()) runner.reconcile(instance, now)
   }
 
-  #answer({ delivery, answer, repeatOf }: DueReply): void {
+  #reply({ delivery, answer, repeatOf }: DueReply): void {
     if (!('applied' in answer)) return delivery.settle(answer)
-    if (repeatOf === undefined) return this.#held.answer(delivery, answer.applied)
+    if (repeatOf === undefined) return this.#held.reply(delivery, answer.applied)
     try {
-      delivery.settle(this.#asFirstAnswered(answer, repeatOf))
+      delivery.settle(this.#originalReply(answer, repeatOf))
     } catch (error) {
       // The sender gets a reply even if the history cannot be read.
       this.#deps.warn(
@@ -74,7 +74,7 @@ export class Dispatcher {
     }
   }
 
-  #asFirstAnswered(
+  #originalReply(
     answer: Extract<CommandOutcome, { applied: unknown }>,
     repeatOf: NonNullable<DueReply['repeatOf']>,
   ): CommandOutcome {
@@ -132,29 +132,29 @@ export class HeldReplies {
   }
 
   /** Replies now or later. Subscribers must be notified of commits after `applied` only after this call. */
-  answer(delivery: Delivery, applied: AppliedCommand): void {
+  reply(delivery: Delivery, applied: AppliedCommand): void {
     // Keeps only these fields of the delivery: the whole object would keep the buffer of its network message in memory.
     const { until, command, bytes, settle } = delivery
-    const fits = until === undefined ? undefined : matchesUntil(command.target, until)
+    const matches = until === undefined ? undefined : matchesUntil(command.target, until)
     const size = bytes + applied.state.length
     const { status } = applied.snapshot
-    if (fits === undefined || fits(applied.snapshot) || status !== 'active' || !this.#hasRoom(size))
+    if (matches === undefined || matches(applied.snapshot) || status !== 'active' || !this.#hasSpace(size))
       return settle({ ok: true, applied })
     const { followers, clock, limits } = this.#deps
     this.#held++
     this.#bytes += size
-    const end = (answer: AppliedCommand) => {
+    const end = (result: AppliedCommand) => {
       this.#held--
       this.#bytes -= size
       for (const stop of stops) stop()
-      settle({ ok: true, applied: answer })
+      settle({ ok: true, applied: result })
     }
     const giveUp = () => end(applied)
-    const hear = ({ entry, instance }: FollowedStep) => {
+    const onStep = ({ entry, instance }: FollowedStep) => {
       const { seq, version, at, state } = instance.record
       if (seq <= applied.seq) return
       const snapshot = snapshotOf(instance)
-      if (fits(snapshot))
+      if (matches(snapshot))
         end({ ...applied, seq, version, at, state, logic: instance.binding.logic, snapshot })
       else if (
         snapshot.status !== 'active' ||
@@ -164,13 +164,13 @@ export class HeldReplies {
         giveUp()
     }
     const stops = [
-      followers.onStep(command.target, hear),
+      followers.onStep(command.target, onStep),
       clock.after(limits.untilHeldMs, giveUp),
       this.#waits.add(giveUp),
     ]
   }
 
-  #hasRoom(bytes: number): boolean {
+  #hasSpace(bytes: number): boolean {
     const { untilHeldMax, untilHeldBytesMax } = this.#deps.limits
     return this.#held < untilHeldMax && this.#bytes + bytes <= untilHeldBytesMax
   }
@@ -179,14 +179,14 @@ export class HeldReplies {
 interface Dispatch {
   readonly runner: ActivityRunner
   readonly dispatcher: Dispatcher
-  readonly walk: PendingWorkScan
+  readonly workScan: PendingWorkScan
 }
 
 /** Creates the parts through which a host has external effects. */
 export function createDispatch(
   options: ShardHostOptions,
   lostAttempts: LostAttempts,
-  sources: Pick<CommandSources, 'insideSize'>,
+  sources: Pick<CommandSources, 'internalSize'>,
   host: Pick<RunnerDeps, 'submit' | 'read' | 'queues'>,
 ): Dispatch {
   const {
@@ -206,7 +206,7 @@ export function createDispatch(
   } = options
   const submit = (command: Command) => host.submit(command)
   const read = (address: Address) => host.read(address)
-  const warn = (facts: object, message: string) => logger.warn(facts, message)
+  const warn = (fields: object, message: string) => logger.warn(fields, message)
   const runner = new ActivityRunner({
     queues: host.queues,
     submit,
@@ -215,7 +215,7 @@ export function createDispatch(
     clock,
     limits,
     hasDeadlines: time !== 'event',
-    live: (address, event) => followers.tellLive(address, event),
+    live: (address, event) => followers.notifyLive(address, event),
     mayBegin: () => isStillOwned?.() !== false,
     // A shard without a cluster has no other members, so their sessions have ended.
     isGone: at => isGone?.(at) !== false,
@@ -226,13 +226,13 @@ export function createDispatch(
     observer,
   })
   const dispatcher = new Dispatcher({ journal, bindings, clock, limits, followers, runner, warn })
-  const walk = new PendingWorkScan(lostAttempts, {
+  const workScan = new PendingWorkScan(lostAttempts, {
     journal,
     bindings,
     limits,
     countsWaiting: time === 'event',
     // Results that wait to be stepped are bounded too.
-    hasSpace: kind => runner.hasSpace(kind) && sources.insideSize < limits.dispatchQueueMax,
+    hasSpace: kind => runner.hasSpace(kind) && sources.internalSize < limits.dispatchQueueMax,
     takeOverflow: kind => runner.takeOverflow(kind),
     wantsMore: kind => runner.wantsMore(kind),
     run: counted => runner.run(counted, clock.now()),
@@ -240,5 +240,5 @@ export function createDispatch(
     read,
     warn,
   })
-  return { runner, dispatcher, walk }
+  return { runner, dispatcher, workScan }
 }

@@ -1,8 +1,8 @@
 /**
  * Finds the activity that crashes the process. Attempts that ran each time when three processes in a row ended are
- * suspects. They begin in a few groups, one group after another. Each begins by an order, so that the records show the next
+ * suspects. They begin in a few groups, one group after another. Each begins by an operation, so that the records show the next
  * process which ones were running. There these are tried first and in smaller groups, until one runs alone; if the process
- * ends again, that activity fails for good.
+ * ends again, that activity fails permanently.
  *
  * The number of waiting suspects is bounded by what the scan after a start reads ahead. Invariants: while suspects wait, a
  * group is being tried in this shard or in another one of the process. A group is finished when all its attempts have ended
@@ -29,10 +29,10 @@ export interface SuspectsDeps {
   readonly lock: PoisonLock
   submit(command: Command): void
   /** Whether the attempt may still begin. It may have been cancelled while it waited. */
-  isOwed(token: InvocationToken): boolean
-  /** Whether its order is committed and it waits for a slot. */
+  isPending(token: InvocationToken): boolean
+  /** Whether its operation is committed and it waits for a slot. */
   isQueued(token: InvocationToken): boolean
-  warn(facts: object, message: string): void
+  warn(fields: object, message: string): void
 }
 
 /** How many activities a log line names. */
@@ -45,7 +45,7 @@ export class Suspects {
   readonly #group = new Map<string, Suspect>()
   /** The number of ended processes for the current suspects, and the size of their groups. */
   #deaths = 0
-  #share = 0
+  #groupSize = 0
   #cancelTurn: (() => void) | undefined
   #isOver = false
 
@@ -92,7 +92,7 @@ export class Suspects {
     const group = this.#choose()
     if (group.length === 0) return lock.over(this)
     lock.take(this)
-    this.#name(group)
+    this.#logGroup(group)
     for (const suspect of group) {
       this.#group.set(nameOf(suspect.token), suspect)
       submit(trialOf(suspect, group.length - 1))
@@ -106,13 +106,13 @@ export class Suspects {
     while (group.length === 0 && this.#waiting.size > 0) {
       const deaths = Math.max(...Array.from(this.#waiting.values(), deathsOf))
       const most = [...this.#waiting].filter(([, one]) => deathsOf(one) === deaths)
-      const share = Math.ceil(most.length / SUSPECT_GROUPS_MAX)
-      this.#share = deaths === this.#deaths ? Math.max(this.#share, share) : share
+      const size = Math.ceil(most.length / SUSPECT_GROUPS_MAX)
+      this.#groupSize = deaths === this.#deaths ? Math.max(this.#groupSize, size) : size
       this.#deaths = deaths
       for (const [name, suspect] of most) {
-        if (group.length === this.#share) break
+        if (group.length === this.#groupSize) break
         this.#waiting.delete(name)
-        if (!this.#deps.isOwed(suspect.token)) continue
+        if (!this.#deps.isPending(suspect.token)) continue
         if (this.#isProven(suspect)) this.#giveUp(suspect)
         else group.push(suspect)
       }
@@ -129,17 +129,17 @@ export class Suspects {
     const { token, trace } = suspect
     const deaths = deathsOf(suspect)
     this.#deps.warn(
-      { activity: shown(suspect), deaths },
+      { activity: labelOf(suspect), deaths },
       'an activity failed permanently because the process ended each time it ran',
     )
     this.#deps.submit(resultOf(token, idempotencyKeyOf(token), poisonous(deaths), trace))
   }
 
-  #name(group: readonly Suspect[]): void {
-    const activities = group.slice(0, NAMES_MAX).map(shown)
-    const facts = { activities, count: group.length, deaths: this.#deaths }
+  #logGroup(group: readonly Suspect[]): void {
+    const activities = group.slice(0, NAMES_MAX).map(labelOf)
+    const fields = { activities, count: group.length, deaths: this.#deaths }
     this.#deps.warn(
-      facts,
+      fields,
       'these activities were running each time the process ended: they are retried first, in small groups, to find the one that crashes it',
     )
   }
@@ -148,8 +148,8 @@ export class Suspects {
     if (this.#isOver || this.#cancelTurn !== undefined) return
     const { clock, limits } = this.#deps
     const attempts = Array.from(this.#group.values(), ({ token }) => token.attempt)
-    const aloneMs = ISOLATION_INITIAL_MS * 2 ** Math.max(0, Math.max(...attempts) - SUSPECT_DEATHS - 1)
-    this.#cancelTurn = clock.after(Math.min(aloneMs, limits.suspectAloneMsMax), () => {
+    const isolationMs = ISOLATION_INITIAL_MS * 2 ** Math.max(0, Math.max(...attempts) - SUSPECT_DEATHS - 1)
+    this.#cancelTurn = clock.after(Math.min(isolationMs, limits.suspectAloneMsMax), () => {
       this.#cancelTurn = undefined
       this.#clear()
     })
@@ -172,7 +172,7 @@ export class Suspects {
     for (const [name, suspect] of this.#waiting) {
       if (!isBuiltIn(suspect.token.actor)) continue
       this.#waiting.delete(name)
-      if (!this.#deps.isOwed(suspect.token)) continue
+      if (!this.#deps.isPending(suspect.token)) continue
       this.#deps.submit(trialOf(suspect, this.#group.size))
       this.#group.set(name, suspect)
     }
@@ -191,7 +191,7 @@ function deathsOf({ task }: Suspect): number {
   return task.deaths ?? 0
 }
 
-function shown({ token, src }: Suspect): string {
+function labelOf({ token, src }: Suspect): string {
   return `${token.actor} ${src}`
 }
 

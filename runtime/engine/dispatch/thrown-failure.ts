@@ -25,7 +25,7 @@ export function failureOf(
 }
 
 /** Whether the error was thrown because a signal was aborted for that reason. */
-export function isCutOff(thrown: unknown, reason: unknown): boolean {
+export function isAbortError(thrown: unknown, reason: unknown): boolean {
   return causesOf(thrown).some(one => one === reason || read(one, 'name') === 'AbortError')
 }
 

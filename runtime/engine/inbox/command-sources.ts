@@ -29,11 +29,11 @@ export class CommandSources {
   readonly #internal = new Queue<Command>()
   readonly #due = new Queue<Command>()
   /** Deliveries to take again and those of the engine, before any new ones of the inbox. */
-  readonly #again = new Queue<Delivery>()
+  readonly #priority = new Queue<Delivery>()
   readonly #timers: DueActors
   readonly #retries: DueActors
   readonly #time: 'wall' | 'event'
-  #asked = false
+  #isDueFetched = false
 
   constructor({ journal, inbox, limits, time = 'wall' }: SourcesDeps) {
     this.#inbox = inbox
@@ -47,47 +47,47 @@ export class CommandSources {
   }
 
   deliver(delivery: Delivery): void {
-    this.#again.push(delivery)
+    this.#priority.push(delivery)
   }
 
   /** Number of internal commands that wait, as far as known. */
-  get insideSize(): number {
+  get internalSize(): number {
     return this.#internal.size + this.#due.size
   }
 
   take(): Taken | undefined {
-    return this.takeInside() ?? this.takeOutside()
+    return this.takeInternal() ?? this.takeExternal()
   }
 
-  takeOutsideFirst(): Taken | undefined {
-    return this.takeOutside() ?? this.takeInside()
+  takeExternalFirst(): Taken | undefined {
+    return this.takeExternal() ?? this.takeInternal()
   }
 
-  takeInside(): Taken | undefined {
+  takeInternal(): Taken | undefined {
     const command = this.#due.shift() ?? this.#internal.shift()
     return command && { command }
   }
 
   /**
-   * Internal commands that will not be taken any more, for the next owner of the shard. Orders about attempts that continue
+   * Internal commands that will not be taken any more, for the next owner of the shard. Operations about attempts that continue
    * here are left out: applied late, they would affect attempts that the next owner has begun.
    */
-  leftInside(): readonly Command[] {
+  remainingInternal(): readonly Command[] {
     const left = this.#internal.toArray()
     this.#internal.replace([])
     return left.filter(one => one.kind !== 'operator' || one.order.type !== 'away')
   }
 
   /** Deliveries of the inbox that will not be taken any more. */
-  leftOutside(): readonly Delivery[] {
-    const left = [...this.#again.toArray()]
-    this.#again.replace([])
+  remainingExternal(): readonly Delivery[] {
+    const left = [...this.#priority.toArray()]
+    this.#priority.replace([])
     for (let next = this.#inbox.shift(); next !== undefined; next = this.#inbox.shift()) left.push(next)
     return left
   }
 
-  takeOutside(): Taken | undefined {
-    const delivery = this.#again.shift() ?? this.#inbox.shift()
+  takeExternal(): Taken | undefined {
+    const delivery = this.#priority.shift() ?? this.#inbox.shift()
     return delivery && { command: delivery.command, delivery }
   }
 
@@ -98,17 +98,17 @@ export class CommandSources {
   putBack(taken: readonly Taken[]): readonly Delivery[] {
     this.#internal.unshift(taken.filter(one => one.delivery === undefined).map(one => one.command))
     const deliveries = taken.flatMap(one => one.delivery ?? [])
-    this.#again.unshift(deliveries.filter(one => one.place !== undefined))
+    this.#priority.unshift(deliveries.filter(one => one.place !== undefined))
     return deliveries.filter(one => one.place === undefined)
   }
 
   /** Fetches the commands that are due. */
   replenish(now: number, read: Read): void {
-    if (this.#due.size > 0 || this.#asked) return
+    if (this.#due.size > 0 || this.#isDueFetched) return
     if (!this.#isDue(now)) return
     for (const command of this.#timers.commands(now, read)) this.#due.push(command)
     for (const command of this.#retries.commands(now, read)) this.#due.push(command)
-    this.#asked = this.#due.size > 0
+    this.#isDueFetched = this.#due.size > 0
   }
 
   note(index: RecordIndex): void {
@@ -118,20 +118,20 @@ export class CommandSources {
 
   /** Whether all due commands have been taken. */
   get areDueTaken(): boolean {
-    return this.#asked && this.#due.size === 0
+    return this.#isDueFetched && this.#due.size === 0
   }
 
   /** All due commands are committed. */
   committed(): void {
-    this.#asked = false
+    this.#isDueFetched = false
     this.#timers.refresh()
     this.#retries.refresh()
   }
 
   /** Whether any command waits. A host that is stopping accepts no new work, so due commands do not count. */
   hasWork(now: number, accepts: boolean): boolean {
-    if (this.insideSize > 0 || this.#again.size > 0 || this.#inbox.size > 0) return true
-    return accepts && !this.#asked && this.#isDue(now)
+    if (this.internalSize > 0 || this.#priority.size > 0 || this.#inbox.size > 0) return true
+    return accepts && !this.#isDueFetched && this.#isDue(now)
   }
 
   /** Time when the next command is due; Infinity if there is none. */

@@ -53,18 +53,18 @@ export class DueActors {
     const instances: ActorInstance[] = []
     for (const { address } of this.#journal.due(this.#kind, now, this.#limits.dueActorsPageMax)) {
       const instance = read(address)
-      if (instance !== undefined && !isResting(instance)) instances.push(instance)
+      if (instance !== undefined && !isInactive(instance)) instances.push(instance)
     }
     const commands =
       this.#kind === 'timer'
         ? dueTimers(instances, now).map(({ command }) => command)
         : instances.flatMap(instance => dueRetries(instance, now))
-    if (commands.length === 0) this.#lookLater(now)
+    if (commands.length === 0) this.#checkLater(now)
     return commands
   }
 
-  /** The due actors have no commands now, or their version is not registered here: looks again later instead of at once. */
-  #lookLater(now: number): void {
+  /** The due actors have no commands now, or their version is not registered here: checks again later instead of at once. */
+  #checkLater(now: number): void {
     this.refresh()
     if (this.#nextAt <= now) this.#nextAt = now + this.#limits.idleMsMax
   }
@@ -75,7 +75,7 @@ export class DueActors {
   }
 }
 
-function isResting({ record }: ActorInstance): boolean {
+function isInactive({ record }: ActorInstance): boolean {
   return record.status !== 'active' || record.quarantine !== undefined
 }
 
@@ -97,11 +97,11 @@ export function dueTimers(instances: readonly ActorInstance[], until: number): r
     )
     .sort(
       ({ timer: a }, { timer: b }) =>
-        a.dueAt - b.dueAt || compareSortKeys(placeOf(a), placeOf(b)) || a.number - b.number,
+        a.dueAt - b.dueAt || compareSortKeys(sortKeyOf(a), sortKeyOf(b)) || a.number - b.number,
     )
 }
 
-function placeOf({ place, position }: Timer): TimerSortKey {
+function sortKeyOf({ place, position }: Timer): TimerSortKey {
   return place ?? [position ?? 0]
 }
 

@@ -33,7 +33,7 @@ export class AttributeBackfill {
   readonly #deps: BackfillDeps
   readonly #since: number
   /** Definitions still to backfill. */
-  #left: readonly Behavior[]
+  #remaining: readonly Behavior[]
   #progress: AttributeIndexProgress | undefined
   #failed = 0
   #waitMs = 0
@@ -42,7 +42,7 @@ export class AttributeBackfill {
   constructor(deps: BackfillDeps) {
     this.#deps = deps
     this.#since = deps.clock.now()
-    this.#left = deps.bindings.all.filter(one => {
+    this.#remaining = deps.bindings.all.filter(one => {
       if (one.attributes === undefined) return false
       const entered = deps.journal.attributeIndexProgress(one.type, one.version)
       return entered?.by !== one.attributes.fingerprint || entered.to !== undefined
@@ -51,12 +51,12 @@ export class AttributeBackfill {
   }
 
   stop(): void {
-    this.#left = []
+    this.#remaining = []
     this.#cancel?.()
   }
 
   #next(): void {
-    const [behavior] = this.#left
+    const [behavior] = this.#remaining
     if (behavior === undefined) return
     this.#progress = this.#deps.journal.attributeIndexProgress(behavior.type, behavior.version)
     this.#failed = 0
@@ -69,7 +69,7 @@ export class AttributeBackfill {
   }
 
   #advance(): void {
-    const [behavior] = this.#left
+    const [behavior] = this.#remaining
     if (behavior === undefined) return
     const { journal, format = () => CURRENT_FORMAT } = this.#deps
     const { since } = journal.backlog()
@@ -77,14 +77,14 @@ export class AttributeBackfill {
       this.#waitMs = Math.min(WAIT_MS_MAX, 2 * this.#waitMs)
       return this.#later(this.#waitMs)
     }
-    if (this.#enter(behavior)) {
-      this.#left = this.#left.slice(1)
+    if (this.#indexPage(behavior)) {
+      this.#remaining = this.#remaining.slice(1)
       this.#next()
     } else this.#later(PAUSE_MS)
   }
 
   /** Indexes the next page. Returns true if it was the last. */
-  #enter(behavior: Behavior): boolean {
+  #indexPage(behavior: Behavior): boolean {
     const { journal } = this.#deps
     const { type, version } = behavior
     const by = behavior.attributes!.fingerprint

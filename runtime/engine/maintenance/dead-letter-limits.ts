@@ -2,7 +2,7 @@
  * Keeps the dead letters of a shard within their limits of number, bytes and age, and logs how many were made and
  * dropped.
  *
- * The oldest are dropped first, by the order that `perdure dead drop` gives, so every copy of the journal follows. Two
+ * The oldest are dropped first, by the same operation as `perdure dead drop`, so every copy of the journal follows. Two
  * kinds of letters do not count towards number and bytes:
  * - A timer or result that its actor still waits for. Without the letter the actor could never continue, so it is not
  *   dropped.
@@ -16,7 +16,7 @@ import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { awaits } from '../step/apply-result.js'
 
-type BoundsDeps = Pick<ShardHostOptions, 'journal' | 'clock' | 'limits' | 'logger' | 'time'>
+type LimiterDeps = Pick<ShardHostOptions, 'journal' | 'clock' | 'limits' | 'logger' | 'time'>
 
 interface Tracked {
   readonly cause: string
@@ -26,13 +26,13 @@ interface Tracked {
 
 /** Stored letters read in one turn. Each may have the size of a payload. */
 const READ_LETTERS = 32
-/** Letters are counted for so long before they are logged together. */
+/** Letters are counted for this long before they are logged together. */
 const LOG_EVERY_MS = 10_000
 /** Shortest interval between two checks whether an actor still waits for a letter. */
 const RECHECK_MS_MIN = 60_000
 
-export class LetterBounds {
-  readonly #deps: BoundsDeps
+export class DeadLetterLimiter {
+  readonly #deps: LimiterDeps
   readonly #submit: (command: Command) => void
   /** When the journal was first opened with these limits. */
   readonly #since: { readonly position: number; readonly at: number }
@@ -44,13 +44,13 @@ export class LetterBounds {
   /** Letters committed since the last read. */
   #unread = 0
   /** Counts by cause since the last log line. */
-  readonly #made = new Map<string, number>()
+  readonly #created = new Map<string, number>()
   readonly #dropped = new Map<string, number>()
   #nextLogAt = Number.POSITIVE_INFINITY
   #cancelTimer: (() => void) | undefined
   #state: 'waiting' | 'scheduled' | 'stopped' = 'waiting'
 
-  constructor(deps: BoundsDeps, submit: (command: Command) => void) {
+  constructor(deps: LimiterDeps, submit: (command: Command) => void) {
     const { journal, clock } = deps
     this.#deps = deps
     this.#submit = submit
@@ -62,7 +62,7 @@ export class LetterBounds {
   committed({ deadLetters, settledLetters }: Commit): void {
     if (deadLetters.length === 0 && settledLetters.length === 0) return
     for (const { id } of settledLetters) this.#untrack(id)
-    for (const { error } of deadLetters) this.#count(this.#made, error.name)
+    for (const { error } of deadLetters) this.#count(this.#created, error.name)
     this.#unread += deadLetters.length
     this.#schedule()
   }
@@ -118,9 +118,9 @@ export class LetterBounds {
     const { id, position, at, error } = letter
     const isOlder = position <= this.#since.position && at < this.#since.at
     // In event time `at` is the time of the event, which may be years ago.
-    const madeAt = this.#deps.time === 'event' ? now : Math.max(at, this.#since.at)
+    const createdAt = this.#deps.time === 'event' ? now : Math.max(at, this.#since.at)
     const bytes = isOlder ? 0 : encodedLength(letter)
-    const expiresAt = madeAt + this.#deps.limits.deadLetterAgeMsMax
+    const expiresAt = createdAt + this.#deps.limits.deadLetterAgeMsMax
     const letters = isOlder ? this.#exempt : this.#counted
     letters.set(id, { cause: error.name, bytes, expiresAt })
     this.#bytes += bytes
@@ -133,7 +133,7 @@ export class LetterBounds {
     this.#exempt.delete(id)
   }
 
-  /** Drops up to `max` letters for which a limit is exceeded. Returns when to look again. */
+  /** Drops up to `max` letters for which a limit is exceeded. Returns when to check again. */
   #dropOldest(
     letters: ReadonlyMap<string, Tracked>,
     max: number,
@@ -182,7 +182,7 @@ export class LetterBounds {
     const { logger } = this.#deps
     this.#nextLogAt = Number.POSITIVE_INFINITY
     for (const [counts, message] of [
-      [this.#made, "commands became dead letters: see 'perdure dead list'"],
+      [this.#created, "commands became dead letters: see 'perdure dead list'"],
       [
         this.#dropped,
         'the oldest dead letters were dropped: they exceed deadLettersMax, deadLetterBytesMax or deadLetterAgeMsMax',

@@ -79,7 +79,7 @@ export class HistoryPruner {
     const began = clock.elapsed()
     let isDone = false
     try {
-      for (let steps = 0; !isDone && this.#hasRoom && steps < SLICE_STEPS_MAX; steps++) {
+      for (let steps = 0; !isDone && this.#hasSpace && steps < SLICE_STEPS_MAX; steps++) {
         isDone = pass.next().done === true
         if (clock.elapsed() - began >= SLICE_MS) break
       }
@@ -97,7 +97,7 @@ export class HistoryPruner {
   }
 
   /** The bases are added to a commit that may be full already. */
-  get #hasRoom(): boolean {
+  get #hasSpace(): boolean {
     const { retentionShareMax, readAheadBytesMax } = this.#deps.limits
     const bytes = this.#bases.reduce((sum, { base }) => sum + base.state.length, 0)
     return this.#bases.length < retentionShareMax && bytes < readAheadBytesMax
@@ -162,7 +162,7 @@ export class HistoryPruner {
     const { journal, clock, time } = this.#deps
     const now = time === 'event' ? at : clock.now()
     const until = keep.ms === undefined ? Number.POSITIVE_INFINITY : now - keep.ms
-    const mayGo = (seq: number) => {
+    const isPrunable = (seq: number) => {
       const [entry] = journal.entries(address, seq - 1, 1)
       return entry !== undefined && entry.at <= until && entry.position < unread
     }
@@ -171,10 +171,10 @@ export class HistoryPruner {
     if (low > high) return undefined
     // Entries get older, and a commit may fail.
     this.#isDue = true
-    if (!mayGo(low)) return undefined
+    if (!isPrunable(low)) return undefined
     while (low < high) {
       const middle = Math.ceil((low + high) / 2)
-      if (mayGo(middle)) low = middle
+      if (isPrunable(middle)) low = middle
       else high = middle - 1
     }
     return low
@@ -184,10 +184,10 @@ export class HistoryPruner {
     return this.#deps.journal.read(address)?.record.incarnation
   }
 
-  /** Once in a pass. */
-  #warn(facts: object): void {
+  /** Logs at most once in a pass. */
+  #warn(fields: object): void {
     if (!this.#hasWarned)
-      this.#deps.logger.warn({ ...facts }, 'a history was not pruned because it cannot be replayed')
+      this.#deps.logger.warn({ ...fields }, 'a history was not pruned because it cannot be replayed')
     this.#hasWarned = true
   }
 }

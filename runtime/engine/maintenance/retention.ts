@@ -16,8 +16,8 @@ import { HistoryPruner } from './history-pruner.js'
 
 /** The format with which commits have removals. */
 const FORMAT = 4
-/** Time between two shares while more actors have expired, and between two sweeps while actors keep expiring. */
-const SHARE_MS = 5
+/** Time between two batches of removals while more actors have expired, and between two sweeps while actors keep expiring. */
+const BATCH_MS = 5
 const BUSY_SWEEP_MS = 250
 /** Backpressure: with this many removals waiting for the journal's writer, only as many actors are removed as end. */
 const UNAPPLIED_MAX = 2_048
@@ -44,7 +44,7 @@ export class Retention {
   #unread: ReadonlyMap<string, number> | undefined
   #nextAt: number
   #lastAt = 0
-  /** Actors that have ended, and that no share has made up for yet. */
+  /** Actors that have ended, minus those removed since. */
   #ended = 0
   /** Doubles with each sweep that finds nothing. */
   #sweepMs = Number.POSITIVE_INFINITY
@@ -160,24 +160,24 @@ export class Retention {
     const wanted =
       journal.backlog().removed < UNAPPLIED_MAX ? Math.max(stepped, Math.ceil(allowed)) : this.#ended
     this.#ended = Math.max(0, Math.min(this.#ended, UNAPPLIED_MAX) - limits.retentionShareMax)
-    const share = Math.min(limits.retentionShareMax, Math.max(1, wanted))
-    const found = this.#mayRemove ? this.#find(now, share) : []
+    const batchSize = Math.min(limits.retentionShareMax, Math.max(1, wanted))
+    const found = this.#mayRemove ? this.#find(now, batchSize) : []
     this.#sweepMs = Math.min(limits.retentionSweepMs, found.length > 0 ? BUSY_SWEEP_MS : 2 * this.#sweepMs)
     this.#lastAt = now
     this.#nextAt =
-      now + (found.length >= share ? SHARE_MS * Math.max(1, hosts?.() ?? 1) : Math.max(1, this.#sweepMs))
-    if (found.length < share) this.#unread = undefined
+      now + (found.length >= batchSize ? BATCH_MS * Math.max(1, hosts?.() ?? 1) : Math.max(1, this.#sweepMs))
+    if (found.length < batchSize) this.#unread = undefined
     return found
   }
 
-  #find(now: number, share: number): Address[] {
+  #find(now: number, batchSize: number): Address[] {
     const { journal, limits } = this.#deps
     if (now >= this.#rescanAt) {
       this.#reached.clear()
       this.#rescanAt = now + limits.retentionSweepMs
     }
     return [...this.#retainMs].flatMap(([type, retainMs]) => {
-      const ended = journal.ended(type, now - retainMs, share, this.#reached.get(type))
+      const ended = journal.ended(type, now - retainMs, batchSize, this.#reached.get(type))
       if (ended.length === 0) return []
       this.#unread ??= this.#deps.features.firstUnread(this.#deps)
       const unread = this.#unread.get(type) ?? Number.POSITIVE_INFINITY

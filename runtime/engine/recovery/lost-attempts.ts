@@ -2,14 +2,14 @@
  * Attempts that were lost when earlier processes ended, until each actor has counted them in its record. One mark in the
  * shard's commits stands for very many actors, instead of an entry for each.
  *
- * An actor counts its losses by the order `recover`, an entry like any other. It is applied in the first batch that
- * contains the actor, before the actor's other commands. Until then, attempts are run as if the order had been applied.
+ * An actor counts its losses by the operation `recover`, an entry like any other. It is applied in the first batch that
+ * contains the actor, before the actor's other commands. Until then, attempts are run as if the operation had been applied.
  *
  * Invariants
  * 1. An attempt begins only when the loss of the earlier ones is durable: the mark contains the last address whose attempts
  * may begin.
  * 2. A loss counts exactly once for each affected actor, however many processes have ended since, and for no other actor.
- * 3. A record changes only by its entries: a mark affects it only through the order.
+ * 3. A record changes only by its entries: a mark affects it only through the operation.
  * 4. A process that stopped in an orderly way lost nothing. It records this by a mark without actors at its last position,
  * which must be removed before the next process begins an attempt.
  */
@@ -22,12 +22,12 @@ import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { currentTask } from '../step/apply-result.js'
 import { type ActorWork, policyOf, withLosses } from '../step/lost-attempts.js'
 
-type LossesDeps = Pick<ShardHostOptions, 'journal' | 'limits' | 'isLeftInOrder' | 'format'>
+type LossesDeps = Pick<ShardHostOptions, 'journal' | 'limits' | 'wasStoppedCleanly' | 'format'>
 
 /** Greater than any address. */
-const EVERYONE: Address = '\uffff'
+const LAST_ADDRESS: Address = '\uffff'
 /** Less than any address. */
-const NOBODY: Address = ''
+const NO_ADDRESS: Address = ''
 
 /** The marks for a commit of so many entries that is made without a runtime: an orderly stop stays one. */
 export function lossesAfter(journal: LossesDeps['journal'], entries: number): readonly Loss[] {
@@ -35,7 +35,7 @@ export function lossesAfter(journal: LossesDeps['journal'], entries: number): re
   return journal
     .losses()
     .map(loss =>
-      loss.to === NOBODY && loss.until === position ? { ...loss, until: position + entries } : loss,
+      loss.to === NO_ADDRESS && loss.until === position ? { ...loss, until: position + entries } : loss,
     )
 }
 
@@ -50,12 +50,12 @@ export class LostAttempts {
   /** The address up to which attempts have begun. */
   #begun: Address = ''
   /** The values that the commit in flight contains. */
-  #offered: { readonly to: Address | undefined; readonly isLeft: boolean } | undefined
+  #offered: { readonly to: Address | undefined; readonly isCleanStop: boolean } | undefined
   /** The earlier marks before some were removed, until the removal is durable. */
   #dropping: readonly Loss[] | undefined
   #isChanged: boolean
   /** Whether the journal contains the mark of an orderly stop at its last position. */
-  #isLeft: boolean
+  #isCleanStop: boolean
   /** Whether this mark is requested. */
   #isLeaving = false
   #isArriving = false
@@ -71,16 +71,16 @@ export class LostAttempts {
   readonly #formats: Pick<FormatGate, 'mayUse'>
 
   /**
-   * @param isLeftInOrder whether the previous owner stopped in an orderly way, so that nothing was lost and its attempts
+   * @param wasStoppedCleanly whether the previous owner stopped in an orderly way, so that nothing was lost and its attempts
    * continue there.
    */
-  constructor({ journal, limits, isLeftInOrder, format = () => CURRENT_FORMAT }: LossesDeps) {
+  constructor({ journal, limits, wasStoppedCleanly, format = () => CURRENT_FORMAT }: LossesDeps) {
     this.#max = limits.lossesMax
     this.#formats = { mayUse: wanted => wanted <= format() }
     const losses = journal.losses()
-    const left = losses.find(({ to }) => to === NOBODY)
-    this.#isLeft = left?.until === journal.position
-    this.until = isLeftInOrder === true || this.#isLeft ? 0 : journal.position
+    const left = losses.find(({ to }) => to === NO_ADDRESS)
+    this.#isCleanStop = left?.until === journal.position
+    this.until = wasStoppedCleanly === true || this.#isCleanStop ? 0 : journal.position
     this.#earlier = losses.filter(loss => loss !== left)
     // The mark of the orderly stop is obsolete after any commit, which therefore removes it.
     this.#isChanged = left !== undefined
@@ -115,20 +115,20 @@ export class LostAttempts {
       .map(({ src }) => `${record.address} ${src}`)
   }
 
-  /** The order to apply before a command of the actor; undefined when it has nothing to count. */
+  /** The operation to apply before a command of the actor; undefined when it has nothing to count. */
   before(command: Command, actor: ActorWork): OperatorCommand | undefined {
     if (!this.holds(actor) || this.#isOwn(command)) return undefined
-    if (!this.#isOutcomeOf(command, actor)) return this.order(actor.record)
+    if (!this.#isOutcomeOf(command, actor)) return this.operation(actor.record)
     this.#passed.add(command.target)
     return undefined
   }
 
-  /** Whether a result was stepped before the actor's other losses were counted; resets the answer. */
+  /** Whether a result was stepped before the actor's other losses were counted; resets the flag. */
   takePassed(address: Address): boolean {
     return this.#passed.delete(address)
   }
 
-  order(record: ActorRecord): OperatorCommand {
+  operation(record: ActorRecord): OperatorCommand {
     const { address } = record
     const position = Math.min(...record.invocations.map(one => one.position))
     const lost = this.needed(record, { position }).map(loss => loss.until)
@@ -195,8 +195,8 @@ export class LostAttempts {
    * Before this process gives up the shard: records its losses for all actors that have not counted them, for the next
    * owner.
    */
-  reachAll(): void {
-    if (this.until > 0) this.reach(EVERYONE)
+  markAll(): void {
+    if (this.until > 0) this.reach(LAST_ADDRESS)
   }
 
   /** Records an orderly stop: none of the running attempts is lost. Nothing begins or is stepped afterwards. */
@@ -208,7 +208,7 @@ export class LostAttempts {
   /** Called before attempts begin. Returns whether they may: not while the journal contains the mark of an orderly stop. */
   arrive(): boolean {
     this.#isArriving = true
-    return !this.#isLeft
+    return !this.#isCleanStop
   }
 
   /** The durable address up to which attempts may begin. */
@@ -230,7 +230,7 @@ export class LostAttempts {
     return this.until > 0 && this.#earlier.length < this.#max
   }
 
-  /** Whether the invocation depends on the oldest mark, which must be removed to make room for that of the next start. */
+  /** Whether the invocation depends on the oldest mark, which must be removed to make space for that of the next start. */
   needsOldest(record: ActorRecord, invocation: Invocation): boolean {
     if (this.#earlier.length + 1 < this.#max) return false
     return this.needed(record, invocation).includes(this.#earlier[0]!)
@@ -250,14 +250,14 @@ export class LostAttempts {
     { position }: Pick<Invocation, 'position'>,
   ): readonly Loss[] {
     if (this.#earlier.length === 0) return this.#earlier
-    return this.#earlier.filter(loss => isAbout(loss, address, position))
+    return this.#earlier.filter(loss => appliesTo(loss, address, position))
   }
 
   /** Whether a commit is needed to store the marks, even without entries. */
   get wantsCommit(): boolean {
     if (this.#offered !== undefined) return false
     if (this.#wanted !== this.#durable) return true
-    return (this.#isArriving || this.#isLeaving) && this.#isLeft !== this.#isLeaving
+    return (this.#isArriving || this.#isLeaving) && this.#isCleanStop !== this.#isLeaving
   }
 
   /** The marks to store with the next commit. @param position of its last entry */
@@ -265,11 +265,11 @@ export class LostAttempts {
     if (!this.#isChanged || this.#offered !== undefined) return {}
     this.#isChanged = false
     const to = this.#wanted
-    const isLeft = this.#isLeaving
-    this.#offered = { to, isLeft }
+    const isCleanStop = this.#isLeaving
+    this.#offered = { to, isCleanStop }
     const losses = [...this.#earlier]
     if (to !== undefined) losses.push({ until: this.until, to })
-    if (isLeft) losses.push({ until: position, to: NOBODY })
+    if (isCleanStop) losses.push({ until: position, to: NO_ADDRESS })
     return { losses }
   }
 
@@ -277,7 +277,7 @@ export class LostAttempts {
   committed(): void {
     if (this.#offered === undefined) return
     this.#durable = this.#offered.to
-    this.#isLeft = this.#offered.isLeft
+    this.#isCleanStop = this.#offered.isCleanStop
     this.#offered = undefined
     this.#dropping = undefined
   }
@@ -303,6 +303,6 @@ function isRunning({ state, away }: Task): boolean {
   return away === undefined && (state === 'ready' || state === 'started')
 }
 
-function isAbout({ until, to }: Loss, address: Address, position: number): boolean {
+function appliesTo({ until, to }: Loss, address: Address, position: number): boolean {
   return position <= until && address <= to
 }

@@ -1,6 +1,6 @@
 /**
  * Scans all actors with pending work and dispatches it, in small portions between batches of commands: after a start, when
- * nothing is running, and whenever there was more work than the dispatch queue could hold.
+ * nothing is running, and whenever there was more work than the dispatch queue could hold. Built-in actors have a scan of their own.
  *
  * Reads ahead a bounded number of records. Invariant: an actor is dispatched as last committed.
  */
@@ -17,7 +17,7 @@ import type { Bindings } from '../step/bindings.js'
 import type { ActorWork } from '../step/lost-attempts.js'
 import type { LostAttempts } from './lost-attempts.js'
 
-const TURNS_A_PAGE = 4
+const TURNS_PER_PAGE = 4
 /** How many activities a log line names. */
 const NAMES_MAX = 8
 
@@ -31,7 +31,7 @@ export class PendingWorkScan {
   /** The first scan recovers lost work. */
   #stage: 'before' | 'recovering' | 'recovered'
   #isWantedAgain: boolean
-  #isNamed = false
+  #hasLoggedLost = false
   /** Earlier marks that some record still depends on. */
   readonly #needed = new Set<Loss>()
 
@@ -55,17 +55,17 @@ export class PendingWorkScan {
     for (const { record } of committed) {
       if (this.#ahead.has(record.address)) this.#ahead.set(record.address, { record })
       else if (this.#lostAttempts.takePassed(record.address))
-        this.#deps.submit(this.#lostAttempts.order(record))
+        this.#deps.submit(this.#lostAttempts.operation(record))
     }
   }
 
   /** This process gives up the shard before the scan is complete. */
   leave(): void {
-    if (this.#stage !== 'recovered') this.#lostAttempts.reachAll()
+    if (this.#stage !== 'recovered') this.#lostAttempts.markAll()
   }
 
   /** As `leave`, when nothing is running: the next process repeats the same attempts, and none counts as lost. */
-  leaveInOrder(): void {
+  leaveCleanly(): void {
     const { countsWaiting, journal } = this.#deps
     // Where waits start when a record is committed, the next start must count losses to start them.
     if (countsWaiting || journal.pendingWork().next(1).length === 0) return
@@ -80,15 +80,15 @@ export class PendingWorkScan {
   }
 
   /**
-   * @param isQuiet whether no order waits to be stepped. Only then have all actors counted the losses whose marks are
+   * @param isQuiet whether no operation waits to be stepped. Only then have all actors counted the losses whose marks are
    * removed.
    */
   advance(isQuiet: boolean): void {
     if (this.#deps.takeOverflow('users')) this.#isWantedAgain = true
     if (this.#isAtEnd) this.#next(isQuiet)
-    this.#builtIn.advance(this.#share)
+    this.#builtIn.advance(this.#sliceSize)
     this.#read()
-    let left = this.#share
+    let left = this.#sliceSize
     for (let first = this.#first; first !== undefined && this.#mayBegin(first); first = this.#first) {
       if (left-- === 0 || !this.#deps.hasSpace('users')) return
       const stored = this.#ahead.get(first)!
@@ -103,8 +103,8 @@ export class PendingWorkScan {
   }
 
   /** How many actors to dispatch in one turn. Limited so that commands wait only a few milliseconds. */
-  get #share(): number {
-    return Math.ceil(this.#deps.limits.dueActorsPageMax / TURNS_A_PAGE)
+  get #sliceSize(): number {
+    return Math.ceil(this.#deps.limits.dueActorsPageMax / TURNS_PER_PAGE)
   }
 
   get #isRecovery(): boolean {
@@ -121,9 +121,9 @@ export class PendingWorkScan {
 
   #read(): void {
     if (!this.#canRead) return
-    const page = this.#cursor!.next(this.#share)
+    const page = this.#cursor!.next(this.#sliceSize)
     for (const stored of page) this.#ahead.set(stored.record.address, stored)
-    if (this.#isRecovery && !this.#isNamed) this.#logLost(page)
+    if (this.#isRecovery && !this.#hasLoggedLost) this.#logLost(page)
     const last = page.at(-1)
     if (last === undefined) this.#cursor = undefined
     else if (this.#isRecovery && this.#lostAttempts.isMarking) this.#lostAttempts.reach(last.record.address)
@@ -134,12 +134,12 @@ export class PendingWorkScan {
    * it.
    */
   #logLost(page: readonly StoredRecord[]): void {
-    this.#isNamed = true
+    this.#hasLoggedLost = true
     const activities = page.flatMap(stored => {
       const actor = stored.stale === undefined ? this.#actorOf(stored) : undefined
       return actor === undefined ? [] : this.#lostAttempts.lostWith(actor)
     })
-    if (activities.length > 0 && activities.length <= NAMES_MAX && page.length < this.#share)
+    if (activities.length > 0 && activities.length <= NAMES_MAX && page.length < this.#sliceSize)
       this.#deps.warn({ activities }, 'the previous process ended while these activities were running')
   }
 
@@ -159,7 +159,7 @@ export class PendingWorkScan {
     if (!this.#isRecovery || !this.#lostAttempts.holds(actor)) return this.#deps.run(counted)
     const { record } = actor
     if (!isMarking || this.#isToBeCounted(record, counted.record))
-      return this.#deps.submit(this.#lostAttempts.order(record))
+      return this.#deps.submit(this.#lostAttempts.operation(record))
     for (const invocation of record.invocations)
       for (const loss of this.#lostAttempts.needed(record, invocation)) this.#needed.add(loss)
     this.#deps.run(counted)
@@ -170,8 +170,8 @@ export class PendingWorkScan {
     try {
       return { record, binding: this.#deps.bindings.of(record) }
     } catch (error) {
-      const facts = { actor: record.address, error: toErrorValue(error) }
-      this.#deps.warn(facts, 'could not resume the pending work of an actor')
+      const fields = { actor: record.address, error: toErrorValue(error) }
+      this.#deps.warn(fields, 'could not resume the pending work of an actor')
       return undefined
     }
   }
@@ -205,10 +205,10 @@ export class PendingWorkScan {
 }
 
 /**
- * Dispatches the pending work of built-in actors. The scan of all actors (pending-work-scan.ts) goes in address order and
+ * Dispatches the pending work of built-in actors. The scan of all actors goes in address order and
  * waits while users' activities have a backlog, so it may reach them late.
  *
- * A mark of losses covers all addresses up to one, so this scan cannot use marks: each actor counts its losses by an order
+ * A mark of losses covers all addresses up to one, so this scan cannot use marks: each actor counts its losses by an operation
  * first. Invariant: an actor is dispatched as last committed, since nothing is read ahead.
  */
 class BuiltInScan {
@@ -258,13 +258,13 @@ class BuiltInScan {
   }
 
   /**
-   * Also for the scan of all actors. If that began an attempt by its mark, an order that is stored and not yet stepped would
+   * Also for the scan of all actors. If that began an attempt by its mark, an operation that is stored and not yet stepped would
    * miss the loss of this attempt.
    */
   begin(stored: StoredRecord): void {
     const actor = this.#actorOf(stored)
     if (actor === undefined) return
-    if (this.#lostAttempts.holds(actor)) this.#deps.submit(this.#lostAttempts.order(actor.record))
+    if (this.#lostAttempts.holds(actor)) this.#deps.submit(this.#lostAttempts.operation(actor.record))
     else this.#deps.run(this.#lostAttempts.counted(actor))
   }
 }
@@ -278,14 +278,14 @@ export interface ScanDeps {
   read(address: Address): ActorWork | undefined
   /** Whether waits start when a record is committed. Then an actor with waits must count its losses at once. */
   readonly countsWaiting: boolean
-  /** Whether there is room for the work of more actors and for its results. */
+  /** Whether there is space for the work of more actors and for its results. */
   hasSpace(kind: PoolKind): boolean
-  /** Whether the dispatch queue overflowed and has room again. */
+  /** Whether the dispatch queue overflowed and has space again. */
   wantsMore(kind: PoolKind): boolean
   /** As `wantsMore`, but resets the overflow. */
   takeOverflow(kind: PoolKind): boolean
   /** Runs the pending work of an actor whose losses are counted. */
   run(counted: ActorWork): void
   submit(command: Command): void
-  warn(facts: object, message: string): void
+  warn(fields: object, message: string): void
 }

@@ -27,7 +27,7 @@ import { poisonError } from '../commit/dead-letters.js'
 import { PendingCommands } from '../commit/pending-commands.js'
 import type { CommandSources, Taken } from '../inbox/command-sources.js'
 import { PoisonLock } from '../shared/poison-lock.js'
-import { type LettersRead, PoisonLetters } from './poison-letters.js'
+import { type DeadLetterReader, PoisonLetters } from './poison-letters.js'
 
 interface DetectorBatch {
   readonly batch: Batch
@@ -61,7 +61,7 @@ export class PoisonDetector {
     wasKilled: boolean,
     pending: readonly Command[],
     limits: Limits,
-    letters: LettersRead,
+    letters: DeadLetterReader,
     poisonLock = new PoisonLock(),
   ) {
     this.poisonLetters = new PoisonLetters(letters, limits)
@@ -101,12 +101,12 @@ export class PoisonDetector {
       this.#suspects = suspects
       this.#isMarked = isMarked
     }
-    const made = this.#made(deps, sources)
-    this.#last = made.batch
-    return made
+    const built = this.#buildBatch(deps, sources)
+    this.#last = built.batch
+    return built
   }
 
-  #made(deps: BatchDeps, sources: CommandSources): DetectorBatch {
+  #buildBatch(deps: BatchDeps, sources: CommandSources): DetectorBatch {
     if (this.#suspects > 0) return { batch: this.#stepSuspect(deps), taken: [] }
     return this.#isMarked ? { batch: this.#stepMarked(deps), taken: [] } : this.#admit(deps, sources)
   }
@@ -189,8 +189,8 @@ export class PoisonDetector {
 
   #stepSuspect(deps: BatchDeps): Batch {
     const [head, ...rest] = deps.pending as [Command, ...Command[]]
-    const isUsedUp = this.#isUsedUp(head)
-    if (!this.#isMarked && !isUsedUp) {
+    const isExhausted = this.#isExhausted(head)
+    if (!this.#isMarked && !isExhausted) {
       this.#isMarked = true
       return changingPending(deps, [this.#marked(head), ...rest])
     }
@@ -209,7 +209,7 @@ export class PoisonDetector {
     this.#suspects += released.length
     const [next, ...others] = [...released, ...batch.pending.toArray()]
     batch.pending.replace(next === undefined ? [] : [next, ...others])
-    this.#isMarked = this.#suspects > 0 && next !== undefined && !this.#isUsedUp(next)
+    this.#isMarked = this.#suspects > 0 && next !== undefined && !this.#isExhausted(next)
     if (this.#isMarked) batch.pending.replace([this.#marked(next!), ...others])
     return batch
   }
@@ -225,7 +225,7 @@ export class PoisonDetector {
     return again
   }
 
-  #isUsedUp(command: Command): boolean {
+  #isExhausted(command: Command): boolean {
     return (command.attempts ?? 0) >= this.#limits.poisonAttemptsMax
   }
 }

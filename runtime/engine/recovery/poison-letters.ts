@@ -14,16 +14,16 @@ import type { Journal, StoredDeadLetter } from '../../../actors/ports/journal.js
 import { isPoisonous } from '../commit/dead-letters.js'
 import { commandHash } from '../step/recent-commands.js'
 
-export type LettersRead = Pick<Journal, 'countDeadLetters' | 'deadLetter' | 'deadLetters'>
+export type DeadLetterReader = Pick<Journal, 'countDeadLetters' | 'deadLetter' | 'deadLetters'>
 
 export class PoisonLetters {
-  readonly #journal: LettersRead
+  readonly #journal: DeadLetterReader
   readonly #limits: Limits
   /** Dead letter ids by `keyOf` their command. */
   #known: ReadonlyMap<string, string> | undefined
-  #isWhole = false
+  #isComplete = false
 
-  constructor(journal: LettersRead, limits: Limits) {
+  constructor(journal: DeadLetterReader, limits: Limits) {
     this.#journal = journal
     this.#limits = limits
   }
@@ -43,9 +43,9 @@ export class PoisonLetters {
   }
 
   #read(isSuspect: boolean): ReadonlyMap<string, string> {
-    if (this.#known === undefined || (isSuspect && !this.#isWhole)) {
-      this.#isWhole = isSuspect || this.#journal.countDeadLetters() <= this.#limits.lettersReadMax
-      this.#known = new Map(this.#isWhole ? this.#poisonous() : [])
+    if (this.#known === undefined || (isSuspect && !this.#isComplete)) {
+      this.#isComplete = isSuspect || this.#journal.countDeadLetters() <= this.#limits.lettersReadMax
+      this.#known = new Map(this.#isComplete ? this.#poisonous() : [])
     }
     return this.#known
   }

@@ -37,7 +37,7 @@ export interface WaitingCommit {
 interface CommitGroup {
   /** Number of commits that have not completed. */
   left: number
-  cancelAlarm: () => void
+  cancelTimer: () => void
 }
 
 export class CommitScheduler {
@@ -72,7 +72,7 @@ export class CommitScheduler {
   }
 
   #end(group: CommitGroup): void {
-    group.cancelAlarm()
+    group.cancelTimer()
     if (this.#group !== group) return
     this.#group = undefined
     if (this.#waiting.length > 0) this.#prepare()
@@ -83,16 +83,16 @@ export class CommitScheduler {
     if (this.#isDue || this.#group !== undefined) return
     this.#isDue = true
     const began = this.#clock.elapsed()
-    const look = (before: number): void =>
+    const check = (before: number): void =>
       this.#clock.soon(() => {
         const gathered = this.#gathered
         const isOver = this.#clock.elapsed() - began >= this.#limits.departGatherMsMax
-        if (gathered - before > before / GROWTH_PARTS && !isOver) return look(gathered)
+        if (gathered - before > before / GROWTH_PARTS && !isOver) return check(gathered)
         this.#isDue = false
         this.#sendGroup()
       })
     // Skip one turn: shards that were just woken have not run yet.
-    this.#clock.soon(() => look(this.#gathered))
+    this.#clock.soon(() => check(this.#gathered))
   }
 
   get #gathered(): number {
@@ -102,11 +102,11 @@ export class CommitScheduler {
   #sendGroup(): void {
     const slots = this.#waiting.splice(0, this.#limits.departTogetherMax)
     // Starts at 1, so that the group cannot complete before all its slots are called.
-    const group: CommitGroup = { left: 1, cancelAlarm: () => {} }
+    const group: CommitGroup = { left: 1, cancelTimer: () => {} }
     this.#group = group
     for (const commitSlot of slots) if (commitSlot.call(group)) group.left++
     if (group.left > 1)
-      group.cancelAlarm = this.#clock.after(this.#limits.departWaitMsMax, () => this.#end(group))
+      group.cancelTimer = this.#clock.after(this.#limits.departWaitMsMax, () => this.#end(group))
     this.completed(group)
   }
 }

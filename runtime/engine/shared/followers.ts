@@ -28,13 +28,13 @@ export class Followers {
   /** Every waiting call is registered here. */
   #ends = new ListenerList<Listener<PerdureError>>()
   readonly #onError: (error: unknown) => void
-  readonly #forward: Followers['tellLive'] | undefined
+  readonly #forward: Followers['notifyLive'] | undefined
 
   /**
    * @param onError called when a listener throws or rejects; the other listeners are still called.
    * @param forward gets all events of running activities, for listeners in other processes.
    */
-  constructor(onError: (error: unknown) => void, forward?: Followers['tellLive']) {
+  constructor(onError: (error: unknown) => void, forward?: Followers['notifyLive']) {
     this.#forward = forward
     this.#onError = onError
   }
@@ -73,7 +73,7 @@ export class Followers {
   }
 
   /** @param instances the actor after each entry. */
-  tellSteps(entries: readonly JournalEntry[], instances: readonly ActorInstance[]): void {
+  notifySteps(entries: readonly JournalEntry[], instances: readonly ActorInstance[]): void {
     if (this.#all.size > 0)
       for (let at = 0; at < entries.length; at++)
         this.#notify([...this.#all], { entry: entries[at]!, instance: instances[at]! })
@@ -85,12 +85,12 @@ export class Followers {
     }
   }
 
-  tellPublished(events: readonly PublishedEvent[]): void {
+  notifyPublished(events: readonly PublishedEvent[]): void {
     if (this.#published.size === 0) return
     for (const event of events) this.#notify(this.#published.get(event.address), event)
   }
 
-  tellLive(address: Address, event: ActorEvent): void {
+  notifyLive(address: Address, event: ActorEvent): void {
     this.#notify(this.#live.get(address), event)
     try {
       this.#forward?.(address, event)

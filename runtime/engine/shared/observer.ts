@@ -17,7 +17,7 @@ export interface Observer {
   /** A batch begins. If neither `committed` nor `lost` follows, the process has ended. */
   batch(): BatchObserver
   /** An attempt begins. */
-  attempt(order: AttemptRequest): AttemptObserver
+  attempt(request: AttemptRequest): AttemptObserver
   /** An attempt has left its queue after that long. */
   claimed?(activity: QueuedActivity, waitedMs: number): void
   /** An actor was folded again from that many entries. `difference`: the first one found. */

@@ -55,7 +55,7 @@ export interface SyncReply {
   readonly backlogs: readonly Backlog[]
   /** Whether all running attempts of the shard are counted. */
   readonly isComplete: boolean
-  /** How many more attempts the owner can run itself. */
+  /** Free slots: how many more attempts the owner can run itself. */
   readonly room: number
 }
 
@@ -66,7 +66,7 @@ export type QueueMessage = SyncRequest | { readonly type: 'changed'; readonly sh
 export interface QueueNetwork {
   readonly shard: number
   readonly shards: number
-  /** Rejects when there is no answer in time; the message may still arrive. */
+  /** Rejects when there is no reply in time; the message may still arrive. */
   send(shard: number, message: QueueMessage): Promise<SyncReply | undefined>
 }
 

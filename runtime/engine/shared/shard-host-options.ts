@@ -36,7 +36,7 @@ export interface ShardHostOptions {
   /** Called last after each commit, with the new instances of the actors it changed. */
   readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
   /** Called when an attempt starts. */
-  readonly onAttempt?: (order: AttemptRequest) => void
+  readonly onAttempt?: (request: AttemptRequest) => void
   readonly queues?: QueueSettings
   /** Absent: this is the only shard. */
   readonly queueNetwork?: QueueNetwork
@@ -60,14 +60,14 @@ export interface ShardHostOptions {
   /** Whether this member still owns the shard; checked before each dispatch. Default: true. */
   readonly isStillOwned?: () => boolean
   /** Whether the previous owner handed over cleanly, with its running attempts recorded as `away`. */
-  readonly isLeftInOrder?: boolean
+  readonly wasStoppedCleanly?: boolean
   /** Whether the member session that runs detached attempts is lost. Default: true. */
   readonly isGone?: (at: MemberSession) => boolean
   /**
-   * Receives the order that counts a lost session's attempts, to queue it behind all results from that session. If
-   * absent, the order is submitted immediately.
+   * Receives the operation that counts a lost session's attempts, to queue it behind all results from that session. If
+   * absent, the operation is submitted immediately.
    */
-  readonly onGone?: (order: Command) => void
+  readonly onGone?: (operation: Command) => void
   /** Receives the results of detached attempts after the host has stopped. */
   readonly onLate?: (command: Command) => void
   /** Called once if the journal fails and the host stops. */

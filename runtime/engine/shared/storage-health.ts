@@ -15,8 +15,8 @@ type ShardListener = (reason: string | undefined) => void
 
 export class StorageHealth {
   readonly #logger: HostLogger
-  /** For each place, the shards that cannot store there, and why. */
-  readonly #troubles = new Map<StorageLocation, Map<number | undefined, string>>()
+  /** For each location, the shards that cannot store there, and why. */
+  readonly #problems = new Map<StorageLocation, Map<number | undefined, string>>()
   readonly #listeners = new Map<number, ShardListener>()
 
   constructor(logger: HostLogger) {
@@ -24,26 +24,29 @@ export class StorageHealth {
   }
 
   /** Reports that commits cannot be stored. @param shard whose commits they are, in a cluster. */
-  fails(place: StorageLocation, reason: string, shard?: number): void {
-    const known = this.#troubles.get(place) ?? new Map<number | undefined, string>()
+  fails(location: StorageLocation, reason: string, shard?: number): void {
+    const known = this.#problems.get(location) ?? new Map<number | undefined, string>()
     const [isFirst, isNew] = [known.size === 0, !known.has(shard)]
-    this.#troubles.set(place, known.set(shard, reason))
+    this.#problems.set(location, known.set(shard, reason))
     if (isFirst)
-      this.#logger.error({ place, reason }, 'commits cannot be stored at present; they will be tried again')
+      this.#logger.error(
+        { place: location, reason },
+        'commits cannot be stored at present; they will be tried again',
+      )
     if (isNew && shard !== undefined) this.#listeners.get(shard)?.(reason)
   }
 
   /** Reports that commits can be stored, or that the shard has no more to store. */
-  works(place: StorageLocation, shard?: number): void {
-    const known = this.#troubles.get(place)
+  works(location: StorageLocation, shard?: number): void {
+    const known = this.#problems.get(location)
     if (known?.delete(shard) !== true) return
     if (shard !== undefined) this.#listeners.get(shard)?.(undefined)
     if (known.size > 0) return
-    this.#troubles.delete(place)
-    this.#logger.warn({ place }, 'commits can be stored again')
+    this.#problems.delete(location)
+    this.#logger.warn({ place: location }, 'commits can be stored again')
   }
 
-  /** Tells the owner of a shard why its commits cannot be stored, and when they can. One listener for each shard. Returns a function that removes it. */
+  /** Notifies the owner of a shard why its commits cannot be stored, and when they can. One listener for each shard. Returns a function that removes it. */
   onShard(shard: number, listener: ShardListener): () => void {
     this.#listeners.set(shard, listener)
     return () => {
@@ -54,20 +57,20 @@ export class StorageHealth {
   /** Undefined when there is no problem. */
   get trouble(): string | undefined {
     return (
-      [...this.#troubles.values()].flatMap(known => [...known.values()].slice(0, 1)).join('; ') || undefined
+      [...this.#problems.values()].flatMap(known => [...known.values()].slice(0, 1)).join('; ') || undefined
     )
   }
 
   /** Why commits of that shard cannot be stored; undefined when they can. */
-  troubleOf(shard: number): string | undefined {
-    return [...this.#troubles.values()].flatMap(known => known.get(shard) ?? []).join('; ') || undefined
+  problemOfShard(shard: number): string | undefined {
+    return [...this.#problems.values()].flatMap(known => known.get(shard) ?? []).join('; ') || undefined
   }
 
-  troubleWith(place: StorageLocation): string | undefined {
-    return this.#troubles.get(place)?.values().next().value
+  problemAt(location: StorageLocation): string | undefined {
+    return this.#problems.get(location)?.values().next().value
   }
 
-  has(place: StorageLocation): boolean {
-    return this.#troubles.has(place)
+  has(location: StorageLocation): boolean {
+    return this.#problems.has(location)
   }
 }

@@ -147,7 +147,7 @@ export class Coordinator {
   /** A worker that holds a lease is connected, though it may not poll. */
   #noteLeases({ reply }: ShardView): void {
     for (const { activity, leased } of reply?.backlogs ?? [])
-      if (leased > 0 && activity.queue !== undefined) this.#workers.seen(activity.queue, [activity.src])
+      if (leased > 0 && activity.queue !== undefined) this.#workers.noteActive(activity.queue, [activity.src])
   }
 
   #count(activity: QueuedActivity, count: number, { running }: Round): void {
@@ -260,10 +260,11 @@ export class Coordinator {
       view.state = 'failed'
     }
     view.repliedAt = this.#deps.clock.elapsed()
-    const answers = new Map<Poll, readonly LeasedTask[]>()
+    const leasesByPoll = new Map<Poll, readonly LeasedTask[]>()
     for (const [at, { poll }] of sent.entries())
-      if (poll !== undefined) answers.set(poll, [...(answers.get(poll) ?? []), ...(leased[at] ?? [])])
-    for (const [poll, tasks] of answers) {
+      if (poll !== undefined)
+        leasesByPoll.set(poll, [...(leasesByPoll.get(poll) ?? []), ...(leased[at] ?? [])])
+    for (const [poll, tasks] of leasesByPoll) {
       poll.isClaiming = false
       if (tasks.length > 0 || poll.isExpired) poll.end(tasks)
     }

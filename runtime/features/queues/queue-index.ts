@@ -3,7 +3,7 @@
  * filled by a scan of the actors with pending work and updated after each commit.
  *
  * At most `queueOffersMax` waiting attempts of an activity are kept. The others are read by further scans, which pause while
- * there is no room, so a long backlog is read about once.
+ * that limit is reached, so a long backlog is read about once.
  */
 
 import { isQueued, queueOptions } from '../../../actors/contract/queues.js'
@@ -205,8 +205,8 @@ export class QueueIndex {
     if (group === undefined) return
     if (group.cursor === undefined) group.hasOverflowed = false
     group.cursor ??= this.#options.journal.pendingWork()
-    const room = this.#options.limits.queueOffersMax - group.counts.waiting
-    if (!this.#readPage(group.cursor, Math.min(SCAN_PAGE, room), group)) group.cursor = undefined
+    const space = this.#options.limits.queueOffersMax - group.counts.waiting
+    if (!this.#readPage(group.cursor, Math.min(SCAN_PAGE, space), group)) group.cursor = undefined
   }
 
   /** False at the end. */

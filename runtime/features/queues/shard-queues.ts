@@ -1,5 +1,5 @@
 /**
- * One shard's part in queues and limits: tells the coordinator what waits and runs, and commits a claim for each attempt
+ * One shard's part in queues and limits: reports to the coordinator what waits and runs, and commits a claim for each attempt
  * that it is granted. Does nothing until the first attempt is offered or the coordinator asks.
  *
  * Invariant: no more attempts run in the shard than its last reply says, plus the grants sent with that reply's ticket.
@@ -129,7 +129,7 @@ export class ShardQueues implements Queues {
     return network.send(shard, message)
   }
 
-  /** Continues scans, and tells the coordinator of changes. */
+  /** Continues scans, and notifies the coordinator of changes. */
   #update(): void {
     const index = this.#index!
     const { clock, limits, queueNetwork } = this.#options
@@ -206,13 +206,13 @@ export class ShardQueues implements Queues {
     const { clock, limits, observer } = this.#options
     const { token, trace, since, group } = attempt
     const command = orderOf({ type: 'claim', token, ...(leaseMs !== undefined && { leaseMs }) }, trace)
-    const answer = await new Promise<CommandOutcome>(resolve => {
+    const outcome = await new Promise<CommandOutcome>(resolve => {
       const settle = (given: CommandOutcome) => {
         if (!isProvisional(given)) resolve(given)
       }
       this.#host.deliver({ command, bytes: 0, wantsNoReply: true, settle })
     })
-    if (!('applied' in answer)) {
+    if (!('applied' in outcome)) {
       if (attempt.state === 'claiming' && this.#host.refusal === undefined)
         clock.after(limits.queueRefreshMs, () => {
           this.#index!.putBack(attempt)
@@ -223,14 +223,14 @@ export class ShardQueues implements Queues {
     this.#index!.putBack(attempt)
     observer?.claimed?.(group.activity, Math.max(0, clock.now() - since))
     const actor = leaseMs === undefined ? undefined : this.#host.read(token.actor)
-    return actor && leasedTask(actor, token, answer.applied.position)
+    return actor && leasedTask(actor, token, outcome.applied.position)
   }
 }
 
-/** The command is still committed once there is room, and answered again. */
-function isProvisional(answer: CommandOutcome): boolean {
+/** The command is still committed once there is space, and gets a second reply. */
+function isProvisional(outcome: CommandOutcome): boolean {
   return (
-    !answer.ok && answer.error instanceof JournalFullError && answer.error.details?.commandId !== undefined
+    !outcome.ok && outcome.error instanceof JournalFullError && outcome.error.details?.commandId !== undefined
   )
 }
 

@@ -138,7 +138,7 @@ async function applyReport(report: WorkerReport, deps: ReportDeps): Promise<unkn
       const event = admitPayload(actor, 'an event', report.event, service.limits) as ActorEvent | undefined
       if (typeof event?.type !== 'string')
         throw new InvalidEventError(actor, "an event with a 'type'", typeof event)
-      return host.followers.tellLive(actor, event)
+      return host.followers.notifyLive(actor, event)
     }
     default:
       throw invalid('type', 'done, beat, release, handOff or emit', report.type)

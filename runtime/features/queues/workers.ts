@@ -44,7 +44,7 @@ export class Workers {
     const { remoteRequestsMax } = this.#limits
     if (perSecond !== undefined)
       this.#rates.keep(queue, { perSecond, until: this.#clock.elapsed() + timeoutMs + POLL_MS_MAX })
-    this.seen(queue, request.activities)
+    this.noteActive(queue, request.activities)
     if (max === 0 || signal?.aborted === true) return []
     if (this.#open >= remoteRequestsMax)
       throw new OverloadedError('the list of open polls', remoteRequestsMax)
@@ -62,7 +62,7 @@ export class Workers {
         this.#open--
         polls.delete(poll)
         if (polls.size === 0) this.#polls.delete(queue)
-        this.seen(queue, request.activities)
+        this.noteActive(queue, request.activities)
         if (result instanceof UnavailableError) reject(result)
         else resolve(result)
       }
@@ -73,7 +73,7 @@ export class Workers {
   }
 
   /** @param activities undefined stands for all. */
-  seen(queue: string, activities: readonly string[] | undefined): void {
+  noteActive(queue: string, activities: readonly string[] | undefined): void {
     for (const src of activities ?? [undefined]) this.#seenAt.keep(keyOf(queue, src), this.#clock.elapsed())
   }
 
@@ -83,7 +83,7 @@ export class Workers {
       if (poll.request.activities?.includes(src) !== false) yield poll
   }
 
-  /** Until when the activity has a worker if nothing more is heard, in the time of `clock.elapsed()`. */
+  /** Until when the activity has a worker without further polls, in the time of `clock.elapsed()`. */
   connectedUntil(queue: string, src: string): number {
     const isPolled = this.pollsFor(queue, src).next().done !== true
     const seenAt = [src, undefined].map(

@@ -101,7 +101,7 @@ export function viewsOf(member: ViewedMember, shards: number, storage: StorageHe
 }
 
 function localShard(member: ViewedMember, shard: number, storage: StorageHealth): LocalShard | undefined {
-  const noSpace = storage.troubleOf(shard)
+  const noSpace = storage.problemOfShard(shard)
   const { membership, broken } = member
   const error = broken.get(shard)
   const copy = member.shard(shard)

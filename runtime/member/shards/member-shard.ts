@@ -87,7 +87,7 @@ export interface ShardStreams {
   /** Sends a command to the shard through its second inbox: the result of a detached attempt, or that none will come. */
   send(command: Command): Promise<void>
   /** Sends an event of a running activity to its listeners in all processes. */
-  readonly emit?: Followers['tellLive']
+  readonly emit?: Followers['notifyLive']
   /** Other positions for streams that were lost, if an operator has accepted the loss; else nothing. */
   positionsAfterLoss(taken: readonly InboxPosition[]): Promise<readonly InboxPosition[]>
   /** @param failed called once when reading cannot continue. */
@@ -344,7 +344,7 @@ export class MemberShard {
       poisonLock,
       suspectsLock,
       commitScheduler,
-      isLeftInOrder: isInOrder,
+      wasStoppedCleanly: isInOrder,
       isGone: where => this.#deps.isGone(where),
       ...(at === undefined ? {} : { onLate: send(at), onGone: send(at) }),
       isHere,

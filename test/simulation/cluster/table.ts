@@ -6,7 +6,7 @@ export interface Holding {
   epoch: number
   /** Whether the last owner released the shard, and whether all its attempts were detached or had ended by then. */
   isLeft: boolean
-  isLeftInOrder: boolean
+  wasStoppedCleanly: boolean
 }
 
 export class Table {
@@ -18,7 +18,7 @@ export class Table {
       owner: undefined,
       epoch: 0,
       isLeft: true,
-      isLeftInOrder: true,
+      wasStoppedCleanly: true,
     }))
   }
 
@@ -29,14 +29,14 @@ export class Table {
 
   claim(shard: number, owner: Owner): { epoch: number; wasKilled: boolean; isInOrder: boolean } {
     const holding = this.shards[shard]!
-    const left = { wasKilled: !holding.isLeft, isInOrder: holding.isLeftInOrder }
-    Object.assign(holding, { owner, epoch: holding.epoch + 1, isLeft: false, isLeftInOrder: false })
+    const left = { wasKilled: !holding.isLeft, isInOrder: holding.wasStoppedCleanly }
+    Object.assign(holding, { owner, epoch: holding.epoch + 1, isLeft: false, wasStoppedCleanly: false })
     return { epoch: holding.epoch, ...left }
   }
 
   release(shard: number, owner: Owner, isInOrder: boolean, wasKilled = false): void {
     const holding = this.shards[shard]!
     if (holding.owner === owner)
-      Object.assign(holding, { owner: undefined, isLeft: !wasKilled, isLeftInOrder: isInOrder })
+      Object.assign(holding, { owner: undefined, isLeft: !wasKilled, wasStoppedCleanly: isInOrder })
   }
 }

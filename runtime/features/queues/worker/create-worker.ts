@@ -61,7 +61,7 @@ export interface Worker extends AsyncDisposable {
 
 /**
  * Starts a worker that runs the activities of a queue.
- * @throws SetupError `InvalidDefinition` for invalid options, or a misspelled activity; PerdureError `Unavailable` when no runtime answers.
+ * @throws SetupError `InvalidDefinition` for invalid options, or a misspelled activity; PerdureError `Unavailable` when no runtime responds.
  */
 export async function createWorker(options: WorkerOptions): Promise<Worker> {
   const { queue, concurrency = 100, perSecond, logger = quietLogger() } = options

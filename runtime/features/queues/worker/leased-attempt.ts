@@ -1,6 +1,7 @@
 /**
  * An attempt on a worker: runs it as the runtime would, renews its lease, and reports in order what it does. Reports are
- * repeated for as long as the lease lasts. When the lease is lost, the function's signal is aborted.
+ * repeated for as long as the lease lasts. When the lease is lost, the function's signal is aborted. `Reporter` batches the reports of
+ * all attempts of a worker.
  */
 
 import { encodedLength, toErrorValue } from '../../../../actors/codec/codec.js'
@@ -17,7 +18,7 @@ import { Attempt } from '../../../engine/dispatch/attempt.js'
 import type { AttemptRequest } from '../../../engine/step/attempt-commands.js'
 import type { HostLogger } from '../../../util/default-logger.js'
 
-const RENEWALS_A_LEASE = 3
+const RENEWALS_PER_LEASE = 3
 
 export interface LeaseDeps {
   readonly clock: Clock
@@ -42,7 +43,7 @@ export class LeasedAttempt {
     this.#task = task
     this.#deps = deps
     this.attempt = new Attempt(
-      orderOf(task, source),
+      attemptRequestOf(task, source),
       {
         clock: deps.clock,
         limits: deps.limits,
@@ -80,7 +81,7 @@ export class LeasedAttempt {
     const { leaseMs } = this.#task
     this.#cancelRenewal?.()
     this.#cancelExpiry?.()
-    this.#cancelRenewal = clock.after(leaseMs / RENEWALS_A_LEASE, () => {
+    this.#cancelRenewal = clock.after(leaseMs / RENEWALS_PER_LEASE, () => {
       if (!this.attempt.isOver) this.#report({ type: 'beat' })
     })
     this.#cancelExpiry = clock.after(leaseMs, () => {
@@ -119,7 +120,7 @@ export class LeasedAttempt {
       const results = await reporter.send(this.#unsent)
       const again = this.#unsent
         .splice(0, results.length)
-        .filter((report, at) => !this.#settle(report, results[at]!))
+        .filter((report, at) => !this.#handleResult(report, results[at]!))
       if (again.length === 0) continue
       this.#unsent = [...again, ...this.#unsent]
       await new Promise<void>(resolve => clock.after(pauseMs, resolve))
@@ -130,7 +131,7 @@ export class LeasedAttempt {
   }
 
   /** False if the report must be sent again. */
-  #settle({ type }: WorkerReport, { error }: ReportResult): boolean {
+  #handleResult({ type }: WorkerReport, { error }: ReportResult): boolean {
     if (this.#isClosed) return true
     if (error === undefined) {
       if (type === 'beat') this.#renewed()
@@ -140,14 +141,14 @@ export class LeasedAttempt {
     return true
   }
 
-  #warn(message: string, facts: object): void {
+  #warn(message: string, fields: object): void {
     const { actor, activity, attempt } = this.#task
-    this.#deps.logger.warn({ actor, activity, attempt, ...facts }, message)
+    this.#deps.logger.warn({ actor, activity, attempt, ...fields }, message)
   }
 }
 
 /** The function is the worker's; the policy is that of the actor's definition. */
-function orderOf(task: LeasedTask, source: ActivitySource): AttemptRequest {
+function attemptRequestOf(task: LeasedTask, source: ActivitySource): AttemptRequest {
   const {
     input,
     attempt,

@@ -1,7 +1,7 @@
 /**
- * A worker: polls a queue for as many attempts as it has room for, and runs them. It outlasts any outage of the runtime.
+ * A worker: polls a queue for as many attempts as it has free slots for, and runs them. It outlasts any outage of the runtime.
  *
- * Invariant: a poll is not abandoned while the runtime answers, since the answer may hold leases. Polls are short instead.
+ * Invariant: a poll is not abandoned while the runtime responds, since the response may hold leases. Polls are short instead.
  */
 
 import { toErrorValue } from '../../../../actors/codec/codec.js'

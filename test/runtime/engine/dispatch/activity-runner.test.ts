@@ -246,7 +246,7 @@ suite('more activities than activitiesRunningMax', () => {
     for (const name of names) assert.equal((await rt.actor(worker, name).getSnapshot())?.value, 'done', name)
   })
 
-  test('make room for the rest when they are cancelled', async () => {
+  test('free slots for the rest when they are cancelled', async () => {
     const worker = workerOf(({ input }) => (input === 'hang' ? hang() : Promise.resolve('done')))
     await using rt = await engineWorld([worker], { activitiesRunningMax: 1, dispatchQueueMax: 2 })
     const hanging = ['a', 'b', 'c'].map(key => rt.actor(worker, key))

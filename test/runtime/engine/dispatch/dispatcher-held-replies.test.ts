@@ -30,14 +30,14 @@ function world(bounds: Parameters<typeof limitsWith>[0] = {}) {
       snapshot: stateOf(value),
     }
     const delivery = { command, bytes: 10, settle, ...(until === null ? {} : { until }) }
-    held.answer(delivery, applied as unknown as AppliedCommand)
+    held.reply(delivery, applied as unknown as AppliedCommand)
   }
   const goTo = (ms: number) => {
     while (clock.ring(ms));
     clock.moveTo(ms)
   }
   const step = (value: string, seq: number) =>
-    followers.tellSteps([{ address: 'job/j', seq } as JournalEntry], [instanceAt(value, seq)])
+    followers.notifySteps([{ address: 'job/j', seq } as JournalEntry], [instanceAt(value, seq)])
   return { goTo, followers, answered, ask, step }
 }
 

@@ -185,19 +185,19 @@ class EagerProcess {
   readonly #shard: Shard
   readonly #until: number
 
-  constructor(shard: Shard, isLeftInOrder: boolean) {
+  constructor(shard: Shard, wasStoppedCleanly: boolean) {
     this.#shard = shard
-    this.#until = isLeftInOrder ? 0 : shard.position
+    this.#until = wasStoppedCleanly ? 0 : shard.position
   }
 
-  order(target: Address): void {
+  operation(target: Address): void {
     const order = { type: 'recover', until: this.#until } as const
     this.#shard.apply({ kind: 'operator', commandId: 'r', target, order })
     this.#shard.settle()
   }
 
   take(command: Command): string {
-    this.order(command.target)
+    this.operation(command.target)
     const outcome = this.#shard.apply(command)
     this.#shard.settle()
     return outcome
@@ -236,29 +236,29 @@ const turn = fc.record({
   touch: fc.option(touch, { nil: undefined }),
   isLost: fc.boolean(),
 })
-const process = fc.record({ turns: fc.array(turn, { maxLength: 12 }), isLeftInOrder: fc.boolean() })
+const process = fc.record({ turns: fc.array(turn, { maxLength: 12 }), wasStoppedCleanly: fc.boolean() })
 const processes = fc.array(process, { minLength: 1, maxLength: 7 })
 
 suite('lost attempts that are counted lazily', () => {
-  test('give the same result as an immediate order to each actor, whenever processes crash', () => {
+  test('give the same result as an immediate operation on each actor, whenever processes crash', () => {
     fc.assert(
       fc.property(processes, instances => {
         const [lazy, eager] = [new Shard(), new Shard()]
         let kept: readonly Loss[] = []
         let isLeft = false
-        for (const { turns, isLeftInOrder } of instances) {
+        for (const { turns, wasStoppedCleanly } of instances) {
           const one = new LazyProcess(lazy, kept)
           const other = new EagerProcess(eager, isLeft)
           let reached = ''
           const follow = () => {
             const to = one.lostAttempts.reached ?? ''
-            for (const address of ADDRESSES) if (address > reached && address <= to) other.order(address)
+            for (const address of ADDRESSES) if (address > reached && address <= to) other.operation(address)
             reached = to
           }
           for (const { touch, isLost } of turns) {
-            kept = one.turn(isLost, target => other.order(target)) ?? kept
+            kept = one.turn(isLost, target => other.operation(target)) ?? kept
             // Each orderly stop adds at most two marks: one beyond the limit, and one that records the stop.
-            const stops = instances.filter(one => one.isLeftInOrder).length
+            const stops = instances.filter(one => one.wasStoppedCleanly).length
             assert.ok(kept.length <= limits.lossesMax + 2 * stops, `${kept.length} losses are kept`)
             follow()
             if (touch === undefined) continue
@@ -272,10 +272,10 @@ suite('lost attempts that are counted lazily', () => {
           // A process that crashed before it replaced the mark of an orderly stop began no attempt, so it
           // lost none.
           const isIdle: boolean = isLeft && kept.some(({ until, to }) => to === '' && until === lazy.position)
-          isLeft = isLeftInOrder || isIdle
-          if (!isLeftInOrder) continue
+          isLeft = wasStoppedCleanly || isIdle
+          if (!wasStoppedCleanly) continue
           kept = one.leave() ?? kept
-          for (const address of ADDRESSES) other.order(address)
+          for (const address of ADDRESSES) other.operation(address)
         }
         const [last, other] = [new LazyProcess(lazy, kept), new EagerProcess(eager, isLeft)]
         for (const target of ADDRESSES) {

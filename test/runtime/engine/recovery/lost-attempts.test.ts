@@ -30,11 +30,14 @@ function resultOf({ record }: ActorInstance, attempt: number): Command {
 function lossesOf(
   instance: ActorInstance,
   pending: readonly Command[],
-  { earlier = [], isLeftInOrder = false }: { earlier?: readonly string[]; isLeftInOrder?: boolean } = {},
+  {
+    earlier = [],
+    wasStoppedCleanly = false,
+  }: { earlier?: readonly string[]; wasStoppedCleanly?: boolean } = {},
 ): LostAttempts {
   const losses = () => earlier.map(to => ({ until: instance.record.position, to }))
   const journal = { position: 1, losses, pending: () => pending } as unknown as Journal
-  return new LostAttempts({ journal, limits, isLeftInOrder })
+  return new LostAttempts({ journal, limits, wasStoppedCleanly })
 }
 
 suite('lost attempts', () => {
@@ -110,8 +113,8 @@ suite('lost attempts', () => {
   test('do not arise from an orderly stop, but marks from before it still count', () => {
     const instance = born()
     const poke: Command = { kind: 'message', commandId: 'p', target, event: { type: 'POKE' } }
-    assert.equal(lossesOf(instance, [], { isLeftInOrder: true }).before(poke, instance), undefined)
-    const left = lossesOf(instance, [], { isLeftInOrder: true, earlier: ['worker/z', 'worker/a'] })
+    assert.equal(lossesOf(instance, [], { wasStoppedCleanly: true }).before(poke, instance), undefined)
+    const left = lossesOf(instance, [], { wasStoppedCleanly: true, earlier: ['worker/z', 'worker/a'] })
     assert.deepEqual([left.isOver, left.isMarking], [false, false])
     assert.deepEqual(left.before(poke, instance)?.order, { type: 'recover', until: 1 })
     assert.deepEqual(left.counted(instance).record.invocations, [], 'it counts before it begins')
@@ -120,7 +123,7 @@ suite('lost attempts', () => {
   test('are marked for all actors when the process stops before its scan has finished', () => {
     const instance = born()
     const lostAttempts = lossesOf(instance, [])
-    lostAttempts.reachAll()
+    lostAttempts.markAll()
     const kept = lostAttempts.offer(1).losses ?? []
     assert.deepEqual(
       kept.map(({ until, to }) => [until, to > 'z~'.repeat(100)]),
