@@ -140,7 +140,7 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   if (time === undefined) return createMemberRuntime(options, cluster)
   throw new SetupError(
     'InvalidDefinition',
-    "time: 'event' is for an embedded runtime: leave out 'cluster', or 'time'",
+    "time: 'event' requires an embedded runtime: remove either 'cluster' or 'time'",
   )
 }
 
@@ -275,7 +275,7 @@ async function tracingFor({ tracing }: RuntimeOptions, logger: HostLogger): Prom
   const { trace } = await import('@opentelemetry/api')
   const { Tracing } = await import('./observe/tracing.js')
   const onFault = (error: unknown) =>
-    logger.warn({ error: toErrorValue(error) }, 'the tracer failed; what it fails on has no span')
+    logger.warn({ error: toErrorValue(error) }, 'the tracer threw an error; the span was not recorded')
   return { tracing: new Tracing(tracing === true ? trace.getTracer('perdure') : tracing, onFault) }
 }
 

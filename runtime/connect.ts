@@ -67,14 +67,15 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     return connectToCluster({ ...deps, cluster: options })
   }
   // Imported lazily too, for programs that never connect.
-  const [{ controlApi }, { assertUnderstood, RemoteClient }, { RemoteService }] = await Promise.all([
-    import('./api/control/control-api.js'),
-    import('./client/remote/remote-client.js'),
-    import('./client/remote/remote-service.js'),
-  ])
+  const [{ controlApi }, { assertCompatibleDefinitions, RemoteClient }, { RemoteService }] =
+    await Promise.all([
+      import('./api/control/control-api.js'),
+      import('./client/remote/remote-client.js'),
+      import('./client/remote/remote-service.js'),
+    ])
   const api = controlApi({ path: resolve(options.path), clock, limits })
   try {
-    assertUnderstood(bindings, await api.describe())
+    assertCompatibleDefinitions(bindings, await api.describe())
   } catch (error) {
     api.close()
     throw error

@@ -1,5 +1,5 @@
 /**
- * The contract: every verb that clients can ask of a runtime, with its input, its answer, its HTTP form, and who answers it in a cluster. HTTP
+ * The contract: every verb that clients can request from a runtime, with its input, its response, its HTTP form, and who serves it in a cluster. HTTP
  * routes, the OpenAPI document, the control socket, requests between members and the remote client are derived from this table. To add a verb,
  * add an entry here and implement it in `runtime/api/live-api.ts`; if it only reads, also in `offline-api.ts`, for journals without a runtime.
  *
@@ -8,10 +8,10 @@
  *   path are one percent-encoded segment, the input field named by `http.id`.
  * - Input fields that are neither in the path nor in the body are query parameters.
  * - Bodies are JSON, or `application/msgpack` in the stored encoding (actors/codec/codec.ts), which loses nothing. `Content-Type` names the form of a
- *   request, `Accept` that of its answer. In MessagePack an `ActorView` has its `state`.
+ *   request, `Accept` that of its response. In MessagePack an `ActorView` has its `state`.
  * - The body of an event is the event itself, or `{ event, start: { input } }` to start the actor if necessary. A command's `id` is the header
  *   `Idempotency-Key` (or `?commandId=`, for ids that no header can hold), its `trace` the header `traceparent`.
- * - Answers are `{ ok: true, … }`, or `{ ok: false, error: { code, message, retryable, actorId?, details? } }`. A `NotFound` with an `actorId`
+ * - Responses are `{ ok: true, … }`, or `{ ok: false, error: { code, message, retryable, actorId?, details? } }`. A `NotFound` with an `actorId`
  *   means that the actor does not exist; without one, that there is no such type or route.
  * - Streams are server-sent events named `stream.event`; a client continues after the id of the last one (`Last-Event-ID`, or `?after=`). The
  *   event `failed` has the body of an error and is the last. With `?encoding=msgpack` the data are base64 of MessagePack.
@@ -26,16 +26,16 @@ import { LeasedTask, pollOptions, ReportedError, ReportResult, WorkerReport } fr
 import {
   anything,
   array,
+  boolean,
   type Described,
   described,
   type HttpForm,
+  integer,
   object,
   type Schema,
-  text,
-  truth,
+  string,
   typed,
   type Verb,
-  whole,
 } from './schema.js'
 import {
   ActorView,
@@ -58,52 +58,51 @@ import {
   TellReply,
 } from './views.js'
 
-const ms = (description: string) => described(whole, description)
+const ms = (description: string) => described(integer, description)
 const filter = {
-  type: described(text, 'Of that type.'),
-  state: described(text, "In that state, written 'a.b', or below it."),
-  tag: described(text, 'In a state with that tag.'),
-  status: described(status, 'Of that status.'),
-  version: described(text, 'Pinned to that version.'),
-  quarantined: described(truth, 'Quarantined, or not.'),
-  retrying: described(truth, 'With an activity that has failed and waits for its next attempt, or without.'),
-  idleMs: ms('Without an entry for that many milliseconds.'),
+  type: described(string, 'Only actors of this type.'),
+  state: described(string, "Only actors in this state, written 'a.b', or in one of its substates."),
+  tag: described(string, 'Only actors in a state with this tag.'),
+  status: described(status, 'Only actors with this status.'),
+  version: described(string, 'Only actors pinned to this version.'),
+  quarantined: described(boolean, 'Whether the actor is quarantined.'),
+  retrying: described(boolean, 'Whether an activity of the actor has failed and awaits its next attempt.'),
+  idleMs: ms('Only actors without a new entry for this many milliseconds.'),
   /** Over HTTP as JSON. */
   where: described(
     typed<Where>({ type: 'object' }),
-    'Whose attributes fit: `{"customer":"ann","total":{"gt":100}}`; also `gte`, `lt`, `lte`, `in`. A date as its ISO text.',
+    'Conditions on attributes: `{"customer":"ann","total":{"gt":100}}`; also `gte`, `lt`, `lte`, `in`. Write dates as ISO 8601 strings.',
   ),
 }
-const limit: Schema<number> = { type: 'integer', minimum: 1, description: 'Rows at the most.' }
+const limit: Schema<number> = { type: 'integer', minimum: 1, description: 'Maximum number of rows.' }
 const afterSeq = ms('The seq of the entry after which the page or the stream begins.')
-const afterName = (what: string) =>
-  described(text, `Continue after this one, the last of the page before: ${what}.`)
+const afterName = (what: string) => described(string, `The last item of the previous page: ${what}.`)
 
-const address = text
+const address = string
 const command = {
-  /** Idempotency key of the command; a new one is made when absent. */
-  id: text,
+  /** Idempotency key of the command; generated when absent. */
+  id: string,
   /** W3C trace context. */
-  trace: text,
+  trace: string,
 }
 const wait = {
-  /** The answer is the first state at or after the command that fits. */
-  until: described(text, "What to wait for: a state 'a.b', '#tag', or 'done' for its end."),
+  /** The response is the first state at or after the command that matches. */
+  until: described(string, "What to wait for: a state 'a.b', '#tag', or 'done' for its end."),
   timeoutMs: ms('Milliseconds to wait.'),
 }
 const message = {
   ...command,
   /** Input to start the actor with, if it does not exist. */
   start: typed<{ readonly input: unknown }>(object({}, { input: anything })),
-  delayMs: ms('Milliseconds to keep the event before it is stepped.'),
+  delayMs: ms('Milliseconds to delay the event.'),
 }
-const reason = text
+const reason = string
 const newKeys = described(
-  truth,
+  boolean,
   'Allows the reset although actors were started after that entry: their keys will not be started again.',
 )
 const rerun = described(
-  truth,
+  boolean,
   'Whether activities and children that were in progress at that entry may run again.',
 )
 
@@ -119,19 +118,19 @@ const REASON = body('reasonBody', ['reason'])
 
 export const contract = {
   describe: {
-    summary: 'What runs here: types, versions, selectors, position.',
+    summary: 'Describes the runtime: types, versions, selectors and position.',
     input: object({}),
-    answer: Description,
+    response: Description,
     http: get('/'),
-    answeredBy: 'shards',
+    servedBy: 'shards',
     isRead: true,
   },
   stats: {
-    summary: 'Numbers about the runtime and its journal.',
+    summary: 'Statistics of the runtime and its journal.',
     input: object({}),
-    answer: Stats,
+    response: Stats,
     http: get('/stats'),
-    answeredBy: 'shards',
+    servedBy: 'shards',
     isRead: true,
   },
   list: {
@@ -141,108 +140,108 @@ export const contract = {
       {
         ...filter,
         orderBy: described(
-          text,
+          string,
           "An attribute of `type`; '-total' for descending. Actors without it are left out.",
         ),
         after: afterName('an address; with `orderBy` also a comma and the value as JSON'),
         limit,
       },
     ),
-    answer: array(ListedView),
+    response: array(ListedView),
     http: get('/actors', { reply: 'actors' }),
-    answeredBy: 'shards',
+    servedBy: 'shards',
     isRead: true,
   },
   count: {
-    summary: 'How many root actors there are.',
+    summary: 'Counts root actors.',
     input: object({}, filter),
-    answer: whole,
+    response: integer,
     http: get('/actors/count', { reply: 'count' }),
-    answeredBy: 'shards',
+    servedBy: 'shards',
     isRead: true,
   },
   start: {
     summary: 'Starts the actor. If it exists already, the status is 200 and nothing changes.',
     input: object({ address }, { ...command, input: anything, ...wait }),
-    answer: StartReply,
+    response: StartReply,
     http: post(`${ACTOR}/start`, { ...body('inputBody', ['input']), gives201: true }),
     isCommand: true,
     waits: true,
-    answeredBy: 'inbox',
+    servedBy: 'inbox',
   },
   /** Durable and applied when it resolves. */
   tell: {
-    summary: 'Sends an event; answers when it is durable and applied.',
+    summary: 'Sends an event; responds when it is durable and applied.',
     input: object({ address, event: Event }, message),
-    answer: TellReply,
+    response: TellReply,
     http: post(`${ACTOR}/send`, { ...EVENT, ...withChild, alias: `${ACTOR}/tell` }),
     isCommand: true,
-    answeredBy: 'inbox',
+    servedBy: 'inbox',
   },
   ask: {
-    summary: 'Sends an event; answers with the state after it, or with the first that fits `until`.',
+    summary: 'Sends an event; responds with the state after it, or with the first that matches `until`.',
     input: object({ address, event: Event }, { ...message, ...wait }),
-    answer: AskReply,
+    response: AskReply,
     http: post(`${ACTOR}/ask`, { ...EVENT, ...withChild }),
     isCommand: true,
     waits: true,
-    answeredBy: 'inbox',
+    servedBy: 'inbox',
   },
   terminate: {
-    summary: 'Ends the actor in its present state, with everything it runs.',
+    summary: 'Terminates the actor in its current state, with its activities and children.',
     input: object({ address, reason }, command),
-    answer: ReceiptReply,
+    response: ReceiptReply,
     http: post(`${ACTOR}/terminate`, { ...REASON, ...withChild }),
     isCommand: true,
-    answeredBy: 'inbox',
+    servedBy: 'inbox',
   },
   /**
    * Timers and activities wait; requests that need a step get `Unavailable` with `details.quarantined`; commands that nobody waits for are kept.
    */
   quarantine: {
-    summary: 'Stops the actor and its children until their release.',
+    summary: 'Pauses the actor and its children until they are released.',
     input: object({ address, reason }),
-    answer: ReceiptReply,
+    response: ReceiptReply,
     http: post(`${ACTOR}/quarantine`, REASON),
-    answeredBy: 'owner',
+    servedBy: 'owner',
   },
   release: {
-    summary: 'Ends the quarantine; commands kept meanwhile are stepped first.',
+    summary: 'Ends the quarantine; commands held in the meantime are applied first.',
     input: object({ address }),
-    answer: ReceiptReply,
+    response: ReceiptReply,
     http: post(`${ACTOR}/release`),
-    answeredBy: 'owner',
+    servedBy: 'owner',
   },
   retry: {
-    summary: 'Begins the next attempt of its failed activities now.',
+    summary: 'Retries the failed activities of the actor now.',
     input: object({ address }),
-    answer: RetryReply,
+    response: RetryReply,
     http: post(`${ACTOR}/retry`, withChild),
-    answeredBy: 'owner',
+    servedBy: 'owner',
   },
   reset: {
-    summary: 'Lets the actor continue from its state after entry `toSeq`. Its history stays.',
-    input: object({ address, toSeq: whole, reason }, { ...command, rerun, newKeys }),
-    answer: AskReply,
+    summary: 'Resets the actor to its state after entry `toSeq`. Its history is kept.',
+    input: object({ address, toSeq: integer, reason }, { ...command, rerun, newKeys }),
+    response: AskReply,
     http: post(`${ACTOR}/reset`, body('resetBody', ['toSeq', 'reason', 'rerun', 'newKeys'])),
     isCommand: true,
-    answeredBy: 'owner',
+    servedBy: 'owner',
   },
-  /** In a cluster the owner of the new actor answers. */
+  /** In a cluster the owner of the new actor serves it. */
   fork: {
     summary: 'Starts the actor `key` with the state of this one, now or after entry `atSeq`.',
-    input: object({ address, key: text }, { ...command, atSeq: whole, rerun }),
-    answer: AskReply,
+    input: object({ address, key: string }, { ...command, atSeq: integer, rerun }),
+    response: AskReply,
     http: post(`${ACTOR}/fork`, { ...body('forkBody', ['key', 'atSeq', 'rerun']), gives201: true }),
     isCommand: true,
-    answeredBy: 'owner',
+    servedBy: 'owner',
   },
   restorePoint: {
-    summary: 'What a fork of the actor begins with.',
-    input: object({ address }, { atSeq: whole, rerun }),
-    answer: typed<RestorePoint>({ type: 'object' }),
+    summary: 'The state that a fork of the actor starts from.',
+    input: object({ address }, { atSeq: integer, rerun }),
+    response: typed<RestorePoint>({ type: 'object' }),
     http: get(`${ACTOR}/restore-point`, { reply: 'point', open: 'local' }),
-    answeredBy: 'owner',
+    servedBy: 'owner',
     isRead: true,
   },
   upgrade: {
@@ -251,53 +250,53 @@ export const contract = {
       { address },
       {
         ...command,
-        version: described(text, 'A version that the runtime must have, or it refuses.'),
+        version: described(string, 'Fail unless the runtime has this version.'),
         timeoutMs: ms(
-          'Milliseconds to wait for work that the new version cannot take over; at most 5,000 count.',
+          'Milliseconds to wait for work that the new version cannot take over; capped at 5,000.',
         ),
       },
     ),
-    answer: AskReply,
+    response: AskReply,
     http: post(`${ACTOR}/upgrade`),
     isCommand: true,
-    answeredBy: 'owner',
+    servedBy: 'owner',
   },
   applyIf: {
     summary: 'Applies the operation of a batch, if the actor matches `onlyIf` in that step.',
     input: object(
       {
         address,
-        id: text,
+        id: string,
         order: typed<BatchOperation>({ type: 'object' }),
         onlyIf: typed<ListFilter>({ type: 'object' }),
       },
-      { version: described(text, 'For an upgrade: a version that the runtime must have.') },
+      { version: described(string, 'For an upgrade: a version that the runtime must have.') },
     ),
-    answer: typed<BatchOutcome>({ type: 'string' }),
+    response: typed<BatchOutcome>({ type: 'string' }),
     http: post(`${ACTOR}/apply-if`, {
       ...body('applyIfBody', ['id', 'order', 'onlyIf', 'version']),
       reply: 'outcome',
       open: 'local',
     }),
-    answeredBy: 'owner',
+    servedBy: 'owner',
   },
   /** @throws LaterEntryError for an entry that does not exist yet */
   get: {
     summary: 'The state now, or after entry `atSeq`. Changes nothing.',
-    input: object({ address }, { atSeq: ms('Number of the entry after which the state is wanted.') }),
-    answer: ActorView,
+    input: object({ address }, { atSeq: ms('Number of the entry after which to read the state.') }),
+    response: ActorView,
     http: get(ACTOR, { reply: 'actor', ...withChild }),
     mayBeMissing: true,
-    answeredBy: 'owner',
+    servedBy: 'owner',
     isRead: true,
   },
   /** An empty page is the end. Pages with large entries are shorter. */
   history: {
     summary: 'A page of entries after a seq, oldest first.',
     input: object({ address }, { after: afterSeq, limit }),
-    answer: array(Entry),
+    response: array(Entry),
     http: get(`${ACTOR}/history`, { reply: 'entries', ...withChild }),
-    answeredBy: 'owner',
+    servedBy: 'owner',
     isRead: true,
   },
   /**
@@ -305,17 +304,17 @@ export const contract = {
    * @throws UnavailableError without that code
    */
   published: {
-    summary: 'A page of the events that it published after a seq: its audit trail.',
+    summary: 'A page of the events that the actor published after a seq (its audit trail).',
     input: object({ address }, { after: afterSeq, limit }),
-    answer: PublishedPage,
+    response: PublishedPage,
     http: get(`${ACTOR}/published`, withChild),
-    answeredBy: 'owner',
+    servedBy: 'owner',
     isRead: true,
   },
   changes: {
-    summary: 'Each state after a seq (from now on, when absent), none left out.',
+    summary: 'Each state after a seq (from now on, when absent), without gaps.',
     input: object({ address }, { after: afterSeq }),
-    answer: ActorView,
+    response: ActorView,
     http: get(`${ACTOR}/changes`, withChild),
     stream: { event: 'change', id: 'seq' },
   },
@@ -327,9 +326,9 @@ export const contract = {
     summary: 'Events that the actor emits after the one with that id (from now on, when absent).',
     input: object(
       { address },
-      { after: described(text, "The id of an event, '12.1', or the seq of an entry.") },
+      { after: described(string, "The id of an event, '12.1', or the seq of an entry.") },
     ),
-    answer: Event,
+    response: Event,
     http: get(`${ACTOR}/events`, withChild),
     stream: { event: 'emitted' },
   },
@@ -337,121 +336,126 @@ export const contract = {
   eventLog: {
     summary:
       'Pages of the events that all actors of a type publish after an offset (from now on, when absent).',
-    input: object({ type: text }, { after: described(text, "An offset; '0.0' is before all events.") }),
-    answer: EventPage,
+    input: object({ type: string }, { after: described(string, "An offset; '0.0' is before all events.") }),
+    response: EventPage,
     http: get('/events/:type', { id: 'type' }),
     stream: { event: 'page', id: 'offset' },
   },
   select: {
-    summary: 'Runs a selector of the definition on the present state.',
-    input: object({ address, selector: text }),
-    answer: anything,
+    summary: 'Runs a selector of the definition on the current state.',
+    input: object({ address, selector: string }),
+    response: anything,
     http: get(`${ACTOR}/select/:selector`, { id: 'selector', reply: 'value' }),
-    answeredBy: 'owner',
+    servedBy: 'owner',
     isRead: true,
   },
   /**
-   * With an output (undefined when both are absent) or an error. Repeating the call gives the first answer.
+   * With an output (undefined when both are absent) or an error. Repeating the call gives the first response.
    * @throws InvalidKeyError for an invalid token; AttemptOverError when nobody waits for that attempt any more
    */
   complete: {
-    summary: 'Completes an attempt that is worked on elsewhere, by its token.',
+    summary: 'Completes an attempt of an activity by its token.',
     input: object(
-      { token: text },
+      { token: string },
       {
         output: anything,
         error: ReportedError,
       },
     ),
-    answer: ReceiptReply,
+    response: ReceiptReply,
     http: post('/activities/:id/done', { id: 'token', ...body('doneBody', ['output', 'error']) }),
-    answeredBy: 'owner',
+    servedBy: 'owner',
   },
   /** The next attempt gets the details as `lastHeartbeat`. @throws as `complete` */
   beat: {
     summary: 'Reports progress of an attempt, with details for the next one.',
-    input: object({ token: text }, { details: anything }),
-    answer: ReceiptReply,
+    input: object({ token: string }, { details: anything }),
+    response: ReceiptReply,
     http: post('/activities/:id/beat', { id: 'token', ...body('beatBody', ['details'], true) }),
-    answeredBy: 'owner',
+    servedBy: 'owner',
   },
-  /** In a cluster the owner of the first shard answers. */
+  /** In a cluster the owner of the first shard serves it. */
   poll: {
-    summary: 'Leases attempts of a queue to a worker; waits while there is none.',
-    input: object({ queue: text }, pollOptions),
-    answer: array(LeasedTask),
+    summary: 'Leases attempts of a queue to a worker; waits until one is available.',
+    input: object({ queue: string }, pollOptions),
+    response: array(LeasedTask),
     http: post('/queues/:id/poll', {
       id: 'queue',
       reply: 'tasks',
       ...body('pollBody', Object.keys(pollOptions), true),
     }),
     waits: true,
-    answeredBy: 'shards',
+    servedBy: 'shards',
   },
   report: {
-    summary: 'Several reports of a worker about its attempts; answers with a result for each.',
+    summary: 'Submits the reports of a worker about its attempts; responds with a result for each.',
     input: object({ reports: array(WorkerReport) }),
-    answer: array(ReportResult),
+    response: array(ReportResult),
     http: post('/activities/report', { reply: 'results', ...body('reportBody', ['reports']) }),
-    answeredBy: 'shards',
+    servedBy: 'shards',
   },
   deadLetters: {
     summary: 'A page of commands that could not be applied, oldest first.',
-    input: object({}, { after: afterName('the id of a letter'), limit }),
-    answer: array(DeadLetterView),
+    input: object({}, { after: afterName('the id of a dead letter'), limit }),
+    response: array(DeadLetterView),
     http: get('/dead-letters', { reply: 'deadLetters' }),
-    answeredBy: 'shards',
+    servedBy: 'shards',
     isRead: true,
   },
   deadLetter: {
     summary: 'One dead letter.',
-    input: object({ id: text }),
-    answer: DeadLetterView,
+    input: object({ id: string }),
+    response: DeadLetterView,
     http: get('/dead-letters/:id', { id: 'id', reply: 'deadLetter' }),
     mayBeMissing: true,
-    answeredBy: 'shards',
+    servedBy: 'shards',
     isRead: true,
   },
   /** The letter is removed and its command stepped in one commit. */
   retryDeadLetter: {
-    summary: 'Steps its command again.',
-    input: object({ id: text }),
-    answer: TellReply,
+    summary: 'Applies the command of a dead letter again.',
+    input: object({ id: string }),
+    response: TellReply,
     http: post('/dead-letters/:id/retry', { id: 'id' }),
-    answeredBy: 'shards',
+    servedBy: 'shards',
   },
   dropDeadLetter: {
     summary: 'Removes the dead letter.',
-    input: object({ id: text }, { reason }),
-    answer: ReceiptReply,
+    input: object({ id: string }, { reason }),
+    response: ReceiptReply,
     http: post('/dead-letters/:id/drop', { id: 'id', ...body('dropBody', ['reason'], true) }),
-    answeredBy: 'shards',
+    servedBy: 'shards',
   },
   erase: {
     summary:
-      "Ends and deletes the actor with its children and history; answers when its owner's files hold nothing of it.",
+      "Terminates and deletes the actor with its children and history; responds when its owner's files hold nothing of it.",
     input: object(
       { address },
-      { wait: described(truth, 'In a cluster: also clean standbys, images and streams before the answer.') },
+      {
+        wait: described(
+          boolean,
+          'In a cluster: also clean standbys, checkpoints and streams before responding.',
+        ),
+      },
     ),
-    answer: EraseReply,
+    response: EraseReply,
     http: post(`${ACTOR}/erase`),
-    answeredBy: 'owner',
+    servedBy: 'owner',
     isLong: true,
   },
   compact: {
     summary: 'Returns the unused space of the journal to the file system.',
     input: object({}),
-    answer: CompactReply,
+    response: CompactReply,
     http: post('/compact'),
-    answeredBy: 'shards',
+    servedBy: 'shards',
     isLong: true,
   },
   /** A copy as of one commit, into a new or empty directory, without stopping work. */
   backup: {
     summary: 'Copies the journal into a new directory.',
     input: object({ to: reason }),
-    answer: BackupReply,
+    response: BackupReply,
     http: post('/backup', { ...body('backupBody', ['to']), open: 'local' }),
     isLong: true,
   },
@@ -491,13 +495,11 @@ export type Input<Name extends VerbName> = Described<Contract[Name]['input']> &
       ? Waiting
       : object)
 
-type CommandOutcome<Name extends VerbName> = Described<Contract[Name]['answer']>
+type ResponseOf<Name extends VerbName> = Described<Contract[Name]['response']>
 
 type Result<Name extends VerbName> = Contract[Name] extends { readonly stream: unknown }
-  ? AsyncIterable<CommandOutcome<Name>>
-  : Promise<
-      CommandOutcome<Name> | (Contract[Name] extends { readonly mayBeMissing: true } ? undefined : never)
-    >
+  ? AsyncIterable<ResponseOf<Name>>
+  : Promise<ResponseOf<Name> | (Contract[Name] extends { readonly mayBeMissing: true } ? undefined : never)>
 
 /**
  * The contract as functions, implemented for a runtime in this process (live-api.ts), for a journal without a runtime (offline-api.ts), and by

@@ -5,21 +5,21 @@ import { type Names, suggestion } from '../options/option-names.js'
 import {
   anything,
   array,
+  boolean,
   type Described,
   described,
+  integer,
   number,
   object,
   oneOf,
-  text,
-  truth,
-  whole,
+  string,
 } from './schema.js'
 
 /** Limits that hold over all processes together. */
 export interface Throttle {
-  /** Attempts that run at a time. */
+  /** Maximum number of concurrent attempts. */
   readonly concurrency?: number | undefined
-  /** Attempts that begin in a second. May be a fraction. */
+  /** Maximum number of attempts started per second. May be a fraction. */
   readonly perSecond?: number | undefined
 }
 
@@ -57,7 +57,8 @@ export function queueOptions(settings: QueueSettings | undefined, queue: string 
 /** @throws SetupError `InvalidDefinition` */
 export function assertQueueSettings(settings: QueueSettings | undefined): void {
   if (settings === undefined || settings === 'elsewhere') return
-  if (!isObject(settings)) refuseOption('queues', "'elsewhere', or options by the names of queues", settings)
+  if (!isObject(settings))
+    refuseOption('queues', "'elsewhere', or an object of options by queue name", settings)
   for (const [queue, options] of Object.entries(settings)) {
     const name = `queues.${queue}`
     if (!isObject(options)) refuseOption(name, 'an object', options)
@@ -87,64 +88,70 @@ function isObject(value: unknown): boolean {
 }
 
 export const pollOptions = {
-  max: described(whole, 'Attempts at the most; 1 when absent. 0 only says that the worker is connected.'),
-  timeoutMs: described(whole, 'Milliseconds to wait for the first attempt.'),
-  activities: described(array(text), 'Names of the activities that the worker runs; all when absent.'),
-  leaseMs: described(whole, 'An attempt fails after that many milliseconds without a heartbeat.'),
-  perSecond: described(number, 'Attempts that all workers of the queue together begin in a second.'),
+  max: described(
+    integer,
+    'Maximum number of attempts; 1 when absent. 0 only reports that the worker is connected.',
+  ),
+  timeoutMs: described(integer, 'Milliseconds to wait for the first attempt.'),
+  activities: described(array(string), 'Names of the activities that the worker runs; all when absent.'),
+  leaseMs: described(integer, 'An attempt fails after that many milliseconds without a heartbeat.'),
+  perSecond: described(number, 'Maximum number of attempts per second, over all workers of the queue.'),
 }
 
 /** An attempt that a worker holds. */
 export const LeasedTask = object(
   {
-    token: text,
-    lease: described(whole, 'Identifies this lease of the attempt, for `release`.'),
-    activity: text,
-    actor: text,
+    token: string,
+    lease: described(integer, 'Identifies this lease of the attempt, for `release`.'),
+    activity: string,
+    actor: string,
     input: anything,
-    attempt: whole,
-    idempotencyKey: text,
+    attempt: integer,
+    idempotencyKey: string,
     timeoutMs: described(number, 'Milliseconds within which the result is due.'),
     leaseMs: described(number, 'Milliseconds within which each heartbeat is due; 0: none is expected.'),
     heartbeatMs: number,
-    once: truth,
-    nonRetryable: array(text),
+    once: boolean,
+    nonRetryable: array(string),
   },
-  { lastHeartbeat: anything, traceparent: text },
+  { lastHeartbeat: anything, traceparent: string },
 )
 export type LeasedTask = Described<typeof LeasedTask>
 
 /** The error of an attempt, as a worker reports it. */
 export const ReportedError = object(
-  { message: text },
+  { message: string },
   {
-    name: text,
-    code: text,
+    name: string,
+    code: string,
     details: anything,
     /** Cause of the error, in the same form. */
     cause: anything,
     /** Whether the attempt may be repeated, if its policy allows it. Default: true. */
-    retry: truth,
-    /** The least wait before the next attempt. */
+    retry: boolean,
+    /** The minimum wait before the next attempt. */
     retryAfterMs: number,
     /** Kept in the actor's history only. */
-    stack: text,
+    stack: string,
   },
 )
 
 export const WorkerReport = object(
   {
-    token: text,
+    token: string,
     type: described(
       oneOf('done', 'beat', 'release', 'handOff', 'emit'),
       '`done` with `output` or `error`; `beat` with `details`; `release` with `lease` returns the attempt to its queue; ' +
         '`handOff` ends the lease and leaves the attempt to whoever has the token; `emit` sends `event` to listeners.',
     ),
   },
-  { output: anything, error: ReportedError, details: anything, lease: whole, event: anything },
+  { output: anything, error: ReportedError, details: anything, lease: integer, event: anything },
 )
 export type WorkerReport = Described<typeof WorkerReport>
 
 /** Without `error`, the report was accepted. */
-export const ReportResult = object({}, { error: object({ code: text, message: text, retryable: truth }) })
+export const ReportResult = object(
+  {},
+  { error: object({ code: string, message: string, retryable: boolean }) },
+)
 export type ReportResult = Described<typeof ReportResult>

@@ -1,5 +1,6 @@
 /**
- * JSON Schemas with the TypeScript type of what they describe. A schema library could do this, but would load some 700 modules at every start.
+ * What the contract is written in: JSON Schemas with the TypeScript type of what they describe, and the description of a verb. A schema
+ * library would load some 700 modules at every start.
  */
 
 declare const value: unique symbol
@@ -73,13 +74,11 @@ export function described<Of extends Schema>(schema: Of, description: string): O
   return { ...schema, description }
 }
 
-export const text: Schema<string> = { type: 'string' }
+export const string: Schema<string> = { type: 'string' }
 export const number: Schema<number> = { type: 'number' }
-export const whole: Schema<number> = { type: 'integer', minimum: 0 }
-export const truth: Schema<boolean> = { type: 'boolean' }
+export const integer: Schema<number> = { type: 'integer', minimum: 0 }
+export const boolean: Schema<boolean> = { type: 'boolean' }
 export const anything: Schema<unknown> = {}
-
-// What the contract states about each verb.
 
 /** The body of a request. */
 interface Body {
@@ -99,9 +98,9 @@ export interface HttpForm {
   /** The input field for the path's parameter `:id` or `:selector`. */
   readonly id?: string
   readonly body?: Body
-  /** The field of an answer that holds the result; absent: the result's fields are beside `ok`. */
+  /** The field of a response that holds the result; absent: the result's fields are beside `ok`. */
   readonly reply?: string
-  /** Status 201 when the answer has `created: true`, otherwise 200. */
+  /** Status 201 when the response has `created: true`, otherwise 200. */
   readonly gives201?: true
   /** Whether `?child=` may name a child of the actor. */
   readonly takesChild?: true
@@ -114,7 +113,7 @@ export interface Verb {
   readonly summary: string
   readonly input: ObjectSchema
   /** For a stream: one item. */
-  readonly answer: Schema
+  readonly response: Schema
   readonly http: HttpForm
   /** It is a command for the actor's inbox, with an id and a trace context. */
   readonly isCommand?: true
@@ -127,10 +126,10 @@ export interface Verb {
   /** It returns undefined if there is nothing of that name; over HTTP `NotFound`. */
   readonly mayBeMissing?: true
   /**
-   * Who answers in a cluster: the owner of the shard of `address` (or of the attempt's `token`), all shards together (merged in
+   * Who serves it in a cluster: the owner of the shard of `address` (or of the attempt's `token`), all shards together (merged in
    * `runtime/client/cluster/cluster-api.ts`), or the shard's inbox. Absent: it is not available there.
    */
-  readonly answeredBy?: 'owner' | 'shards' | 'inbox'
+  readonly servedBy?: 'owner' | 'shards' | 'inbox'
   /** It changes nothing and does not wait, so it may be repeated, also at the next owner. */
   readonly isRead?: true
 }

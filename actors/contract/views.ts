@@ -1,5 +1,5 @@
 /**
- * Answers of the contract's verbs, as schemas. Both the TypeScript types and the components of the OpenAPI document are derived from them.
+ * Responses of the contract's verbs, as schemas. Both the TypeScript types and the components of the OpenAPI document are derived from them.
  */
 
 import { type ErrorValue, requestErrorCodes, setupErrorCodes } from '../errors/errors.js'
@@ -10,17 +10,17 @@ import type { ActorStatus } from '../model/logic.js'
 import {
   anything,
   array,
+  boolean,
   type Described,
+  integer,
   named,
   number,
   object,
   oneOf,
   record,
   type Schema,
-  text,
-  truth,
+  string,
   typed,
-  whole,
 } from './schema.js'
 
 export const status: Schema<ActorStatus> = oneOf('active', 'done', 'error', 'stopped')
@@ -32,7 +32,7 @@ export const Event = named(
   'Event',
   typed<ActorEvent>({
     type: 'object',
-    properties: { type: text },
+    properties: { type: string },
     required: ['type'],
     additionalProperties: true,
   }),
@@ -48,20 +48,20 @@ const Failure = named(
     error: object(
       {
         code: oneOf(...new Set([...requestErrorCodes, ...setupErrorCodes])),
-        message: text,
-        retryable: truth,
+        message: string,
+        retryable: boolean,
       },
-      { actorId: text, details: typed<object>({ type: 'object' }), cause: errorValue },
+      { actorId: string, details: typed<object>({ type: 'object' }), cause: errorValue },
     ),
   }),
 )
 
 export const QuarantineView = object({
-  reason: text,
+  reason: string,
   /** Milliseconds since 1970. */
   since: number,
-  /** How many commands are kept for its release. */
-  held: whole,
+  /** Number of commands held until its release. */
+  held: integer,
 })
 export type QuarantineView = Described<typeof QuarantineView>
 
@@ -69,73 +69,73 @@ export type QuarantineView = Described<typeof QuarantineView>
 export const HeartbeatView = object(
   {
     /** Id of the invocation. */
-    id: text,
+    id: string,
     /** The attempt that is running or will run next. */
-    attempt: whole,
+    attempt: integer,
     details: anything,
   },
   /** Index of the item, in an `each`. */
-  { task: whole },
+  { task: integer },
 )
 export type HeartbeatView = Described<typeof HeartbeatView>
 
-/** An activity, a question to another actor, or an item of an `each`, that has no result yet. */
+/** An activity, an ask, or an item of an `each`, that has no result yet. */
 export const PendingView = object(
   {
-    /** Of the invocation. */
-    id: text,
-    /** What the definition calls it. */
-    src: text,
+    /** Id of the invocation. */
+    id: string,
+    /** Its name in the definition. */
+    src: string,
     /**
      * `running`, or about to · `waiting` for its next attempt · `elsewhere`: with whoever has its token · `queued` for a worker, a limit or the
-     * concurrency of its `each` · `parked`: its result came and could not be applied yet, or ever (a dead letter says why).
+     * concurrency of its `each` · `parked`: its result has arrived but could not be applied (a dead letter says why).
      */
     state: oneOf('running', 'waiting', 'elsewhere', 'queued', 'parked'),
-    /** The attempt that is under way, or comes next; from 1. */
-    attempt: whole,
+    /** The attempt that is running or will run next; from 1. */
+    attempt: integer,
     /** Milliseconds since 1970 at which the invocation began. */
     since: number,
   },
   {
     /** Index of the item, within an `each`. */
-    task: whole,
-    /** How many attempts there are at the most, where the definition is at hand. */
-    attempts: whole,
-    /** Milliseconds since 1970: when the next attempt is due; of one `elsewhere`, when it has been silent for too long. */
+    task: integer,
+    /** Maximum number of attempts, if the definition is available. */
+    attempts: integer,
+    /** Milliseconds since 1970: when the next attempt is due; for `elsewhere`, when the attempt times out. */
     dueAt: number,
-    /** What the last attempt ended in. */
+    /** The error of the last attempt. */
     error: errorValue,
   },
 )
 export type PendingView = Described<typeof PendingView>
 
-/** How many attempts were begun before their time. */
-export const RetryReply = object({ begun: whole })
+/** The number of attempts that were started early. */
+export const RetryReply = object({ begun: integer })
 export type RetryReply = Described<typeof RetryReply>
 
 /** A timer that is set: an `after`, or an event with a delay. */
 export const TimerView = object(
   {
-    id: text,
+    id: string,
     /** The event's type. */
-    event: text,
+    event: string,
   },
   {
     /** Milliseconds since 1970. Absent once the machine failed on it: a dead letter holds it. */
     dueAt: number,
-    /** Whom the event is for, when that is another actor. */
-    to: text,
+    /** The recipient, if it is another actor. */
+    to: string,
   },
 )
 export type TimerView = Described<typeof TimerView>
 
-const shown = {
-  id: text,
+const actorFields = {
+  id: string,
   value: anything,
-  tags: array(text),
+  tags: array(string),
   status,
-  version: text,
-  seq: whole,
+  version: string,
+  seq: integer,
   /** `at` of its last entry, milliseconds since 1970. */
   at: number,
 }
@@ -143,7 +143,7 @@ const shown = {
 /** An actor's state as data. */
 export const ActorView = named(
   'ActorView',
-  object(shown, {
+  object(actorFields, {
     context: anything,
     output: anything,
     error: anything,
@@ -151,12 +151,12 @@ export const ActorView = named(
     quarantine: QuarantineView,
     /** Set if its activities have sent heartbeats. */
     heartbeats: array(HeartbeatView),
-    /** What it waits for. Only `get` answers with these; absent if there is none. */
+    /** Pending work and timers. Only `get` returns these, and only if there are any. */
     pending: array(PendingView),
     timers: array(TimerView),
     /** Ids of its children. */
-    children: array(text),
-    /** What a timer's step threw that left it in this state. */
+    children: array(string),
+    /** The error of a timer's failed step, which left the actor in this state. */
     failure: errorValue,
     /** The encoded state, for a client with the definition. */
     [STATE_FIELD]: typed<Uint8Array>(),
@@ -164,7 +164,7 @@ export const ActorView = named(
 )
 export type ActorView = Described<typeof ActorView>
 
-/** Whether the machine failed on a timer of the actor: in which entry only the history tells. */
+/** Whether the step of one of the actor's timers has failed. Only the history has the entry. */
 export function hasFailedTimer({ timers = [] }: Pick<ActorView, 'timers'>): boolean {
   return timers.some(({ dueAt }) => dueAt === undefined)
 }
@@ -173,15 +173,15 @@ export const ListedView = named(
   'ListedView',
   object(
     {
-      ...shown,
+      ...actorFields,
       /** The key as given; in the id it is percent-encoded. */
-      key: text,
+      key: string,
     },
     {
       quarantined: isTrue,
       /** An activity of it has failed and waits for its next attempt. */
       retrying: isTrue,
-      /** What it is searched by. */
+      /** Its search attributes. */
       attributes: typed<Attributes>({ type: 'object' }),
     },
   ),
@@ -193,14 +193,14 @@ export const Entry = named(
   typed<JournalEntry>(
     object(
       {
-        address: text,
-        seq: whole,
-        position: whole,
+        address: string,
+        seq: integer,
+        position: integer,
         at: number,
         command: typed({ type: 'object' }),
         outcome: oneOf('applied', 'unhandled', 'failed', 'held'),
       },
-      { error: errorValue, value: anything, digest: text },
+      { error: errorValue, value: anything, digest: string },
     ),
   ),
 )
@@ -209,7 +209,7 @@ export const PublishedView = named(
   'PublishedView',
   object({
     /** Number of the entry that published it. */
-    seq: whole,
+    seq: integer,
     /** `at` of that entry, in ms since 1970. */
     at: number,
     event: Event,
@@ -220,21 +220,21 @@ export type PublishedView = Described<typeof PublishedView>
 export const PublishedPage = object(
   { events: array(PublishedView) },
   /** Pass it as `after` to get the next page, even if this one has no events; absent at the end. */
-  { next: whole },
+  { next: integer },
 )
 export type PublishedPage = Described<typeof PublishedPage>
 
 export const DeadLetterView = named(
   'DeadLetterView',
   object({
-    /** For `retry` and `drop`. Letters sort by it, oldest first. */
-    id: text,
-    address: text,
+    /** For `retry` and `drop`. Dead letters sort by it, oldest first. */
+    id: string,
+    address: string,
     at: number,
-    position: whole,
-    kind: text,
+    position: integer,
+    kind: string,
     /** The event's type, or what stands for it in other commands. */
-    event: text,
+    event: string,
     command: typed<unknown>({ type: 'object' }),
     error: errorValue,
   }),
@@ -245,23 +245,23 @@ export const TypeView = named(
   'TypeView',
   object(
     {
-      type: text,
+      type: string,
       /** Older versions that this runtime has. */
-      previous: array(text),
+      previous: array(string),
       /** Fingerprint of the structure of each version. */
-      fingerprints: record(text),
-      selectors: array(text),
+      fingerprints: record(string),
+      selectors: array(string),
     },
     {
       /** The version of new actors. Without a definition `version` and `kind` are absent. */
-      version: text,
+      version: string,
       kind: oneOf('machine', 'store', 'workflow'),
-      /** What can be waited for and listed by: `a.b`, `#tag`. Of a machine, with those of its older versions. */
-      states: array(text),
-      /** Types of events, each with the states that take it; none for one that every state takes. Not of a workflow. */
-      events: record(array(text)),
+      /** For machines: the states and tags of all versions, as `a.b` and `#tag`. */
+      states: array(string),
+      /** Event types, each with the states that handle it (empty if all do). Absent for workflows. */
+      events: record(array(string)),
       /** Names of its activities that are on a queue, by queue. */
-      queues: record(array(text)),
+      queues: record(array(string)),
     },
   ),
 )
@@ -269,38 +269,38 @@ export type TypeView = Described<typeof TypeView>
 
 export const Description = object(
   {
-    perdure: text,
-    /** `live` answers all verbs, `offline` only reads. */
+    perdure: string,
+    /** `live` serves all verbs, `offline` only reads. */
     mode: oneOf('live', 'offline'),
     /** Absolute path of the data directory. */
-    path: text,
-    position: whole,
+    path: string,
+    position: integer,
     types: array(TypeView),
   },
   {
     /** Process id of the runtime that holds the directory; offline, of one that cannot be reached. */
-    pid: whole,
+    pid: integer,
     /** When it started, in ms since 1970; absent offline. */
     startedAt: number,
   },
 )
 export type Description = Described<typeof Description>
 
-/** Figures about a runtime or a journal; offline some are missing. */
+/** Statistics of a runtime or a journal; offline some are missing. */
 export const Stats = object(
   {
-    position: whole,
-    bytes: whole,
-    actors: array(object({ type: text, version: text, status, count: whole })),
-    deadLetters: whole,
+    position: integer,
+    bytes: integer,
+    actors: array(object({ type: string, version: string, status, count: integer })),
+    deadLetters: integer,
   },
   {
-    /** Of the running engine. */
+    /** Present while a runtime is running. */
     live: object({
       uptimeMs: number,
-      commandsWaiting: whole,
-      activitiesRunning: whole,
-      actorsInMemory: whole,
+      commandsWaiting: integer,
+      activitiesRunning: integer,
+      actorsInMemory: integer,
     }),
   },
 )
@@ -308,17 +308,17 @@ export type Stats = Described<typeof Stats>
 
 const receipt = {
   /** Id of the command. */
-  id: text,
-  position: whole,
+  id: string,
+  position: integer,
   durability: oneOf('disk', 'replicated'),
-  duplicate: truth,
+  duplicate: boolean,
 }
 /** Whether the state had a transition for the event; for a dead letter, whether the actor reacted. */
-const handled = { ...receipt, handled: truth }
+const handled = { ...receipt, handled: boolean }
 const applied = {
   ...handled,
   /** Whether the command created the actor. */
-  created: truth,
+  created: boolean,
   snapshot: ActorView,
 }
 
@@ -332,18 +332,18 @@ export const StartReply = AskReply
 export type StartReply = Described<typeof StartReply>
 
 export const BackupReply = object({
-  to: text,
+  to: string,
   /** Position of the last entry in it. */
-  position: whole,
-  bytes: whole,
+  position: integer,
+  bytes: integer,
 })
 export type BackupReply = Described<typeof BackupReply>
 
-export const EraseReply = object({ existed: truth })
+export const EraseReply = object({ existed: boolean })
 export type EraseReply = Described<typeof EraseReply>
 
 /** Size of the journal's database; in a cluster, the sum for the owners' journals. */
-export const CompactReply = object({ bytesBefore: whole, bytesAfter: whole })
+export const CompactReply = object({ bytesBefore: integer, bytesAfter: integer })
 export type CompactReply = Described<typeof CompactReply>
 
 /** Schemas with a name in the OpenAPI document. */

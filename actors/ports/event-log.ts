@@ -7,14 +7,14 @@
 
 import {
   array,
+  boolean,
   type Described,
   described,
+  integer,
   named,
   number,
   object,
-  text,
-  truth,
-  whole,
+  string,
 } from '../contract/schema.js'
 import { Event } from '../contract/views.js'
 import { InvalidEventError } from '../errors/errors.js'
@@ -28,15 +28,15 @@ export const SKIPPED_MAX = 1_000
 
 const LoggedEvent = named(
   'LoggedEvent',
-  object({ offset: text, address: text, seq: whole, at: number, event: Event }),
+  object({ offset: string, address: string, seq: integer, at: number, event: Event }),
 )
 export type LoggedEvent = Described<typeof LoggedEvent>
 
 export const EventPage = named(
   'EventPage',
   object(
-    { events: array(LoggedEvent), offset: described(text, 'How far the log was read.') },
-    { gap: described(truth, 'Events before this page may have expired unread.') },
+    { events: array(LoggedEvent), offset: described(string, 'How far the log was read.') },
+    { gap: described(boolean, 'Events before this page may have expired unread.') },
   ),
 )
 export type EventPage = Described<typeof EventPage>

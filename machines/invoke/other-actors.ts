@@ -122,7 +122,7 @@ export function starts(
 
 /**
  * A reference to the actor `type/key`, which need not exist yet. It may be stored in events and contexts.
- * @throws InvalidKeyError when type or key is invalid.
+ * @throws PerdureError `InvalidEvent` if the type or key is invalid.
  */
 export function ref<Event extends EventObject = AnyEventObject>(
   type: string,

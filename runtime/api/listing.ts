@@ -21,19 +21,19 @@ export interface ListingDeps {
   readonly limits: Limits
   /** Undefined without definitions. */
   readonly bindings: Bindings | undefined
-  /** Does all shares of it; others may have their turn between them. */
-  scan<Result>(shares: TimeSliced<Result>): Promise<Result>
+  /** Runs all time slices, yielding to other work between them. */
+  scan<Result>(slices: TimeSliced<Result>): Promise<Result>
 }
 
 /** A page, in address order. @throws UnknownTypeError, NoActorsOfTypeError, InvalidEventError for invalid conditions */
 export async function listed(
-  { after, limit, ...asked }: Input<'list'>,
+  { after, limit, ...filter }: Input<'list'>,
   deps: ListingDeps,
 ): Promise<readonly ListedView[]> {
-  assertKnownType(asked, deps)
-  if (asked.orderBy !== undefined) {
-    const { attribute } = new AttributeOrder(asked.orderBy, after)
-    if (asked.type === undefined)
+  assertKnownType(filter, deps)
+  if (filter.orderBy !== undefined) {
+    const { attribute } = new AttributeOrder(filter.orderBy, after)
+    if (filter.type === undefined)
       throw new InvalidEventError("'orderBy'", `the type that has '${attribute}'`, 'no type')
   }
   const { journal, clock, limits } = deps
@@ -42,7 +42,7 @@ export async function listed(
     after,
     limit: Math.min(limit ?? pageRowsMax, pageRowsMax),
   }
-  const found = await deps.scan(journal.listing({ ...rootsOf(asked, clock), ...page }))
+  const found = await deps.scan(journal.listing({ ...rootsOf(filter, clock), ...page }))
   return found.map(listedView)
 }
 
@@ -50,12 +50,12 @@ export async function listed(
  * Counts by type, status and version are kept by the journal.
  * @throws as `listed`
  */
-export async function counted(asked: Filter, deps: ListingDeps): Promise<number> {
-  assertKnownType(asked, deps)
+export async function counted(filter: Filter, deps: ListingDeps): Promise<number> {
+  assertKnownType(filter, deps)
   const { journal, clock } = deps
-  const { type, status, version, ...rest } = asked
+  const { type, status, version, ...rest } = filter
   if (Object.values(rest).some(one => one !== undefined))
-    return deps.scan(journal.counting(rootsOf(asked, clock)))
+    return deps.scan(journal.counting(rootsOf(filter, clock)))
   return journal
     .counts()
     .filter(

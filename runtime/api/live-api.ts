@@ -32,7 +32,7 @@ import type { RestorePoint } from '../../actors/model/revision.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { admitReason } from '../client/handle/admission.js'
-import { beaten, completed } from '../client/handle/completing.js'
+import { completed, recordHeartbeat } from '../client/handle/completing.js'
 import { selected } from '../client/handle/durable-snapshot.js'
 import { neverFor } from '../client/handle/first-state.js'
 import {
@@ -117,8 +117,8 @@ export class LiveApi implements Api {
 
   async start(request: Input<'start'>): Promise<StartReply> {
     const to = this.#root(request.address)
-    const { applied, seen } = await this.#applied(to, startCommand(to, request.input, request), request)
-    return this.#askReply(request.address, applied, seen)
+    const { applied, committed } = await this.#applied(to, startCommand(to, request.input, request), request)
+    return this.#askReply(request.address, applied, committed)
   }
 
   async tell(request: Input<'tell'>): Promise<TellReply> {
@@ -128,29 +128,33 @@ export class LiveApi implements Api {
 
   async ask(request: Input<'ask'>): Promise<AskReply> {
     const to = this.#recipient(request)
-    const { applied, seen } = await this.#applied(to, messageCommand(to, request.event, request), request)
-    return this.#askReply(request.address, applied, seen)
+    const { applied, committed } = await this.#applied(
+      to,
+      messageCommand(to, request.event, request),
+      request,
+    )
+    return this.#askReply(request.address, applied, committed)
   }
 
-  /** Sends a command, and waits for the first state at or after it that fits `until`. */
+  /** Sends a command, and waits for the first state at or after it that matches `until`. */
   async #applied(
     to: Recipient,
     command: StartCommand | MessageCommand | Promise<StartCommand | MessageCommand>,
-    { until, ...patience }: Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>,
-  ): Promise<{ readonly applied: AppliedCommand; readonly seen: CommittedState }> {
+    { until, ...waitLimits }: Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>,
+  ): Promise<{ readonly applied: AppliedCommand; readonly committed: CommittedState }> {
     const began = to.service.clock.elapsed()
     const admitted = await command
-    const fits = until === undefined ? undefined : matchesUntil(to.address, until)
+    const matches = until === undefined ? undefined : matchesUntil(to.address, until)
     const of = until === undefined ? undefined : this.#versioned(to)
     if (until !== undefined && of !== undefined) assertKnownState(to.address, until, of)
-    const applied = await submitWithin(to, admitted, patience)
-    if (fits === undefined || fits(applied.snapshot)) return { applied, seen: applied }
-    const sought = {
-      show: (seen: CommittedState) => seen,
-      fits: (seen: CommittedState) => fits(seen.snapshot),
+    const applied = await submitWithin(to, admitted, waitLimits)
+    if (matches === undefined || matches(applied.snapshot)) return { applied, committed: applied }
+    const condition = {
+      toSnapshot: (committed: CommittedState) => committed,
+      matches: (committed: CommittedState) => matches(committed.snapshot),
       never: neverFor(to.address, until, of),
     }
-    return { applied, seen: await firstLater(to, applied, sought, { ...patience, began }) }
+    return { applied, committed: await firstLater(to, applied, condition, { ...waitLimits, began }) }
   }
 
   /** The definition that knows the actor's states; undefined for a child that does not exist. */
@@ -166,12 +170,12 @@ export class LiveApi implements Api {
   }
 
   async quarantine({ address, reason }: { address: Address; reason: string }): Promise<ReceiptReply> {
-    const to = this.#root(address, QUARANTINED_WHOLE)
+    const to = this.#root(address, QUARANTINE_IS_FOR_ROOTS)
     return this.#receipt(await this.#deps.service.submit(quarantineCommand(to, reason)))
   }
 
   async release({ address }: { address: Address }): Promise<ReceiptReply> {
-    const to = this.#root(address, QUARANTINED_WHOLE)
+    const to = this.#root(address, QUARANTINE_IS_FOR_ROOTS)
     return this.#receipt(await this.#deps.service.submit(releaseCommand(to)))
   }
 
@@ -215,7 +219,7 @@ export class LiveApi implements Api {
 
   async beat(request: { token: string; details?: unknown }): Promise<ReceiptReply> {
     this.#assertKnown(readAttemptToken(request.token).actor)
-    return this.#receipt(await beaten(this.#deps.service, request))
+    return this.#receipt(await recordHeartbeat(this.#deps.service, request))
   }
 
   async poll(request: Input<'poll'>): Promise<readonly LeasedTask[]> {
@@ -228,19 +232,19 @@ export class LiveApi implements Api {
   }
 
   async select({ address, selector }: { address: Address; selector: string }): Promise<unknown> {
-    const answer = await selected(this.#root(address), selector)
+    const result = await selected(this.#root(address), selector)
     try {
-      return normalize(answer)
+      return normalize(result)
     } catch (error) {
-      const found = `'${selector}', of whose answer ${toErrorValue(error).message}`
-      throw new InvalidEventError(address, 'a selector whose answer can be encoded', found)
+      const found = `'${selector}': ${toErrorValue(error).message}`
+      throw new InvalidEventError(address, 'a selector whose result can be encoded', found)
     }
   }
 
   async get({ address, atSeq }: { address: Address; atSeq?: number }): Promise<ActorView | undefined> {
     this.#assertKnown(address)
-    const seen = await this.#deps.service.see(address, atSeq)
-    return seen && actorView(address, seen)
+    const committed = await this.#deps.service.getState(address, atSeq)
+    return committed && actorView(address, committed)
   }
 
   async history({ address, after = 0, limit }: Input<'history'>): Promise<readonly JournalEntry[]> {
@@ -291,7 +295,7 @@ export class LiveApi implements Api {
   get #listing(): ListingDeps {
     const { service, bindings } = this.#deps
     const { journal, clock, limits } = service
-    return { journal, clock, limits, bindings, scan: shares => service.scan(shares) }
+    return { journal, clock, limits, bindings, scan: slices => service.scan(slices) }
   }
 
   async deadLetters({ after, limit }: Input<'deadLetters'> = {}): Promise<DeadLetterView[]> {
@@ -308,14 +312,14 @@ export class LiveApi implements Api {
       type: 'redrive',
       letter: id,
     })
-    return { ...this.#settled(commandId, position), handled }
+    return { ...this.#receiptAt(commandId, position), handled }
   }
 
   async dropDeadLetter({ id, reason }: { id: string; reason?: string }): Promise<ReceiptReply> {
     const { service } = this.#deps
     const why = reason === undefined ? {} : { reason: admitReason(`letter ${id}`, reason, service.limits) }
     const { commandId, position } = await service.settleLetter({ type: 'drop', letter: id, ...why })
-    return this.#settled(commandId, position)
+    return this.#receiptAt(commandId, position)
   }
 
   /** The type need not be known: its definition may be retired. */
@@ -365,8 +369,8 @@ export class LiveApi implements Api {
     return { address, behavior: this.#assertKnown(address), service: this.#deps.service }
   }
 
-  #askReply(address: Address, applied: AppliedCommand, seen: CommittedState): AskReply {
-    return { ...this.#tellReply(applied), snapshot: actorView(address, seen), created: applied.created }
+  #askReply(address: Address, applied: AppliedCommand, committed: CommittedState): AskReply {
+    return { ...this.#tellReply(applied), snapshot: actorView(address, committed), created: applied.created }
   }
 
   #tellReply(applied: AppliedCommand): TellReply {
@@ -374,20 +378,20 @@ export class LiveApi implements Api {
   }
 
   #receipt({ commandId, position, duplicate }: AppliedCommand): ReceiptReply {
-    return { ...this.#settled(commandId, position), duplicate }
+    return { ...this.#receiptAt(commandId, position), duplicate }
   }
 
-  #settled(id: string, position: number): ReceiptReply {
+  #receiptAt(id: string, position: number): ReceiptReply {
     const { durability = 'disk' } = this.#deps
     return { id, position, durability, duplicate: false }
   }
 }
 
 async function* views(address: Address, states: AsyncIterable<CommittedState>): AsyncGenerator<ActorView> {
-  for await (const seen of states) yield actorView(address, seen)
+  for await (const committed of states) yield actorView(address, committed)
 }
 
-const QUARANTINED_WHOLE = 'an actor is quarantined with all its children'
+const QUARANTINE_IS_FOR_ROOTS = 'an actor is quarantined with all its children'
 
 function notRoot(
   address: Address,

@@ -14,7 +14,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
 import { runToCompletion } from '../../journal/index.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { answeredBy } from './common/answered-by.js'
+import { forwardingApi } from './common/forwarding-api.js'
 import { offlineView } from './common/offline-view.js'
 import { publishedPage } from './common/published-page.js'
 import { assertNoneElsewhere, letterView, typeView } from './common/views.js'
@@ -37,8 +37,8 @@ export interface OfflineDeps {
 export function offlineApi(deps: OfflineDeps): Api {
   const { journal, path, limits, bindings } = deps
   const rows = (limit = limits.pageRowsMax) => Math.min(limit, limits.pageRowsMax)
-  // Nobody else has anything to do here.
-  const listing: ListingDeps = { ...deps, scan: async shares => runToCompletion(shares) }
+  // No other work needs the event loop.
+  const listing: ListingDeps = { ...deps, scan: async slices => runToCompletion(slices) }
   const reads: Partial<Api> = {
     describe: async () => ({
       perdure: deps.perdure,
@@ -73,7 +73,7 @@ export function offlineApi(deps: OfflineDeps): Api {
     },
     backup: async ({ to }) => ({ to, ...(await journal.backup(to)) }),
   }
-  const refusing = answeredBy(name =>
+  const refusing = forwardingApi(name =>
     verbOf(name).stream === undefined ? Promise.reject(readOnly(deps)) : refusedStream(deps),
   )
   return { ...refusing, ...reads }
@@ -86,15 +86,15 @@ async function* refusedStream(deps: OfflineDeps): AsyncGenerator<never> {
 function readOnly({ path, holderPid }: OfflineDeps): UnavailableError {
   const why =
     holderPid === undefined
-      ? `no runtime answers on ${path}, and its journal at rest can only be read: start one with 'perdure run <module> --path ${path}'`
-      : `a runtime runs on ${path} (pid ${holderPid}), but has no control socket: its journal can only be read from here`
+      ? `no runtime is running on ${path}, so its journal is read-only: start one with 'perdure run <module> --path ${path}'`
+      : `the runtime on ${path} (pid ${holderPid}) has no control socket, so its journal is read-only from here`
   return new UnavailableError(why, undefined, false)
 }
 
 function withoutDefinition(address: string): UnavailableError {
   return new UnavailableError(
-    'what it published has to be made again from its history, which takes the definition of ' +
-      `'${idOf(address).type}': give the module with --actors, or ask a running runtime`,
+    'its published events must be replayed from its history, which requires the definition of ' +
+      `'${idOf(address).type}': pass its module with --actors, or start the runtime`,
     address,
     false,
   )

@@ -2,8 +2,6 @@
 import { type Names, OptionNames } from '../../actors/options/option-names.js'
 import type { ClusterOptions } from '../../cluster/index.js'
 
-// The names of the options of runtimes, clients and workers. The compiler holds each list to the public type.
-
 /** How to reach the servers of a cluster. */
 export const CONNECTION_NAMES: Names<ClusterOptions> = {
   servers: true,

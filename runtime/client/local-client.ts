@@ -53,10 +53,16 @@ export class LocalClient {
     id: string,
     definition: ActorDefinition<L, unknown> & Searchable<Found>,
     query: Omit<Query<NoInfer<Found>>, 'limit'>,
-    order: BatchOperationFor<L>,
+    operation: BatchOperationFor<L>,
   ): Promise<BatchHandle> {
     this.#assertKnown(definition)
-    return batchOf(this.#service, id, definition, query as Omit<BatchQuery, 'type'>, order as BatchOperation)
+    return batchOf(
+      this.#service,
+      id,
+      definition,
+      query as Omit<BatchQuery, 'type'>,
+      operation as BatchOperation,
+    )
   }
 
   async consumerGroup<Event>(

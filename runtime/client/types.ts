@@ -21,28 +21,28 @@ export interface Client extends AsyncDisposable {
   ): AsyncIterable<Listed<Found>>
   /** Returns the unused space of the journal to the file system, while work continues. */
   compact(): Promise<CompactReply>
-  /** How many there are. */
+  /** Counts the actors of a type that match the query. */
   count<Found = Record<never, never>>(
     definition: AnyDefinition & Searchable<Found>,
     query?: Omit<Query<NoInfer<Found>>, 'limit'>,
   ): Promise<number>
   /**
-   * Starts an actor at each tick of a cron pattern, once in a cluster too, under the key `<id>-<tick>`. The same id again
-   * changes it; without options it is the one that is there.
+   * Creates or updates a schedule, which starts one actor with the key `<id>-<tick>` at each tick of a cron pattern. Without options,
+   * returns the existing schedule.
    * @throws PerdureError `InvalidEvent` for an invalid pattern, time zone or input; `NotFound` if the schedule does not exist
    */
   schedule<L extends AnyActorLogic>(id: string, options?: ScheduleOptions<L>): Promise<Schedule>
   /** All schedules, in the order of their ids. */
   schedules(): AsyncIterable<ListedSchedule>
   /**
-   * Gives an order to each actor that fits, once, also when processes end meanwhile. It is an actor itself. The same id again is the same batch.
-   * @throws PerdureError `InvalidEvent` for an invalid event or invalid conditions; `IdConflict` when the batch of that id is another
+   * Applies an operation once to each matching actor, across restarts. A call with the same id returns the same batch.
+   * @throws PerdureError `InvalidEvent` for an invalid event or invalid conditions; `IdConflict` when a different batch has that id
    */
   batch<L extends AnyActorLogic, Found = Record<never, never>>(
     id: string,
     definition: ActorDefinition<L, unknown> & Searchable<Found>,
     query: Omit<Query<NoInfer<Found>>, 'limit' | 'orderBy'>,
-    order: BatchOperationFor<L>,
+    operation: BatchOperationFor<L>,
   ): Promise<BatchHandle>
   /**
    * The consumer group of that name on the events that actors of a type publish; it is created if necessary. Each event goes to one of its
@@ -79,14 +79,14 @@ export interface Runtime extends Client {
 }
 
 /**
- * A runtime made with `time: 'event'`, for what happened elsewhere or before: events bring the time at which they happened, and
- * each actor's timers follow the times of its events. An actor's next event waits until the actor, its children and whom they
- * asked have nothing left to do for the last one, so that the outcome depends on the events alone.
+ * A runtime made with `time: 'event'`, for recorded events: each event carries its timestamp, and an actor's timers
+ * follow the timestamps of its events. An actor's next event waits until the actor, its children and the actors they asked have
+ * finished the previous one, so that the outcome depends on the events alone.
  */
 export interface EventTimeRuntime extends Runtime {
   /**
-   * Sends an event that happened at `at` (ms since 1970); resolves when it is durable and applied. What was not acknowledged
-   * before a crash is to be sent again, under the same id. @throws PerdureError as `send` of a handle
+   * Sends an event that happened at `at` (ms since 1970); resolves when it is durable and applied. After a crash, resend
+   * unacknowledged events with the same ids. @throws PerdureError as `send` of a handle
    */
   replay<L extends AnyActorLogic, S>(
     definition: ActorDefinition<L, S>,
@@ -94,11 +94,11 @@ export interface EventTimeRuntime extends Runtime {
     event: Sendable<EventFromLogic<L>>,
     options: { readonly at: number; readonly id?: string },
   ): Promise<Receipt & { handled: boolean }>
-  /** Resolves once the actor has nothing left to do for all it was given so far. @throws PerdureError once the runtime has ended */
+  /** Resolves once the actor has finished processing all events sent so far. @throws PerdureError once the runtime has ended */
   settled(definition: AnyDefinition, key: string): Promise<void>
   /**
-   * To be called at the end of the input. Resolves once all actors have nothing left to do and every timer that can fire has
-   * fired; actors whose version is not here keep theirs. @throws PerdureError when the runtime ends before
+   * Call at the end of the input. Resolves once all actors have nothing left to do and every timer that can fire has
+   * fired; actors whose version is not loaded keep theirs. @throws PerdureError if the runtime ends first
    */
   finish(): Promise<void>
 }

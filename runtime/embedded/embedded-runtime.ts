@@ -53,7 +53,7 @@ export interface EmbeddedOptions {
   readonly isFrozen?: boolean
   readonly time?: 'wall' | 'event'
   readonly onCommitted?: (instances: Iterable<ActorInstance>) => void
-  readonly onAttempt?: (order: AttemptRequest) => void
+  readonly onAttempt?: (attempt: AttemptRequest) => void
   readonly onFailed?: (error: Error) => void
   readonly metrics?: EngineMetrics
   readonly tracing?: Tracing
@@ -65,9 +65,9 @@ export interface EmbeddedOptions {
 
 /** Something that accepts requests from outside: an HTTP server, the control socket, the inspector. */
 export interface Endpoint {
-  /** Accepts no more requests; those in progress are still answered. */
+  /** Accepts no more requests; those in progress are completed. */
   retire(): void
-  /** Resolves once all requests are answered and everything is closed. */
+  /** Resolves once all requests are completed and everything is closed. */
   close(): Promise<void>
 }
 
@@ -151,7 +151,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   #health(): Health {
     if (this.#stopped !== undefined) return { unready: 'the runtime is stopping' }
     const why = this.#shard.host.refusal?.message
-    if (why !== undefined) return { ill: why }
+    if (why !== undefined) return { unhealthy: why }
     const { trouble } = this.#storage
     return trouble === undefined ? {} : { unready: trouble }
   }

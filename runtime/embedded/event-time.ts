@@ -49,15 +49,15 @@ interface ActorQueue {
   settled: Waiting[]
 }
 
-/** Somebody who waits for a condition that may never hold. */
+/** A caller that waits for a condition that may never hold. */
 interface Waiting {
   resolve(): void
   reject(error: Error): void
 }
 
 /**
- * Ages are in the events' time, in which weeks may pass between two commands that are in flight together: both may be sent again
- * after a crash, and the earlier one must be known still.
+ * Command ids must not expire by age: weeks of event time may lie between two commands that are in flight together, and both may be
+ * sent again after a crash.
  */
 export const eventTimeLimits: Partial<Limits> = { recentCommandAgeMsMax: Number.MAX_SAFE_INTEGER }
 
@@ -181,7 +181,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     }
   }
 
-  /** Rejects everybody who waits. */
+  /** Rejects all pending calls. */
   #end(error: PerdureError): void {
     this.#ended = error
     this.#waits.stop()
@@ -230,7 +230,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
       },
       (error: PerdureError) => {
         item?.reject(error)
-        // Nobody else repeats a timer. It was refused for want of space, which may change.
+        // Nobody else repeats a timer. It was refused because the disk is full, which may change.
         if (item === undefined) clock.after(limits.journalFullRetryMs, proceed)
         else proceed()
       },
@@ -239,7 +239,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
 
   /** Also looks at actors that were started: their own events and timers do not count, as these may come much later. */
   #owesWork(family: readonly ActorInstance[]): boolean {
-    if (family.some(owes)) return true
+    if (family.some(hasPendingWork)) return true
     const started = family.flatMap(({ record }) => linkedOf(record.invocations))
     return started.some(address => this.#owesWork(this.#family(address)))
   }
@@ -258,7 +258,7 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
   }
 }
 
-function owes({ record }: ActorInstance): boolean {
+function hasPendingWork({ record }: ActorInstance): boolean {
   return (
     record.quarantine === undefined &&
     record.invocations.some(one => one.tasks.some(task => task.state !== 'parked' && task.state !== 'linked'))

@@ -161,7 +161,7 @@ export class EmbeddedService implements ActorService {
     return this.journal.compact()
   }
 
-  async see(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
+  async getState(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
     const now = this.seeNow(address)
     if (now === undefined || atSeq === undefined || isLast(address, now.seq, atSeq)) return now
     const then = await this.#instanceAt(address, atSeq)
@@ -199,7 +199,7 @@ export class EmbeddedService implements ActorService {
 
   watch(address: Address, listener: (seen: CommittedState) => void): Watch {
     const stop = this.follow(address, listener)
-    return { now: this.see(address), stop }
+    return { now: this.getState(address), stop }
   }
 
   followEvents(address: Address, listener: (event: ActorEvent, seq?: number) => void): () => void {

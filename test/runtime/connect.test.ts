@@ -61,15 +61,13 @@ suite('connect', () => {
     const expected = {
       code: 'Unavailable',
       retryable: true,
-      message: /no runtime answers on .*perdure-connect-/,
+      message: /no runtime responds on .*perdure-connect-/,
     }
     await assert.rejects(connect({ actors: [counter], path }), expected)
     const shut = await createRuntime({ actors: [counter], path, control: false })
     await assert.rejects(connect({ actors: [counter], path }), {
       ...expected,
-      message: new RegExp(
-        `${path}: process ${process.pid} has the directory and has opened no control socket`,
-      ),
+      message: new RegExp(`${path}: process ${process.pid} holds the directory but has no control socket`),
     })
     await shut.stop()
     rmSync(path, { recursive: true })
@@ -87,7 +85,7 @@ suite('connect', () => {
     const changed = {
       code: 'InvalidDefinition',
       message:
-        /lamp@1 has another structure here \(fingerprint \w{32}\) than in the runtime on .* \(\w{32}\)/,
+        /lamp@1 has a different structure here \(fingerprint \w{32}\) than in the runtime on .* \(\w{32}\)/,
     }
     await assert.rejects(w.client([lamp('three', '1')]), changed)
     await assert.rejects(w.client([lamp('three', '2', [lamp('three', '1')])]), changed)
@@ -195,7 +193,7 @@ suite('a client whose runtime is down', () => {
     await w.again(async () => {
       await assert.rejects(c.send({ type: 'ADD', n: 1 }), {
         code: 'Unavailable',
-        message: /no runtime answers/,
+        message: /no runtime responds/,
       })
       await waiting
     })

@@ -9,7 +9,7 @@
 import { PerdureError } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
-import { beaten, completed } from '../../runtime/client/handle/completing.js'
+import { completed, recordHeartbeat } from '../../runtime/client/handle/completing.js'
 import type { ActorService } from '../../runtime/client/handle/service.js'
 import type { Random } from './random.js'
 import type { Owner, Scheduler } from './scheduler.js'
@@ -124,7 +124,7 @@ export class World {
     let left = random.between(0, 3)
     const goOn = () => {
       if (left-- > 0) {
-        this.#say('beat', token, service => beaten(service, { token, details }))
+        this.#say('beat', token, service => recordHeartbeat(service, { token, details }))
         scheduler.schedule(random.between(10, 1_500), goOn)
         return
       }

@@ -3,7 +3,7 @@
  * decoded first.
  */
 import { toJson } from '../../../actors/codec/codec.js'
-import { commandAsEvent } from '../../../actors/contract/shown-event.js'
+import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { commandFields, entryFields, TARGET_AT, tokenFields } from '../../segment/fields.js'

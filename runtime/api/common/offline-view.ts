@@ -1,4 +1,4 @@
-/** Shows an actor from a journal without a runtime, with or without its definition. */
+/** Reads an actor from a journal without a runtime, with or without its definition. */
 
 import type { ActorView } from '../../../actors/contract/views.js'
 import { LaterEntryError, UnavailableError } from '../../../actors/errors/errors.js'
@@ -12,7 +12,7 @@ import type { Bindings } from '../../engine/step/bindings.js'
 import { foldOnto, instanceAt } from '../../engine/step/history.js'
 import { actorView, assertNotPruned, heartbeatsIn, quarantineIn, waitingView } from './views.js'
 
-export interface AtRest {
+export interface OfflineJournal {
   readonly journal: Journal
   readonly limits: Limits
   readonly bindings: Bindings | undefined
@@ -25,7 +25,7 @@ export interface AtRest {
 export function offlineView(
   address: Address,
   atSeq: number | undefined,
-  deps: AtRest,
+  deps: OfflineJournal,
 ): ActorView | undefined {
   const { journal, limits, bindings } = deps
   const stored = journal.read(address)
@@ -56,8 +56,8 @@ function keptView(
   if (seq < 1) return undefined
   const why = damage === undefined ? '' : ` (its record is damaged: ${damage})`
   throw new UnavailableError(
-    `its state after entry ${seq} has to be folded from its history${why}, which takes the definition of ` +
-      `'${idOf(address).type}': give the module with --actors, or ask a running runtime`,
+    `its state after entry ${seq} must be replayed from its history${why}, which requires the definition of ` +
+      `'${idOf(address).type}': pass its module with --actors, or start the runtime`,
     address,
     false,
   )
@@ -85,8 +85,8 @@ function viewOf(instance: ActorInstance): ActorView {
   const { address, seq, version, at, state } = record
   const waiting = () => waitingView(record, instance.binding.logic)
   const more = { ...quarantineIn(record), ...heartbeatsIn(record), waiting }
-  const seen = { snapshot: snapshotOf(instance), seq, version, at, state, ...more }
-  return actorView(address, seen)
+  const committed = { snapshot: snapshotOf(instance), seq, version, at, state, ...more }
+  return actorView(address, committed)
 }
 
 /** What the journal's index says about one actor: value and tags, which otherwise only the definition can tell. */

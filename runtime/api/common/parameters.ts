@@ -100,8 +100,8 @@ function assertName(verb: VerbName, part: Part, given: string): void {
 function adviceOn(verb: VerbName, part: Part, name: string): { text: string; meant?: string } | undefined {
   const { query, body, elsewhere } = parameters.get(verb)!
   const own = [...query, ...body]
-  const place = own.includes(name) ? undefined : elsewhere.get(nearOwnInput(name, elsewhere))
-  if (place !== undefined) return { text: `give it ${place}` }
+  const location = own.includes(name) ? undefined : elsewhere.get(nearOwnInput(name, elsewhere))
+  if (location !== undefined) return { text: `give it ${location}` }
   const isChild = elsewhere.has('address') && resemblesChild(name)
   const meant = own.includes(name) ? name : isChild ? 'child' : nearMiss(name, own)
   if (meant !== undefined && own.includes(meant)) {

@@ -3,7 +3,7 @@
  * so the entries are folded again with the actor's code, as `verify` does.
  *
  * Invariants: in order and complete, from the actor's start or from the oldest state that is kept; a page takes a bounded number of steps
- * and lets other work run in between. If the code at hand gives another result than was committed, and that shows, the request is refused.
+ * and lets other work run in between. If the replay detectably differs from what was committed, the request is refused.
  */
 
 import { encode } from '../../../actors/codec/codec.js'
@@ -75,7 +75,7 @@ function appliedAgain(instance: ActorInstance | undefined, entry: JournalEntry, 
   const application = replay(instance, pinned(entry, deps.journal()), bindings, limits)
   if (application.kind === 'applied') return application
   throw new UnavailableError(
-    `entry ${entry.seq} was ${entry.outcome} and is ${application.kind} now: expected the code it was applied with`,
+    `entry ${entry.seq} was ${entry.outcome}, but is ${application.kind} when replayed: load the code that it was applied with`,
     entry.address,
     false,
   )

@@ -1,6 +1,6 @@
-/** Turns actors, dead letters and definitions into the answers of `Api`. */
+/** Converts actors, their pending work, dead letters and definitions into responses of `Api`, and explains missing history. */
 
-import { commandAsEvent } from '../../../actors/contract/shown-event.js'
+import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
 import type {
   ActorView,
   DeadLetterView,
@@ -23,8 +23,8 @@ import { queuesOf } from '../../engine/step/activity-names.js'
 import { taskSource } from '../../engine/step/apply-effects.js'
 
 /** Copies nothing, since callers encode the view at once. */
-export function actorView(id: string, seen: CommittedState): ActorView {
-  const { snapshot, seq, version, at, state, failure, quarantine, heartbeats, waiting } = seen
+export function actorView(id: string, committed: CommittedState): ActorView {
+  const { snapshot, seq, version, at, state, failure, quarantine, heartbeats, waiting } = committed
   const view = { id, ...formatState(snapshot), seq, version, at, state, ...(failure && { failure }) }
   if (quarantine === undefined && waiting === undefined) return view
   return { ...view, ...(quarantine && { quarantine }), ...(heartbeats && { heartbeats }), ...waiting?.() }
@@ -101,12 +101,10 @@ function namesIn(versions: readonly Behavior[]): Pick<TypeView, 'states' | 'even
   }
 }
 
-// What an actor waits for, as its record has it: activities, timers, children.
-
-/** A field is absent where there is nothing of it. */
+/** Pending work, timers and children. Empty fields are absent. */
 export type WaitingView = Pick<ActorView, 'pending' | 'timers' | 'children'>
 
-const shownStates: Readonly<Record<TaskState, PendingView['state'] | undefined>> = {
+const pendingStates: Readonly<Record<TaskState, PendingView['state'] | undefined>> = {
   offered: 'queued',
   ready: 'running',
   started: 'running',
@@ -120,7 +118,7 @@ const shownStates: Readonly<Record<TaskState, PendingView['state'] | undefined>>
   failed: undefined,
 }
 
-/** @param logic the actor's, where its definition is at hand: it knows how often an activity is tried. */
+/** @param logic the actor's logic, if available, for the maximum number of attempts. */
 export function waitingView(record: ActorRecord, logic?: ActorLogic): WaitingView {
   const pending = record.invocations.flatMap(one => pendingIn(one, logic))
   const timers = record.timers.map(timerView)
@@ -136,7 +134,7 @@ function pendingIn({ id, src, startedAt, tasks }: Invocation, logic: ActorLogic 
   const source = taskSource(logic?.source(src))
   const attempts = source?.kind === 'activity' ? source.policy.attempts : undefined
   return tasks.flatMap((task, index) => {
-    const state = shownStates[task.state]
+    const state = pendingStates[task.state]
     if (state === undefined) return []
     return {
       id,
@@ -167,11 +165,9 @@ function timerView({ id, event, dueAt, to }: ActorRecord['timers'][number]): Tim
   }
 }
 
-// Distinguishes an actor without a history from one whose history is on another member, or was pruned.
-
 /**
  * To be called when the journal has no entries of an actor after `after`.
- * @throws HistoryBeforeCheckpointError when there were some, which the journal lacks because it began with an image.
+ * @throws HistoryBeforeCheckpointError when there were some, which the journal lacks because it began with a checkpoint.
  */
 export function assertNoneElsewhere(
   address: Address,

@@ -1,5 +1,5 @@
 /**
- * HTTP over the control socket of a data directory.
+ * HTTP over the control socket of a data directory, and the errors of such a connection.
  *
  * Invariants: the socket is looked up again for each connection, so a restarted runtime is found; a failure of the connection is an
  * `Unavailable` that tells whether the request may have arrived.
@@ -10,14 +10,14 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 import { http } from '../../util/node-http.js'
-import { findControl, livingHolder } from './socket-path.js'
+import { findControl, runningHolder } from './socket-path.js'
 
 export interface WireRequest {
   readonly method: string
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   readonly body?: Uint8Array
-  /** Limit for the complete answer. */
+  /** Limit for the complete response. */
   readonly replyMsMax?: number
   readonly signal?: AbortSignal
 }
@@ -74,7 +74,7 @@ export class ControlConnection {
         cancel()
       })
       outgoing.once('response', incoming => {
-        this.whole(this.#chunks(incoming)).then(
+        this.readAll(this.#chunks(incoming)).then(
           body => resolve({ status: incoming.statusCode ?? 0, type: typeOf(incoming), body }),
           error => reject(wire.signal?.aborted === true ? wire.signal.reason : error),
         )
@@ -83,7 +83,7 @@ export class ControlConnection {
     })
   }
 
-  /** Resolves when the runtime begins to answer. @throws as `request`, and OverloadedError */
+  /** Resolves when the runtime begins to respond. @throws as `request`, and OverloadedError */
   stream(wire: WireRequest): Promise<WireStream> {
     return new Promise((resolve, reject) => {
       if (this.#streams.size >= 2 * this.#limits.remoteStreamsMax)
@@ -141,19 +141,19 @@ export class ControlConnection {
         'close',
         onAbort(signal, () => outgoing.destroy(signal.reason)),
       )
-    outgoing.on('error', error => reject(signal?.aborted === true ? signal.reason : this.#meant(error)))
+    outgoing.on('error', error => reject(signal?.aborted === true ? signal.reason : this.#translated(error)))
     return outgoing
   }
 
-  /** The complete answer. @throws TooLargeError */
-  async whole(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+  /** The complete response. @throws TooLargeError */
+  async readAll(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
     const { remoteReplyBytesMax } = this.#limits
     const read: Uint8Array[] = []
     let bytes = 0
     for await (const chunk of chunks) {
       bytes += chunk.length
       if (bytes > remoteReplyBytesMax)
-        throw new TooLargeError(this.#directory, 'the answer of its runtime', bytes, remoteReplyBytesMax)
+        throw new TooLargeError(this.#directory, 'the response of its runtime', bytes, remoteReplyBytesMax)
       read.push(chunk)
     }
     return Buffer.concat(read)
@@ -163,26 +163,26 @@ export class ControlConnection {
     try {
       for await (const chunk of incoming) yield chunk as Uint8Array
     } catch (error) {
-      throw this.#meant(error)
+      throw this.#translated(error)
     }
   }
 
   #notRunning(): NotRunningError {
-    const holder = this.#closed ? undefined : livingHolder(this.#directory)
+    const holder = this.#closed ? undefined : runningHolder(this.#directory)
     return holder === undefined
       ? new NotRunningError(this.#directory)
       : new NoSocketError(this.#directory, holder.pid)
   }
 
   /** Turns an error of the socket into one for the caller. */
-  #meant(error: unknown): unknown {
+  #translated(error: unknown): unknown {
     const { code } = error as { code?: unknown }
     if (code === 'ENOENT' || code === 'ECONNREFUSED' || code === 'ENOTSOCK')
       return new NotRunningError(this.#directory)
     if (code === 'ECONNRESET' || code === 'EPIPE' || code === 'ERR_STREAM_PREMATURE_CLOSE')
       return new ConnectionLostError(this.#directory)
     if (code === 'EACCES' || code === 'EPERM')
-      return new NotRunningError(this.#directory, 'its control socket is another user’s')
+      return new NotRunningError(this.#directory, 'its control socket belongs to another user')
     return error
   }
 }
@@ -195,43 +195,41 @@ function typeOf(incoming: IncomingMessage): string {
   )
 }
 
-// Ways in which a runtime in another process fails to answer. Users see `Unavailable` in each case; the client must tell them apart,
-// since after some of them the request may have been applied.
-
 /** No runtime accepted the request: it was certainly not applied. */
 export class NotRunningError extends UnavailableError {
   constructor(directory: string, why = 'none is running there', todo = START_ONE) {
-    super(`no runtime answers on ${directory}: ${why}. ${todo}`)
+    super(`no runtime responds on ${directory}: ${why}. ${todo}`)
   }
 }
 
 const START_ONE =
-  "Start one on that directory (createRuntime with this path, or 'perdure run'), " +
-  'or look whether it is the directory you mean'
+  "Start one on that directory (createRuntime with this path, or 'perdure run'), " + 'or check the path'
 
 /** A process holds the directory but has no control socket: the request was certainly not applied. */
 class NoSocketError extends NotRunningError {
   constructor(directory: string, pid: number) {
     super(
       directory,
-      `process ${pid} has the directory and has opened no control socket`,
-      "It is starting, or was told 'control: false': then reach it by its HTTP handler, if it serves one",
+      `process ${pid} holds the directory but has no control socket`,
+      "It may still be starting. If it runs with 'control: false', use its HTTP API instead",
     )
   }
 }
 
-/** The runtime stopped before it answered: the request may have been applied. */
+/** The runtime stopped before it responded: the request may have been applied. */
 export class ConnectionLostError extends UnavailableError {
   constructor(directory: string) {
-    super(`the runtime on ${directory} went away before it answered; ask again, a command with the same id`)
+    super(
+      `the runtime on ${directory} closed the connection before it responded: retry, with the same id if it was a command`,
+    )
   }
 }
 
-/** The runtime accepted the request and did not answer in time: the request may have been applied. */
+/** The runtime accepted the request and did not respond in time: the request may have been applied. */
 export class SilentError extends UnavailableError {
   constructor(directory: string, replyMsMax: number) {
     super(
-      `the runtime on ${directory} has not answered for ${replyMsMax} ms; ask again, a command with the same id`,
+      `the runtime on ${directory} did not respond within ${replyMsMax} ms: retry, with the same id if it was a command`,
     )
   }
 }

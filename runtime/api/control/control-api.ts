@@ -1,7 +1,7 @@
 /**
- * Forwards every verb of the contract to the runtime on a data directory, through its control socket.
+ * Forwards every verb of the contract to the runtime on a data directory, through its control socket, and parses its event streams.
  *
- * Requests and answers are MessagePack in our stored form, so results and errors are the same as those of a local call. Nothing is
+ * Requests and responses are MessagePack in our stored form, so results and errors are the same as those of a local call. Nothing is
  * retried here, since only the caller knows whether that is safe.
  */
 
@@ -15,11 +15,11 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { RemoteApi } from '../../client/remote/watching.js'
-import { answeredBy } from '../common/answered-by.js'
+import { forwardingApi } from '../common/forwarding-api.js'
 import { MSGPACK } from '../http/paths.js'
 import { writeRequest } from '../http/write-request.js'
 import { ControlConnection, type WireStream } from './connection.js'
-import { answered, errorIn } from './wire-reply.js'
+import { decodeReply, errorIn } from './wire-reply.js'
 
 export interface ControlApiOptions {
   /** The runtime's data directory. */
@@ -41,7 +41,7 @@ export function controlApi({ path, clock, limits }: ControlApiOptions): ControlA
     verbOf(name).stream === undefined
       ? requestVerb(connection, limits, name, input)
       : stream(connection, limits, name, input)
-  return { ...(answeredBy(forward) as RemoteApi), close: () => connection.close() }
+  return { ...(forwardingApi(forward) as RemoteApi), close: () => connection.close() }
 }
 
 export async function requestVerb(
@@ -62,7 +62,7 @@ export async function requestVerb(
     replyMsMax: waitMs(verb, input, limits) + limits.remoteReplyMsMax,
   })
   try {
-    const { ok: _, ...result } = answered(reply)
+    const { ok: _, ...result } = decodeReply(reply)
     return verb.http.reply === undefined ? result : result[verb.http.reply]
   } catch (error) {
     if (verb.mayBeMissing && isMissing(error, input)) return undefined
@@ -112,7 +112,7 @@ async function* received(
   { onOpen, onId }: Input & { onOpen?(): void; onId?(id: string): void },
 ): AsyncGenerator<unknown> {
   try {
-    if (opened.status !== 200) answered({ ...opened, body: await connection.whole(opened.chunks) })
+    if (opened.status !== 200) decodeReply({ ...opened, body: await connection.readAll(opened.chunks) })
     onOpen?.()
     // The data are base64.
     const charsMax = 2 * limits.remoteReplyBytesMax
@@ -126,8 +126,6 @@ async function* received(
     opened.close()
   }
 }
-
-// Reads server-sent events from a byte stream.
 
 export interface ServerEvent {
   /** `message` when the sender names none. */

@@ -13,7 +13,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { http } from '../../util/node-http.js'
-import { type ControlFiles, controlFiles, fitsSocket, makeOutpost, pipeOf } from './socket-path.js'
+import { type ControlFiles, controlFiles, fitsSocket, makeTempDirectory, pipeOf } from './socket-path.js'
 
 export interface ControlOptions {
   /** The data directory, held by this runtime. */
@@ -25,9 +25,9 @@ export interface ControlOptions {
 }
 
 export interface ControlSocket {
-  /** Accepts no new connections and removes the socket's file; open connections still get their answers. */
+  /** Accepts no new connections and removes the socket's file; open connections still get their responses. */
   retire(): void
-  /** Waits briefly for answers in progress, then closes all connections. */
+  /** Waits briefly for responses in progress, then closes all connections. */
   close(): Promise<void>
 }
 
@@ -36,10 +36,10 @@ export async function openControlSocket(options: ControlOptions): Promise<Contro
   const { directory, logger } = options
   const files = controlFiles(directory)
   const problems: string[] = []
-  for (const place of [besideJournal, inOutpost]) {
+  for (const listen of [besideJournal, inTempDirectory]) {
     const server = serverOf(options)
     try {
-      const remove = await place(server, files, directory)
+      const remove = await listen(server, files, directory)
       server.on('error', error => logger.warn({ error: toErrorValue(error) }, 'the control socket failed'))
       return socketOn(server, remove, options)
     } catch (error) {
@@ -49,14 +49,14 @@ export async function openControlSocket(options: ControlOptions): Promise<Contro
   }
   logger.warn(
     { directory, problems },
-    'no control socket: the command line and other processes (connect) cannot reach this runtime; all else works',
+    'no control socket: the command line and other processes (connect) cannot reach this runtime; the runtime itself is unaffected',
   )
   return { retire: () => {}, close: async () => {} }
 }
 
 function serverOf({ handler, limits }: ControlOptions): Server {
   const server = http.createServer({ keepAliveTimeout: limits.controlIdleMsMax }, handler)
-  // Node's own time-out covers only the time between two requests. This one covers connections that never send any. During a request
+  // Node's own timeout covers only the time between two requests. This one covers connections that never send any. During a request
   // it is off, since waits and streams may be silent for long.
   server.on('connection', socket => socket.setTimeout(limits.controlIdleMsMax))
   server.on('request', ({ socket }) => socket.setTimeout(0))
@@ -67,28 +67,28 @@ function serverOf({ handler, limits }: ControlOptions): Server {
 /** Starts to listen. Returns a function that removes the files it made. */
 type ListenAddress = (server: Server, files: ControlFiles, directory: string) => Promise<() => void>
 
-const besideJournal: ListenAddress = async (server, { socket, nest, pointer }, directory) => {
+const besideJournal: ListenAddress = async (server, { socket, staging, pointer }, directory) => {
   const pipe = pipeOf(directory)
   if (pipe !== undefined) {
     await listening(server, pipe)
     return () => {}
   }
   if (!fitsSocket(socket)) throw new Error(`${socket} is longer than the path of a socket may be`)
-  rmSync(nest, { recursive: true, force: true })
-  mkdirSync(nest, { mode: 0o700 })
+  rmSync(staging, { recursive: true, force: true })
+  mkdirSync(staging, { mode: 0o700 })
   try {
-    await settleSocket(server, join(nest, 's'), socket)
+    await publishSocket(server, join(staging, 's'), socket)
   } finally {
-    rmSync(nest, { recursive: true, force: true })
+    rmSync(staging, { recursive: true, force: true })
   }
   rmSync(pointer, { force: true })
   return () => rmSync(socket, { force: true })
 }
 
-const inOutpost: ListenAddress = async (server, { socket, pointer }, directory) => {
-  const outpost = makeOutpost(directory)
-  const there = join(outpost, 'control.sock')
-  await settleSocket(server, join(outpost, 's'), there)
+const inTempDirectory: ListenAddress = async (server, { socket, pointer }, directory) => {
+  const temporary = makeTempDirectory(directory)
+  const there = join(temporary, 'control.sock')
+  await publishSocket(server, join(temporary, 's'), there)
   rmSync(socket, { force: true })
   writeFileSync(pointer, `${there}\n`, { mode: 0o600 })
   return () => {
@@ -99,7 +99,7 @@ const inOutpost: ListenAddress = async (server, { socket, pointer }, directory) 
 }
 
 /** Creates the socket where no other user has access, then moves it in place, over one left by a killed process. */
-async function settleSocket(server: Server, made: string, placed: string): Promise<void> {
+async function publishSocket(server: Server, made: string, placed: string): Promise<void> {
   rmSync(made, { force: true })
   await listening(server, made)
   chmodSync(made, 0o600)

@@ -1,5 +1,5 @@
 /**
- * Where the control socket of a data directory is. Normally it is `control.sock` in the directory. If that is impossible (the path is too
+ * Finds the control socket of a data directory, and the process that holds it. Normally the socket is `control.sock` in the directory. If that is impossible (the path is too
  * long for a socket, or the file system has none), it is in a private directory below the system's temporary one, and the file `control`
  * names it. On Windows it is a named pipe whose name derives from the directory.
  *
@@ -18,7 +18,7 @@ export interface ControlFiles {
   /** The socket, if it can be in the data directory. */
   readonly socket: string
   /** A private directory in which the socket is created before it is moved in place. */
-  readonly nest: string
+  readonly staging: string
   /** The file that names the socket if it is elsewhere. */
   readonly pointer: string
 }
@@ -27,7 +27,7 @@ export function controlFiles(directory: string): ControlFiles {
   const at = resolve(directory)
   return {
     socket: join(at, 'control.sock'),
-    nest: join(at, '.control'),
+    staging: join(at, '.control'),
     pointer: join(at, 'control'),
   }
 }
@@ -46,20 +46,18 @@ export function pipeOf(directory: string): string | undefined {
  * A private directory for the socket outside the data directory; created if missing.
  * @throws Error when another user owns it or may write to it.
  */
-export function makeOutpost(directory: string): string {
-  const outpost = join(tmpdir(), `perdure-${nameOf(directory)}`)
+export function makeTempDirectory(directory: string): string {
+  const temporary = join(tmpdir(), `perdure-${nameOf(directory)}`)
   try {
-    mkdirSync(outpost, { mode: 0o700 })
+    mkdirSync(temporary, { mode: 0o700 })
   } catch (error) {
     if ((error as { code?: unknown }).code !== 'EEXIST') throw error
-    const { uid, mode } = lstatSync(outpost)
-    const isStillOwned = lstatSync(outpost).isDirectory() && uid === userInfo().uid && (mode & 0o077) === 0
+    const { uid, mode } = lstatSync(temporary)
+    const isStillOwned = lstatSync(temporary).isDirectory() && uid === userInfo().uid && (mode & 0o077) === 0
     if (!isStillOwned)
-      throw new Error(
-        `${outpost}: expected a directory of this user's alone, found another's or one open to others`,
-      )
+      throw new Error(`${temporary} must be a directory that only this user owns and can access`)
   }
-  return outpost
+  return temporary
 }
 
 /** Where to connect; undefined when no runtime has left a socket. The runtime may have been killed since. */
@@ -79,10 +77,8 @@ function nameOf(directory: string): string {
   return createHash('sha256').update(resolve(directory)).digest('hex').slice(0, 16)
 }
 
-// Which process holds a data directory, for a runtime that has no control socket.
-
 /** Undefined when no process on this machine holds it. */
-export function livingHolder(path: string): Holder | undefined {
+export function runningHolder(path: string): Holder | undefined {
   try {
     const holder = JSON.parse(readFileSync(join(path, 'holder.json'), 'utf8')) as Holder
     if (holder.host === hostname() && isAlive(holder.pid)) return holder

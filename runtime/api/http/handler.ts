@@ -1,5 +1,5 @@
 /**
- * The HTTP handler: all verbs of the contract for any Node server, as one function. It reads `request.url` as given, so it can be mounted
+ * The HTTP handler: routes requests to the verbs of the contract, in any Node server. It reads `request.url` as given, so it can be mounted
  * under any prefix. It has no authentication; that is the task of the server it is mounted in.
  */
 
@@ -29,10 +29,10 @@ export interface HandlerDeps {
   readonly limits: Limits
   /** Calls the listener once when the runtime has ended. Returns a function that stops it. */
   onEnd(listener: (error: PerdureError) => void): () => void
-  readonly logger: { error(facts: object, message: string): void }
+  readonly logger: { error(fields: object, message: string): void }
   /** Metrics in Prometheus' text format. @throws UnavailableError when there are none */
   metrics?(): Promise<string>
-  /** The present health; healthy when absent. */
+  /** The current health; healthy when absent. */
   health?(): Health
   /** Checks the input of a verb against what only this process knows. @throws PerdureError */
   admit?(input: Readonly<Record<string, unknown>>): Promise<void>
@@ -41,7 +41,7 @@ export interface HandlerDeps {
 /** Problems, if there are any. */
 export interface Health {
   /** The process must be restarted (`/healthz`). */
-  readonly ill?: string
+  readonly unhealthy?: string
   /** No requests should be sent at present (`/readyz`). */
   readonly unready?: string
 }
@@ -67,7 +67,7 @@ export function httpHandler(api: Api, options: HandlerOptions): HttpHandler {
   const deps = { ...options, unexpected }
   return (request, response) => {
     response.on('error', () => response.destroy())
-    answer(api, request, response, deps).catch(error => {
+    serve(api, request, response, deps).catch(error => {
       // The client has disconnected.
       if (response.destroyed) return
       // A destroyed request is a disconnect too, unless the handler itself stopped reading an oversized body.
@@ -79,7 +79,7 @@ export function httpHandler(api: Api, options: HandlerOptions): HttpHandler {
 
 type HandlerContext = HandlerOptions & StreamDeps
 
-async function answer(
+async function serve(
   api: Api,
   request: IncomingMessage,
   response: ServerResponse,
@@ -87,12 +87,12 @@ async function answer(
 ): Promise<void> {
   const { method = 'GET' } = request
   const { path, search } = targetIn(request.url ?? '/')
-  const place = placeOf(path, deps.isLocal === true)
+  const route = routeOf(path, deps.isLocal === true)
   if (method === 'OPTIONS') {
-    response.writeHead(204, { ...SAFE_HEADERS, allow: place.allow }).end()
+    response.writeHead(204, { ...SAFE_HEADERS, allow: route.allow }).end()
     return
   }
-  const { what, params } = place.take(method)
+  const { what, params } = route.take(method)
   if (what === 'openapi') return replyDocument(response, openApiDocument(await api.describe()))
   if (what === 'metrics') return replyMetrics(response, await metricsOf(deps))
   if (what === 'healthz' || what === 'readyz')
@@ -118,10 +118,10 @@ async function answer(
     const idOf = (item: object) => (id === undefined ? ids.pop() : String(Reflect.get(item, id)))
     return stream(request, response, result as AsyncIterable<object>, { event, idOf, isPacked }, deps)
   }
-  return answerOnce(request, response, verb, input, await result)
+  return replyResult(request, response, verb, input, await result)
 }
 
-function answerOnce(
+function replyResult(
   request: IncomingMessage,
   response: ServerResponse,
   { http }: Verb,
@@ -133,21 +133,21 @@ function answerOnce(
       ? new DeadLetterNotFoundError(String(id))
       : new NoStateError(String(address), atSeq as number | undefined)
   const status = http.gives201 && (result as { created: boolean }).created ? 201 : 200
-  const shown = http.reply === undefined ? (result as object) : { [http.reply]: result }
-  reply(request, response, status, { ok: true, ...shown })
+  const fields = http.reply === undefined ? (result as object) : { [http.reply]: result }
+  reply(request, response, status, { ok: true, ...fields })
 }
 
-/** @throws UnavailableError when it is not; retryable if that may pass. */
+/** @throws UnavailableError when the runtime is unhealthy or not ready; retryable if that is temporary. */
 function healthStatus(route: 'healthz' | 'readyz', deps: HandlerContext): string {
-  const { ill, unready } = deps.health?.() ?? {}
-  if (ill !== undefined) throw new UnavailableError(ill, undefined, false)
+  const { unhealthy, unready } = deps.health?.() ?? {}
+  if (unhealthy !== undefined) throw new UnavailableError(unhealthy, undefined, false)
   if (route === 'healthz') return 'healthy'
   if (unready !== undefined) throw new UnavailableError(unready)
   return 'ready'
 }
 
 function metricsOf(deps: HandlerContext): Promise<string> {
-  if (deps.metrics === undefined) throw new UnavailableError('no metrics are kept here', undefined, false)
+  if (deps.metrics === undefined) throw new UnavailableError('this server has no metrics', undefined, false)
   return deps.metrics()
 }
 
@@ -168,8 +168,6 @@ function targetIn(url: string): { path: string; search: string } {
   const path = end === -1 ? target : target.slice(0, end)
   return { path: path.startsWith('/') ? path : `/${path}`, search: end === -1 ? '' : target.slice(end + 1) }
 }
-
-// Finds the verb or document that a request's path and method mean.
 
 /** What the handler serves besides the verbs of the contract. */
 export type Document = 'openapi' | 'metrics' | 'healthz' | 'readyz'
@@ -198,15 +196,15 @@ export interface Route {
 }
 
 /** @throws HttpRefusal 404 with all routes; 400 for a segment that is not well-formed. */
-function placeOf(path: string, isLocal: boolean): Route {
+function routeOf(path: string, isLocal: boolean): Route {
   const segments = path.split('/').filter((segment, index, all) => segment !== '' || inside(index, all))
   const here = routes.filter(route => isLocal || route.open === undefined)
-  const found = here.filter(({ path, alias = path }) => fits(path, segments) || fits(alias, segments))
+  const found = here.filter(({ path, alias = path }) => matches(path, segments) || matches(alias, segments))
   const document = DOCUMENTS.get(path)
   if (found.length === 0 && document === undefined) {
-    const places = [...DOCUMENTS.keys()].map(one => `GET ${one}`)
-    const known = [...here.map(route => `${route.method} ${route.path}`), ...places]
-    throw new HttpRefusal(404, `there is nothing at '${path}': expected one of ${known.join(', ')}`, {
+    const documents = [...DOCUMENTS.keys()].map(one => `GET ${one}`)
+    const known = [...here.map(route => `${route.method} ${route.path}`), ...documents]
+    throw new HttpRefusal(404, `no route matches '${path}': expected one of ${known.join(', ')}`, {
       path,
       known,
     })
@@ -217,13 +215,13 @@ function placeOf(path: string, isLocal: boolean): Route {
   return {
     allow,
     take(method) {
-      const asked = method === 'HEAD' ? 'GET' : method
-      if (document !== undefined && asked === 'GET') return { what: document, params: {} }
-      const route = found.find(one => one.method === asked)
+      const effective = method === 'HEAD' ? 'GET' : method
+      if (document !== undefined && effective === 'GET') return { what: document, params: {} }
+      const route = found.find(one => one.method === effective)
       if (route === undefined)
         throw new HttpRefusal(
           405,
-          `'${path}' takes ${allow}, not ${method}`,
+          `'${path}' allows ${allow}, not ${method}`,
           { path, allow, method },
           { allow },
         )
@@ -237,7 +235,7 @@ function inside(index: number, all: readonly string[]): boolean {
   return index > 0 && index < all.length - 1
 }
 
-function fits(template: string, segments: readonly string[]): boolean {
+function matches(template: string, segments: readonly string[]): boolean {
   const parts = template.split('/').filter(part => part !== '')
   return (
     parts.length === segments.length &&

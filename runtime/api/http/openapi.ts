@@ -18,9 +18,9 @@ export function openApiDocument({ perdure, types }: Description): object {
     const { path, alias, method, open, body } = verb.http
     if (open === 'local') continue
     const add = (route: string, differences: Json) => {
-      const place = route.replace(/:(\w+)/g, '{$1}')
-      paths[place] ??= {}
-      paths[place][method.toLowerCase()] = { ...operation(name, verb, types), ...differences }
+      const template = route.replace(/:(\w+)/g, '{$1}')
+      paths[template] ??= {}
+      paths[template][method.toLowerCase()] = { ...operation(name, verb, types), ...differences }
     }
     // The alias keeps the verb's `operationId`, after which generated clients name their methods.
     add(path, { operationId: publicName(name) })
@@ -47,14 +47,14 @@ export function openApiDocument({ perdure, types }: Description): object {
 function operation(name: keyof typeof contract, verb: Verb, types: Types): Json {
   const { http, input, isCommand, stream } = verb
   const inPath = [...http.path.matchAll(/:(\w+)/g)].map(([, parameter]) => pathParameter(parameter!, types))
-  const asked = queryFields(verb).map(field => inQuery(field, input.properties[field]!))
+  const inSearch = queryFields(verb).map(field => inQuery(field, input.properties[field]!))
   return {
     operationId: name,
     summary: verb.summary,
     parameters: [
       ...inPath,
       ...(http.takesChild ? [CHILD] : []),
-      ...asked,
+      ...inSearch,
       ...(isCommand ? [COMMAND_ID, IDEMPOTENCY_KEY, TRACEPARENT] : []),
       ...(stream === undefined ? [] : [ENCODING]),
       ...(stream === undefined ? [] : [LAST_EVENT_ID]),
@@ -73,44 +73,44 @@ function inQuery(name: string, schema: Schema): Json {
   return { name, in: 'query', required: false, description, ...written }
 }
 
-const text = { type: 'string' }
+const string = { type: 'string' }
 const CHILD = {
   name: 'child',
   in: 'query',
   required: false,
-  description: "A child of the actor: ids on the way down, percent-encoded and joined by '/'.",
-  schema: text,
+  description: "A child of the actor: the ids from the root to the child, percent-encoded and joined by '/'.",
+  schema: string,
 }
 const COMMAND_ID = {
   name: 'commandId',
   in: 'query',
   required: false,
   description: 'As `Idempotency-Key`, for an id that no header can hold.',
-  schema: text,
+  schema: string,
 }
 const ENCODING = {
   name: 'encoding',
   in: 'query',
   required: false,
-  description: 'Form of the data.',
-  schema: { ...text, enum: ['json', 'msgpack'] },
+  description: 'Encoding of the event data.',
+  schema: { ...string, enum: ['json', 'msgpack'] },
 }
 const IDEMPOTENCY_KEY = header(
   'Idempotency-Key',
-  'Identifies the command within its actor: a repeated command gets the first answer. Generated when absent.',
+  'Identifies the command within its actor: a repeated command gets the first response. Generated when absent.',
 )
 const TRACEPARENT = header('traceparent', 'W3C trace context that the command continues.')
 const LAST_EVENT_ID = header('Last-Event-ID', 'The id of the last event seen; the stream resumes after it.')
 
 function header(name: string, description: string): Json {
-  return { name, in: 'header', required: false, description, schema: text }
+  return { name, in: 'header', required: false, description, schema: string }
 }
 
 const PATH_PARAMETERS: Readonly<Record<string, string>> = {
   type: 'Type of the actor.',
   key: 'Key of the actor.',
   id: 'Id of the dead letter, or token of the attempt.',
-  selector: 'Name of the question.',
+  selector: 'Name of the selector.',
 }
 
 function pathParameter(name: string, types: Types): Json {
@@ -121,7 +121,7 @@ function pathParameter(name: string, types: Types): Json {
         ? types.flatMap(one => one.selectors)
         : [],
   )
-  const schema = values.size === 0 ? text : { ...text, enum: [...values] }
+  const schema = values.size === 0 ? string : { ...string, enum: [...values] }
   return { name, in: 'path', required: true, description: PATH_PARAMETERS[name] ?? name, schema }
 }
 
@@ -148,13 +148,13 @@ function bodySchema({ http, input }: Verb): Json {
   const { fields } = http.body!
   const own = Object.fromEntries(fields.map(name => [name, shape(input.properties[name]!)]))
   const required = fields.filter(name => input.required?.includes(name))
-  const whole = { type: 'object', properties: own, ...(required.length > 0 && { required }) }
-  return fields.includes('event') ? { oneOf: [own.event, whole] } : whole
+  const wrapper = { type: 'object', properties: own, ...(required.length > 0 && { required }) }
+  return fields.includes('event') ? { oneOf: [own.event, wrapper] } : wrapper
 }
 
-function replySchema({ http, answer }: Verb): Json {
+function replySchema({ http, response }: Verb): Json {
   const ok = { const: true }
-  const result = shape(answer) as { properties?: object; required?: string[] }
+  const result = shape(response) as { properties?: object; required?: string[] }
   if (http.reply === undefined)
     return {
       type: 'object',
@@ -174,25 +174,25 @@ function contentOf(schemaName: string): Json {
   return { 'application/json': { schema }, [MSGPACK]: { schema } }
 }
 
-function successes(name: string, { stream, answer, http }: Verb): Json {
+function successes(name: string, { stream, response, http }: Verb): Json {
   if (stream !== undefined) {
-    const { title } = answer as { title?: string }
+    const { title } = response as { title?: string }
     return {
       200: {
-        description: `Server-sent events, without end; each one's data: ${title}.`,
-        content: { 'text/event-stream': { schema: text } },
+        description: `An endless stream of server-sent events. The data of each is ${title}.`,
+        content: { 'text/event-stream': { schema: string } },
       },
     }
   }
   const content = contentOf(`${name}Reply`)
-  const found = { 200: { description: 'Done.', content } }
+  const found = { 200: { description: 'Success.', content } }
   return http.gives201 ? { ...found, 201: { description: 'The request created the actor.', content } } : found
 }
 
 function failure(): Json {
   return {
     description:
-      'Refused or failed, nothing half done. 400 InvalidEvent · 404 NotFound · 405, 413, 415 InvalidEvent · ' +
+      'The request was refused or failed. 400 InvalidEvent · 404 NotFound · 405, 413, 415 InvalidEvent · ' +
       '409 AlreadyExists, IdConflict, NotHandled · 422 StepFailed · 503 Overloaded, Unavailable · 504 Timeout · ' +
       '500, 507 Journal…: the journal is damaged or full',
     content: contentOf('Failure'),

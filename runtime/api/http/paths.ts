@@ -1,4 +1,4 @@
-/** Paths of the handler besides the verbs of the contract, and the media type of MessagePack. */
+/** Paths and media types of the HTTP API. A root actor is named in the path, a child in the parameter `child`. */
 
 import { InvalidKeyError } from '../../../actors/errors/errors.js'
 import { type Address, addressOf, childAddress } from '../../../actors/model/address.js'
@@ -11,8 +11,6 @@ export const HEALTH_PATH = '/healthz'
 export const READY_PATH = '/readyz'
 
 export const MSGPACK = 'application/msgpack'
-
-// Addresses in URLs: the root is in the path behind `/actors/`, a child in the parameter `child`.
 
 /**
  * The address for a path and its `child`. `type` and `key` are decoded already.

@@ -1,4 +1,4 @@
-/** Reads the input of a verb from an HTTP request; the contract says where each field is. */
+/** Reads the input of a verb from the path, query, headers and body of an HTTP request, as the contract describes them. */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { decode, toErrorValue } from '../../../actors/codec/codec.js'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
@@ -10,7 +10,7 @@ import { addressIn, MSGPACK } from './paths.js'
 import { badRequest, HttpRefusal } from './replies.js'
 
 /** The parts of a request. */
-export interface Asked {
+export interface RequestParts {
   /** Parameters in the path, decoded. */
   readonly params: Readonly<Record<string, string>>
   readonly search: URLSearchParams
@@ -22,7 +22,7 @@ export interface Asked {
 /** @throws HttpRefusal 400, InvalidKeyError, PerdureError `InvalidEvent` */
 export function readInput(
   verbName: VerbName,
-  { params, search, headers, body }: Asked,
+  { params, search, headers, body }: RequestParts,
 ): Record<string, unknown> {
   const verb = verbOf(verbName)
   const { http } = verb
@@ -46,7 +46,7 @@ export function readInput(
 /** @throws HttpRefusal 400 */
 export function one(search: URLSearchParams, name: string): string | undefined {
   const values = search.getAll(name)
-  if (values.length > 1) throw badRequest(`'${name}'`, 'it once', `it ${values.length} times`)
+  if (values.length > 1) throw badRequest(`'${name}'`, 'one value', `${values.length} values`)
   return values[0]
 }
 
@@ -73,7 +73,7 @@ function jsonIn(what: string, given: string): unknown {
 function parseInteger(what: string, given: string, least: number): number {
   const number = Number(given)
   if (!/^\d+$/.test(given) || !Number.isSafeInteger(number) || number < least)
-    throw badRequest(what, `a whole number from ${least}`, `'${given}'`)
+    throw badRequest(what, `an integer of at least ${least}`, `'${given}'`)
   return number
 }
 
@@ -96,9 +96,9 @@ function commandNames(headers: IncomingHttpHeaders, commandId: string | undefine
 
 /** After a reconnection a browser sends the id of the last event it has, which is newer than `after` in the URL. */
 function resume(verb: Verb, input: Record<string, unknown>, headers: IncomingHttpHeaders): void {
-  const seen = headers['last-event-id']
-  if (typeof seen === 'string' && seen !== '')
-    input.after = readText("'Last-Event-ID'", seen, verb.input.properties.after!)
+  const lastId = headers['last-event-id']
+  if (typeof lastId === 'string' && lastId !== '')
+    input.after = readText("'Last-Event-ID'", lastId, verb.input.properties.after!)
 }
 
 function readBody(verb: Verb, given: unknown): Record<string, unknown> {
@@ -138,15 +138,13 @@ function isObject(value: unknown): value is Record<string, unknown> {
 }
 
 function textOf(name: string, value: unknown): string {
-  if (typeof value !== 'string') throw badRequest(`'${name}'`, 'a text', typeof value)
-  if (value.trim() === '') throw badRequest(`'${name}'`, 'a text', 'an empty one')
+  if (typeof value !== 'string') throw badRequest(`'${name}'`, 'a string', typeof value)
+  if (value.trim() === '') throw badRequest(`'${name}'`, 'a string', 'an empty one')
   return value
 }
 
-// Reads the body of a request, up to a limit, according to its `Content-Type`.
-
 /** Up to that many times the limit is read and dropped, so that the sender gets to read the error. */
-const PATIENCE = 8
+const DRAIN_FACTOR = 8
 
 /**
  * Undefined when there is no body.
@@ -161,7 +159,7 @@ export async function bodyOf(request: IncomingMessage, limits: Limits): Promise<
     if (type === MSGPACK) return decode(bytes)
     if (isJson(type)) return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch (error) {
-    throw badRequest('body', `what '${type}' says it is`, toErrorValue(error).message)
+    throw badRequest('body', `valid ${type}`, toErrorValue(error).message)
   }
   const expected = ['application/json', MSGPACK]
   throw new HttpRefusal(
@@ -203,13 +201,13 @@ async function bytesOf(request: IncomingMessage, bytesMax: number): Promise<Uint
   let bytes = 0
   for await (const chunk of request as AsyncIterable<Uint8Array>) {
     bytes += chunk.length
-    if (bytes > bytesMax * PATIENCE) break
+    if (bytes > bytesMax * DRAIN_FACTOR) break
     if (bytes <= bytesMax) chunks.push(chunk)
   }
   if (bytes > bytesMax)
     throw new HttpRefusal(
       413,
-      `the body has ${bytes > bytesMax * PATIENCE ? `more than ${bytes - 1}` : bytes} bytes, at most ${bytesMax} are allowed`,
+      `the body has ${bytes > bytesMax * DRAIN_FACTOR ? `more than ${bytes - 1}` : bytes} bytes, at most ${bytesMax} are allowed`,
       { bytesMax },
       { connection: 'close' },
     )

@@ -1,4 +1,4 @@
-/** Writes answers as JSON or MessagePack, as requested. Answers must not be cached. */
+/** Writes responses as JSON or MessagePack, and maps errors to HTTP statuses. Responses must not be cached. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { encode, toReplyJson } from '../../../actors/codec/codec.js'
 import {
@@ -71,9 +71,9 @@ export function replyError(
 ): void {
   const error = asPublicError(thrown)
   if (error === undefined) unexpected(thrown)
-  const shown = error ?? internalError('the request')
+  const exposed = error ?? internalError('the request')
   const status = error === undefined ? 500 : statusOf(error)
-  const body = errorBody(shown)
+  const body = errorBody(exposed)
   const later: Record<string, string> =
     (status === 503 || status === 507) && body.error.retryable ? { 'retry-after': RETRY_AFTER_S } : {}
   const own = error instanceof HttpRefusal ? error.headers : {}
@@ -92,20 +92,18 @@ export function jsonText(body: object): string {
 }
 
 function withoutState(body: object): object {
-  const shown: Record<string, unknown> = { ...body }
-  if (shown.state instanceof Uint8Array) delete shown.state
+  const exposed: Record<string, unknown> = { ...body }
+  if (exposed.state instanceof Uint8Array) delete exposed.state
   for (const field of ['actor', 'snapshot'] as const) {
-    const view = shown[field]
-    if (typeof view === 'object' && view !== null) shown[field] = withoutState(view)
+    const view = exposed[field]
+    if (typeof view === 'object' && view !== null) exposed[field] = withoutState(view)
   }
-  return shown
+  return exposed
 }
 
 function wantsPacked(request: IncomingMessage): boolean {
   return (request.headers.accept ?? '').toLowerCase().includes(MSGPACK)
 }
-
-// The HTTP status of each error code.
 
 /**
  * `StepFailed` is 422, not 500: the request was applied as a failed entry, and the server works. Proxies repeat requests after a 5xx by
@@ -144,8 +142,7 @@ export const setupStatuses: Readonly<Record<SetupErrorCode, number>> = {
   StreamMismatch: 500,
 }
 
-// Errors of the HTTP handler itself, with their status.
-
+/** An error of the HTTP handler itself, with its status. */
 export class HttpRefusal extends PerdureError {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>

@@ -59,8 +59,8 @@ export async function stream<Item extends object>(
   } catch (thrown) {
     const error = asPublicError(thrown)
     if (error === undefined) deps.unexpected(thrown)
-    const shown = error ?? internalError('the stream', true)
-    await writer.write(`event: failed\ndata: ${written(errorBody(shown), isPacked)}\n\n`)
+    const exposed = error ?? internalError('the stream', true)
+    await writer.write(`event: failed\ndata: ${written(errorBody(exposed), isPacked)}\n\n`)
   } finally {
     writer.end()
   }
@@ -81,7 +81,7 @@ class Writer {
   constructor(response: ServerResponse, deps: StreamDeps) {
     this.#response = response
     this.#deps = deps
-    // When the runtime ends, a client that does not read would keep its connection open for ever.
+    // When the runtime ends, a client that does not read would keep its connection open forever.
     this.#stops = [deps.onEnd(() => this.#isStalled && response.destroy())]
     this.#beatLater()
   }

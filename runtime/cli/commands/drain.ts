@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { Command } from 'commander'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { MemberRow } from '../../../cluster/index.js'
-import { livingHolder } from '../../api/control/socket-path.js'
+import { runningHolder } from '../../api/control/socket-path.js'
 import { type ClusterFlags, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
@@ -71,5 +71,5 @@ function selectedMember(named: string | undefined, members: readonly MemberRow[]
 function holderPid(path: string): number | undefined {
   if (!existsSync(path)) return undefined
   const shards = readdirSync(path).filter(name => /^shard-\d+$/.test(name))
-  return shards.map(name => livingHolder(join(path, name))?.pid).find(pid => pid !== undefined)
+  return shards.map(name => runningHolder(join(path, name))?.pid).find(pid => pid !== undefined)
 }

@@ -12,7 +12,7 @@ import type { ActorCount, Journal, ListFilter } from '../../../actors/ports/jour
 import { checkIntegrity, type JournalIntegrity } from '../../../journal/index.js'
 import { typeView } from '../../api/common/views.js'
 import { ControlConnection } from '../../api/control/connection.js'
-import { livingHolder } from '../../api/control/socket-path.js'
+import { runningHolder } from '../../api/control/socket-path.js'
 import { Bindings } from '../../engine/step/bindings.js'
 import { editedVersions } from '../../engine/verify/versions.js'
 import { builtInDefinitions } from '../../features/built-in.js'
@@ -93,7 +93,7 @@ async function runtimeFinding(path: string): Promise<{ finding: Finding; running
 }
 
 function withoutSocket(path: string): string {
-  const pid = livingHolder(path)?.pid
+  const pid = runningHolder(path)?.pid
   if (pid !== undefined) return `running, pid ${pid}, without a control socket`
   return existsSync(join(path, 'holder.json'))
     ? 'not running on this machine; it was killed, or is running on another machine'

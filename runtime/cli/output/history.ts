@@ -2,7 +2,7 @@
  * Formats an entry of an actor's history for people.
  */
 
-import { commandAsEvent } from '../../../actors/contract/shown-event.js'
+import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import type { Address } from '../../../actors/model/address.js'

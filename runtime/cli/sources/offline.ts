@@ -13,7 +13,7 @@ import type { Operation } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { openJournal } from '../../../journal/index.js'
-import { livingHolder } from '../../api/control/socket-path.js'
+import { runningHolder } from '../../api/control/socket-path.js'
 import { offlineApi } from '../../api/offline-api.js'
 import { admitReason } from '../../client/handle/admission.js'
 import { thisProcess } from '../../compose.js'
@@ -38,7 +38,7 @@ export async function withJournal<Result>(
   const journal = openAtRest(path)
   try {
     const perdure = packageVersion()
-    const holderPid = livingHolder(path)?.pid
+    const holderPid = runningHolder(path)?.pid
     const reads = offlineApi({ journal, path, clock, limits, perdure, bindings, holderPid })
     return await use(holderPid === undefined ? { ...reads, ...writesAtRest(path, clock, journal) } : reads)
   } finally {

@@ -32,8 +32,8 @@ import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 import { Wakeup } from '../../../actors/util/wakeup.js'
 import type { ClusterClient, CommandOptions, OwnerFeed, OwnerFeedListener } from '../../../cluster/index.js'
-import { answeredBy } from '../../api/common/answered-by.js'
 import { queuedEvents } from '../../api/common/event-queue.js'
+import { forwardingApi } from '../../api/common/forwarding-api.js'
 import { actorView } from '../../api/common/views.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { matchesUntil, neverAfter } from '../../engine/step/until.js'
@@ -73,7 +73,7 @@ type Waiting = Pick<Input<'ask'>, 'until' | 'timeoutMs' | 'signal'>
 
 function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
   const requests = new ShardRequests(wire, limits)
-  const ofOwner = answeredBy((name, input) => requests.ofOwner(name, input))
+  const ofOwner = forwardingApi((name, input) => requests.ofOwner(name, input))
   return {
     ...ofOwner,
     ...commandsThrough(wire, limits, requests),
@@ -122,11 +122,11 @@ async function sendAndWait(
   { wire, limits, requests }: { wire: ClusterWire; limits: Limits; requests: ShardRequests },
 ): Promise<StartReply> {
   const waitMs = timeoutMs ?? limits.askTimeoutMs
-  const fits = until === undefined ? undefined : matchesUntil(command.target, until)
+  const matches = until === undefined ? undefined : matchesUntil(command.target, until)
   const startedMs = wire.clock.elapsed()
   const options = { timeoutMs: waitMs, ...(until !== undefined && { until }), ...(signal && { signal }) }
   const reply = replyOf(command.target, await wire.command(command, options))
-  if (fits === undefined || fits(matchableState(reply.snapshot))) return reply
+  if (matches === undefined || matches(matchableState(reply.snapshot))) return reply
   const { id: address, seq: after, status } = reply.snapshot
   const neverFrom = (state: ActorView) => neverAfter(address, until, state, undefined, reply.id)
   if (status !== 'active') {
@@ -143,7 +143,7 @@ async function sendAndWait(
   try {
     const feeds = feedsOf(wire, limits, address)
     for await (const snapshot of changesFromFeeds({ address, after, signal: ending.signal }, feeds)) {
-      if (fits(matchableState(snapshot))) return { ...reply, snapshot }
+      if (matches(matchableState(snapshot))) return { ...reply, snapshot }
       const never = neverFrom(snapshot)
       if (never !== undefined) throw never
     }
@@ -191,7 +191,7 @@ async function* events(
   const queued = queuedEvents(source, eventsWaitingMax, signal)
   // A resumed stream needs older events too: the owner's history may not have the last commit in the log yet.
   await wire.events(address, notify, ending.signal, request.after === undefined)
-  // A stream that begins in the history is established once the owner has answered.
+  // A stream that begins in the history is established once the owner has responded.
   if (request.after === undefined) onOpen?.()
   yield* resumedEvents(request, queued, async input => {
     const page = await published(input)

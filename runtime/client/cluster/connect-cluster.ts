@@ -17,7 +17,7 @@ import {
   prepareStreams,
 } from '../../../cluster/index.js'
 import { Reconnecting } from '../remote/reconnecting.js'
-import { assertUnderstood, RemoteClient } from '../remote/remote-client.js'
+import { assertCompatibleDefinitions, RemoteClient } from '../remote/remote-client.js'
 import type { RemoteDeps } from '../remote/remote-service.js'
 import type { Client } from '../types.js'
 import { clientOf } from './cluster-api.js'
@@ -25,7 +25,7 @@ import { clientOf } from './cluster-api.js'
 export type ConnectClusterParts = Omit<RemoteDeps, 'api'> & { readonly cluster: ClusterOptions }
 
 /**
- * @throws what `openCluster` throws; UnavailableError when no member answers within `remoteAwayMsMax`, or client and cluster have no
+ * @throws what `openCluster` throws; UnavailableError when no member responds within `remoteAwayMsMax`, or client and cluster have no
  * version of a type in common; UnknownTypeError; SetupError for a definition whose structure differs there.
  */
 export async function connectToCluster(parts: ConnectClusterParts): Promise<Client> {
@@ -34,7 +34,7 @@ export async function connectToCluster(parts: ConnectClusterParts): Promise<Clie
   try {
     const { api, service } = clientOf(access.client, parts)
     // Waits for members that are starting, and for shards that are moving.
-    assertUnderstood(bindings, await new Reconnecting(clock, limits).retry(() => api.describe()))
+    assertCompatibleDefinitions(bindings, await new Reconnecting(clock, limits).retry(() => api.describe()))
     return new RemoteClient(service, () => access.close())
   } catch (error) {
     await access.close()
@@ -54,13 +54,13 @@ export interface ClusterAccess {
   readonly connection: ClusterConnection
   readonly layout: ClusterLayout
   readonly client: ClusterClient
-  /** Everyone who still waits gets an error. */
+  /** Rejects all pending calls. */
   close(): Promise<void>
 }
 
 /**
  * Creates no streams.
- * @throws UnavailableError when no server answers; SetupError `ClusterRefused`, `ServerUnfit`, `StreamMismatch`.
+ * @throws UnavailableError when no server responds; SetupError `ClusterRefused`, `ServerUnfit`, `StreamMismatch`.
  */
 export async function openCluster({
   cluster,

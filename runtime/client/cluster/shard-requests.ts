@@ -13,7 +13,7 @@ export interface ShardWire {
   shardOf(address: string): number
   /**
    * Asks the owner of a shard. A request that only reads may also be sent to the next owner.
-   * @throws UnavailableError when the shard has no owner for a while, or does not answer in time
+   * @throws UnavailableError when the shard has no owner for a while, or does not respond in time
    */
   ask(
     shard: number,
@@ -53,7 +53,7 @@ export class ShardRequests {
   }
 
   /**
-   * An owner that does not answer for `leaseMs` may be frozen or cut off, and the shard may belong to another. Requests that only read are
+   * An owner that does not respond for `leaseMs` may be frozen or cut off, and the shard may belong to another. Requests that only read are
    * then sent again; the first reply counts.
    */
   async #send(shard: number, verb: VerbName, body: Uint8Array): Promise<Uint8Array> {

@@ -1,4 +1,4 @@
-/** A handle on one actor: turns calls into commands and waits for their results. It holds no state of the actor. */
+/** A handle on one actor: turns calls into commands, waits for their results, and streams its published events. It holds no state of the actor. */
 
 import type { AnyActorLogic, EmittedFrom, EventFromLogic, InputFrom, OutputFrom, Subscription } from 'xstate'
 import { toErrorValue } from '../../../actors/codec/codec.js'
@@ -26,7 +26,7 @@ import { assertKnownState, matchesUntil } from '../../engine/step/until.js'
 import { mapMaybePromise } from '../../util/map-maybe-promise.js'
 import { callOptions } from './call-options.js'
 import { durableSnapshot, selected } from './durable-snapshot.js'
-import { firstFromNow, neverFor, type Sought } from './first-state.js'
+import { firstFromNow, neverFor, type StateCondition } from './first-state.js'
 import { parseEventId } from './resumed-events.js'
 import {
   firstLater,
@@ -52,11 +52,11 @@ import type {
   Wait,
 } from './types.js'
 
-type Show<L extends AnyActorLogic> = (seen: CommittedState) => DurableSnapshot<L>
+type ToSnapshot<L extends AnyActorLogic> = (committed: CommittedState) => DurableSnapshot<L>
 type Predicate<L extends AnyActorLogic> = (snapshot: DurableSnapshot<L>) => boolean
 
 /** The state that a call waits for, and when the call began. */
-type Begun<L extends AnyActorLogic> = Sought<DurableSnapshot<L>> & { readonly began: number }
+type Begun<L extends AnyActorLogic> = StateCondition<DurableSnapshot<L>> & { readonly began: number }
 
 type Given = StartCommand | MessageCommand
 
@@ -66,27 +66,27 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   readonly id: `${string}/${string}`
   readonly #service: ActorService
   readonly #to: Recipient
-  readonly #show: Show<L>
+  readonly #toSnapshot: ToSnapshot<L>
 
-  /** @param show turns the actor's states into what users get */
+  /** @param toSnapshot converts the actor's states into the snapshots that users get */
   constructor(
     address: Address,
     behavior: Behavior,
     service: ActorService,
-    show: Show<L> = durableSnapshot<L>,
+    toSnapshot: ToSnapshot<L> = durableSnapshot<L>,
   ) {
     this.id = address as `${string}/${string}`
     this.#service = service
     this.#to = { address, behavior, service }
-    this.#show = show
+    this.#toSnapshot = toSnapshot
   }
 
   child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N> {
     const { logic, ...rest } = definition[behavior]
     // Inputs and events of a child are checked by its own machine, not by a schema here.
     const child = { ...rest, logic, checkEvent: () => undefined, retainMs: this.#to.behavior.retainMs }
-    const show: Show<C> = seen => durableSnapshot<C>(readBy(logic, seen))
-    return new LocalActorHandle<C, N>(childAddress(this.id, id), child, this.#service, show)
+    const toSnapshot: ToSnapshot<C> = committed => durableSnapshot<C>(readBy(logic, committed))
+    return new LocalActorHandle<C, N>(childAddress(this.id, id), child, this.#service, toSnapshot)
   }
 
   async start(
@@ -96,10 +96,11 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     this.#assertNames(callOptions.start, options)
     if (parentOf(this.id) !== undefined)
       throw new InvalidEventError(this.id, 'a root actor: children are started by their parent', 'a child')
-    const sought = this.#soughtOf(options.until)
+    const condition = this.#conditionOf(options.until)
     const applied = await this.#submitted(startCommand(this.#to, input, options), options)
     const { handled, created } = applied
-    const snapshot = atOnce(this.#show(applied), sought) ?? (await this.#later(applied, sought!, options))
+    const snapshot =
+      atOnce(this.#toSnapshot(applied), condition) ?? (await this.#later(applied, condition!, options))
     return { handled, snapshot, created, ...receipt(applied) }
   }
 
@@ -117,13 +118,14 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     options: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> } = {},
   ): Promise<Applied<L>> {
     this.#assertNames(callOptions.ask, options)
-    const sought = this.#soughtOf(options.until)
+    const condition = this.#conditionOf(options.until)
     const applied = await this.#submitted(
       messageCommand(this.#to, event, withStart(this.#to, options)),
       options,
     )
     const { handled } = applied
-    const snapshot = atOnce(this.#show(applied), sought) ?? (await this.#later(applied, sought!, options))
+    const snapshot =
+      atOnce(this.#toSnapshot(applied), condition) ?? (await this.#later(applied, condition!, options))
     return { handled, snapshot, ...receipt(applied) }
   }
 
@@ -141,52 +143,52 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     )
   }
 
-  /** The first state after the command's that fits. */
+  /** The first state after the command's that matches. */
   #later(
     applied: AppliedCommand,
-    sought: Begun<L>,
+    condition: Begun<L>,
     { timeoutMs, signal }: Wait,
   ): Promise<DurableSnapshot<L>> {
-    return firstLater(this.#to, applied, sought, { timeoutMs, signal, began: sought.began })
+    return firstLater(this.#to, applied, condition, { timeoutMs, signal, began: condition.began })
   }
 
-  /** @throws InvalidEventError for a text that fits no state. */
-  #soughtOf(until: Until<L> | undefined): Begun<L> | undefined {
+  /** @throws InvalidEventError for a string that matches no state. */
+  #conditionOf(until: Until<L> | undefined): Begun<L> | undefined {
     if (until === undefined) return undefined
     const { behavior } = this.#to
-    const text = typeof until === 'string' ? until : undefined
-    const fits = text === undefined ? until : matchesUntil(this.id, text)
-    if (text !== undefined) assertKnownState(this.id, text, behavior)
+    const path = typeof until === 'string' ? until : undefined
+    const matches = path === undefined ? until : matchesUntil(this.id, path)
+    if (path !== undefined) assertKnownState(this.id, path, behavior)
     // A child's snapshot shows the version of its root.
     const isRoot = parentOf(this.id) === undefined
     return {
-      show: this.#show,
-      fits: fits as Predicate<L>,
-      never: neverFor(this.id, text, isRoot ? behavior : undefined),
+      toSnapshot: this.#toSnapshot,
+      matches: matches as Predicate<L>,
+      never: neverFor(this.id, path, isRoot ? behavior : undefined),
       began: this.#service.clock.elapsed(),
     }
   }
 
   async select<K extends keyof S>(name: K) {
-    return (await selected(this.#to, String(name), this.#show)) as Selected<S, K>
+    return (await selected(this.#to, String(name), this.#toSnapshot)) as Selected<S, K>
   }
 
   async getSnapshot(options: { atSeq?: number } = {}): Promise<DurableSnapshot<L> | undefined> {
     this.#assertNames(callOptions.getSnapshot, options)
-    const seen = await this.#service.see(this.id, options.atSeq)
-    return seen && this.#show(seen)
+    const committed = await this.#service.getState(this.id, options.atSeq)
+    return committed && this.#toSnapshot(committed)
   }
 
   async waitFor(until: Until<L>, options: Wait = {}): Promise<DurableSnapshot<L>> {
     this.#assertNames(callOptions.waitFor, options)
-    const sought = this.#soughtOf(until)!
+    const condition = this.#conditionOf(until)!
     const isRetained = Number.isFinite(this.#to.behavior.retainMs)
-    return firstFromNow(this.id, this.#service, sought, waitForState(this.#to, options), isRetained)
+    return firstFromNow(this.id, this.#service, condition, waitForState(this.#to, options), isRetained)
   }
 
   async output(options: Wait = {}): Promise<OutputFrom<L>> {
     this.#assertNames(callOptions.output, options)
-    // A workflow may take years; for others the time-out is that of every wait.
+    // A workflow may take years; for others the timeout is that of every wait.
     const { behavior, service } = this.#to
     const { timeoutMs = behavior.kind === 'workflow' ? TIMEOUT_MS_MAX : undefined, signal } = options
     const ended = await this.waitFor(snapshot => statusOf(snapshot) !== 'active', { timeoutMs, signal })
@@ -202,12 +204,12 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription {
-    return { unsubscribe: this.#service.follow(this.id, seen => listener(this.#show(seen))) }
+    return { unsubscribe: this.#service.follow(this.id, committed => listener(this.#toSnapshot(committed))) }
   }
 
   changes(options: { afterSeq?: number; signal?: AbortSignal } = {}): AsyncIterable<DurableSnapshot<L>> {
     this.#assertNames(callOptions.changes, options)
-    return shown(changesOf(this.id, this.#service, options), this.#show)
+    return converted(changesOf(this.id, this.#service, options), this.#toSnapshot)
   }
 
   events(options: { after?: string; signal?: AbortSignal } = {}): ReturnType<ActorHandle<L, S>['events']> {
@@ -242,10 +244,12 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   async pending(): Promise<readonly PendingWork[]> {
-    const seen = await this.#service.see(this.id)
-    if (seen === undefined) throw new NotStartedError(this.id)
-    const beats = new Map(seen.heartbeats?.map(({ id, task = 0, details }) => [`${task} ${id}`, details]))
-    return (seen.waiting?.().pending ?? []).map(({ id, src, state, attempt, task, error, dueAt }) => {
+    const committed = await this.#service.getState(this.id)
+    if (committed === undefined) throw new NotStartedError(this.id)
+    const beats = new Map(
+      committed.heartbeats?.map(({ id, task = 0, details }) => [`${task} ${id}`, details]),
+    )
+    return (committed.waiting?.().pending ?? []).map(({ id, src, state, attempt, task, error, dueAt }) => {
       const heartbeat = beats.get(`${task ?? 0} ${id}`)
       return {
         ...{ id, src, state, attempt },
@@ -293,24 +297,24 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
   }
 
   #revised(applied: AppliedCommand): Applied<L> {
-    return { handled: applied.handled, snapshot: this.#show(applied), ...receipt(applied) }
+    return { handled: applied.handled, snapshot: this.#toSnapshot(applied), ...receipt(applied) }
   }
 }
 
 /** Converts each item when it is requested. */
-async function* shown<Item, Shown>(
+async function* converted<Item, Converted>(
   items: AsyncGenerator<Item>,
-  show: (item: Item) => Shown,
-): AsyncGenerator<Shown> {
-  for await (const item of items) yield show(item)
+  toSnapshot: (item: Item) => Converted,
+): AsyncGenerator<Converted> {
+  for await (const item of items) yield toSnapshot(item)
 }
 
 /** The state after the command, if that is what the caller waits for. */
 function atOnce<L extends AnyActorLogic>(
   snapshot: DurableSnapshot<L>,
-  sought: Sought<DurableSnapshot<L>> | undefined,
+  condition: StateCondition<DurableSnapshot<L>> | undefined,
 ): DurableSnapshot<L> | undefined {
-  return sought === undefined || sought.fits(snapshot) ? snapshot : undefined
+  return condition === undefined || condition.matches(snapshot) ? snapshot : undefined
 }
 
 /** A handle's `start` is the input itself; a command's is `{ input }`. */
@@ -335,19 +339,21 @@ function statusOf(snapshot: unknown): string {
 }
 
 /** A child's state, decoded with the child's own definition; the service may know only that of the root. */
-function readBy(logic: ActorLogic, seen: CommittedState): CommittedState {
-  const { seq, version, at, state } = seen
+function readBy(logic: ActorLogic, committed: CommittedState): CommittedState {
+  const { seq, version, at, state } = committed
   const snapshot = logic.snapshot(logic.decode(state))
-  const { status } = seen.outline ?? seen.snapshot
-  const shown = snapshot.status === status ? snapshot : Object.create(snapshot, { status: { value: status } })
-  return { snapshot: shown, seq, version, at, state }
+  const { status } = committed.outline ?? committed.snapshot
+  const converted =
+    snapshot.status === status ? snapshot : Object.create(snapshot, { status: { value: status } })
+  return { snapshot: converted, seq, version, at, state }
 }
-
-// The events that an actor publishes after an id, none left out. A reader that falls behind continues from the history.
 
 type Published = { readonly id: string; readonly event: ActorEvent }
 
-/** @throws InvalidEventError at once for a malformed id */
+/**
+ * The events that an actor publishes after an id, without gaps. A reader that falls behind continues from the history.
+ * @throws InvalidEventError at once for a malformed id
+ */
 function eventsOf(
   address: Address,
   service: ActorService,
@@ -355,8 +361,8 @@ function eventsOf(
 ): AsyncIterable<Published> {
   const { seq } = parseEventId(address, after ?? '0')
   // The starting point is the state at the call, even if the first item is requested later.
-  const start = service.see(address).then(seen => {
-    const lastSeq = seen?.seq ?? 0
+  const start = service.getState(address).then(committed => {
+    const lastSeq = committed?.seq ?? 0
     if (seq > lastSeq) throw new LaterEntryError(address, seq, lastSeq)
     return after ?? `${lastSeq}`
   })

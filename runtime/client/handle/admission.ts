@@ -34,15 +34,15 @@ export function admitEvent(
   if (typeof type !== 'string' || type === '')
     throw new InvalidEventError(actor, "an event with a non-empty string as its 'type'", describe(type))
   if (isReservedType(type))
-    throw new InvalidEventError(actor, "an event type of the machine's own", `'${type}', which is reserved`)
+    throw new InvalidEventError(actor, 'an application event type', `'${type}', which is reserved`)
   const stored = admitPayload(actor, 'the event', event, limits) as ActorEvent
-  return checked(actor, stored, `'${type}' as its schema says`, of.checkEvent(stored))
+  return checked(actor, stored, `'${type}' to match its schema`, of.checkEvent(stored))
 }
 
 /** @throws InvalidEventError, TooLargeError */
 export function admitInput(actor: Address, input: unknown, of: Behavior, limits: Limits): unknown {
   const stored = admitPayload(actor, 'the input', input, limits)
-  return checked(actor, stored, 'an input as its schema says', of.checkInput(stored))
+  return checked(actor, stored, 'the input to match its schema', of.checkInput(stored))
 }
 
 /** The value, once its schema has accepted it. Synchronous unless the schema is asynchronous. */
@@ -74,7 +74,7 @@ export function admitCommandId(actor: Address, id: string): string {
 /** @throws InvalidEventError, TooLargeError */
 export function admitReason(actor: Address, reason: string, limits: Limits): string {
   if (typeof reason !== 'string' || reason.trim() === '')
-    throw new InvalidEventError(actor, 'a text as the reason', describe(reason))
+    throw new InvalidEventError(actor, 'a string as the reason', describe(reason))
   return admitPayload(actor, 'the reason', reason, limits) as string
 }
 

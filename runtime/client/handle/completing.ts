@@ -14,7 +14,7 @@ import { admitPayload } from './admission.js'
 import type { ActorService } from './service.js'
 
 /**
- * The command's id derives from the token, so a worker that lost the answer may report the same result again: it gets the first answer, as
+ * The command's id derives from the token, so a worker that lost the response may report the same result again: it gets the first response, as
  * long as the actor remembers the id.
  * @throws InvalidKeyError, InvalidEventError, TooLargeError, AttemptOverError
  */
@@ -22,11 +22,15 @@ export async function completed(service: ActorService, request: Input<'complete'
   const token = readAttemptToken(request.token)
   const outcome = outcomeOf(token.actor, request, service)
   const commandId = `${idempotencyKeyOf(token)}.done.${token.attempt}`
-  return counted(service, { kind: 'result', commandId, target: token.actor, token, outcome }, token.attempt)
+  return submitForAttempt(
+    service,
+    { kind: 'result', commandId, target: token.actor, token, outcome },
+    token.attempt,
+  )
 }
 
 /** @throws InvalidKeyError, TooLargeError, AttemptOverError */
-export async function beaten(
+export async function recordHeartbeat(
   service: ActorService,
   request: { readonly token: string; readonly details?: unknown },
 ): Promise<AppliedCommand> {
@@ -36,7 +40,7 @@ export async function beaten(
     details === undefined
       ? {}
       : { details: admitPayload(token.actor, 'the details of a heartbeat', details, service.limits) }
-  return counted(
+  return submitForAttempt(
     service,
     {
       kind: 'operator',
@@ -48,8 +52,13 @@ export async function beaten(
   )
 }
 
-async function counted(service: ActorService, command: Command, attempt: number): Promise<AppliedCommand> {
-  if ((await service.see(command.target)) === undefined) throw new AttemptOverError(command.target, attempt)
+async function submitForAttempt(
+  service: ActorService,
+  command: Command,
+  attempt: number,
+): Promise<AppliedCommand> {
+  if ((await service.getState(command.target)) === undefined)
+    throw new AttemptOverError(command.target, attempt)
   return service.submit(command)
 }
 
@@ -57,7 +66,7 @@ function outcomeOf(actor: string, { output, error }: Input<'complete'>, { limits
   if (error === undefined) return { status: 'done', output: admitPayload(actor, 'a result', output, limits) }
   if (output !== undefined) throw new InvalidEventError(actor, 'an output or an error', 'both')
   if (typeof error !== 'object' || error === null || typeof error.message !== 'string')
-    throw new InvalidEventError(actor, "an error with a text as its 'message'", typeof error)
+    throw new InvalidEventError(actor, "an error with a string as its 'message'", typeof error)
   const { message, name = 'Error', code, details, retry = true, retryAfterMs } = error
   if (
     typeof name !== 'string' ||
@@ -66,8 +75,8 @@ function outcomeOf(actor: string, { output, error }: Input<'complete'>, { limits
   )
     throw new InvalidEventError(
       actor,
-      "texts as an error's name and code, and 'retry' as true or false",
-      'others',
+      "an error with strings as 'name' and 'code', and a boolean as 'retry'",
+      `name: ${typeof name}, code: ${typeof code}, retry: ${typeof retry}`,
     )
   if (retryAfterMs !== undefined && !isWait(retryAfterMs))
     throw new InvalidEventError(actor, "'retryAfterMs' as a number of milliseconds", String(retryAfterMs))

@@ -1,4 +1,4 @@
-/** The snapshot of an actor that users get: what its logic shows, with the number of the entry and the actor's version. */
+/** The snapshot that users get (the state of an actor's logic, its `seq` and its version), and selectors on it. */
 import { inspect } from 'node:util'
 import type { AnyActorLogic } from 'xstate'
 import { normalize, toErrorValue } from '../../../actors/codec/codec.js'
@@ -17,50 +17,50 @@ import type { DurableSnapshot } from './types.js'
 const OWN: ReadonlySet<string> = new Set(['value', 'context', 'output', 'error'])
 
 /** Can be written as JSON, which leaves out its methods. */
-export function durableSnapshot<L extends AnyActorLogic>(seen: CommittedState): DurableSnapshot<L> {
-  return new ShownSnapshot(seen) as unknown as DurableSnapshot<L>
+export function durableSnapshot<L extends AnyActorLogic>(committed: CommittedState): DurableSnapshot<L> {
+  return new PublicSnapshot(committed) as unknown as DurableSnapshot<L>
 }
 
 /**
- * One is created for every answer and every state that is read during a wait, and most are hardly used. So the getters are defined
+ * One is created for every response and every state that is read during a wait, and most are hardly used. So the getters are defined
  * once for all, and values are decoded on first access.
  */
-class ShownSnapshot {
+class PublicSnapshot {
   readonly seq: number
   readonly version: string
-  readonly #seen: CommittedState
+  readonly #committed: CommittedState
   #copies: Record<string, unknown> | undefined
   #read: ActorSnapshot | undefined
 
-  constructor(seen: CommittedState) {
-    this.#seen = seen
-    this.seq = seen.seq
-    this.version = seen.version
+  constructor(committed: CommittedState) {
+    this.#committed = committed
+    this.seq = committed.seq
+    this.version = committed.version
     // Written out, since properties that are set by a computed name cost several times as much.
-    const { outline } = seen
-    const from: Readonly<Partial<ActorSnapshot>> = outline ?? seen.snapshot
-    const shown = this as Record<string, unknown>
+    const { outline } = committed
+    const from: Readonly<Partial<ActorSnapshot>> = outline ?? committed.snapshot
+    const self = this as Record<string, unknown>
     const { value, context, status, output, error, tags } = from
-    if (isObject(value)) this.#showCopy('value')
-    else if ('value' in from) shown.value = value
-    if (outline !== undefined || isObject(context)) this.#showCopy('context')
-    else if ('context' in from) shown.context = context
-    shown.status = status
-    if (outline !== undefined || isObject(output)) this.#showCopy('output')
-    else if ('output' in from) shown.output = output
-    if (outline !== undefined || isObject(error)) this.#showCopy('error')
-    else if ('error' in from) shown.error = error
-    if (tags instanceof Set) shown.tags = tags.size === 0 ? new Set() : new Set(tags)
-    else if ('tags' in from) shown.tags = tags
+    if (isObject(value)) this.#defineCopy('value')
+    else if ('value' in from) self.value = value
+    if (outline !== undefined || isObject(context)) this.#defineCopy('context')
+    else if ('context' in from) self.context = context
+    self.status = status
+    if (outline !== undefined || isObject(output)) this.#defineCopy('output')
+    else if ('output' in from) self.output = output
+    if (outline !== undefined || isObject(error)) this.#defineCopy('error')
+    else if ('error' in from) self.error = error
+    if (tags instanceof Set) self.tags = tags.size === 0 ? new Set() : new Set(tags)
+    else if ('tags' in from) self.tags = tags
   }
 
-  #showCopy(key: string): void {
-    Object.defineProperty(this, key, ShownSnapshot.#copied[key]!)
+  #defineCopy(key: string): void {
+    Object.defineProperty(this, key, PublicSnapshot.#copied[key]!)
   }
 
   static readonly #copied: Readonly<Record<string, PropertyDescriptor>> = Object.fromEntries(
     [...OWN].map(key => {
-      const get = function (this: ShownSnapshot) {
+      const get = function (this: PublicSnapshot) {
         return this.#copyOf(key)
       }
       return [key, { get, enumerable: true }]
@@ -68,7 +68,7 @@ class ShownSnapshot {
   )
 
   #copyOf(key: string): unknown {
-    if (key !== 'value' && this.#seen.logic !== undefined)
+    if (key !== 'value' && this.#committed.logic !== undefined)
       return this.#own[key as 'context' | 'output' | 'error']
     this.#copies ??= {}
     this.#copies[key] ??= normalize(this.#from[key])
@@ -77,13 +77,13 @@ class ShownSnapshot {
 
   /** The complete state, decoded for this snapshot alone. */
   get #own(): ActorSnapshot {
-    const { logic, state, snapshot } = this.#seen
+    const { logic, state, snapshot } = this.#committed
     this.#read ??= logic === undefined ? snapshot : logic.snapshot(logic.decode(state))
     return this.#read
   }
 
   get #from(): Readonly<Record<string, unknown>> {
-    return this.#seen.snapshot as unknown as Readonly<Record<string, unknown>>
+    return this.#committed.snapshot as unknown as Readonly<Record<string, unknown>>
   }
 
   #bound(name: string, from = this.#from): unknown {
@@ -118,13 +118,11 @@ function isObject(value: unknown): boolean {
   return typeof value === 'object' && value !== null
 }
 
-// Runs a selector: a named question about an actor's state.
-
 /** @throws PerdureError `InvalidEvent` for an unknown selector, `NotFound`, `StepFailed` when the selector throws. */
 export async function selected(
   { address, behavior, service }: Recipient,
   name: string,
-  show: (seen: CommittedState) => unknown = durableSnapshot,
+  toSnapshot: (committed: CommittedState) => unknown = durableSnapshot,
 ): Promise<unknown> {
   const { selectors, type } = behavior
   const selector = Object.hasOwn(selectors, name) ? selectors[name] : undefined
@@ -136,14 +134,14 @@ export async function selected(
     )
   // The runtime knows the selectors of roots only; those of a child are in the definition that its handle was given.
   if (service.select !== undefined && parentOf(address) === undefined) return service.select(address, name)
-  const seen = await service.see(address)
-  if (seen === undefined) throw new NotStartedError(address)
+  const committed = await service.getState(address)
+  if (committed === undefined) throw new NotStartedError(address)
   try {
-    return selector(show(seen) as ActorSnapshot, service.clock.now())
+    return selector(toSnapshot(committed) as ActorSnapshot, service.clock.now())
   } catch (error) {
     throw new StepFailedError(
       address,
-      seen.seq,
+      committed.seq,
       `selector '${name}': ${explained(toErrorValue(error))}`,
       error,
     )

@@ -1,9 +1,9 @@
 /**
- * Waits for the first state of an actor that fits a condition. States are judged in order, none skipped: first those in the history, then
+ * Waits that always end: for the reply to a command, or for the first state that matches a condition. States are tested in order, none skipped: first those in the history, then
  * those that are committed meanwhile.
  *
- * Invariant: following begins before the history is read, so no state falls between the two. A state that arrives live and fits has to wait
- * until the history is judged, since an earlier one may fit.
+ * Invariant: following begins before the history is read, so no state falls between the two. A state that arrives live and matches has to wait
+ * until the history is tested, since an earlier one may match.
  */
 
 import {
@@ -19,50 +19,50 @@ import { neverAfter, type Versioned } from '../../engine/step/until.js'
 import type { ActorService, CommittedState } from './service.js'
 
 /** A condition, and the form in which the caller gets the state. */
-export interface Sought<Found> {
-  show(seen: CommittedState): Found
-  fits(found: Found): boolean
-  /** Called for a state that does not fit: the error if no later state can fit; undefined if one may. */
-  never(seen: CommittedState, commandId: string | undefined): PerdureError | undefined
+export interface StateCondition<Found> {
+  toSnapshot(committed: CommittedState): Found
+  matches(found: Found): boolean
+  /** Called for a state that does not match: the error if no later state can match; undefined if one may. */
+  never(committed: CommittedState, commandId: string | undefined): PerdureError | undefined
 }
 
-/** `Sought.never` for a text; `until` is undefined for a predicate. @param of the actor's definition, if it is known */
+/** `StateCondition.never` for a string; `until` is undefined for a predicate. @param of the actor's definition, if it is known */
 export function neverFor(
   address: Address,
   until: string | undefined,
   of: Versioned | undefined,
-): Sought<unknown>['never'] {
-  return (seen, commandId) => {
-    const { status, value } = seen.outline ?? seen.snapshot
-    const { version, seq, failure } = seen
+): StateCondition<unknown>['never'] {
+  return (committed, commandId) => {
+    const { status, value } = committed.outline ?? committed.snapshot
+    const { version, seq, failure } = committed
     // Reading the error decodes the state, so it is done only when there is one.
-    const error = status === 'error' ? seen.snapshot.error : undefined
+    const error = status === 'error' ? committed.snapshot.error : undefined
     return neverAfter(address, until, { status, value, version, seq, error, failure }, of, commandId)
   }
 }
 
 /**
- * The first state that fits, beginning with the present one. The actor may be started during the wait.
+ * The first state that matches, beginning with the current one. The actor may be started during the wait.
  * @param isRetained whether its type has `retainMs`: then an actor that stays missing is taken for deleted
  */
 export function firstFromNow<Found>(
   address: Address,
   service: ActorService,
-  sought: Sought<Found>,
+  condition: StateCondition<Found>,
   waiting: WaitOptions,
   isRetained = false,
 ): Promise<Found> {
   const { askTimeoutMs } = service.limits
-  let presence: 'unknown' | 'missing' | 'seen' = 'unknown'
-  /** A child may begin late in the life of its root. */
+  let presence: 'unknown' | 'missing' | 'present' = 'unknown'
+  /** A child may begin long after its root. */
   const isDeleted = async () =>
-    isRetained && (await service.see(rootOf(address))) === undefined && presence === 'missing'
+    isRetained && (await service.getState(rootOf(address))) === undefined && presence === 'missing'
   const deleted = () =>
     new RemovedError(
       address,
       `does not exist after ${askTimeoutMs} ms: retention has deleted it, or it was never started`,
     )
-  const first = firstOf(sought, waiting, (listener, isEnough, _, fail) => {
+  const first = firstOf(condition, waiting, (listener, isEnough, _, fail) => {
     let cancelAlarm = () => {}
     let isOver = false
     const stillMissing = async () => {
@@ -70,21 +70,21 @@ export function firstFromNow<Found>(
       else if (presence === 'missing' && !isOver)
         service.logger?.warn(
           { actor: address, waitedMs: askTimeoutMs },
-          'the awaited actor does not exist: the wait goes on until it is started',
+          'the awaited actor does not exist: waiting until it is started',
         )
     }
-    const next = (seen: CommittedState) => {
-      presence = 'seen'
+    const next = (committed: CommittedState) => {
+      presence = 'present'
       cancelAlarm()
-      listener(seen)
+      listener(committed)
     }
     const { now, stop } = service.watch(address, next, () => {
-      if (presence === 'seen') fail(new RemovedError(address))
+      if (presence === 'present') fail(new RemovedError(address))
     })
-    const judged = now.then(seen => {
-      if (seen !== undefined) {
-        presence = 'seen'
-        isEnough(seen)
+    const tested = now.then(committed => {
+      if (committed !== undefined) {
+        presence = 'present'
+        isEnough(committed)
       } else if (presence === 'unknown') {
         presence = 'missing'
         if (!isOver && waiting.leftMs > askTimeoutMs)
@@ -96,91 +96,91 @@ export function firstFromNow<Found>(
       cancelAlarm()
       stop()
     }
-    return { stop: end, judged }
+    return { stop: end, tested }
   })
   if (!isRetained || waiting.leftMs < askTimeoutMs) return first
-  // The default time-out ends the wait at the same moment.
+  // The default timeout ends the wait at the same moment.
   return first.catch(async (error: unknown) => {
     throw error instanceof TimeoutError && presence === 'missing' && (await isDeleted()) ? deleted() : error
   })
 }
 
-/** The first state that fits after the one a command led to, which does not fit. */
+/** The first state that matches after the one a command led to, which does not match. */
 export function firstSince<Found>(
   address: Address,
   service: ActorService,
-  sought: Sought<Found>,
+  condition: StateCondition<Found>,
   waiting: WaitOptions,
   applied: AppliedCommand & Pick<CommittedState, 'outline'>,
 ): Promise<Found> {
-  return firstOf(sought, waiting, (listener, isEnough, nothingAfter, fail) => {
+  return firstOf(condition, waiting, (listener, isEnough, nothingAfter, fail) => {
     const stop = service.follow(address, listener, () => fail(new RemovedError(address)))
-    const judge = async () => {
+    const test = async () => {
       let isLast = true
-      for await (const seen of service.states(address, applied.seq)) {
-        if (isEnough(seen)) return
+      for await (const committed of service.states(address, applied.seq)) {
+        if (isEnough(committed)) return
         isLast = false
       }
-      // The answer to a repeated command may show a later state than its own. So it is judged only when none follows.
+      // The reply to a repeated command may show a later state than its own. So it is tested only when none follows.
       if (isLast) nothingAfter(applied)
     }
-    return { stop, judged: judge() }
+    return { stop, tested: test() }
   })
 }
 
 /**
- * Starts to follow an actor, and judges the states of its history, oldest first, until `isEnough` returns true.
- * @param nothingAfter to be called with a state that does not fit if the history has none after it
+ * Starts to follow an actor, and tests the states of its history, oldest first, until `isEnough` returns true.
+ * @param nothingAfter to be called with a state that does not match if the history has none after it
  */
 type Begin = (
-  listener: (seen: CommittedState) => void,
-  isEnough: (seen: CommittedState) => boolean,
-  nothingAfter: (seen: CommittedState) => void,
+  listener: (committed: CommittedState) => void,
+  isEnough: (committed: CommittedState) => boolean,
+  nothingAfter: (committed: CommittedState) => void,
   fail: (error: unknown) => void,
-) => { stop(): void; readonly judged: Promise<void> }
+) => { stop(): void; readonly tested: Promise<void> }
 
 function firstOf<Found>(
-  { show, fits, never }: Sought<Found>,
+  { toSnapshot, matches, never }: StateCondition<Found>,
   waiting: WaitOptions,
   begin: Begin,
 ): Promise<Found> {
   return wait<Found>(waiting, (resolve, reject) => {
-    const endOf = (seen: CommittedState): (() => void) | undefined => {
-      const found = show(seen)
-      if (fits(found)) return () => resolve(found)
-      const error = never(seen, waiting.commandId)
+    const endOf = (committed: CommittedState): (() => void) | undefined => {
+      const found = toSnapshot(committed)
+      if (matches(found)) return () => resolve(found)
+      const error = never(committed, waiting.commandId)
       return error && (() => reject(error))
     }
     /** The first live state that ends the wait. */
     let held: { readonly seq: number; readonly end: () => void } | undefined
-    let isPastJudged = false
+    let isHistoryTested = false
     let isOver = false
-    const listener = (seen: CommittedState) => {
+    const listener = (committed: CommittedState) => {
       if (held !== undefined) return
       try {
-        const end = endOf(seen)
+        const end = endOf(committed)
         if (end === undefined) return
-        held = { seq: seen.seq, end }
-        if (isPastJudged) end()
+        held = { seq: committed.seq, end }
+        if (isHistoryTested) end()
       } catch (error) {
         reject(error)
       }
     }
-    const isEnough = (seen: CommittedState): boolean => {
-      if (isOver || (held !== undefined && seen.seq >= held.seq)) return true
-      const end = endOf(seen)
+    const isEnough = (committed: CommittedState): boolean => {
+      if (isOver || (held !== undefined && committed.seq >= held.seq)) return true
+      const end = endOf(committed)
       end?.()
       return end !== undefined
     }
-    const nothingAfter = (seen: CommittedState) => {
-      const error = never(seen, waiting.commandId)
+    const nothingAfter = (committed: CommittedState) => {
+      const error = never(committed, waiting.commandId)
       if (error !== undefined) reject(error)
     }
-    const { stop, judged } = begin(listener, isEnough, nothingAfter, error => {
+    const { stop, tested } = begin(listener, isEnough, nothingAfter, error => {
       if (held === undefined) reject(error)
     })
-    judged.then(() => {
-      isPastJudged = true
+    tested.then(() => {
+      isHistoryTested = true
       held?.end()
     }, reject)
     return () => {
@@ -190,21 +190,19 @@ function firstOf<Found>(
   })
 }
 
-// A wait that always ends: with a result, a time-out, the caller's signal, or the end of the runtime.
-
 export interface WaitOptions {
   /** When it ends, the result cannot come any more. */
   readonly service: Pick<ActorService, 'clock' | 'onEnd'>
   /** Time left for this wait. */
   readonly leftMs: number
   readonly signal: AbortSignal | undefined
-  /** For the time-out error: the actor, what was awaited, the original time-out, and the id to ask again with. */
+  /** For the timeout error: the actor, what was awaited, the original timeout, and the id to ask again with. */
   readonly address: Address
   readonly what: string
   readonly timeoutMs: number
   readonly commandId: string | undefined
-  /** Whether the wait is for the answer to that command. If the runtime ends first, the command may have been applied. */
-  readonly isAnswer?: boolean
+  /** Whether the wait is for the reply to that command. If the runtime ends first, the command may have been applied. */
+  readonly isReply?: boolean
 }
 
 /** `begin` gets functions that end the wait, and returns one that stops whatever it started. */
@@ -265,10 +263,10 @@ class Wait<Result> {
     return true
   }
 
-  /** The answer may have been given already and arrive in this turn, so the error waits for the end of it. */
+  /** The reply may have been given already and arrive in this turn, so the error waits for the end of it. */
   #ended(error: PerdureError, fail: (error: unknown) => void): void {
-    const { service, address, commandId, isAnswer } = this.#options
-    if (isAnswer !== true || commandId === undefined) return fail(error)
+    const { service, address, commandId, isReply } = this.#options
+    if (isReply !== true || commandId === undefined) return fail(error)
     service.clock.soon(() => fail(new OutcomeUnknownError(address, error.message, commandId)))
   }
 

@@ -12,5 +12,5 @@ export function lazyBehavior(define: () => Definition): () => Behavior {
 }
 
 export function noRuntime(): never {
-  throw new UnavailableError('built-in actors run where their runtime does')
+  throw new UnavailableError('built-in actors can only run in a runtime')
 }

@@ -15,7 +15,7 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { mapMaybePromise } from '../../util/map-maybe-promise.js'
 import { admitCommandId, admitDelay, admitEvent, admitInput, admitReason, admitWait } from './admission.js'
-import { firstSince, type Sought, type WaitOptions, wait } from './first-state.js'
+import { firstSince, type StateCondition, type WaitOptions, wait } from './first-state.js'
 import type { ActorService } from './service.js'
 import type { Receipt } from './types.js'
 
@@ -89,44 +89,47 @@ export function terminateCommand(
 
 /** @throws InvalidEventError, TooLargeError */
 export function quarantineCommand(to: Recipient, reason: string): OperatorCommand {
-  return order(to, { type: 'quarantine', reason: admitReason(to.address, reason, to.service.limits) })
+  return operatorCommand(to, {
+    type: 'quarantine',
+    reason: admitReason(to.address, reason, to.service.limits),
+  })
 }
 
 export function releaseCommand(to: Recipient): OperatorCommand {
-  return order(to, { type: 'release' })
+  return operatorCommand(to, { type: 'release' })
 }
 
-function order({ address, service }: Recipient, order: Operation): OperatorCommand {
+function operatorCommand({ address, service }: Recipient, order: Operation): OperatorCommand {
   return { kind: 'operator', commandId: service.mintId(), target: address, order }
 }
 
-/** Sends a command and waits for at most the caller's time-out. @param until as for `submit`. @throws TimeoutError, and what `submit` throws */
+/** Sends a command and waits for at most the caller's timeout. @param until as for `submit`. @throws TimeoutError, and what `submit` throws */
 export function submitWithin(
   to: Recipient,
   command: StartCommand | MessageCommand,
-  patience: WaitLimits,
+  waitLimits: WaitLimits,
   until?: string,
 ): Promise<AppliedCommand> {
-  const timeoutMs = timeoutOf(to, patience)
-  const options = waitOptions(to, patience, `'${command.kind}'`, timeoutMs, command.commandId)
-  const waiting = { ...options, isAnswer: true }
+  const timeoutMs = timeoutOf(to, waitLimits)
+  const options = waitOptions(to, waitLimits, `'${command.kind}'`, timeoutMs, command.commandId)
+  const waiting = { ...options, isReply: true }
   return wait<AppliedCommand>(waiting, (resolve, reject) => {
     to.service.submit(command, until).then(resolve, reject)
     return nothing
   })
 }
 
-/** The first state that fits after a command, within what is left of the caller's time-out since `began` (steady clock). */
+/** The first state that matches after a command, within what is left of the caller's timeout since `began` (steady clock). */
 export async function firstLater<Found>(
   to: Recipient,
   applied: AppliedCommand,
-  sought: Sought<Found>,
-  patience: WaitLimits & { readonly began: number },
+  condition: StateCondition<Found>,
+  waitLimits: WaitLimits & { readonly began: number },
 ): Promise<Found> {
-  const givenMs = timeoutOf(to, patience)
-  const leftMs = Math.max(0, givenMs - (to.service.clock.elapsed() - patience.began))
-  const waiting = waitOptions(to, patience, STATE, givenMs, applied.commandId)
-  return firstSince(to.address, to.service, sought, { ...waiting, leftMs }, applied)
+  const givenMs = timeoutOf(to, waitLimits)
+  const leftMs = Math.max(0, givenMs - (to.service.clock.elapsed() - waitLimits.began))
+  const waiting = waitOptions(to, waitLimits, STATE, givenMs, applied.commandId)
+  return firstSince(to.address, to.service, condition, { ...waiting, leftMs }, applied)
 }
 
 /** The receipt for an applied command. */
@@ -140,8 +143,8 @@ export function receipt(applied: AppliedCommand): Receipt {
 }
 
 /** Options for waiting for a state without a command. */
-export function waitForState(to: Recipient, patience: WaitLimits): WaitOptions {
-  return waitOptions(to, patience, STATE, timeoutOf(to, patience))
+export function waitForState(to: Recipient, waitLimits: WaitLimits): WaitOptions {
+  return waitOptions(to, waitLimits, STATE, timeoutOf(to, waitLimits))
 }
 
 const STATE = 'the wait for a state'

@@ -1,6 +1,6 @@
 /**
  * What handles need of a runtime, in this process or another. Subscriptions push states and events; histories are read at the reader's pace.
- * Nobody who uses both misses a state.
+ * Together they deliver every state.
  */
 
 import type { Api, Input } from '../../../actors/contract/contract.js'
@@ -37,13 +37,13 @@ export interface CommittedState {
   readonly state: Uint8Array
   /** Decodes `state`. Absent: `snapshot` was made for this object alone. */
   readonly logic?: ActorLogic
-  /** Not from `see`: the error of a timer's failed step, which left the actor in this state. The timer does not fire again by itself. */
+  /** Not from `getState`: the error of a timer's failed step, which left the actor in this state. The timer does not fire again by itself. */
   readonly failure?: ErrorValue | undefined
-  /** Only from `see`, for an actor that is quarantined. */
+  /** Only from `getState`, for an actor that is quarantined. */
   readonly quarantine?: QuarantineView
-  /** Only from `see`, if activities have sent heartbeats. */
+  /** Only from `getState`, if activities have sent heartbeats. */
   readonly heartbeats?: readonly HeartbeatView[]
-  /** Only from `see`: the actor's pending work, timers and children. */
+  /** Only from `getState`: the actor's pending work, timers and children. */
   waiting?(): Pick<ActorView, 'pending' | 'timers' | 'children'>
 }
 
@@ -72,22 +72,22 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   /**
    * Resolves once the command's commit is durable.
    * @param until a state's path, `#tag` or `done` that the caller waits for. The result may then come later, with the first state at or after
-   * the command that fits; the caller must check.
+   * the command that matches; the caller must check.
    * @throws PerdureError
    */
   submit(command: Command, until?: string): Promise<AppliedCommand & Pick<CommittedState, 'outline'>>
-  /** Runs a selector where the actor is. Absent: the caller runs it on the result of `see`. @throws PerdureError */
+  /** Runs a selector where the actor is. Absent: the caller runs it on the result of `getState`. @throws PerdureError */
   select?(address: Address, selector: string): Promise<unknown>
   /** The actor as last committed, or as it was after entry `atSeq`. @throws LaterEntryError */
-  see(address: Address, atSeq?: number): Promise<CommittedState | undefined>
+  getState(address: Address, atSeq?: number): Promise<CommittedState | undefined>
   /**
-   * Calls the listener for each state committed from now on, in order, none left out. Returns a function that ends it. A later call of `see`,
+   * Calls the listener for each state committed from now on, in order, without gaps. Returns a function that ends it. A later call of `getState`,
    * `states` or `submit` shows every state that the listener does not get. Heartbeats make no new state, here and in `states`.
    * @param onRemoved called when the actor was removed before its last states could be delivered, as during a lost connection
    */
-  follow(address: Address, listener: (seen: CommittedState) => void, onRemoved?: () => void): () => void
+  follow(address: Address, listener: (committed: CommittedState) => void, onRemoved?: () => void): () => void
   /** `follow`, together with the actor as last committed, after which the listener's states begin. */
-  watch(address: Address, listener: (seen: CommittedState) => void, onRemoved?: () => void): Watch
+  watch(address: Address, listener: (committed: CommittedState) => void, onRemoved?: () => void): Watch
   /** Calls the listener for each event that the actor publishes, and that its running activities emit. */
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void
   /** Calls the listener once when the runtime has ended or cannot be reached any more. Returns a function that removes it. */
@@ -107,12 +107,12 @@ export const ERASED = 'erased'
 /** For a root that existed: whether it is gone, or was terminated to be erased. False if that cannot be read. */
 export async function isErased(
   root: Address,
-  service: Pick<ActorService, 'see' | 'entries'>,
+  service: Pick<ActorService, 'getState' | 'entries'>,
 ): Promise<boolean> {
   try {
-    const seen = await service.see(root)
-    if (seen?.snapshot.status !== 'stopped') return seen === undefined
-    for await (const { command } of service.entries(root, seen.seq - 1))
+    const committed = await service.getState(root)
+    if (committed?.snapshot.status !== 'stopped') return committed === undefined
+    for await (const { command } of service.entries(root, committed.seq - 1))
       return (
         command.kind === 'operator' && command.order.type === 'terminate' && command.order.reason === ERASED
       )

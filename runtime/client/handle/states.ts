@@ -14,7 +14,7 @@ import type { ActorService, CommittedState } from './service.js'
 
 interface StateListener {
   /** If it returns a promise, the next state is not read until that resolves. */
-  next(seen: CommittedState): Promise<void> | undefined
+  next(committed: CommittedState): Promise<void> | undefined
   /** The runtime has ended, or the history could not be read. */
   failed(error: unknown): void
 }
@@ -37,7 +37,10 @@ export class StateFollower {
     this.#address = address
     this.#service = service
     this.#listener = listener
-    this.#stops = [service.follow(address, seen => this.#receive(seen)), service.onEnd(listener.failed)]
+    this.#stops = [
+      service.follow(address, committed => this.#receive(committed)),
+      service.onEnd(listener.failed),
+    ]
   }
 
   /** @param lastSeq the actor's last entry, if known: saves reading a history that has nothing new. */
@@ -52,9 +55,9 @@ export class StateFollower {
     for (const stop of this.#stops) stop()
   }
 
-  #receive(seen: CommittedState): void {
-    this.#newest = Math.max(this.#newest, seen.seq)
-    if (seen.seq === this.#cursor + 1) this.#buffered = seen
+  #receive(committed: CommittedState): void {
+    this.#newest = Math.max(this.#newest, committed.seq)
+    if (committed.seq === this.#cursor + 1) this.#buffered = committed
     if (this.#isIdle) void this.#deliver(false)
   }
 
@@ -64,9 +67,9 @@ export class StateFollower {
     try {
       if (isHistoryFirst) await this.#readHistory()
       while (!this.#isStopped && this.#cursor < this.#newest) {
-        const seen = this.#buffered
+        const committed = this.#buffered
         this.#buffered = undefined
-        const pending = seen?.seq === this.#cursor + 1 ? this.#next(seen) : this.#readHistory()
+        const pending = committed?.seq === this.#cursor + 1 ? this.#next(committed) : this.#readHistory()
         if (pending !== undefined) await pending
       }
       this.#isIdle = true
@@ -77,17 +80,17 @@ export class StateFollower {
 
   async #readHistory(): Promise<void> {
     const known = this.#newest
-    for await (const seen of this.#service.states(this.#address, this.#cursor)) {
-      if (!this.#isStopped) await this.#next(seen)
+    for await (const committed of this.#service.states(this.#address, this.#cursor)) {
+      if (!this.#isStopped) await this.#next(committed)
       if (this.#isStopped) return
     }
     // Heartbeats and removed entries yield no state.
     this.#cursor = Math.max(this.#cursor, known)
   }
 
-  #next(seen: CommittedState): Promise<void> | undefined {
-    this.#cursor = seen.seq
-    return this.#listener.next(seen)
+  #next(committed: CommittedState): Promise<void> | undefined {
+    this.#cursor = committed.seq
+    return this.#listener.next(committed)
   }
 }
 
@@ -108,7 +111,9 @@ export function changesOf(
 ): AsyncGenerator<CommittedState> {
   // The starting point is the state at the call, even if the first item is requested later.
   const after =
-    afterSeq === 0 ? 0 : service.see(address).then(seen => reached(address, afterSeq, seen?.seq ?? 0))
+    afterSeq === 0
+      ? 0
+      : service.getState(address).then(committed => reached(address, afterSeq, committed?.seq ?? 0))
   // A caller that never requests an item must not cause an unhandled rejection.
   if (typeof after !== 'number') after.catch(() => {})
   return read(address, service, after, signal)
@@ -131,8 +136,8 @@ async function* read(
   let next: CommittedState | undefined
   let failure: { readonly error: unknown } | undefined
   const follower = new StateFollower(address, service, {
-    next: seen => {
-      next = seen
+    next: committed => {
+      next = committed
       arrived.notify()
       return consumed.wait()
     },

@@ -29,7 +29,7 @@ export type DurableSnapshot<L extends AnyActorLogic> = Pick<
 
 /** What a sender gets once its command is durable. */
 export interface Receipt {
-  /** Id of the command. Ask again with it to get the same outcome. */
+  /** Id of the command. Retry with it to get the same outcome. */
   readonly id: string
   /** Position of the command's entry in its shard. */
   readonly position: number
@@ -56,7 +56,7 @@ type ValueOf<S> = S extends { value: infer Value } ? Value : never
 type TagOf<S> = S extends { hasTag(tag: infer Tag extends string): boolean } ? Tag : never
 
 /**
- * The state to wait for: its path `a.b`, `#tag`, `done` (it has ended in any way), or a predicate. In a cluster texts are judged where the
+ * The state to wait for: its path `a.b`, `#tag`, `done` (it has ended in any way), or a predicate. In a cluster strings are evaluated where the
  * actor runs, so states in between are not sent to the client.
  */
 export type Until<L extends AnyActorLogic> =
@@ -91,7 +91,7 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   readonly id: `${string}/${string}`
   /**
    * Starts the actor. If it exists already, nothing changes and `created` is false (but see `reopen` of definitions). With `until` it resolves with the first state at or after
-   * the start that fits.
+   * the start that matches.
    */
   start(
     input: InputFrom<L>,
@@ -107,38 +107,38 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
     options?: { id?: string; start?: InputFrom<L>; delayMs?: number },
   ): Promise<Receipt>
   /**
-   * Sends an event and resolves with the state after it; with `until`, with the first state at or after it that fits.
-   * @throws PerdureError as `send`; `Timeout`, whose details hold the id to ask again with; `NotFound` with `details.until` or
+   * Sends an event and resolves with the state after it; with `until`, with the first state at or after it that matches.
+   * @throws PerdureError as `send`; `Timeout`, whose details hold the id to retry with; `NotFound` with `details.until` or
    * `details.status` when that state can no longer occur, although the event was applied.
    */
   ask(
     event: Sendable<EventFromLogic<L>>,
     options?: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> },
   ): Promise<Applied<L>>
-  /** Runs a selector of the definition on the present state. @throws PerdureError `NotFound` */
+  /** Runs a selector of the definition on the current state. @throws PerdureError `NotFound` */
   select<K extends keyof S>(name: K): Promise<S[K] extends (...args: never[]) => infer R ? R : never>
   /**
-   * The present state, or the one after entry `atSeq`; undefined if the actor does not exist. Changes nothing.
+   * The current state, or the one after entry `atSeq`; undefined if the actor does not exist. Changes nothing.
    * @throws PerdureError `NotFound` for an entry that does not exist yet; `details.lastSeq` is the last one.
    */
   getSnapshot(options?: { atSeq?: number }): Promise<DurableSnapshot<L> | undefined>
-  /** The first state that fits, beginning with the present one. @throws PerdureError `Timeout`; `NotFound` when the actor has ended in another state, `StepFailed` when it has ended with an error */
+  /** The first state that matches, beginning with the current one. @throws PerdureError `Timeout`; `NotFound` when the actor has ended in another state, `StepFailed` when it has ended with an error */
   waitFor(until: Until<L>, options?: Wait): Promise<DurableSnapshot<L>>
   /**
-   * The output, once the actor is done. For a workflow there is no time-out unless one is given.
+   * The output, once the actor is done. For a workflow there is no timeout unless one is given.
    * @throws PerdureError `StepFailed` when it ended otherwise; `Timeout`
    */
   output(options?: Wait): Promise<OutputFrom<L>>
   /** Calls the listener for each state committed from now on. */
   subscribe(listener: (snapshot: DurableSnapshot<L>) => void): Subscription
-  /** Each state after entry `afterSeq` (default: the present one), none left out, until the signal aborts. */
+  /** Each state after entry `afterSeq` (default: the current one), without gaps, until the signal aborts. */
   changes(options?: { afterSeq?: number; signal?: AbortSignal }): AsyncIterable<DurableSnapshot<L>>
   /** Calls the listener for each event of that type that the actor or one of its running activities emits from now on. */
   on<T extends EmittedFrom<L>['type']>(
     type: T,
     listener: (event: Extract<EmittedFrom<L>, { type: T }>) => void,
   ): Subscription
-  /** Each event that the actor publishes after the one with that id (default: from now on; `'0'`: all), none left out, until the signal aborts. */
+  /** Each event that the actor publishes after the one with that id (default: from now on; `'0'`: all), without gaps, until the signal aborts. */
   events(options?: {
     after?: string
     signal?: AbortSignal
@@ -150,11 +150,11 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
    * `name.2` and so on.
    */
   child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N>
-  /** Ends the actor in its present state, with everything it runs. */
+  /** Terminates the actor in its current state, with its activities and children. */
   terminate(reason: string): Promise<Receipt>
   /**
    * Ends the actor and deletes it with its children, history, events and dead letters. Resolves when its owner's files hold nothing of it; with
-   * `wait`, when standbys, images and streams of a cluster do not either. Backups and what it has sent to others are not covered.
+   * `wait`, when standbys, checkpoints and streams of a cluster do not either. Backups and what it has sent to others are not covered.
    */
   erase(options?: { wait?: boolean }): Promise<EraseReply>
   /** Its activities and asks that have no result yet. @throws PerdureError `NotFound` */
@@ -180,7 +180,7 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
   /**
    * Moves it to the newest version by that version's `migrate`; changes nothing if it has that version. Waits up to `timeoutMs` for the end of
    * work that the new version cannot take over.
-   * @throws PerdureError `StepFailed` when `migrate` fails; `NotHandled` when the actor has ended, or that work has not
+   * @throws PerdureError `StepFailed` when `migrate` fails; `NotHandled` when the actor has ended, or that work is still running
    */
   upgrade(options?: { timeoutMs?: number; id?: string }): Promise<Applied<L>>
 }
@@ -194,14 +194,14 @@ export interface ListOptions {
   readonly version?: string
   /** Whether an activity of it has failed and waits for its next attempt. */
   readonly retrying?: boolean
-  /** Without an entry for at least that long. */
+  /** Only actors without a new entry for at least this long. */
   readonly idleMs?: number
   readonly limit?: number
 }
 
-/** What a list asks for, of a definition that says by which attributes its actors are found. */
+/** The query of a list, with conditions on the definition's search attributes. */
 export interface Query<Found = Record<never, never>> extends ListOptions {
-  /** Attributes that all fit: a value, or `{ gt, gte, lt, lte, in }`. */
+  /** Conditions that must all hold: a value, or `{ gt, gte, lt, lte, in }`. */
   readonly where?: [keyof Found] extends [never] ? never : WhereOf<Found>
   /** The attribute that orders a list, with `-` for descending. Actors without it are left out. Default: the key. */
   readonly orderBy?: `${'' | '-'}${keyof Found & string}`

@@ -10,9 +10,9 @@ import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/l
 import type { Clock } from '../../../actors/ports/clock.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 
-/** One period without an answer, for one request or stream. */
+/** One period without a response, for one request or stream. */
 export interface Outage {
-  /** There was an answer: the next failure begins a new period. */
+  /** There was a response: the next failure begins a new period. */
   answered(): void
   /** Waits before the next attempt. @throws the error itself if it does not mean that the runtime is away, or the time is over. */
   waitOut(error: unknown): Promise<void>
@@ -40,7 +40,7 @@ export class Reconnecting {
     for (const settle of [...this.#sleeping]) settle(error)
   }
 
-  /** Repeats the request while nobody answers. @param onFailed called after each failure. */
+  /** Repeats the request while the runtime is unreachable. @param onFailed called after each failure. */
   async retry<Result>(request: () => Promise<Result>, onFailed = () => {}): Promise<Result> {
     let outage: Outage | undefined
     for (;;) {
@@ -118,7 +118,7 @@ export class Reconnecting {
 
 /** For a stream that ended although it should continue: the runtime is stopping. */
 export function streamEnded(): PerdureError {
-  return new UnavailableError('the runtime ended the stream; it stops, or was stopped')
+  return new UnavailableError('the runtime closed the stream because it is stopping or has stopped')
 }
 
 /** Whether the error means that the runtime cannot be reached. An error that names an actor is about that actor. */

@@ -42,7 +42,7 @@ export class RemoteClient extends LocalClient implements Client {
  * version an actor runs is known only when its state is read.
  * @throws UnknownTypeError; UnavailableError without a common version; SetupError `InvalidDefinition` for different structures
  */
-export function assertUnderstood(held: Bindings, { types, path }: Description): void {
+export function assertCompatibleDefinitions(held: Bindings, { types, path }: Description): void {
   for (const type of held.types) {
     const there = types.find(one => one.type === type)
     if (there === undefined)
@@ -63,15 +63,15 @@ export function assertUnderstood(held: Bindings, { types, path }: Description): 
   }
 }
 
-/** A state cannot be decoded, nor a predicate judged, with a definition of another structure. */
+/** A state cannot be decoded, nor a predicate evaluated, with a definition of another structure. */
 function assertSameStructure(held: Bindings, { type, fingerprints }: TypeView, path: string): void {
   for (const { version, fingerprint } of held.all.filter(one => one.type === type)) {
     const there = fingerprints[version]
     if (there === undefined || there === fingerprint) continue
     throw new SetupError(
       'InvalidDefinition',
-      `${type}@${version} has another structure here (fingerprint ${fingerprint}) than in the runtime on ${path} ` +
-        `(${there}): give both the same definition, or the changed one another version`,
+      `${type}@${version} has a different structure here (fingerprint ${fingerprint}) than in the runtime on ${path} ` +
+        `(${there}): give both the same definition, or give the changed one a new version`,
       { type, version, fingerprint, there, path },
     )
   }

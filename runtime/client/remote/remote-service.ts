@@ -33,7 +33,7 @@ import type { HostLogger } from '../../util/default-logger.js'
 import type { ActorService, CommittedState, Revisions, Watch } from '../handle/service.js'
 import { PerActorLimiter, type Slot } from './per-actor-limiter.js'
 import { isAway, Reconnecting } from './reconnecting.js'
-import { appliedIn, RemoteApplied, type StateView, seenIn } from './remote-snapshots.js'
+import { appliedIn, committedIn, RemoteApplied, type StateView } from './remote-snapshots.js'
 import {
   EventSubscription,
   SharedSubscription,
@@ -105,29 +105,29 @@ export class RemoteService implements ActorService {
 
   #entered(command: Command, until: string | undefined): Promise<RemoteApplied> {
     const entered = this.#perActorLimiter.enter(command.target)
-    if (entered instanceof Promise) return entered.then(place => this.#submitFrom(place, command, until))
+    if (entered instanceof Promise) return entered.then(slot => this.#submitFrom(slot, command, until))
     return this.#submitFrom(entered, command, until)
   }
 
   /** The first attempt usually succeeds, so nothing is prepared for a repetition. */
-  #submitFrom(place: Slot, command: Command, until: string | undefined): Promise<RemoteApplied> {
-    // If other commands to the actor are unanswered, the answer must not wait for a state that only they may bring about.
-    const sought = place.isAlone ? until : undefined
-    const first = this.#submitOnce(command, sought)
+  #submitFrom(slot: Slot, command: Command, until: string | undefined): Promise<RemoteApplied> {
+    // If other commands to the actor are in flight, the reply must not wait for a state that only they may bring about.
+    const condition = slot.isAlone ? until : undefined
+    const first = this.#submitOnce(command, condition)
     return first.then(
       applied => {
-        place.leave()
+        slot.leave()
         return applied
       },
       () => {
-        place.doubt()
-        return this.#submitAgain(first, place, command)
+        slot.doubt()
+        return this.#submitAgain(first, slot, command)
       },
     )
   }
 
   /** Waits for no particular state: commands that bring it about may be waiting behind this one. @param first the first attempt. */
-  async #submitAgain(first: Promise<RemoteApplied>, place: Slot, command: Command): Promise<RemoteApplied> {
+  async #submitAgain(first: Promise<RemoteApplied>, slot: Slot, command: Command): Promise<RemoteApplied> {
     let tried: Promise<RemoteApplied> | undefined = first
     /** The runtime's own statement that the command may have been applied. A later failure to reach it does not change that. */
     let unknown: PerdureError | undefined
@@ -139,7 +139,7 @@ export class RemoteService implements ActorService {
     try {
       for (;;) {
         try {
-          return await this.#reconnecting.retry(request, () => place.doubt())
+          return await this.#reconnecting.retry(request, () => slot.doubt())
         } catch (error) {
           if (!(error instanceof PerdureError) || error.code !== 'Timeout')
             throw unknown !== undefined && isAway(error) ? unknown : error
@@ -149,7 +149,7 @@ export class RemoteService implements ActorService {
         }
       }
     } finally {
-      place.leave()
+      slot.leave()
     }
   }
 
@@ -205,16 +205,18 @@ export class RemoteService implements ActorService {
     return this.#reconnecting.retry(() => this.#deps.api.select({ address, selector }))
   }
 
-  see(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
-    const read = this.#see(address, atSeq)
+  getState(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
+    const read = this.#readState(address, atSeq)
     this.#readBarrier.hold(address, read)
     return read
   }
 
-  async #see(address: Address, atSeq: number | undefined): Promise<CommittedState | undefined> {
+  async #readState(address: Address, atSeq: number | undefined): Promise<CommittedState | undefined> {
     await this.#subscriptionBarrier.passed(address)
     const view = await this.#get(address, atSeq)
-    return view && Object.assign(this.#seen(view), { heartbeats: view.heartbeats ?? [], waiting: () => view })
+    return (
+      view && Object.assign(this.#stateOf(view), { heartbeats: view.heartbeats ?? [], waiting: () => view })
+    )
   }
 
   #get(address: Address, atSeq?: number): Promise<ActorView | undefined> {
@@ -222,13 +224,17 @@ export class RemoteService implements ActorService {
   }
 
   /** @throws OverloadedError when this client follows too many actors. */
-  follow(address: Address, listener: (seen: CommittedState) => void, onRemoved?: () => void): () => void {
+  follow(
+    address: Address,
+    listener: (committed: CommittedState) => void,
+    onRemoved?: () => void,
+  ): () => void {
     const { stop } = this.watch(address, listener, onRemoved)
     return stop
   }
 
   /** @throws OverloadedError as `follow` does. */
-  watch(address: Address, listener: (seen: CommittedState) => void, onRemoved?: () => void): Watch {
+  watch(address: Address, listener: (committed: CommittedState) => void, onRemoved?: () => void): Watch {
     const subscription = this.#subscriptions.get(address) ?? this.#subscribe(address)
     const watch = subscription.add(listener, onRemoved)
     this.#subscriptionBarrier.hold(address, watch.now)
@@ -236,10 +242,10 @@ export class RemoteService implements ActorService {
   }
 
   #subscribe(address: Address): SharedSubscription {
-    this.#assertRoom()
+    this.#assertCapacity()
     const subscription: SharedSubscription = new SharedSubscription(
       {
-        now: async () => this.#seenIn(await this.#get(address)),
+        now: async () => this.#optionalState(await this.#get(address)),
         watch: listener => this.#watch(address, listener),
         onFailed: error => this.#fail(error),
         logger: this.#deps.logger,
@@ -253,7 +259,7 @@ export class RemoteService implements ActorService {
   }
 
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void {
-    this.#assertRoom()
+    this.#assertCapacity()
     const { api, logger } = this.#deps
     const subscription = new EventSubscription({
       events: opening => api.events({ address, ...opening }),
@@ -291,7 +297,7 @@ export class RemoteService implements ActorService {
     )
   }
 
-  #assertRoom(): void {
+  #assertCapacity(): void {
     const { remoteStreamsMax } = this.limits
     if (this.#subscriptions.size + this.#eventSubscriptions.size >= remoteStreamsMax)
       throw new OverloadedError('the subscriptions of this client', remoteStreamsMax)
@@ -305,7 +311,7 @@ export class RemoteService implements ActorService {
     await this.#subscriptionBarrier.passed(address)
     const now = await this.#get(address)
     if (now === undefined || now.seq <= after) return
-    if (now.seq === after + 1 && !hasFailedTimer(now)) return yield this.#seen(now)
+    if (now.seq === after + 1 && !hasFailedTimer(now)) return yield this.#stateOf(now)
     let cursor = after
     const views = this.#reconnecting.stream(
       opening => this.#deps.api.changes({ address, after: cursor, ...opening }),
@@ -313,15 +319,15 @@ export class RemoteService implements ActorService {
     )
     for await (const view of views) {
       cursor = view.seq
-      yield this.#seen(view)
+      yield this.#stateOf(view)
       if (cursor >= now.seq) return
     }
   }
 
-  /** The present state and each one after it, none left out, over restarts of the runtime. */
+  /** The current state and each one after it, without gaps, over restarts of the runtime. */
   #watch(address: Address, listener: WatchListener): () => void {
     return watchThroughRestarts(this.#deps.api, address, this.#reconnecting.outage(), {
-      next: view => listener.next(view && this.#seen(view)),
+      next: view => listener.next(view && this.#stateOf(view)),
       failed: error => listener.failed(error),
     })
   }
@@ -345,7 +351,7 @@ export class RemoteService implements ActorService {
     for (let last = after; listed.length < limit; ) {
       const page: readonly ListedView[] = await this.#reconnecting.retry(() =>
         this.#deps.api.list({
-          ...this.#asked(filter),
+          ...this.#toInput(filter),
           after: last,
           limit: limit - listed.length,
         }),
@@ -358,10 +364,10 @@ export class RemoteService implements ActorService {
   }
 
   async count(filter: ListFilter): Promise<number> {
-    return this.#reconnecting.retry(() => this.#deps.api.count(this.#asked(filter)))
+    return this.#reconnecting.retry(() => this.#deps.api.count(this.#toInput(filter)))
   }
 
-  #asked({ roots: _, idleSince, ...same }: ListFilter): Input<'count'> {
+  #toInput({ roots: _, idleSince, ...same }: ListFilter): Input<'count'> {
     return {
       ...same,
       ...(idleSince === undefined ? {} : { idleMs: Math.max(0, this.clock.now() - idleSince) }),
@@ -375,23 +381,23 @@ export class RemoteService implements ActorService {
       subscription.end()
     this.#subscriptions.clear()
     this.#eventSubscriptions.clear()
-    this.#tellEnd(error)
+    this.#notifyEnd(error)
   }
 
   /** A subscription was lost: callers that wait for one of its states get an error. */
   #fail(error: unknown): void {
-    this.#tellEnd(error instanceof PerdureError ? error : new UnavailableError(String(error)))
+    this.#notifyEnd(error instanceof PerdureError ? error : new UnavailableError(String(error)))
   }
 
-  #tellEnd(error: PerdureError): void {
+  #notifyEnd(error: PerdureError): void {
     for (const listener of this.#ends.all()) listener(error)
   }
 
-  #seenIn(view: ActorView | undefined): CommittedState | undefined {
-    return view && this.#seen(view)
+  #optionalState(view: ActorView | undefined): CommittedState | undefined {
+    return view && this.#stateOf(view)
   }
 
-  #seen(view: StateView): CommittedState {
-    return seenIn(view, this.#deps.bindings)
+  #stateOf(view: StateView): CommittedState {
+    return committedIn(view, this.#deps.bindings)
   }
 }

@@ -74,22 +74,21 @@ class RemoteStates implements CommittedState {
     const { type } = idOf(this.address)
     if (this.#bindings.hasVersion(type, this.version)) return
     throw new UnavailableError(
-      `it runs ${type}@${this.version}, which this client was not given, so its state cannot be shown ` +
-        `(a command sent to it is applied all the same); give connect that version, or list it under 'previous' of '${type}'`,
+      `it runs ${type}@${this.version}, which this client was not given, so its state cannot be decoded ` +
+        `(a command sent to it is still applied); pass that version to connect, or list it under 'previous' of '${type}'`,
       this.address,
       false,
     )
   }
 }
 
-/** @throws UnavailableError for a view without an encoded state, which no runtime of ours sends. */
-export function seenIn(view: StateView, bindings: Bindings): RemoteStates {
+/** @throws UnavailableError for a view without an encoded state, which Perdure never sends. */
+export function committedIn(view: StateView, bindings: Bindings): RemoteStates {
   return new RemoteStates(view.id, storedIn(view), outlineOf(view), bindings)
 }
 
 function storedIn({ id, seq, version, at, state, failure }: StateView): Stored {
-  if (state === undefined)
-    throw new UnavailableError('what answered gave no state of it to decode', id, false)
+  if (state === undefined) throw new UnavailableError('the response contains no encoded state', id, false)
   return { seq, version, at, state, failure }
 }
 

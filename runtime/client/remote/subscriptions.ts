@@ -1,5 +1,5 @@
 /**
- * Delivers the states of an actor in another process to all its listeners in this one, over a single subscription.
+ * Subscriptions to the states and events of an actor in another process. Listeners of the same actor's states share one subscription.
  *
  * Invariants: each listener gets every state after the one that was present when it was added, in order, once; until that state is known,
  * later ones are held back.
@@ -14,15 +14,15 @@ import type { CommittedState, Watch } from '../handle/service.js'
 import { type Reconnecting, streamEnded } from './reconnecting.js'
 
 export interface WatchListener {
-  /** First the present state, undefined if the actor does not exist; then each state after it, or undefined if it was removed. */
-  next(seen: CommittedState | undefined): void
+  /** First the current state, undefined if the actor does not exist; then each state after it, or undefined if it was removed. */
+  next(committed: CommittedState | undefined): void
   failed(error: unknown): void
 }
 
 export interface SubscriptionSource {
-  /** The present state, undefined if the actor does not exist. */
+  /** The current state, undefined if the actor does not exist. */
   now(): Promise<CommittedState | undefined>
-  /** The present state and each one after it, over restarts of the runtime, until the returned function is called. */
+  /** The current state and each one after it, over restarts of the runtime, until the returned function is called. */
   watch(listener: WatchListener): () => void
   /** Called with the reason when the subscription has to be given up. */
   onFailed(error: unknown): void
@@ -30,7 +30,7 @@ export interface SubscriptionSource {
 }
 
 interface Listener {
-  readonly notify: (seen: CommittedState) => void
+  readonly notify: (committed: CommittedState) => void
   readonly onRemoved: (() => void) | undefined
   /** The listener gets states after this entry; undefined while that is not known. */
   after: number | undefined
@@ -45,7 +45,7 @@ export class SharedSubscription {
   readonly #onEmpty: () => void
   readonly #listeners = new Set<Listener>()
   #stop = nothing
-  /** Resolves the first listener's wait for the present state, which will not come any more. */
+  /** Resolves the first listener's wait for the current state, which will not come any more. */
   #giveUp = nothing
   #isOver = false
 
@@ -56,7 +56,7 @@ export class SharedSubscription {
   }
 
   /** The listener gets every state after the one that `now` resolves to. */
-  add(notify: (seen: CommittedState) => void, onRemoved?: () => void): Watch {
+  add(notify: (committed: CommittedState) => void, onRemoved?: () => void): Watch {
     const listener: Listener = { notify, onRemoved, after: undefined, held: [] }
     const isFirst = this.#listeners.size === 0
     this.#listeners.add(listener)
@@ -79,11 +79,11 @@ export class SharedSubscription {
       let isBase = true
       this.#giveUp = () => resolve(undefined)
       const stop = this.#source.watch({
-        next: seen => {
-          if (!isBase) return seen === undefined ? this.#removed() : this.#receive(seen)
+        next: committed => {
+          if (!isBase) return committed === undefined ? this.#removed() : this.#receive(committed)
           isBase = false
-          listener.after = seen?.seq ?? 0
-          resolve(seen)
+          listener.after = committed?.seq ?? 0
+          resolve(committed)
         },
         failed: error => {
           reject(error)
@@ -96,19 +96,19 @@ export class SharedSubscription {
   }
 
   async #join(listener: Listener): Promise<CommittedState | undefined> {
-    const seen = await this.#source.now()
-    const after = seen?.seq ?? 0
+    const committed = await this.#source.now()
+    const after = committed?.seq ?? 0
     listener.after = after
     const { held } = listener
     listener.held = []
     for (const one of held) if (one.seq > after) this.#notify(listener, one)
-    return seen
+    return committed
   }
 
-  #receive(seen: CommittedState): void {
+  #receive(committed: CommittedState): void {
     for (const listener of [...this.#listeners]) {
-      if (listener.after === undefined) listener.held.push(seen)
-      else if (seen.seq > listener.after) this.#notify(listener, seen)
+      if (listener.after === undefined) listener.held.push(committed)
+      else if (committed.seq > listener.after) this.#notify(listener, committed)
     }
   }
 
@@ -120,12 +120,12 @@ export class SharedSubscription {
     }
   }
 
-  #notify(listener: Listener, seen: CommittedState): void {
+  #notify(listener: Listener, committed: CommittedState): void {
     if (this.#isOver || !this.#listeners.has(listener)) return
     const { logger } = this.#source
     const failed = (error: unknown) => logger.warn({ error: toErrorValue(error) }, 'a listener threw')
     try {
-      const returned: unknown = listener.notify(seen)
+      const returned: unknown = listener.notify(committed)
       if (types.isPromise(returned)) returned.catch(failed)
     } catch (error) {
       failed(error)
@@ -146,9 +146,6 @@ export class SharedSubscription {
   }
 }
 
-// Delivers the events that an actor in another process publishes to one listener. The stream is opened again after a lost connection; events
-// published in between are missed, since they are stored nowhere.
-
 export interface EventSubscriptionOptions {
   /** Opens a stream; `onOpen` is called once it is established. */
   events(opening: { readonly signal: AbortSignal; readonly onOpen: () => void }): AsyncIterable<ActorEvent>
@@ -160,10 +157,11 @@ export interface EventSubscriptionOptions {
   readonly logger: HostLogger
 }
 
+/** Delivers events to one listener. Reopens the stream after a lost connection; events emitted in between are missed. */
 export class EventSubscription {
   readonly #options: EventSubscriptionOptions
   readonly #ending = new AbortController()
-  /** Called once the stream in the making is established or given up. */
+  /** Called once the stream being opened is established or given up. */
   #opened = () => {}
 
   constructor(options: EventSubscriptionOptions) {
@@ -198,16 +196,16 @@ export class EventSubscription {
       }
       if (signal.aborted) return
       this.#opening()
-      await outage.waitOut(this.#meant(lost))
+      await outage.waitOut(this.#translated(lost))
     }
   }
 
   /** When events were dropped because the listener was too slow, the stream is just opened again. */
-  #meant(lost: unknown): unknown {
+  #translated(lost: unknown): unknown {
     if (!(lost instanceof PerdureError) || lost.code !== 'Overloaded') return lost
     this.#options.logger.warn(
       { error: toErrorValue(lost) },
-      'events of an actor came faster than they were read',
+      'events of an actor were dropped: they arrived faster than the listener read them',
     )
     return streamEnded()
   }

@@ -9,7 +9,7 @@ import { type Outage, streamEnded } from './reconnecting.js'
 import type { StateView } from './remote-snapshots.js'
 
 export interface StatesListener {
-  /** Called with each answer: the runtime is there. */
+  /** Called with each response: the runtime is there. */
   answered(): void
   next(view: StateView | undefined): void
   /** The subscription has expired, or the actor has moved: subscribe again to continue. */
@@ -22,16 +22,16 @@ export interface StatesListener {
 export interface RemoteApi extends Api {
   /**
    * Whether commands are stored before they are applied. Then a command that timed out will still be applied, and the caller may ask again
-   * under its id. Absent: after a time-out the command has not been stepped yet.
+   * under its id. Absent: after a timeout the command has not been stepped yet.
    */
   readonly storesCommands?: boolean
   /**
    * Sends a command of any kind. The result has value, tags and status of the state besides its encoded form. With `until` it may be the
-   * first state at or after the command that fits. Absent: commands are sent by their verbs.
+   * first state at or after the command that matches. Absent: commands are sent by their verbs.
    */
   submit?(command: Command, until?: string): Promise<AppliedCommand>
   /**
-   * Delivers the present state, undefined if the actor does not exist, and then each one after it; with `after`, only states after that
+   * Delivers the current state, undefined if the actor does not exist, and then each one after it; with `after`, only states after that
    * entry, or undefined first if the actor that had it was removed. Returns a function that ends it. Absent: the state is read with `get` and followed with `changes`.
    */
   watch?(
@@ -45,7 +45,7 @@ interface RestartListener extends Pick<StatesListener, 'next'> {
 }
 
 /**
- * Delivers the present state and each one after it, until the returned function is called. Subscribes again after the last state whenever
+ * Delivers the current state and each one after it, until the returned function is called. Subscribes again after the last state whenever
  * a subscription ends or the runtime was away, for as long as `outage` allows.
  */
 export function watchThroughRestarts(
@@ -97,7 +97,7 @@ function isRemoved(error: unknown, after = 0): boolean {
   )
 }
 
-/** For an `Api` without `watch`: reads the present state, then follows with `changes`. */
+/** For an `Api` without `watch`: reads the current state, then follows with `changes`. */
 function watchByChanges(
   api: RemoteApi,
   address: Address,

@@ -1,6 +1,6 @@
 /** Log messages for failures in user code, with actor and entry. Each is logged once, when its entry is durable. */
 
-import { commandAsEvent } from '../../../actors/contract/shown-event.js'
+import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
 import type { Command } from '../../../actors/model/command.js'
 import { defined } from '../../../actors/util/defined.js'
 import type { Application, Applied } from '../step/application.js'

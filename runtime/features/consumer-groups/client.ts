@@ -64,7 +64,7 @@ export class ConsumerGroups {
       name,
       consume: (handler, options = {}) => this.#consume(group, handler, options),
       async status() {
-        const { handled, deadLettered, pending } = groupStateIn(await service.see(address), group)
+        const { handled, deadLettered, pending } = groupStateIn(await service.getState(address), group)
         const retrying = pending.filter(event => event.failures !== undefined).length
         return { handled, deadLettered, pending: pending.length, retrying }
       },

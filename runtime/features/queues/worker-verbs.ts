@@ -9,7 +9,7 @@ import { idOf } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { ActorEvent, Operation } from '../../../actors/model/command.js'
 import { admitPayload } from '../../client/handle/admission.js'
-import { beaten, completed } from '../../client/handle/completing.js'
+import { completed, recordHeartbeat } from '../../client/handle/completing.js'
 import type { PollRequest } from '../../engine/shared/queues.js'
 import { currentTask } from '../../engine/step/apply-result.js'
 import type { Bindings } from '../../engine/step/bindings.js'
@@ -113,7 +113,7 @@ async function applyReport(report: WorkerReport, deps: ReportDeps): Promise<unkn
   const { actor } = token
   bindings.current(idOf(actor).type)
   if (report.type === 'done') return completed(service, report)
-  if (report.type === 'beat') return beaten(service, report)
+  if (report.type === 'beat') return recordHeartbeat(service, report)
   const { host } = deps.shard()
   if (host.refusal !== undefined) throw host.refusal
   const record = host.read(actor)?.record
@@ -124,7 +124,7 @@ async function applyReport(report: WorkerReport, deps: ReportDeps): Promise<unkn
     throw new AttemptOverError(actor, token.attempt)
   const submit = async (order: Operation) => {
     // As `completed` and `beaten` do, which keeps the order of reports.
-    await service.see(actor)
+    await service.getState(actor)
     return service.submit({ kind: 'operator', commandId: service.mintId(), target: actor, order })
   }
   switch (report.type) {

@@ -102,7 +102,7 @@ export class ShardEndpoints {
 }
 
 /** The verbs that a single shard can answer. */
-const SHARD_VERBS = verbNames.filter(name => ['owner', 'shards'].includes(verbOf(name).answeredBy ?? ''))
+const SHARD_VERBS = verbNames.filter(name => ['owner', 'shards'].includes(verbOf(name).servedBy ?? ''))
 
 /** The sender of a request. `reply` may be called several times. */
 interface Requester {

@@ -287,7 +287,7 @@ test('a tracer that throws in any method does not affect actors, and is logged o
       })
       await assert.rejects(handle.send({ type: 'BOOM' }), { code: 'StepFailed' })
       await handle.waitFor(snapshot => snapshot.matches('packed'))
-      assert.equal(logger.said.filter(said => said.startsWith('the tracer failed')).length, 1)
+      assert.equal(logger.said.filter(said => said.startsWith('the tracer threw')).length, 1)
     })
 })
 

@@ -32,5 +32,5 @@ test('many readers of a long history yield to the event loop between slices', as
   assert.ok(folded < READERS * last)
   await Promise.all(readers)
   assert.equal(folded, READERS * last)
-  assert.equal((await service.see('counter/long', 150))?.seq, 150)
+  assert.equal((await service.getState('counter/long', 150))?.seq, 150)
 })

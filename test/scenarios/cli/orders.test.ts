@@ -110,8 +110,12 @@ describe('a command that follows a runtime that', () => {
   }
 
   for (const [what, signal, said] of [
-    ['is killed', 'SIGKILL', /^(the runtime on .* went away|no runtime answers on )/],
-    ['stops', 'SIGTERM', /stopped|stops|went away|no runtime answers on /],
+    [
+      'is killed',
+      'SIGKILL',
+      /^(the runtime on .* closed the connection|no runtime (responds|is running) on )/,
+    ],
+    ['stops', 'SIGTERM', /stopped|stops|closed the connection|no runtime (responds|is running) on /],
   ] as const)
     it(`${what} reports that in one line, and exits with code 3`, async () => {
       const runtime = await started()

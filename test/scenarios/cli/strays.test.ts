@@ -48,7 +48,7 @@ describe('a runtime without a control socket', () => {
     const { code, stderr } = await runtime.stop('SIGTERM')
     assert.equal(code, 0)
     assert.match(stderr, /no control socket/)
-    assert.match((await perdure(data, 'send', 'cart/c', 'add')).stderr, /no runtime answers/)
+    assert.match((await perdure(data, 'send', 'cart/c', 'add')).stderr, /no runtime is running/)
   })
 })
 
@@ -107,7 +107,7 @@ describe('perdure when a command cannot be carried out', () => {
       ]) {
         const { code, stderr } = await perdure(data, ...command)
         assert.equal(code, 3)
-        assert.match(stderr, new RegExp(`went away before it answered.*--id ${ids.at(-1)}\n$`))
+        assert.match(stderr, new RegExp(`closed the connection before it responded.*--id ${ids.at(-1)}\n$`))
       }
       assert.equal(new Set(ids).size, 3)
       const { stderr } = await perdure(data, 'send', 'order/o-1', 'CANCEL', '--id', 'mine')

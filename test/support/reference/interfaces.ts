@@ -102,19 +102,19 @@ function routeOf(name: VerbName): string {
 
 function routeSection(name: VerbName): string {
   const verb = verbOf(name)
-  const { http, input, answer, stream } = verb
+  const { http, input, response, stream } = verb
   const parameter = (part: string) => (field: string) => {
     const schema = input.properties[field]!
     const facts = [part, typeOf(schema), ...(input.required.includes(field) ? ['required'] : [])]
     return item(`${code(field)} (${facts.join(', ')})`, schema.description, choices(schema.enum))
   }
-  const result = http.reply === undefined ? fieldsOf(answer) : `${code(http.reply)} (${typeOf(answer)})`
+  const result = http.reply === undefined ? fieldsOf(response) : `${code(http.reply)} (${typeOf(response)})`
   const notes = [
     verb.isCommand && 'Takes a [command id](#repeating-a-command).',
     http.takesChild && 'Takes [`child`](#children).',
     stream === undefined
       ? `Response: ${result}.`
-      : `Response: a [stream](#streams) of events named ${code(stream.event)}, with ${typeOf(answer)} as data.`,
+      : `Response: a [stream](#streams) of events named ${code(stream.event)}, with ${typeOf(response)} as data.`,
   ]
   return paragraphs(
     `### ${publicName(name)}`,

@@ -6,7 +6,7 @@ import { refuseOption } from '../../../../actors/contract/queues.js'
 import { UnavailableError } from '../../../../actors/errors/errors.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
-import { answeredBy } from '../../../api/common/answered-by.js'
+import { forwardingApi } from '../../../api/common/forwarding-api.js'
 import type { WireReply, WireRequest } from '../../../api/control/connection.js'
 import { requestVerb } from '../../../api/control/control-api.js'
 import { MSGPACK } from '../../../api/http/paths.js'
@@ -58,5 +58,5 @@ export function urlApi({ url, headers }: WorkerUrl, clock: Clock, limits: Limits
       cancel()
     }
   }
-  return answeredBy((name, input) => requestVerb({ request }, limits, name, input))
+  return forwardingApi((name, input) => requestVerb({ request }, limits, name, input))
 }

@@ -15,7 +15,7 @@ import { type Api, type VerbName, verbNames, verbOf } from '../../../../actors/c
 import type { Schema } from '../../../../actors/contract/schema.js'
 import { PerdureError } from '../../../../actors/errors/errors.js'
 import { limits } from '../../../../actors/limits/limits.js'
-import { answeredBy } from '../../../../runtime/api/common/answered-by.js'
+import { forwardingApi } from '../../../../runtime/api/common/forwarding-api.js'
 import { controlApi } from '../../../../runtime/api/control/control-api.js'
 import { httpHandler } from '../../../../runtime/api/http/handler.js'
 import type { EmbeddedRuntime } from '../../../../runtime/embedded/embedded-runtime.js'
@@ -97,7 +97,7 @@ const FOREIGN = [
 suite('the parameters of a request', () => {
   /** The input that the handler passed on last. The API itself only answers that it was reached. */
   let passed: Fields | undefined
-  const api = answeredBy((_, input) => {
+  const api = forwardingApi((_, input) => {
     passed = input
     throw new PerdureError('NotHandled', 'reached')
   })

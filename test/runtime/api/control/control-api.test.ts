@@ -280,7 +280,7 @@ suite('a control socket without a working runtime', () => {
     const error = await failure(() => api.describe())
     assert.deepEqual([error.code, error.retryable], ['Unavailable', true])
     assert.ok(error.message.includes(at.path))
-    assert.match(error.message, /no runtime answers.*Start one/)
+    assert.match(error.message, /no runtime responds.*Start one/)
     assert.equal((await failure(() => apiTo(join(at.path, 'not', 'there')).stats())).code, 'Unavailable')
   })
 
@@ -307,7 +307,7 @@ suite('a control socket without a working runtime', () => {
     )
     const error = await failure(() => apiTo(at.path).tell({ address: 'counter/a', event: { type: 'ADD' } }))
     assert.deepEqual([error.code, error.retryable], ['Unavailable', true])
-    assert.match(error.message, /went away.*same id/)
+    assert.match(error.message, /closed the connection.*same id/)
   })
 
   test('a connection lost in the middle of a reply or stream is reported', async () => {
@@ -323,7 +323,8 @@ suite('a control socket without a working runtime', () => {
     const stream = async () => {
       for await (const _ of api.changes({ address: 'counter/a' })) break
     }
-    for (const call of [stream, () => api.stats()]) assert.match((await failure(call)).message, /went away/)
+    for (const call of [stream, () => api.stats()])
+      assert.match((await failure(call)).message, /closed the connection/)
   })
 
   test('no reply: the request times out with a retryable error', async () => {
@@ -340,7 +341,7 @@ suite('a control socket without a working runtime', () => {
     ]) {
       const error = await failure(call)
       assert.deepEqual([error.code, error.retryable], ['Unavailable', true])
-      assert.match(error.message, /not answered for 3\d ms/)
+      assert.match(error.message, /not respond within 3\d ms/)
     }
   })
 
@@ -360,7 +361,7 @@ suite('a control socket without a working runtime', () => {
       )
       const error = await failure(() => apiTo(at.path).stats())
       assert.deepEqual([error.code, error.retryable], ['Unavailable', false])
-      assert.match(error.message, new RegExp(`unlike a runtime.*status ${status}`))
+      assert.match(error.message, new RegExp(`unexpected response.*status ${status}`))
     }
   })
 

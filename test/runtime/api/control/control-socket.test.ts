@@ -124,7 +124,7 @@ suite('the control socket', () => {
     const refused = await open(path)
     assert.equal(refused.warnings.length, 1)
     assert.match(JSON.stringify(refused.warnings), /command line.*connect.*cannot reach/)
-    assert.match(JSON.stringify(refused.warnings), /open to others/)
+    assert.match(JSON.stringify(refused.warnings), /only this user owns/)
     refused.control.retire()
     await refused.control.close()
   })

@@ -35,8 +35,8 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
     entries: (address, after) => service.entries(address, after),
     list: query => service.list(query),
     count: query => service.count(query),
-    async see(address: Address, atSeq?: number) {
-      const seen = await service.see(address, atSeq)
+    async getState(address: Address, atSeq?: number) {
+      const seen = await service.getState(address, atSeq)
       await held()
       return seen
     },

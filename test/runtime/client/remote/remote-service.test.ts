@@ -1,7 +1,7 @@
 /** A remote client whose requests overtake each other, as they may on separate connections. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { answeredBy } from '../../../../runtime/api/common/answered-by.js'
+import { forwardingApi } from '../../../../runtime/api/common/forwarding-api.js'
 import { RemoteService } from '../../../../runtime/client/remote/remote-service.js'
 import { defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
@@ -18,7 +18,7 @@ test('the history shows a state that was committed before a slow subscription wa
   let requests = 0
   const remote = new RemoteService({
     api: {
-      ...answeredBy(verb => assert.fail(`unexpected request: ${verb}`)),
+      ...forwardingApi(verb => assert.fail(`unexpected request: ${verb}`)),
       changes: request => api.changes(request),
       get: async request => {
         if (requests++ === 0) await firstRequest.opened

@@ -254,7 +254,7 @@ suite('ticks that wait', () => {
   test('take no more space as they grow, and leave their actor running when the schedule is removed', async () => {
     await using runtime = await engineWorld([report])
     const schedule = await runtime.schedule('s', { ...hourly, overlap: 'queue' })
-    const size = async () => (await runtime.engine.service.see('perdure:schedule/s'))!.state.length
+    const size = async () => (await runtime.engine.service.getState('perdure:schedule/s'))!.state.length
     await runtime.advance(3 * HOUR)
     const before = await size()
     await runtime.advance(50 * HOUR)

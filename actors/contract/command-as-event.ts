@@ -1,4 +1,4 @@
-/** Shows commands as events, in histories and lists of dead letters. */
+/** Represents commands as events, for histories and lists of dead letters. */
 
 import type { ActorEvent, Command } from '../model/command.js'
 import { requestOf } from '../model/revision.js'
