@@ -52,12 +52,12 @@ import type { Bindings } from '../engine/step/bindings.js'
 import { assertKnownState, matchesUntil, type Versioned, versionedChild } from '../engine/step/until.js'
 import { appliedIf } from '../features/batches/apply-if.js'
 import { admitPoll, applyReports, releaseAll } from '../features/queues/worker-verbs.js'
-import type { EmbeddedService, Shard } from '../shard/shard-service.js'
+import type { Shard, ShardService } from '../shard/shard-service.js'
 import { actorView, letterView, typeView } from './common/views.js'
 import { counted, type ListingDeps, listed } from './listing.js'
 
 export interface LiveDeps {
-  readonly service: EmbeddedService
+  readonly service: ShardService
   readonly bindings: Bindings
   readonly about: About
   /** Milliseconds since 1970. */
@@ -308,7 +308,7 @@ export class LiveApi implements Api {
   }
 
   async retryDeadLetter({ id }: { id: string }): Promise<TellReply> {
-    const { commandId, position, handled } = await this.#deps.service.settleLetter({
+    const { commandId, position, handled } = await this.#deps.service.resolveDeadLetter({
       type: 'redrive',
       letter: id,
     })
@@ -318,7 +318,7 @@ export class LiveApi implements Api {
   async dropDeadLetter({ id, reason }: { id: string; reason?: string }): Promise<ReceiptReply> {
     const { service } = this.#deps
     const why = reason === undefined ? {} : { reason: admitReason(`letter ${id}`, reason, service.limits) }
-    const { commandId, position } = await service.settleLetter({ type: 'drop', letter: id, ...why })
+    const { commandId, position } = await service.resolveDeadLetter({ type: 'drop', letter: id, ...why })
     return this.#receiptAt(commandId, position)
   }
 

@@ -35,7 +35,7 @@ import { admitBuiltIn, builtInDefinitions, shardFeatures } from '../features/bui
 import type { EngineMetrics } from '../observe/engine-metrics.js'
 import { EngineObserver } from '../observe/engine-observer.js'
 import type { Tracing } from '../observe/tracing.js'
-import { EmbeddedService, type Shard } from '../shard/shard-service.js'
+import { type Shard, ShardService } from '../shard/shard-service.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { packageVersion } from '../util/package-version.js'
 
@@ -72,7 +72,7 @@ export interface Endpoint {
 }
 
 export class EmbeddedRuntime extends LocalClient implements Runtime {
-  readonly service: EmbeddedService
+  readonly service: ShardService
   readonly bindings: Bindings
   /** Address of the inspector, if there is one. */
   inspectUrl: string | undefined
@@ -93,7 +93,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     const bindings = new Bindings(options.actors, { ...options, builtIn: builtInDefinitions(own) })
     if (options.versionsRequired === true) assertVersioned(bindings)
     const { clock, limits } = options
-    const service = new EmbeddedService({
+    const service = new ShardService({
       bindings,
       clock,
       limits,

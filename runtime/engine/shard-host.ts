@@ -38,7 +38,7 @@ import {
   delayJournalFull,
   deliveriesOf,
   ENDED,
-  leaveUnknown,
+  failWithUnknownOutcome,
   REFUSALS,
   refuse,
 } from './commit/refusals.js'
@@ -59,7 +59,7 @@ import type { BatchObserver } from './shared/observer.js'
 import type { Queues } from './shared/queues.js'
 import type { ShardHostOptions } from './shared/shard-host-options.js'
 import type { ActorInstance } from './step/actor-instance.js'
-import { goneFrom } from './step/attempt-commands.js'
+import { memberGoneCommand } from './step/attempt-commands.js'
 import { type Sampler, samplerFor } from './verify/sampler.js'
 
 /** Commands stepped in one turn of the event loop while a commit is in flight. */
@@ -226,7 +226,7 @@ export class ShardHost {
     this.retention.stop()
     this.#deadLetterLimiter.stop()
     refuse(this.#sources.remainingExternal(), 'the runtime ended before the command was applied')
-    leaveUnknown(this.#poisonDetector.waiting, ENDED)
+    failWithUnknownOutcome(this.#poisonDetector.waiting, ENDED)
     this.#poisonDetector.end()
     abandon(this.#open, 'the runtime ended before the command was committed')
     this.#open = undefined
@@ -533,6 +533,6 @@ async function detach(host: EndingHost, clock: Clock, withinMs: number, at: Memb
   })
   if (isInTime && !host.isOver) return true
   host.runner.abort('the shard is moving to another member')
-  for (const { target } of leaving) host.submit(goneFrom(target, at))
+  for (const { target } of leaving) host.submit(memberGoneCommand(target, at))
   return false
 }

@@ -9,7 +9,7 @@ import type { QueuedActivity } from '../engine/shared/queues.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
 import type { AttemptRequest } from '../engine/step/attempt-commands.js'
-import { carrying } from '../engine/step/carried-trace.js'
+import { withTrace } from '../engine/step/carried-trace.js'
 import type { EngineMetrics } from './engine-metrics.js'
 import { StepCounts } from './step-counts.js'
 import type { Traced, Tracing } from './tracing.js'
@@ -63,7 +63,7 @@ class ObservedBatch implements BatchObserver {
     if (tracing === undefined) return command
     const traced = tracing.step(command, before)
     if (traced === undefined) return command
-    const carried = carrying(command, traced.carried)
+    const carried = withTrace(command, traced.carried)
     this.#spans.set(carried, traced.span)
     return carried
   }

@@ -30,7 +30,7 @@ import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
 import { type AttemptRequest, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
-import { carrying } from '../engine/step/carried-trace.js'
+import { withTrace } from '../engine/step/carried-trace.js'
 
 /** A span that has begun, and the context for whatever it causes. */
 export interface Traced {
@@ -65,7 +65,7 @@ export class Tracing {
     if (traced === undefined) return submit(command)
     const { span, carried } = traced
     try {
-      const applied = await submit(carrying(command, carried))
+      const applied = await submit(withTrace(command, carried))
       this.#safely(() =>
         span.setAttributes({
           'perdure.seq': applied.seq,

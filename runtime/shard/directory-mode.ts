@@ -40,8 +40,8 @@ export function readMemberFile(path: string): MemberFile | undefined {
   const text = readFileSync(file, 'utf8')
   try {
     const found = JSON.parse(text) as MemberFile
-    const areTexts = [found.name, found.logCreated, found.directory].every(one => typeof one === 'string')
-    if (areTexts && Number.isInteger(found.shards) && Array.isArray(found.copies)) return found
+    const areStrings = [found.name, found.logCreated, found.directory].every(one => typeof one === 'string')
+    if (areStrings && Number.isInteger(found.shards) && Array.isArray(found.copies)) return found
   } catch {
     // Reported below.
   }

@@ -27,13 +27,13 @@ export async function eraseActor(
 ): Promise<EraseReply> {
   assertErasable(address)
   host.retention.assertCanErase(address)
-  // Through the inbox, so that it follows the commands sent before. It stops activities and tells those who wait for the actor.
+  // Through the inbox, so that it follows the commands sent before. It stops activities and notifies the actors that wait for this one.
   const order = { type: 'terminate', reason: ERASED } as const
   const terminate = (target: Address) =>
     service
       .submit({ kind: 'operator', commandId: service.mintId(), target, order })
       .catch((error: unknown) => {
-        // An actor that cannot be loaded, for lack of its version or of a whole record, runs nothing.
+        // An actor that cannot be loaded, because its version is missing or its record is damaged, runs nothing.
         if (host.isOver || host.read(target)?.record.status === 'active') throw error
       })
   await terminate(address)

@@ -22,7 +22,7 @@ import { applyCommand } from '../engine/step/apply-command.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { assertErasable } from './erasure.js'
 
-interface AtRestDeps {
+interface OfflineDeps {
   readonly journal: Journal
   readonly clock: Clock
   readonly limits: Limits
@@ -32,16 +32,16 @@ interface AtRestDeps {
  * Quarantines or releases an actor with its children. Commands that a release frees become pending, for the next runtime.
  * @throws NotStartedError
  */
-export async function commitOperation(order: OperatorCommand, deps: AtRestDeps): Promise<ReceiptReply> {
+export async function commitOperation(operation: OperatorCommand, deps: OfflineDeps): Promise<ReceiptReply> {
   const { journal } = deps
   const entries: JournalEntry[] = []
   const records: RecordChange[] = []
   const released: Command[] = []
   const pending = [...journal.pending()]
-  const awaitingOrders = new Set(pending.filter(one => one.kind === 'operator').map(one => one.target))
-  const orders: Command[] = [order]
-  for (const command of orders) {
-    const application = applyAtRest(command, journal.position + entries.length + 1, deps)
+  const awaitingOperations = new Set(pending.filter(one => one.kind === 'operator').map(one => one.target))
+  const operations: Command[] = [operation]
+  for (const command of operations) {
+    const application = applyOffline(command, journal.position + entries.length + 1, deps)
     if (application.kind === 'refused') throw application.error
     if (application.kind !== 'applied') continue
     const { instance, entry, sends } = application
@@ -53,20 +53,20 @@ export async function commitOperation(order: OperatorCommand, deps: AtRestDeps):
       persistSnapshot: false,
     })
     for (const held of application.released) released.push({ ...held, unheard: true })
-    // An order for a child must not overtake an earlier one, such as the order that starts it.
-    for (const sent of sends) (awaitingOrders.has(sent.target) ? pending : orders).push(sent)
+    // An operation for a child must not overtake an earlier one, such as its spawn.
+    for (const sent of sends) (awaitingOperations.has(sent.target) ? pending : operations).push(sent)
   }
-  if (entries.length > 0) await commitAtRest({ entries, records, pending: [...released, ...pending] }, deps)
-  return { id: order.commandId, position: journal.position, durability: 'disk', duplicate: false }
+  if (entries.length > 0) await commitOffline({ entries, records, pending: [...released, ...pending] }, deps)
+  return { id: operation.commandId, position: journal.position, durability: 'disk', duplicate: false }
 }
 
-/** Erases a root with its children. What their end means to linked actors becomes pending, for the next runtime. */
-export async function eraseAtRest(root: Address, deps: AtRestDeps): Promise<EraseReply> {
+/** Erases a root with its children. The commands that notify linked actors become pending, for the next runtime. */
+export async function eraseOffline(root: Address, deps: OfflineDeps): Promise<EraseReply> {
   assertErasable(root)
   const { journal } = deps
   const pending = journal.pending().filter(({ target }) => rootOf(target) !== root)
   const existed = journal.stateOf(root) !== undefined
-  const orders: Command[] = [
+  const operations: Command[] = [
     {
       kind: 'operator',
       commandId: `${ERASED}.${journal.position}`,
@@ -74,18 +74,18 @@ export async function eraseAtRest(root: Address, deps: AtRestDeps): Promise<Eras
       order: { type: 'terminate', reason: ERASED },
     },
   ]
-  for (const command of orders) {
+  for (const command of operations) {
     if (command.kind !== 'operator' || journal.stateOf(command.target) === undefined) continue
-    const application = applyAtRest(command, journal.position + 1, deps)
+    const application = applyOffline(command, journal.position + 1, deps)
     if (application.kind !== 'applied') continue
-    for (const sent of application.sends) (rootOf(sent.target) === root ? orders : pending).push(sent)
+    for (const sent of application.sends) (rootOf(sent.target) === root ? operations : pending).push(sent)
   }
-  await commitAtRest({ pending, removals: { roots: [root], bases: [], isErasure: true } }, deps)
+  await commitOffline({ pending, removals: { roots: [root], bases: [], isErasure: true } }, deps)
   if (journal.hasErasure) await journal.compact()
   return { existed }
 }
 
-function applyAtRest(command: Command, position: number, { journal, limits }: AtRestDeps): Application {
+function applyOffline(command: Command, position: number, { journal, limits }: OfflineDeps): Application {
   const before = withoutCode(command.target, journal)
   return applyCommand(before, command, {
     position,
@@ -102,7 +102,7 @@ function applyAtRest(command: Command, position: number, { journal, limits }: At
 }
 
 /** Appends a commit that changes nothing but the given fields. */
-function commitAtRest(fields: Partial<Commit>, { journal, clock }: AtRestDeps): Promise<void> {
+function commitOffline(fields: Partial<Commit>, { journal, clock }: OfflineDeps): Promise<void> {
   const { entries = [] } = fields
   return journal.append({
     first: journal.position + 1,

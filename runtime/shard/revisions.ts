@@ -100,7 +100,7 @@ export class OwnerRevisions implements Revisions {
     )
   }
 
-  /** @param request in a cluster with the point, which the owner of the original has read. */
+  /** @param request in a cluster it has the restore point, which the owner of the original actor has read. */
   async fork(request: Input<'fork'> & { readonly point?: RestorePoint }): Promise<AppliedCommand> {
     const { address, key, atSeq, rerun = false } = request
     const target = addressOf(typeOf(address), key)
@@ -124,7 +124,7 @@ export class OwnerRevisions implements Revisions {
         address,
         false,
       )
-    // The answer must come before a client in another process gives up on it.
+    // The reply must arrive before a client in another process gives up on it.
     const waitMs = Math.min(admitWait(address, 'a time-out', timeoutMs), limits.remoteReplyMsMax / 2)
     const deadline = clock.elapsed() + waitMs
     for (;;) {

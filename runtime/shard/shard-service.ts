@@ -35,8 +35,8 @@ import { eraseActor } from './erasure.js'
 import { journalEvents } from './journal-events.js'
 import { OwnerRevisions } from './revisions.js'
 
-/** Rounds of the event loop between two shares of a search while there are commands to step. */
-const TURNS_BETWEEN_SHARES = 4
+/** Rounds of the event loop between two time slices of a scan while there are commands to step. */
+const TURNS_BETWEEN_SLICES = 4
 
 /** An inbox that accepts commands from this process. */
 export interface OpenInbox {
@@ -54,7 +54,7 @@ export interface Shard {
   readonly journal: Journal
 }
 
-export interface EmbeddedDeps {
+export interface ShardServiceDeps {
   readonly bindings: Bindings
   readonly clock: Clock
   readonly limits: Limits
@@ -65,13 +65,13 @@ export interface EmbeddedDeps {
   readonly tracing: Tracing | undefined
 }
 
-export class EmbeddedService implements ActorService {
+export class ShardService implements ActorService {
   readonly revisions: OwnerRevisions
-  readonly #deps: EmbeddedDeps
+  readonly #deps: ShardServiceDeps
   /** Resolves when all readers that wait for a turn have had it. */
   #turns = Promise.resolve()
 
-  constructor(deps: EmbeddedDeps) {
+  constructor(deps: ShardServiceDeps) {
     this.#deps = deps
     this.revisions = new OwnerRevisions({
       service: this,
@@ -111,26 +111,26 @@ export class EmbeddedService implements ActorService {
   }
 
   #submit(command: Command): Promise<AppliedCommand> {
-    return this.#offer(command, answer => 'applied' in answer && answer.applied)
+    return this.#offer(command, outcome => 'applied' in outcome && outcome.applied)
   }
 
   /**
    * Redrives or drops a dead letter; resolves once that is durable.
    * @throws DeadLetterNotFoundError when there is no such letter any more; StepFailedError when the command failed again, which made a new
-   * letter; any other PerdureError when the order was refused and the letter is still there.
+   * letter; any other PerdureError when the operation was refused and the letter is still there.
    */
-  async settleLetter(order: DeadLetterOperation): Promise<LetterReceipt> {
+  async resolveDeadLetter(order: DeadLetterOperation): Promise<LetterReceipt> {
     const letter = this.journal.deadLetter(order.letter)
     if (letter === undefined) throw new DeadLetterNotFoundError(order.letter)
     const { target } = letter.command
     const command: Command = { kind: 'operator', commandId: this.mintId(), target, order }
-    return this.#offer(command, answer => 'letter' in answer && answer.letter)
+    return this.#offer(command, outcome => 'letter' in outcome && outcome.letter)
   }
 
-  /** @param pick takes the result out of the answer; false when it is an answer to something else. */
+  /** @param pick takes the result out of the outcome; false when the outcome is of another kind. */
   #offer<Receipt>(
     command: Command,
-    pick: (answer: Extract<CommandOutcome, { ok: true }>) => Receipt | false,
+    pick: (outcome: Extract<CommandOutcome, { ok: true }>) => Receipt | false,
   ): Promise<Receipt> {
     const { host, inbox } = this.#deps.shard()
     return new Promise((resolve, reject) => {
@@ -139,14 +139,14 @@ export class EmbeddedService implements ActorService {
       inbox.offer({
         command,
         bytes: encodedLength(command),
-        settle: answer => {
-          const picked = answer.ok && pick(answer)
+        settle: outcome => {
+          const picked = outcome.ok && pick(outcome)
           if (picked !== false) resolve(picked)
           else
             reject(
-              answer.ok
+              outcome.ok
                 ? new Error(`internal error: command ${command.commandId} got a reply of the wrong kind`)
-                : answer.error,
+                : outcome.error,
             )
         },
       })
@@ -162,21 +162,21 @@ export class EmbeddedService implements ActorService {
   }
 
   async getState(address: Address, atSeq?: number): Promise<CommittedState | undefined> {
-    const now = this.seeNow(address)
+    const now = this.readSync(address)
     if (now === undefined || atSeq === undefined || isLast(address, now.seq, atSeq)) return now
     const then = await this.#instanceAt(address, atSeq)
-    return then && seenWithDetails(then)
+    return then && detailedStateOf(then)
   }
 
-  /** Like `see`, in this turn: the caller waits for the fold, and so does everybody else. */
-  seeNow(address: Address, atSeq?: number): CommittedState | undefined {
+  /** Like `getState`, but synchronous: a long fold blocks the event loop. */
+  readSync(address: Address, atSeq?: number): CommittedState | undefined {
     const { host, journal } = this.#open()
     const { bindings, limits, clock } = this.#deps
     const instance = host.cache.get(address, clock.now())
     if (instance === undefined || atSeq === undefined || isLast(address, instance.record.seq, atSeq))
-      return instance && { ...seenWithDetails(instance), failure: mistakeOf(instance, journal) }
+      return instance && { ...detailedStateOf(instance), failure: workflowErrorOf(instance, journal) }
     const then = instanceAt(address, atSeq, journal, bindings, limits)
-    return then && seenWithDetails(then)
+    return then && detailedStateOf(then)
   }
 
   /** Like `instanceAt`, but other work of the process may run in between. */
@@ -191,13 +191,13 @@ export class EmbeddedService implements ActorService {
     return fold.instance
   }
 
-  follow(address: Address, listener: (seen: CommittedState) => void): () => void {
+  follow(address: Address, listener: (state: CommittedState) => void): () => void {
     return this.#deps.shard().host.followers.onStep(address, ({ entry, instance }) => {
-      if (!isHeartbeat(entry.command)) listener(seenAfter(entry, instance))
+      if (!isHeartbeat(entry.command)) listener(stateAfter(entry, instance))
     })
   }
 
-  watch(address: Address, listener: (seen: CommittedState) => void): Watch {
+  watch(address: Address, listener: (state: CommittedState) => void): Watch {
     const stop = this.follow(address, listener)
     return { now: this.getState(address), stop }
   }
@@ -242,21 +242,21 @@ export class EmbeddedService implements ActorService {
     const { bindings, limits } = this.#deps
     if (journal.historyFrom === 1) {
       if (after > 0 && journal.entries(address, after, 1).length === 0) return
-    } else if ((this.seeNow(address)?.seq ?? 0) <= after) return
-    let instance = await this.#stateToGoOnFrom(address, after)
-    if (instance !== undefined && instance.record.seq > after) yield seen(instance)
+    } else if ((this.readSync(address)?.seq ?? 0) <= after) return
+    let instance = await this.#stateToResumeFrom(address, after)
+    if (instance !== undefined && instance.record.seq > after) yield stateOf(instance)
     for await (const entry of this.entries(address, instance?.record.seq ?? 0)) {
       // Pruning has overtaken a slow reader.
       if (instance !== undefined && entry.seq > instance.record.seq + 1)
         assertNotPruned(address, instance.record.seq + 1, this.journal)
       instance = instanceAfter(instance, entry, { journal: this.journal, bindings, limits })
       if (instance !== undefined && entry.seq > after && !isHeartbeat(entry.command))
-        yield seenAfter(entry, instance)
+        yield stateAfter(entry, instance)
     }
   }
 
-  /** The state after that entry. If the entries that follow were pruned, or are older than the journal's image, the first state it knows. */
-  async #stateToGoOnFrom(address: Address, after: number): Promise<ActorInstance | undefined> {
+  /** The state after that entry. If the entries that follow were pruned, or are older than the journal's checkpoint, the first state it knows. */
+  async #stateToResumeFrom(address: Address, after: number): Promise<ActorInstance | undefined> {
     const { journal } = this.#open()
     const { bindings } = this.#deps
     const [next] = journal.entries(address, after, 1)
@@ -294,7 +294,7 @@ export class EmbeddedService implements ActorService {
     }
   }
 
-  /** Lets other work run. All readers together get one share in each round of the event loop. */
+  /** Lets other work run. All readers together get one time slice in each round of the event loop. */
   #turn(): Promise<void> {
     this.#turns = this.#turns.then(() => new Promise(resolve => this.clock.soon(resolve)))
     return this.#turns
@@ -310,14 +310,14 @@ export class EmbeddedService implements ActorService {
     return this.scan(this.#open().journal.counting(query))
   }
 
-  /** Looks through the journal, all who do so one share in a round of the event loop. @throws UnavailableError once it has ended */
-  async scan<Result>(shares: TimeSliced<Result>): Promise<Result> {
+  /** Runs a scan of the journal. All scans together get one time slice in each round of the event loop. @throws UnavailableError once it has ended */
+  async scan<Result>(slices: TimeSliced<Result>): Promise<Result> {
     for (;;) {
       this.#open()
-      const share = shares.next()
-      if (share.done === true) return share.value
+      const slice = slices.next()
+      if (slice.done === true) return slice.value
       await this.#turn()
-      for (let turns = 1; turns < TURNS_BETWEEN_SHARES && !this.#open().host.isIdle; turns++)
+      for (let turns = 1; turns < TURNS_BETWEEN_SLICES && !this.#open().host.isIdle; turns++)
         await this.#turn()
     }
   }
@@ -367,34 +367,34 @@ function isLast(address: Address, lastSeq: number, atSeq: number): boolean {
 }
 
 /** With details for `get` that followers of states do not need. */
-function seenWithDetails(instance: ActorInstance): CommittedState {
+function detailedStateOf(instance: ActorInstance): CommittedState {
   const { record, binding } = instance
-  return { ...seen(instance), ...heartbeatsIn(record), waiting: () => waitingView(record, binding.logic) }
+  return { ...stateOf(instance), ...heartbeatsIn(record), waiting: () => waitingView(record, binding.logic) }
 }
 
 /** The error in a workflow's code that made its last step fail, so that a wait which begins afterwards fails too. */
-function mistakeOf(instance: ActorInstance, journal: Journal): CommittedState['failure'] {
+function workflowErrorOf(instance: ActorInstance, journal: Journal): CommittedState['failure'] {
   const { address, seq, invocations, timers } = instance.record
   const isParked =
     invocations.some(({ tasks }) => tasks.some(task => task.state === 'parked')) ||
     timers.some(({ dueAt }) => !Number.isFinite(dueAt))
   const [last] = isParked ? journal.entries(address, seq - 1, 1) : []
   return last?.error !== undefined && isWorkflowMistake(last.error)
-    ? seenAfter(last, instance).failure
+    ? stateAfter(last, instance).failure
     : undefined
 }
 
-function seenAfter({ command, outcome, error }: JournalEntry, instance: ActorInstance): CommittedState {
-  if (outcome !== 'failed' || error === undefined) return seen(instance)
+function stateAfter({ command, outcome, error }: JournalEntry, instance: ActorInstance): CommittedState {
+  if (outcome !== 'failed' || error === undefined) return stateOf(instance)
   // After these the actor cannot continue by itself, and no sender gets the error.
   const isStuck = command.kind === 'timer' || (command.kind === 'result' && isWorkflowMistake(error))
-  if (!isStuck) return seen(instance)
-  // Where it was thrown stands in the entry alone.
+  if (!isStuck) return stateOf(instance)
+  // Only the entry holds the stack.
   const { stack: _, ...failure } = error
-  return { ...seen(instance), failure }
+  return { ...stateOf(instance), failure }
 }
 
-function seen(instance: ActorInstance): CommittedState {
+function stateOf(instance: ActorInstance): CommittedState {
   return {
     snapshot: snapshotOf(instance),
     seq: instance.record.seq,

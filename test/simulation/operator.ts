@@ -113,7 +113,7 @@ export class Operator {
       count(`letter ${how}`)
       this.#settled.add(letter)
     }
-    runtime.service.settleLetter(order).then(
+    runtime.service.resolveDeadLetter(order).then(
       ({ handled }) =>
         isGone(order.type === 'drop' ? 'dropped' : handled ? 'redriven' : 'redriven for nothing'),
       (error: unknown) => {

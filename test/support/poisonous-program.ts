@@ -19,7 +19,7 @@ if (task !== '') await redriveFirst(runtime as EmbeddedRuntime)
 async function redriveFirst({ service, shard }: EmbeddedRuntime): Promise<never> {
   const letters = () => shard.journal.deadLetters(undefined, 10).map(({ id }) => id)
   const [letter] = letters()
-  if (task !== 'look' && letter !== undefined) await service.settleLetter({ type: 'redrive', letter })
+  if (task !== 'look' && letter !== undefined) await service.resolveDeadLetter({ type: 'redrive', letter })
   await shard.host.whenIdle()
   const left = letters()
   await runtime.stop()

@@ -19,7 +19,7 @@ import { admitReason } from '../../client/handle/admission.js'
 import { thisProcess } from '../../compose.js'
 import { Bindings } from '../../engine/step/bindings.js'
 import { builtInDefinitions } from '../../features/built-in.js'
-import { commitOperation, eraseAtRest } from '../../shard/offline-operations.js'
+import { commitOperation, eraseOffline } from '../../shard/offline-operations.js'
 import { mintCommandId } from '../../util/command-id.js'
 import { packageVersion } from '../../util/package-version.js'
 import { definitionsOf } from '../input/definitions.js'
@@ -62,7 +62,7 @@ function writesAtRest(path: string, clock: Clock, reader: Journal): Partial<Api>
   return {
     quarantine: async ({ address, reason }) =>
       commit(address, { type: 'quarantine', reason: admitReason(address, reason, limits) }),
-    erase: ({ address }) => rewrite(journal => eraseAtRest(address, { journal, clock, limits })),
+    erase: ({ address }) => rewrite(journal => eraseOffline(address, { journal, clock, limits })),
     compact: () => rewrite(journal => journal.compact()),
     release: ({ address }) => commit(address, { type: 'release' }),
   }

@@ -36,7 +36,7 @@ import { queuedEvents } from '../../api/common/event-queue.js'
 import { forwardingApi } from '../../api/common/forwarding-api.js'
 import { actorView } from '../../api/common/views.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import { matchesUntil, neverAfter } from '../../engine/step/until.js'
+import { matchesUntil, unreachableError } from '../../engine/step/until.js'
 import type { Tracing } from '../../observe/tracing.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { resumedEvents } from '../handle/resumed-events.js'
@@ -128,7 +128,7 @@ async function sendAndWait(
   const reply = replyOf(command.target, await wire.command(command, options))
   if (matches === undefined || matches(matchableState(reply.snapshot))) return reply
   const { id: address, seq: after, status } = reply.snapshot
-  const neverFrom = (state: ActorView) => neverAfter(address, until, state, undefined, reply.id)
+  const neverFrom = (state: ActorView) => unreachableError(address, until, state, undefined, reply.id)
   if (status !== 'active') {
     // The reply to a repeated command may show the current state: the states in between are in the history.
     const now = reply.duplicate

@@ -15,7 +15,7 @@ import {
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
-import { neverAfter, type Versioned } from '../../engine/step/until.js'
+import { unreachableError, type Versioned } from '../../engine/step/until.js'
 import type { ActorService, CommittedState } from './service.js'
 
 /** A condition, and the form in which the caller gets the state. */
@@ -37,7 +37,7 @@ export function neverFor(
     const { version, seq, failure } = committed
     // Reading the error decodes the state, so it is done only when there is one.
     const error = status === 'error' ? committed.snapshot.error : undefined
-    return neverAfter(address, until, { status, value, version, seq, error, failure }, of, commandId)
+    return unreachableError(address, until, { status, value, version, seq, error, failure }, of, commandId)
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * Cache of committed actor instances, with approximate LRU eviction. A missing actor is loaded from its record, which
  * is always current, so eviction writes nothing. The shards of a process share the limit equally; a cache above its
- * share shrinks gradually.
+ * capacity shrinks gradually.
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
@@ -32,7 +32,7 @@ export class ActorCache {
   misses = 0
   readonly #hosts: () => number
   /** This cache's capacity, recomputed at each commit. */
-  #share: number
+  #capacity: number
 
   /** @param hosts the number of shards currently running in the process. */
   constructor(journal: Journal, bindings: Bindings, limits: Limits, hosts: () => number = () => 1) {
@@ -40,7 +40,7 @@ export class ActorCache {
     this.#bindings = bindings
     this.#limits = limits
     this.#hosts = hosts
-    this.#share = this.#shareNow()
+    this.#capacity = this.#currentCapacity()
   }
 
   /**
@@ -81,7 +81,7 @@ export class ActorCache {
     }
     this.#entries.set(address, { instance, usedAt: now, queuedAt: now })
     // Up to two evictions per insertion, so that an oversized cache shrinks.
-    for (let evictions = 0; evictions < 2 && this.#entries.size > this.#share; evictions++) this.#evict()
+    for (let evictions = 0; evictions < 2 && this.#entries.size > this.#capacity; evictions++) this.#evict()
   }
 
   /** Evicts an actor and its descendants. */
@@ -100,7 +100,7 @@ export class ActorCache {
 
   /** Evicts actors that have been idle for `idleMsMax`. */
   sweep(now: number): void {
-    this.#share = this.#shareNow()
+    this.#capacity = this.#currentCapacity()
     const usedSince = now - this.#limits.idleMsMax
     for (const [address, cached] of this.#entries) {
       if (cached.queuedAt >= usedSince) return
@@ -111,19 +111,19 @@ export class ActorCache {
 
   /** Evicts the first entry not used since it was queued, or else the least recently used of those examined. */
   #evict(): void {
-    let looks = 0
+    let examined = 0
     let victim: { readonly address: Address; readonly usedAt: number } | undefined
     for (const [address, cached] of this.#entries) {
       this.#entries.delete(address)
       if (cached.usedAt === cached.queuedAt) return
       this.#requeue(address, cached)
       if (victim === undefined || cached.usedAt < victim.usedAt) victim = { address, usedAt: cached.usedAt }
-      if (++looks >= this.#limits.evictionLooksMax) break
+      if (++examined >= this.#limits.evictionLooksMax) break
     }
     if (victim !== undefined) this.forgetState(victim.address)
   }
 
-  #shareNow(): number {
+  #currentCapacity(): number {
     return Math.max(1, Math.floor(this.#limits.activeActorsMax / Math.max(1, this.#hosts())))
   }
 

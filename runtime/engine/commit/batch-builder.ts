@@ -60,9 +60,9 @@ export class BatchBuilder implements FilledBatch {
   fill(sources: CommandSources, max: number): void {
     const { batch } = this
     const end = Math.min(batch.sizeMax, batch.size + max)
-    const share = end - batch.size
-    const threeQuarters = end - share / 4
-    batch.cascade(end - share / 2)
+    const count = end - batch.size
+    const threeQuarters = end - count / 4
+    batch.cascade(end - count / 2)
     while (batch.size < end && !batch.isFull) {
       const isLast = batch.size >= threeQuarters
       const one = this.#take(sources, isLast)

@@ -29,13 +29,19 @@ import { implicitStartFor, replacedBy } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
 import { unmetCondition, withoutCondition } from './conditions.js'
-import { awaitedAs, isAboutLetter, type LetterCommand, Letters, redrivenCommand } from './dead-letters.js'
+import {
+  awaitingToken,
+  DeadLetterChanges,
+  type DeadLetterCommand,
+  isDeadLetterCommand,
+  redrivenCommand,
+} from './dead-letters.js'
 import { type FailureReport, failuresIn } from './failure-report.js'
 import {
-  answerTo,
   holdIfQuarantined,
   isInRecord,
   isKept,
+  outcomeOf,
   refusal,
   refusedBy,
   replyToDropped,
@@ -50,7 +56,7 @@ import { indexOf } from './record-index.js'
 /** A reply to send once the commit is durable. */
 export interface DueReply {
   readonly delivery: Delivery
-  readonly answer: CommandOutcome
+  readonly outcome: CommandOutcome
   /** For a duplicate command: the entry whose state the original reply contained. */
   readonly repeatOf?: { readonly address: Address; readonly seq: number }
 }
@@ -65,7 +71,7 @@ interface Stepped {
  * Every commit stores all pending commands. A batch therefore steps at least one in this many, so that each command is
  * stored only a few times on average, however many a step has sent.
  */
-const PENDING_SHARE = 4
+const PENDING_RATIO = 4
 
 export class Batch {
   readonly pending: PendingCommands
@@ -75,12 +81,12 @@ export class Batch {
   readonly entries: JournalEntry[] = []
   readonly published: PublishedEvent[] = []
   readonly acts: Act[] = []
-  readonly answers: DueReply[] = []
+  readonly replies: DueReply[] = []
   readonly failures: FailureReport[] = []
   /** The instance after each entry, for subscribers. */
   readonly stepped: ActorInstance[] = []
   readonly instances = new Map<Address, ActorInstance>()
-  readonly #letters: Letters
+  readonly #letters: DeadLetterChanges
   readonly #snapshots = new Set<Address>()
   readonly #stepAccess = { before: (of: Address) => this.#before(of), deps: () => this.#stepDeps() }
   #deps: BatchDeps
@@ -97,9 +103,9 @@ export class Batch {
 
   constructor(deps: BatchDeps) {
     this.#deps = deps
-    this.#letters = new Letters(id => deps.letter(id))
+    this.#letters = new DeadLetterChanges(id => deps.letter(id))
     this.pending = new PendingCommands(deps.pending)
-    this.sizeMax = Math.max(deps.limits.batchCommandsMax, Math.floor(this.pending.size / PENDING_SHARE))
+    this.sizeMax = Math.max(deps.limits.batchCommandsMax, Math.floor(this.pending.size / PENDING_RATIO))
   }
 
   /** Updates time and format for the following steps, since a batch is filled over several turns. */
@@ -127,7 +133,7 @@ export class Batch {
 
   /** Whether it should step more before it is committed, because its commit would contain mostly pending commands. */
   get isMostlyPending(): boolean {
-    return this.pending.size > PENDING_SHARE * this.size && !this.isFull
+    return this.pending.size > PENDING_RATIO * this.size && !this.isFull
   }
 
   /** Steps pending commands until the batch has `max` commands. */
@@ -150,7 +156,7 @@ export class Batch {
     const unmet = given.onlyIf && this.#unmetCondition(given)
     if (unmet !== undefined) return this.#refuse(given, unmet, delivery, false)
     this.countLosses(given)
-    if (isAboutLetter(given)) return this.#settleLetter(given, delivery)
+    if (isDeadLetterCommand(given)) return this.#resolveDeadLetter(given, delivery)
     const command = this.#announce(withoutCondition(given))
     const { application, implicitStart } = this.#step(command)
     if (implicitStart !== undefined) this.#takeStart(implicitStart)
@@ -195,9 +201,9 @@ export class Batch {
   countLosses(given: Command): void {
     const { lostAttempts } = this.#deps
     const before = lostAttempts?.isOver === false ? this.#before(given.target) : undefined
-    const order = before && lostAttempts?.before(given, before)
-    if (order === undefined) return
-    const command = this.#announce(order)
+    const recover = before && lostAttempts?.before(given, before)
+    if (recover === undefined) return
+    const command = this.#announce(recover)
     this.#take(this.#tryApply(command), command, undefined)
   }
 
@@ -233,40 +239,40 @@ export class Batch {
   }
 
   /** Drops or redrives a dead letter. If the redriven command is refused, the letter stays. */
-  #settleLetter(order: LetterCommand, delivery: Delivery | undefined): void {
-    const answer = (answer: CommandOutcome) => {
-      if (delivery !== undefined) this.answers.push({ delivery, answer })
+  #resolveDeadLetter(request: DeadLetterCommand, delivery: Delivery | undefined): void {
+    const reply = (outcome: CommandOutcome) => {
+      if (delivery !== undefined) this.replies.push({ delivery, outcome })
     }
-    const letter = this.#letters.find(order)
+    const letter = this.#letters.find(request)
     if (letter === undefined)
-      return answer({ ok: false, error: new DeadLetterNotFoundError(order.order.letter) })
-    const { commandId } = order
+      return reply({ ok: false, error: new DeadLetterNotFoundError(request.order.letter) })
+    const { commandId } = request
     const receipt = (handled: boolean): CommandOutcome => ({
       ok: true,
       letter: { commandId, position: this.#deps.position + this.entries.length, handled },
     })
-    if (order.order.type === 'drop') {
-      this.#letters.settle(order)
-      return answer(receipt(true))
+    if (request.order.type === 'drop') {
+      this.#letters.settle(request)
+      return reply(receipt(true))
     }
     const command = this.#announce(redrivenCommand(letter))
     const { application, implicitStart } = this.#stepAgain(command)
     if (application.kind === 'refused') {
       this.#deps.observer?.stepped(command, application)
-      return answer({ ok: false, error: application.error })
+      return reply({ ok: false, error: application.error })
     }
-    this.#letters.settle(order)
+    this.#letters.settle(request)
     if (implicitStart !== undefined) this.#takeStart(implicitStart)
     this.#take(application, command, undefined)
     if (application.kind === 'applied' && application.entry.outcome === 'failed')
-      return answer(answerTo(application))
+      return reply(outcomeOf(application))
     if (application.kind === 'startFailed')
-      return answer({ ok: false, error: stepFailed(command.target, 1, application.error) })
-    answer(receipt(application.kind === 'applied' && application.entry.outcome === 'applied'))
+      return reply({ ok: false, error: stepFailed(command.target, 1, application.error) })
+    reply(receipt(application.kind === 'applied' && application.entry.outcome === 'applied'))
   }
 
   #stepAgain(command: Command): Stepped {
-    const token = awaitedAs(command)
+    const token = awaitingToken(command)
     if (token === undefined) return this.#step(command)
     try {
       const asker = this.instances.get(token.actor) ?? this.#deps.cache.get(token.actor, this.#deps.now)
@@ -294,8 +300,8 @@ export class Batch {
 
   /** Fails a poison command without stepping it. */
   abandon(given: Command, error: ErrorValue): void {
-    // The dead letter that the order refers to stays unchanged.
-    if (isAboutLetter(given)) return
+    // The dead letter that the operation refers to stays unchanged.
+    if (isDeadLetterCommand(given)) return
     this.countLosses(given)
     const command = this.#announce(given)
     const application = this.#tryApply(command, { failure: error })
@@ -354,7 +360,7 @@ export class Batch {
       format,
       isJustStarted: started !== undefined,
       sendsMax: limits.pendingCommandsMax - this.pending.size - (started?.sends.length ?? 0),
-      sendsBytesMax: limits.pendingBytesMax - this.pending.bytes - (started?.leavingBytes ?? 0),
+      sendsBytesMax: limits.pendingBytesMax - this.pending.bytes - (started?.outgoingBytes ?? 0),
     }
   }
 
@@ -369,7 +375,8 @@ export class Batch {
     switch (application.kind) {
       case 'applied': {
         this.#takeApplied(application)
-        if (delivery !== undefined) this.answers.push({ delivery, answer: answerTo(application, isCreated) })
+        if (delivery !== undefined)
+          this.replies.push({ delivery, outcome: outcomeOf(application, isCreated) })
         // Released commands go before anything that was sent later.
         if (this.released !== undefined) this.released.push(...application.released)
         else for (const held of application.released) this.apply(held)
@@ -379,19 +386,26 @@ export class Batch {
         const { seq, position, handled, error } = application.recent
         if (delivery === undefined) return
         const created = wasCreatedBy(application.recent, this.#before(command.target))
-        const answer: CommandOutcome =
+        const outcome: CommandOutcome =
           error === undefined
             ? {
                 ok: true,
-                applied: { ...this.#seen(command), seq, position, handled, created, duplicate: true },
+                applied: {
+                  ...this.#unchangedResult(command),
+                  seq,
+                  position,
+                  handled,
+                  created,
+                  duplicate: true,
+                },
               }
             : { ok: false, error: stepFailed(command.target, seq, error) }
-        this.answers.push({ delivery, answer, repeatOf: { address: command.target, seq } })
+        this.replies.push({ delivery, outcome, repeatOf: { address: command.target, seq } })
         return
       }
       case 'existing':
         if (delivery !== undefined)
-          this.answers.push({ delivery, answer: { ok: true, applied: this.#seen(command) } })
+          this.replies.push({ delivery, outcome: { ok: true, applied: this.#unchangedResult(command) } })
         return
       case 'startFailed':
         this.#letters.dead.push(application.deadLetter)
@@ -401,13 +415,13 @@ export class Batch {
         return this.#refuse(command, application.error, delivery, !isKept(command, application))
       case 'dropped':
         if (delivery !== undefined)
-          this.answers.push({ delivery, answer: replyToDropped(command, this.#before(command.target)) })
+          this.replies.push({ delivery, outcome: replyToDropped(command, this.#before(command.target)) })
         return
     }
   }
 
   #takeApplied(application: Applied): void {
-    const { instance, entry, sends, published, acts, leavingBytes, deadLetter } = application
+    const { instance, entry, sends, published, acts, outgoingBytes, deadLetter } = application
     // From such a snapshot, later states can be folded without the code of the version before.
     const isSuccessor = instance.record.incarnation === entry.position && entry.seq > 1
     if (
@@ -416,7 +430,7 @@ export class Batch {
     )
       this.#snapshots.add(entry.address)
     this.instances.set(entry.address, instance)
-    this.#bytes += instance.weight + leavingBytes
+    this.#bytes += instance.weight + outgoingBytes
     this.entries.push(entry)
     this.stepped.push(instance)
     for (const send of sends) this.#send(send)
@@ -428,7 +442,7 @@ export class Batch {
 
   /** Notifies the sender. If no client waits for the reply, the command becomes a dead letter. */
   #refuse(command: Command, error: PerdureError, delivery: Delivery | undefined, keep: boolean): void {
-    if (delivery !== undefined) this.answers.push({ delivery, answer: { ok: false, error } })
+    if (delivery !== undefined) this.replies.push({ delivery, outcome: { ok: false, error } })
     const value = toErrorValue(error)
     const token = waitingToken(command)
     if (token !== undefined) this.#send(refusal(token, command, value))
@@ -445,7 +459,7 @@ export class Batch {
   }
 
   /** The reply to a command that changed nothing. */
-  #seen(command: Command): AppliedCommand {
+  #unchangedResult(command: Command): AppliedCommand {
     const instance =
       this.instances.get(command.target) ?? this.#deps.cache.get(command.target, this.#deps.now)!
     return unchangedResult(command, instance)
@@ -476,13 +490,13 @@ export class Batch {
       deadLetters: this.#letters.dead,
       settledLetters: this.#letters.settled,
       ...(this.#sent.length === 0 ? {} : { sent: this.#sent }),
-      ...(this.#taken.size === 0 ? {} : { taken: [...this.#taken.values()].map(asData) }),
+      ...(this.#taken.size === 0 ? {} : { taken: [...this.#taken.values()].map(plainPosition) }),
     }
   }
 }
 
 /** An inbox may compute these fields lazily, so they are read only for the offsets that are committed. */
-function asData({ inbox, sequence, hash, index }: InboxPosition): InboxPosition {
+function plainPosition({ inbox, sequence, hash, index }: InboxPosition): InboxPosition {
   return index === undefined ? { inbox, sequence, hash } : { inbox, sequence, hash, index }
 }
 

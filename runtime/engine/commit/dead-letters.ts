@@ -15,25 +15,25 @@ import type { DeadLetter, ResolvedLetter } from '../../../actors/model/commit.js
 import type { StoredDeadLetter } from '../../../actors/ports/journal.js'
 import { isDeadLetterOperation } from '../step/apply-operation.js'
 
-export interface LetterCommand extends OperatorCommand {
+export interface DeadLetterCommand extends OperatorCommand {
   readonly order: DeadLetterOperation
 }
 
-export function isAboutLetter(command: Command): command is LetterCommand {
+export function isDeadLetterCommand(command: Command): command is DeadLetterCommand {
   return command.kind === 'operator' && isDeadLetterOperation(command.order)
 }
 
 /** A dead letter's command, prepared for redrive. Its crash count is reset. */
 export function redrivenCommand({ id, command }: StoredDeadLetter): Command {
-  const { attempts: _, unheard: __, ...meant } = command
-  return { ...meant, redriven: id }
+  const { attempts: _, unheard: __, ...original } = command
+  return { ...original, redriven: id }
 }
 
 /**
  * The token under which another actor waits for this command: an ask, or the start of a child or linked actor. If that
  * actor has already handled the failure, a redrive would contradict what it has done since.
  */
-export function awaitedAs(command: Command): InvocationToken | undefined {
+export function awaitingToken(command: Command): InvocationToken | undefined {
   if (command.kind === 'message') return command.ask?.replyTo
   if (command.kind === 'start') return command.link
   return command.kind === 'operator' && command.order.type === 'spawn' ? command.order.token : undefined
@@ -49,7 +49,7 @@ export function isPoisonous({ error }: Pick<StoredDeadLetter, 'error'>): boolean
   return error.name === 'Poisonous'
 }
 
-export class Letters {
+export class DeadLetterChanges {
   readonly dead: DeadLetter[] = []
   readonly #settled = new Map<string, ResolvedLetter>()
   readonly #committed: (id: string) => StoredDeadLetter | undefined
@@ -59,14 +59,14 @@ export class Letters {
     this.#committed = committed
   }
 
-  /** The letter that an order refers to; undefined if it was removed or belongs to another actor. */
-  find({ order, target }: LetterCommand): StoredDeadLetter | undefined {
+  /** The letter that an operation refers to; undefined if it was removed or belongs to another actor. */
+  find({ order, target }: DeadLetterCommand): StoredDeadLetter | undefined {
     if (this.#settled.has(order.letter)) return undefined
     const letter = this.#committed(order.letter)
     return letter?.command.target === target ? letter : undefined
   }
 
-  settle({ order }: LetterCommand): void {
+  settle({ order }: DeadLetterCommand): void {
     const { letter: id } = order
     const dropped = { id, how: 'dropped' as const }
     if (order.type === 'redrive') this.#settled.set(id, { id, how: 'redriven' })

@@ -6,7 +6,7 @@ import { defined } from '../../../actors/util/defined.js'
 import type { Application, Applied } from '../step/application.js'
 
 export interface FailureReport {
-  readonly facts: object
+  readonly fields: object
   readonly message: string
 }
 
@@ -15,8 +15,8 @@ const NONE: readonly never[] = []
 /** Empty unless user code has failed. */
 export function failuresIn(command: Command, application: Application): readonly FailureReport[] {
   if (application.kind === 'startFailed') {
-    const facts = { actor: command.target, event: commandAsEvent(command).type, error: application.error }
-    return [{ facts, message: 'an actor could not be started: its code failed' }]
+    const fields = { actor: command.target, event: commandAsEvent(command).type, error: application.error }
+    return [{ fields, message: 'an actor could not be started: its code failed' }]
   }
   if (application.kind !== 'applied') return NONE
   const { entry, thrown, endedIn } = application
@@ -27,7 +27,7 @@ export function failuresIn(command: Command, application: Application): readonly
   if (error === undefined) return ofActivity === undefined ? NONE : [ofActivity]
   const { address: actor, seq } = entry
   const ofStep = {
-    facts: { actor, entry: seq, event: commandAsEvent(command).type, ...attemptIn(command), error },
+    fields: { actor, entry: seq, event: commandAsEvent(command).type, ...attemptIn(command), error },
     message:
       thrown === undefined
         ? 'an actor ended with an error'
@@ -45,7 +45,7 @@ function activityFailure(
   if (outcome.status !== 'error' || redriven !== undefined) return undefined
   const { error, stack } = outcome
   if (failedAttempt === undefined && stack === undefined) return undefined
-  const facts = {
+  const fields = {
     actor,
     entry,
     ...attemptIn(command),
@@ -53,7 +53,7 @@ function activityFailure(
     ...failedAttempt,
     error: { ...error, ...defined({ stack }) },
   }
-  return { facts, message: 'an activity failed' }
+  return { fields, message: 'an activity failed' }
 }
 
 function attemptIn(command: Command): { readonly invocation?: string; readonly attempt?: number } {

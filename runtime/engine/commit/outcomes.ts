@@ -22,7 +22,7 @@ import type { Application, Applied, StepDeps } from '../step/application.js'
 import { holdCommand } from '../step/apply-command.js'
 import { carried } from '../step/carried-trace.js'
 import { implicitStartIdOf } from '../step/create-actor.js'
-import { isToHold } from '../step/held-commands.js'
+import { shouldHold } from '../step/held-commands.js'
 
 /** A refusal, not a failed step: the actor's definition or record is unavailable. */
 export function refusedBy(error: unknown, address: Address): Extract<Application, { kind: 'refused' }> {
@@ -35,7 +35,7 @@ export function refusedBy(error: unknown, address: Address): Extract<Application
  * The reply to an applied command.
  * @param isCreated whether the command created the actor
  */
-export function answerTo(application: Applied, isCreated = false): CommandOutcome {
+export function outcomeOf(application: Applied, isCreated = false): CommandOutcome {
   const { entry, instance, thrown } = application
   if (thrown !== undefined) return { ok: false, error: stepFailed(entry.address, entry.seq, thrown) }
   return {
@@ -84,7 +84,7 @@ export function unchangedResult({ commandId }: Command, instance: ActorInstance)
   }
 }
 
-const OF_THE_ENGINE: ReadonlySet<Operation['type']> = new Set([
+const ENGINE_OPERATIONS: ReadonlySet<Operation['type']> = new Set([
   'attempt',
   'recover',
   'away',
@@ -98,7 +98,7 @@ const OF_THE_ENGINE: ReadonlySet<Operation['type']> = new Set([
 /** Whether the engine regenerates this command from the record, so that it needs no dead letter. */
 export function isInRecord(command: Command): boolean {
   if (command.kind === 'timer') return true
-  return command.kind === 'operator' && OF_THE_ENGINE.has(command.order.type)
+  return command.kind === 'operator' && ENGINE_OPERATIONS.has(command.order.type)
 }
 
 /**
@@ -167,7 +167,7 @@ export function holdIfQuarantined(
   if (application.kind !== 'refused' || !(application.error instanceof QuarantinedError)) return application
   const before = access.before(command.target)
   const deps = access.deps()
-  if (before === undefined || !isToHold(before, command, expectsReply, deps.limits)) return application
+  if (before === undefined || !shouldHold(before, command, expectsReply, deps.limits)) return application
   try {
     return holdCommand(before, command, deps)
   } catch {

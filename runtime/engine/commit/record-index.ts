@@ -6,11 +6,11 @@ import type { Writable } from '../step/draft.js'
 
 export function indexOf(instance: ActorInstance): RecordIndex {
   const { record, state, binding } = instance
-  const seen = binding.logic.snapshot(state)
+  const snapshot = binding.logic.snapshot(state)
   const index: Writable<RecordIndex> = {
-    value: seen.value,
-    tags: listOf(seen.tags),
-    owes: record.invocations.some(isOwed),
+    value: snapshot.value,
+    tags: listOf(snapshot.tags),
+    owes: record.invocations.some(isPendingWork),
   }
   if (record.attributes !== undefined) index.attributes = record.attributes
   if (record.quarantine !== undefined) {
@@ -26,7 +26,7 @@ export function indexOf(instance: ActorInstance): RecordIndex {
 }
 
 /** A linked actor reports its own end, so waiting for it is not pending work. */
-function isOwed({ tasks }: Invocation): boolean {
+function isPendingWork({ tasks }: Invocation): boolean {
   return tasks.length === 0 || tasks.some(task => task.state !== 'linked')
 }
 

@@ -18,7 +18,7 @@ export function deliveriesOf(taken: readonly Taken[]): readonly Delivery[] {
   return taken.flatMap(one => one.delivery ?? [])
 }
 
-/** The reason given for a command that may be durable but was not answered. */
+/** The reason given for a command that may be durable but got no reply. */
 export const ENDED = 'the runtime ended before it replied'
 
 export function commitFailed(error: unknown): string {
@@ -43,7 +43,7 @@ export function delayJournalFull(deliveries: Iterable<Delivery>, reason: string)
 }
 
 /** Fails commands that may still be applied, now or when the journal is reopened. */
-export function leaveUnknown(deliveries: readonly Delivery[], reason: string): void {
+export function failWithUnknownOutcome(deliveries: readonly Delivery[], reason: string): void {
   for (const { command, settle } of deliveries)
     settle({ ok: false, error: new OutcomeUnknownError(command.target, reason, command.commandId) })
 }

@@ -26,12 +26,12 @@ import { taskSource } from '../step/apply-effects.js'
 import {
   type AttemptReport,
   type AttemptRequest,
-  awayAt,
-  goneFrom,
+  detachCommand,
   idempotencyKeyOf,
+  memberGoneCommand,
   nameOf,
-  orderOf,
   type PoolKind,
+  reportCommand,
   resultOf,
   TOO_LATE,
 } from '../step/attempt-commands.js'
@@ -222,7 +222,7 @@ export class ActivityRunner {
 
   /** Submits the operation that counts the attempts of that member as lost. */
   #lose(target: Address, at: MemberSession): void {
-    const operation = goneFrom(target, at)
+    const operation = memberGoneCommand(target, at)
     if (this.#lossOperations.has(operation.commandId)) return
     this.#lossOperations.add(operation.commandId)
     this.#deps.lose(operation)
@@ -231,7 +231,7 @@ export class ActivityRunner {
   /** Submits an operation about an attempt: that it begins, has a heartbeat or is handed off. */
   #submitOperation(report: AttemptReport, trace: string | undefined): void {
     if (!this.#stopping || report.type === 'beat' || report.type === 'handOff')
-      this.#deps.submit(orderOf(report, trace))
+      this.#deps.submit(reportCommand(report, trace))
   }
 
   /** Starts the attempt if a slot is free and no other attempt waits; otherwise queues it. */
@@ -354,7 +354,7 @@ export class ActivityRunner {
         actor,
         attempts.flatMap(({ isOver, request }) => (isOver ? [] : [request.token])),
       )
-    return [...running].map(([target, tokens]) => awayAt(target, at, tokens))
+    return [...running].map(([target, tokens]) => detachCommand(target, at, tokens))
   }
 
   /** Aborts the signals of running attempts because the process stops. They still have time to end. */
@@ -379,7 +379,7 @@ export class ActivityRunner {
 
   /** For a shard that has a new owner: operations that return the interrupted attempts to it. */
   returning(at: MemberSession): readonly Command[] {
-    return [...this.#interrupted].map(target => goneFrom(target, at, true))
+    return [...this.#interrupted].map(target => memberGoneCommand(target, at, true))
   }
 
   #unended(): Attempt[] {

@@ -51,31 +51,31 @@ export class Dispatcher {
 
   dispatch(batch: Batch, now: number): void {
     const { followers, runner } = this.#deps
-    for (const due of batch.answers) this.#reply(due)
+    for (const due of batch.replies) this.#reply(due)
     followers.notifySteps(batch.entries, batch.stepped)
     followers.notifyPublished(batch.published)
-    for (const { facts, message } of batch.failures) this.#deps.warn(facts, message)
+    for (const { fields, message } of batch.failures) this.#deps.warn(fields, message)
     for (const act of batch.acts) this.#act(act)
     for (const instance of batch.instances.values()) runner.reconcile(instance, now)
   }
 
-  #reply({ delivery, answer, repeatOf }: DueReply): void {
-    if (!('applied' in answer)) return delivery.settle(answer)
-    if (repeatOf === undefined) return this.#held.reply(delivery, answer.applied)
+  #reply({ delivery, outcome, repeatOf }: DueReply): void {
+    if (!('applied' in outcome)) return delivery.settle(outcome)
+    if (repeatOf === undefined) return this.#held.reply(delivery, outcome.applied)
     try {
-      delivery.settle(this.#originalReply(answer, repeatOf))
+      delivery.settle(this.#originalReply(outcome, repeatOf))
     } catch (error) {
       // The sender gets a reply even if the history cannot be read.
       this.#deps.warn(
         { actor: repeatOf.address, error: toErrorValue(error) },
         'could not read the history: the reply to a repeated command has the current state instead of the original one',
       )
-      delivery.settle(answer)
+      delivery.settle(outcome)
     }
   }
 
   #originalReply(
-    answer: Extract<CommandOutcome, { applied: unknown }>,
+    outcome: Extract<CommandOutcome, { applied: unknown }>,
     repeatOf: NonNullable<DueReply['repeatOf']>,
   ): CommandOutcome {
     const { journal, bindings, limits } = this.#deps
@@ -83,12 +83,15 @@ export class Dispatcher {
     // loop.
     const base = journal.recordAt(repeatOf.address, repeatOf.seq)
     const isFar = repeatOf.seq - (base?.seq ?? 0) > DUPLICATE_FOLD_ENTRIES_MAX
-    if (isFar) return answer
+    if (isFar) return outcome
     const then = instanceAt(repeatOf.address, repeatOf.seq, journal, bindings, limits)
-    if (then === undefined || then.record.seq !== repeatOf.seq) return answer
+    if (then === undefined || then.record.seq !== repeatOf.seq) return outcome
     const { version, at, state } = then.record
     const { logic } = then.binding
-    return { ok: true, applied: { ...answer.applied, version, at, state, logic, snapshot: snapshotOf(then) } }
+    return {
+      ok: true,
+      applied: { ...outcome.applied, version, at, state, logic, snapshot: snapshotOf(then) },
+    }
   }
 
   /** Runs a custom action. Best effort: an error is logged and has no other effect. */

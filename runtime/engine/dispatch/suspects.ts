@@ -14,8 +14,8 @@ import { isBuiltIn } from '../../../actors/model/address.js'
 import type { Command, InvocationToken, Outcome } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { PoisonLock } from '../shared/poison-lock.js'
-import { idempotencyKeyOf, nameOf, resultOf, type Suspect, trialOf } from '../step/attempt-commands.js'
-import { SUSPECT_DEATHS } from '../step/lost-attempts.js'
+import { idempotencyKeyOf, nameOf, resultOf, type Suspect, trialCommand } from '../step/attempt-commands.js'
+import { SUSPECT_CRASHES } from '../step/lost-attempts.js'
 
 /** Suspects are restarted in up to this many groups, one after another. */
 const SUSPECT_GROUPS_MAX = 8
@@ -95,7 +95,7 @@ export class Suspects {
     this.#logGroup(group)
     for (const suspect of group) {
       this.#group.set(nameOf(suspect.token), suspect)
-      submit(trialOf(suspect, group.length - 1))
+      submit(trialCommand(suspect, group.length - 1))
     }
     this.#awaitTurn()
   }
@@ -122,7 +122,7 @@ export class Suspects {
 
   /** A single crash while it ran alone is no proof, since something else may have ended the process. */
   #isProven({ task: { begunWith, deaths = 0 } }: Suspect): boolean {
-    return begunWith === 0 && deaths >= SUSPECT_DEATHS + this.#deps.limits.poisonAttemptsMax - 1
+    return begunWith === 0 && deaths >= SUSPECT_CRASHES + this.#deps.limits.poisonAttemptsMax - 1
   }
 
   #giveUp(suspect: Suspect): void {
@@ -148,7 +148,7 @@ export class Suspects {
     if (this.#isOver || this.#cancelTurn !== undefined) return
     const { clock, limits } = this.#deps
     const attempts = Array.from(this.#group.values(), ({ token }) => token.attempt)
-    const isolationMs = ISOLATION_INITIAL_MS * 2 ** Math.max(0, Math.max(...attempts) - SUSPECT_DEATHS - 1)
+    const isolationMs = ISOLATION_INITIAL_MS * 2 ** Math.max(0, Math.max(...attempts) - SUSPECT_CRASHES - 1)
     this.#cancelTurn = clock.after(Math.min(isolationMs, limits.suspectAloneMsMax), () => {
       this.#cancelTurn = undefined
       this.#clear()
@@ -162,7 +162,7 @@ export class Suspects {
       this.#admitBuiltIn()
       return this.#awaitTurn()
     }
-    for (const suspect of group) this.#deps.submit(trialOf(suspect))
+    for (const suspect of group) this.#deps.submit(trialCommand(suspect))
     this.#group.clear()
     this.#turnOver()
   }
@@ -173,7 +173,7 @@ export class Suspects {
       if (!isBuiltIn(suspect.token.actor)) continue
       this.#waiting.delete(name)
       if (!this.#deps.isPending(suspect.token)) continue
-      this.#deps.submit(trialOf(suspect, this.#group.size))
+      this.#deps.submit(trialCommand(suspect, this.#group.size))
       this.#group.set(name, suspect)
     }
   }

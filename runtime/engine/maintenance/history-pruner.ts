@@ -15,7 +15,7 @@ import type { ListedActor, TimeSliced } from '../../../actors/ports/journal.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { revive } from '../step/actor-instance.js'
 import { entriesOf } from '../step/history.js'
-import { Refold } from '../verify/verify.js'
+import { VerifyingReplay } from '../verify/verify.js'
 
 /** A slice lasts about a millisecond. On a virtual clock, the count bounds it instead. */
 const SLICE_MS = 1
@@ -141,7 +141,7 @@ export class HistoryPruner {
     const from = journal.recordAt(address, upTo)
     // The version that it had before an upgrade may be retired. A later entry will have a snapshot of a newer one.
     if (from !== undefined && !bindings.hasVersion(typeOf(address), from.version)) return
-    const refold = new Refold(address, from && revive(from, bindings.of(from)), this.#deps)
+    const refold = new VerifyingReplay(address, from && revive(from, bindings.of(from)), this.#deps)
     for (const entry of entriesOf(
       journal,
       address,

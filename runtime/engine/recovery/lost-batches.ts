@@ -10,7 +10,7 @@ import {
   commitFailed,
   deliveriesOf,
   ENDED,
-  leaveUnknown,
+  failWithUnknownOutcome,
   refuse,
   refuseJournalFull,
 } from '../commit/refusals.js'
@@ -33,10 +33,10 @@ export function abandon(open: FilledBatch | undefined, reason: string): void {
  */
 export function abandonSent(sent: FilledBatch, reason: string, next?: FilledBatch): void {
   const ids = new Set(sent.taken.map(({ command }) => command.commandId))
-  leaveUnknown(deliveriesOf(discard([sent], reason)), reason)
+  failWithUnknownOutcome(deliveriesOf(discard([sent], reason)), reason)
   const left = deliveriesOf(discard([next], reason))
   const isRepeated = ({ command }: Delivery) => ids.has(command.commandId)
-  leaveUnknown(left.filter(isRepeated), reason)
+  failWithUnknownOutcome(left.filter(isRepeated), reason)
   refuse(
     left.filter(one => !isRepeated(one)),
     reason,

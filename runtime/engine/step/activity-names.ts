@@ -10,7 +10,7 @@ import { taskSource } from './apply-effects.js'
 
 type Named = readonly [name: string, activity: ActivitySource]
 
-/** All activities of these types: of older versions, of children and under an `each` too. */
+/** All activities of these types, including those of older versions, of children, and under an `each`. */
 export function activitiesOf(types: readonly Behavior[]): Named[] {
   const logics = new Set<ActorLogic>(types.flatMap(logicsOf))
   const found: Named[] = []
@@ -24,7 +24,7 @@ export function activitiesOf(types: readonly Behavior[]): Named[] {
   return found
 }
 
-/** What is no definition is left out: the runtime refuses it with a message of its own. */
+/** Skips values that are not definitions; `Bindings` reports them. */
 export function behaviorsOf(actors: readonly Definition[]): Behavior[] {
   return Array.isArray(actors) ? actors.flatMap(actor => actor?.[behavior] ?? []) : []
 }
@@ -48,7 +48,7 @@ export function expectedOneOf(asked: string, names: Iterable<string>): string {
   return quoted.length === 0 ? 'there is none' : `expected one of ${quoted.join(', ')}`
 }
 
-/** Settings of a queue that no activity is on have no effect. Other members of a cluster may have such activities, so it is no error. */
+/** Settings of a queue that no activity is on have no effect. Other members of a cluster may have such activities, so this is only a warning. */
 export function warnOfUnusedQueues(
   actors: readonly Definition[],
   settings: QueueSettings | undefined,
@@ -76,7 +76,7 @@ export function checkServedNames(
   logger: WarningLogger,
 ): void {
   const all = queues.flatMap(Object.entries<readonly string[]>)
-  // An older runtime does not tell.
+  // An older runtime does not report its queues.
   if (all.length === 0) return
   const known = new Set(all.flatMap(([name, activities]) => (name === queue ? activities : [])))
   if (known.size === 0) {
@@ -88,20 +88,20 @@ export function checkServedNames(
   }
   const unserved = [...known].filter(name => !served.includes(name))
   for (const name of served.filter(one => !known.has(one))) {
-    const lacks = `the runtime has no activity '${name}' on queue '${queue}'`
+    const problem = `the runtime has no activity '${name}' on queue '${queue}'`
     const meant = nearMiss(
       name,
       unserved.filter(other => withoutVersion(other) !== withoutVersion(name)),
     )
     if (meant !== undefined)
-      throw new SetupError('InvalidDefinition', `createWorker: ${lacks}: did you mean '${meant}'?`, {
+      throw new SetupError('InvalidDefinition', `createWorker: ${problem}: did you mean '${meant}'?`, {
         queue,
         activity: name,
         meant,
       })
     logger.warn(
       { queue, activity: name },
-      `${lacks}, so this worker gets no work for it: ${expectedOneOf(name, known)}`,
+      `${problem}, so this worker gets no work for it: ${expectedOneOf(name, known)}`,
     )
   }
 }

@@ -32,7 +32,7 @@ export interface Binding {
 
 /** Makes an instance from its record. Runs no user code. */
 export function revive(record: ActorRecord, binding: Binding): ActorInstance {
-  return { record, state: binding.logic.decode(record.state), binding, weight: weightOf(record) }
+  return { record, state: binding.logic.decode(record.state), binding, weight: recordBytesOf(record) }
 }
 
 /** The state of an instance that user code has seen and the step keeps; decoded again if it was changed in place. */
@@ -61,7 +61,7 @@ export function snapshotOf({ record, state, binding }: ActorInstance): ActorSnap
 }
 
 /** Bytes of the record's fields that may be large: state, timers, invocations and held commands. */
-export function weightOf(
+export function recordBytesOf(
   record: Pick<ActorRecord, 'state' | 'timers' | 'invocations' | 'quarantine' | 'successor'>,
 ): number {
   const { state, timers, invocations, quarantine, successor } = record

@@ -1,6 +1,4 @@
-/**
- * Types for the input and the result of applying a command.
- */
+/** Types for the input and the result of applying a command. */
 
 import type { PerdureError, TracedErrorValue } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
@@ -45,7 +43,7 @@ export interface Applied {
   readonly published: readonly PublishedEvent[]
   readonly acts: readonly Act[]
   /** Bytes of all that the step sends and publishes. */
-  readonly leavingBytes: number
+  readonly outgoingBytes: number
   /** Commands that were held in quarantine, to be applied before any other command. */
   readonly released: readonly Command[]
   readonly deadLetter?: DeadLetter

@@ -27,7 +27,7 @@ import { isReservedType, runDeterministically } from '../../../machines/index.js
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, sendResult } from './apply-effects.js'
-import { applyOperation, concerns } from './apply-operation.js'
+import { affects, applyOperation } from './apply-operation.js'
 import { applyResult, awaits } from './apply-result.js'
 import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
@@ -84,7 +84,7 @@ function complete(draft: Draft, deps: StepDeps): void {
       deps.limits.pendingCommandsMax,
       draft.address,
     )
-  if (draft.sends.length > 0 && draft.leavingBytes > deps.sendsBytesMax)
+  if (draft.sends.length > 0 && draft.outgoingBytes > deps.sendsBytesMax)
     throw new OverloadedError(
       'the queue of commands sent by actors (bytes)',
       deps.limits.pendingBytesMax,
@@ -240,7 +240,7 @@ function isCurrent(instance: ActorInstance, command: Command, { isReplay }: Step
     const isSet = status === 'active' && timers.some(one => one.number === command.timer)
     return isSet && (isReplay === true || isOwnTimer(instance.record, command))
   }
-  if (command.kind === 'operator') return concerns(instance, command.order)
+  if (command.kind === 'operator') return affects(instance, command.order)
   if (command.kind === 'message' && command.instance !== undefined)
     return isInstance(instance.record, command.instance)
   return true
@@ -329,7 +329,7 @@ function applied(
     sends: draft.sends,
     published: draft.published,
     acts: draft.acts,
-    leavingBytes: draft.leavingBytes,
+    outgoingBytes: draft.outgoingBytes,
     released: draft.released,
     endedIn,
     failedAttempt: draft.failedAttempt,

@@ -29,21 +29,21 @@ export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
     throw new Error(
       `one step has ${effects.length} effects, at most ${draft.limits.stepEffectsMax} are allowed`,
     )
-  const place = placeOfStep(draft, effects)
+  const sortKey = sortKeyOfStep(draft, effects)
   for (const [index, effect] of effects.entries()) {
     // XState starts the children of a new actor before it executes any other action.
     const turn = draft.isStartEntry && effect.type === 'spawn' ? index - effects.length : index
-    applyEffect(draft, effect, place && [...place, turn])
+    applyEffect(draft, effect, sortKey && [...sortKey, turn])
   }
   if (draft.status !== 'active') release(draft)
   reportOutcome(draft)
 }
 
 /**
- * The ordering key (actors/model/sort-key.ts) of the step. Undefined when its effects need none: neither this step nor the
+ * The sort key (actors/model/sort-key.ts) of the step. Undefined when its effects need none: neither this step nor the
  * parent's step that caused it starts a child, or sends to one, before it sets a timer.
  */
-function placeOfStep(draft: Draft, effects: readonly Effect[]): TimerSortKey | undefined {
+function sortKeyOfStep(draft: Draft, effects: readonly Effect[]): TimerSortKey | undefined {
   const { place, address } = draft
   if (place !== undefined || effects.length < 2) return place
   const sent = effects.findIndex(
@@ -55,7 +55,7 @@ function placeOfStep(draft: Draft, effects: readonly Effect[]): TimerSortKey | u
   return draft.mayUse(3) ? [draft.position] : undefined
 }
 
-/** @param place ordering key of the effect, if the position of the entry does not suffice */
+/** @param place sort key of the effect, if the position of the entry does not suffice */
 function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefined): void {
   switch (effect.type) {
     case 'invoke':
@@ -63,7 +63,7 @@ function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefin
     case 'spawn':
       return spawn(draft, effect, place)
     case 'stop':
-      return effect.isAwaited === true ? askToEnd(draft, effect.id) : stop(draft, effect.id)
+      return effect.isAwaited === true ? requestStop(draft, effect.id) : stop(draft, effect.id)
     case 'timer':
       return setTimer(draft, effect, place)
     case 'cancel':
@@ -72,12 +72,12 @@ function applyEffect(draft: Draft, effect: Effect, place: TimerSortKey | undefin
       return sendEvent(
         draft,
         effect.to,
-        draft.leaving('an event it sends', effect.event) as ActorEvent,
+        draft.outgoing('an event it sends', effect.event) as ActorEvent,
         effect.instance,
         effect.to.startsWith(`${draft.address}/`) ? place : undefined,
       )
     case 'publish':
-      return draft.publish(draft.leaving('an event it emits', effect.event) as ActorEvent)
+      return draft.publish(draft.outgoing('an event it emits', effect.event) as ActorEvent)
     case 'act':
       return draft.act({ address: draft.address, name: effect.name, run: effect.run })
     case 'log':
@@ -105,7 +105,7 @@ export function sendEvent(
   draft.send(message)
 }
 
-/** @param at time of the outcome; absent for the answer to an ask, since the asking actor has a time of its own */
+/** @param at time of the outcome; absent for the reply to an ask, since the asking actor has a time of its own */
 export function sendResult(draft: Draft, token: InvocationToken, outcome: Outcome, at?: number): void {
   draft.send({
     kind: 'result',
@@ -243,7 +243,7 @@ function spawn(
   sendOperation(draft, id, {
     type: 'spawn',
     srcs,
-    input: draft.leaving(`the input of '${id}'`, input),
+    input: draft.outgoing(`the input of '${id}'`, input),
     version: draft.version,
     token: draft.token(id, epoch, 0, 1),
     syncSnapshot,
@@ -282,7 +282,7 @@ function sendStop(draft: Draft, { id, epoch }: Child, cleansUp: boolean): void {
   )
 }
 
-function askToEnd(draft: Draft, id: string): void {
+function requestStop(draft: Draft, id: string): void {
   const child = draft.children.get(id)
   if (child !== undefined) return sendStop(draft, child, true)
   cancelStarted(draft, id)
@@ -327,7 +327,7 @@ function setTimer(
 
 /** The trace context of the step, stored with timers and invocations for the steps that they cause. */
 function traced(draft: Draft): { readonly trace?: string } {
-  if (draft.trace !== undefined) draft.weigh(draft.trace)
+  if (draft.trace !== undefined) draft.addSize(draft.trace)
   return carried(draft.trace)
 }
 
@@ -352,20 +352,20 @@ export function release(draft: Draft, cleansUp = true): void {
 function reportOutcome(draft: Draft): void {
   const token = draft.child?.token ?? draft.link
   if (token === undefined) return
-  const seen = draft.binding.logic.snapshot(draft.state)
+  const snapshot = draft.binding.logic.snapshot(draft.state)
   const report = (outcome: Outcome) => sendResult(draft, token, outcome, draft.at)
-  if (draft.status === 'done') report({ status: 'done', output: draft.stored('its output', seen.output) })
+  if (draft.status === 'done') report({ status: 'done', output: draft.stored('its output', snapshot.output) })
   else if (draft.status === 'error') {
     const isOfCleanUp = draft.binding.logic.isCancelled?.(draft.state) === true && draft.mayUse(5)
     report({
       status: 'error',
-      error: toErrorValue(seen.error),
+      error: toErrorValue(snapshot.error),
       retry: false,
       ...(isOfCleanUp && { isOfCleanUp }),
     })
   } else if (draft.status === 'stopped') reportTerminated(draft, 'it was cancelled')
   else if (draft.child?.syncSnapshot === true)
-    report({ status: 'snapshot', snapshot: draft.stored('its snapshot', plainSnapshot(seen)) })
+    report({ status: 'snapshot', snapshot: draft.stored('its snapshot', plainSnapshot(snapshot)) })
 }
 
 /** An actor that was terminated or stopped is reported as an error to the actor that waits for it. */
@@ -379,9 +379,9 @@ export function reportTerminated(
   sendResult(draft, token, { status: 'error', error, retry: false })
 }
 
-function plainSnapshot(seen: ReturnType<Draft['binding']['logic']['snapshot']>) {
-  const { value, context, status, output, error } = seen
-  return { value, context, status, output, error, tags: [...seen.tags] }
+function plainSnapshot(snapshot: ReturnType<Draft['binding']['logic']['snapshot']>) {
+  const { value, context, status, output, error } = snapshot
+  return { value, context, status, output, error, tags: [...snapshot.tags] }
 }
 
 /** The source of an invocation's tasks: the source itself, or that of each item for an `each`. */

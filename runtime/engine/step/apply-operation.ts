@@ -26,12 +26,12 @@ import { type Draft, replaceTask } from './draft.js'
 import { applyClaim, applyExternalAttempt, isClaimable } from './external-attempts.js'
 import { successorToken } from './held-commands.js'
 import { addWatcher, startLinked } from './linked-actors.js'
-import { afterLosses, isSuspect, lostTask, markTried, OUTCOME_UNKNOWN } from './lost-attempts.js'
+import { afterLosses, isSuspect, lostTask, markInTrial, OUTCOME_UNKNOWN } from './lost-attempts.js'
 
 type AttemptRequest = Extract<Operation, { type: 'attempt' }>
 
-/** Whether the order would change the actor; if not, it is dropped. */
-export function concerns(instance: ActorInstance, order: Operation): boolean {
+/** Whether the operation would change the actor; if not, it is dropped. */
+export function affects(instance: ActorInstance, order: Operation): boolean {
   if (instance.record.status !== 'active') return false
   if (order.type === 'stop')
     return [instance.record.child?.token, successorToken(instance.record)].some(
@@ -59,7 +59,7 @@ export function concerns(instance: ActorInstance, order: Operation): boolean {
   if (order.type === 'gone') return hasTask(instance, task => isSame(task.away, order.at))
   if (order.type === 'quarantine') return instance.record.quarantine === undefined
   if (order.type === 'release') return instance.record.quarantine !== undefined
-  // Orders about dead letters are executed by the batch: dead letters are not part of the actor.
+  // Operations on dead letters are executed by the batch: dead letters are not part of the actor.
   return !isDeadLetterOperation(order)
 }
 
@@ -86,7 +86,7 @@ function isSame(one: MemberSession | undefined, other: MemberSession): boolean {
   return one !== undefined && one.member === other.member && one.life === other.life
 }
 
-const FROM_OUTSIDE: ReadonlySet<Operation['type']> = new Set([
+const EXTERNAL_OPERATIONS: ReadonlySet<Operation['type']> = new Set([
   'reset',
   'fork',
   'upgrade',
@@ -96,9 +96,9 @@ const FROM_OUTSIDE: ReadonlySet<Operation['type']> = new Set([
   'retry',
 ])
 
-/** Whether the command is an order that an operator gives to an actor. */
+/** Whether the command is an operation that an operator requests. */
 export function isExternalOperation(command: Command): boolean {
-  return command.kind === 'operator' && FROM_OUTSIDE.has(command.order.type)
+  return command.kind === 'operator' && EXTERNAL_OPERATIONS.has(command.order.type)
 }
 
 function canBegin(task: Task | undefined, { begunWith }: AttemptRequest): boolean {
@@ -162,7 +162,7 @@ function beginAttempt(draft: Draft, { token, begunWith }: AttemptRequest): void 
   if (of?.kind === 'start') return startLinked(draft, invocation, token.task, of)
   const { dueAt: _, ...task } = invocation.tasks[token.task]!
   let begun: Task = { ...task, state: of?.kind === 'activity' && of.policy.once ? 'started' : 'ready' }
-  if (isSuspect(task)) begun = markTried(task, begunWith)
+  if (isSuspect(task)) begun = markInTrial(task, begunWith)
   else if (task.state === 'waiting' && of !== undefined && startState(of, draft) === 'offered')
     begun = { ...task, state: 'offered', dueAt: draft.at }
   replaceTask(draft, invocation, token.task, begun)
@@ -181,7 +181,7 @@ function returnToOwner({ away: _, ...task }: Task): Task {
 }
 
 /**
- * Sends the order to all children, since a tree of actors is quarantined and released as a whole. The order is queued
+ * Sends the operation to all children, since a tree of actors is quarantined and released as a whole. It is queued
  * with the other commands to a child, so that it does not reach a child started later.
  */
 function sendToChildren(draft: Draft, order: Operation): void {

@@ -13,7 +13,7 @@ import { endingIn } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import { beginTask, startState, taskSource } from './apply-effects.js'
 import { type Draft, replaceTask } from './draft.js'
-import { withoutDeaths } from './lost-attempts.js'
+import { withoutCrashCount } from './lost-attempts.js'
 
 /** What follows from a result: a stimulus for the actor's logic, or only a change in the record. */
 export type ResultMeaning = { readonly stimulus: Stimulus } | 'bookkeeping'
@@ -99,7 +99,7 @@ function retry(
 ): boolean {
   const of = taskSource(source)
   if (of?.kind !== 'activity') return false
-  const { away: _, endsAt: __, lease: ___, ...task } = withoutDeaths(invocation.tasks[index]!)
+  const { away: _, endsAt: __, lease: ___, ...task } = withoutCrashCount(invocation.tasks[index]!)
   if (task.attempt >= of.policy.attempts || isFinal(of.policy, failure.error)) return false
   const { retryAfterMs = 0 } = failure
   const key = `${draft.address}.${draft.incarnation}.${invocation.epoch}.${index}`
@@ -140,7 +140,7 @@ function applyItem(
             state: 'done',
             output: (outcome as { output: unknown }).output,
           }
-    draft.weigh(done)
+    draft.addSize(done)
     now = replaceTask(draft, invocation, index, done)
     const next = now.tasks.findIndex(one => one.state === 'queued')
     if (next !== -1) {
@@ -177,7 +177,7 @@ export function parkResult(draft: Draft, token: InvocationToken): void {
  * together are retried at different times.
  */
 export function backoffMs(policy: ActivityPolicy, invocation: string, attempt: number): number {
-  const whole = Math.min(policy.maxMs, policy.initialMs * policy.factor ** (attempt - 1))
+  const boundedMs = Math.min(policy.maxMs, policy.initialMs * policy.factor ** (attempt - 1))
   const hash = createHash('sha1').update(`${invocation}.${attempt}`).digest().readUInt32BE(0)
-  return Math.round(whole * (0.5 + hash / 2 ** 33))
+  return Math.round(boundedMs * (0.5 + hash / 2 ** 33))
 }

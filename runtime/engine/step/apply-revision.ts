@@ -38,7 +38,7 @@ interface Revised {
   readonly recorded: RevisionCommand
 }
 
-/** Undefined for the upgrade of an actor that has that version already. @throws whatever refuses the order */
+/** Undefined for the upgrade of an actor that has that version already. @throws the error that refuses the operation */
 export function revise(
   before: ActorInstance | undefined,
   command: RevisionCommand,
@@ -139,7 +139,7 @@ function upgrade(
   const { state, invocations, timers, effects } = migration.resume(copyKnown(migrated), old, context)
   const { stateBytesMax } = step.limits
   if (state.length > stateBytesMax) throw new TooLargeError(actorId, 'its state', state.length, stateBytesMax)
-  draft.weigh(state)
+  draft.addSize(state)
   draft.bytes = state
   draft.state = binding.logic.decode(state)
   draft.invocations = invocations
@@ -205,7 +205,7 @@ function restore(
     rerun(draft, { ...relocate(one), epoch })
     return []
   })
-  draft.weigh([draft.timers, draft.invocations])
+  draft.addSize([draft.timers, draft.invocations])
   applyEffects(draft, spawns)
   return draft
 }

@@ -49,7 +49,7 @@ export function nameOf({ actor, incarnation, epoch, task, attempt }: InvocationT
   return `${actor}:${incarnation}.${epoch}.${task}.${attempt}`
 }
 
-export function orderOf(order: AttemptReport, trace: string | undefined): OperatorCommand {
+export function reportCommand(order: AttemptReport, trace: string | undefined): OperatorCommand {
   const { type, token } = order
   const what = type === 'attempt' ? 'begin' : type
   return {
@@ -75,13 +75,13 @@ export function resultOf(
 }
 
 /** Begins a suspect in a group with that many others; without the number, clears it of suspicion. */
-export function trialOf({ token, trace }: Suspect, begunWith?: number): OperatorCommand {
+export function trialCommand({ token, trace }: Suspect, begunWith?: number): OperatorCommand {
   const order = { type: 'attempt', token, ...(begunWith !== undefined && { begunWith }) } as const
-  return orderOf(order, trace)
+  return reportCommand(order, trace)
 }
 
-/** Order that these attempts of an actor continue on that member, and its other attempts do not. */
-export function awayAt(
+/** Records that these attempts of an actor continue on that member, and that its other attempts do not. */
+export function detachCommand(
   target: Address,
   at: MemberSession,
   running: readonly InvocationToken[],
@@ -91,10 +91,10 @@ export function awayAt(
 }
 
 /**
- * Order that the actor's attempts on that member have ended with unknown outcome. @param isInOrder whether the member
- * stopped orderly
+ * Records that the actor's attempts on that member have ended with an unknown outcome.
+ * @param isInOrder whether the member shut down gracefully
  */
-export function goneFrom(target: Address, at: MemberSession, isInOrder = false): OperatorCommand {
+export function memberGoneCommand(target: Address, at: MemberSession, isInOrder = false): OperatorCommand {
   const commandId = `${target}.gone.${at.member}.${at.life}`
   const order = { type: 'gone', at, ...(isInOrder && { isInOrder }) } as const
   return { kind: 'operator', commandId, sender: target, target, order }
@@ -105,5 +105,5 @@ export function idempotencyKeyOf(token: InvocationToken): string {
   return `${token.actor}:${token.incarnation}.${token.epoch}.${token.task}`
 }
 
-/** Whose attempts a scan of the records is for. */
+/** Which attempts a scan of the records looks for. */
 export type PoolKind = 'users' | 'builtIn'

@@ -15,7 +15,7 @@ export function carried(trace: string | undefined): Carried {
 }
 
 /** The command with its trace context replaced. */
-export function carrying(command: Command, carried: string | undefined): Command {
+export function withTrace(command: Command, carried: string | undefined): Command {
   const { trace: _, ...rest } = command
   return carried === undefined ? rest : { ...rest, trace: carried }
 }

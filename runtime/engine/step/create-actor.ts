@@ -66,12 +66,12 @@ export function rootCreation(
   // The message was for an earlier instance, and no sender waits for it.
   if (command.kind === 'message' && command.instance !== undefined) return { kind: 'dropped' }
   if (command.kind === 'message' || isExternalOperation(command))
-    return { kind: 'refused', error: notBorn(command.target) }
+    return { kind: 'refused', error: notFound(command.target) }
   return { kind: 'dropped' }
 }
 
 /** Without a stack, which costs as much as a step: every actor that is created by its first message comes this way. */
-function notBorn(address: string): NotStartedError {
+function notFound(address: string): NotStartedError {
   const { stackTraceLimit } = Error
   // An assignment would throw under `--frozen-intrinsics`.
   Reflect.set(Error, 'stackTraceLimit', 0)

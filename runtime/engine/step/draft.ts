@@ -26,7 +26,7 @@ import type {
 import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { defined } from '../../../actors/util/defined.js'
 import { runDeterministically, seedWithActor } from '../../../machines/index.js'
-import { type ActorInstance, type Binding, keptState, weightOf } from './actor-instance.js'
+import { type ActorInstance, type Binding, keptState, recordBytesOf } from './actor-instance.js'
 
 /** A custom action, to be run once after the commit. */
 export interface Act {
@@ -86,14 +86,14 @@ export class Draft implements FormatGate {
   sends: readonly Command[] = NONE
   published: readonly PublishedEvent[] = NONE
   acts: readonly Act[] = NONE
-  /** Ordering key of the command, when the parent's step set timers after sending it (actors/model/sort-key.ts). */
+  /** Sort key of the command, when the parent's step set timers after sending it (actors/model/sort-key.ts). */
   place: TimerSortKey | undefined
   handled = true
   /** What the logic reports as thrown when it ends in an error. */
   thrown: unknown
   /** Set when the command is a failed attempt of an activity. */
   failedAttempt: FailedAttempt | undefined
-  leavingBytes = 0
+  outgoingBytes = 0
   readonly #format: number
   #formatUsed = FIRST_FORMAT
   readonly #recordedPatches: readonly string[] | undefined
@@ -252,23 +252,23 @@ export class Draft implements FormatGate {
    * As `stored`, for a value that is sent or published. @throws TooLargeError also when all such values of the step
    * exceed their limit
    */
-  leaving(what: string, value: unknown): unknown {
+  outgoing(what: string, value: unknown): unknown {
     const { stepSendsBytesMax } = this.limits
     const before = this.#weight
     const stored = this.stored(what, value)
-    this.leavingBytes += this.#weight - before
-    if (this.leavingBytes > stepSendsBytesMax)
+    this.outgoingBytes += this.#weight - before
+    if (this.outgoingBytes > stepSendsBytesMax)
       throw new TooLargeError(
         this.address,
         'all that one step sends and emits',
-        this.leavingBytes,
+        this.outgoingBytes,
         stepSendsBytesMax,
       )
     return stored
   }
 
   /** Adds the size of a value that the record will hold. */
-  weigh(value: unknown): void {
+  addSize(value: unknown): void {
     this.#weight += encodedLength(value)
   }
 
@@ -277,7 +277,7 @@ export class Draft implements FormatGate {
     const { recordBytesMax } = this.limits
     if (this.#weight <= recordBytesMax) return
     const { bytes: state, timers, invocations, quarantine, successor } = this
-    this.#weight = weightOf({
+    this.#weight = recordBytesOf({
       state,
       timers,
       invocations,

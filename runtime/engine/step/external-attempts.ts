@@ -9,7 +9,7 @@ import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import { taskSource } from './apply-effects.js'
 import { type Draft, replaceTask } from './draft.js'
-import { OUTCOME_UNKNOWN, withoutDeaths } from './lost-attempts.js'
+import { OUTCOME_UNKNOWN, withoutCrashCount } from './lost-attempts.js'
 
 type ExternalAttemptOperation = Extract<Operation, { type: 'handOff' | 'beat' }>
 type ClaimOperation = Extract<Operation, { type: 'claim' | 'unclaim' }>
@@ -38,7 +38,7 @@ function withoutLease({ lease: _, ...task }: Task): Task {
   return task
 }
 
-/** Whether the order applies to the task. A repeated `unclaim` must not end the lease of the next worker. */
+/** Whether the operation applies to the task. A repeated `unclaim` must not end the lease of the next worker. */
 export function isClaimable(task: Task | undefined, order: ClaimOperation): boolean {
   if (order.type === 'claim') return task?.state === 'offered'
   if (order.lease === undefined) return task?.state === 'ready' && task.away === undefined
@@ -74,7 +74,7 @@ function withDeadlines(task: Task, { deadlineAt }: Invocation, policy: ActivityP
   const endsAt = task.endsAt ?? Math.min(at + policy.attemptMs, deadlineAt)
   const silenceMs = heartbeatDueMs(task, policy)
   const dueAt = silenceMs === 0 ? endsAt : Math.min(at + silenceMs, endsAt)
-  const { away: _, ...rest } = withoutDeaths(task)
+  const { away: _, ...rest } = withoutCrashCount(task)
   return { ...rest, state: 'elsewhere', dueAt, endsAt }
 }
 

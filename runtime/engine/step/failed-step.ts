@@ -14,7 +14,7 @@ import { remember } from './recent-commands.js'
 
 /**
  * The state stays as it was, the entry holds the error, and the command becomes a dead letter. A failed timer or
- * result is parked in the record, so that the dead letter can be redriven. An actor that waits for an answer gets the
+ * result is parked in the record, so that the dead letter can be redriven. An actor that waits for a reply gets the
  * error.
  */
 export function failed(
@@ -55,7 +55,7 @@ export function failed(
     sends: draft.sends,
     published: [],
     acts: [],
-    leavingBytes: 0,
+    outgoingBytes: 0,
     released: [],
     deadLetter,
     thrown,

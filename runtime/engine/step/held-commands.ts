@@ -22,8 +22,8 @@ import type { Application, StepDeps } from './application.js'
 import { parkResult } from './apply-result.js'
 import { Draft } from './draft.js'
 
-/** Orders that are applied during quarantine: they end the actor, or only update its record. */
-const APPLIED_ORDERS: ReadonlySet<Operation['type']> = new Set([
+/** Operations that are applied during quarantine: they end the actor, or only update its record. */
+const APPLIED_OPERATIONS: ReadonlySet<Operation['type']> = new Set([
   'release',
   'terminate',
   'stop',
@@ -35,8 +35,8 @@ const APPLIED_ORDERS: ReadonlySet<Operation['type']> = new Set([
   'beat',
   'unclaim',
 ])
-/** Orders that are dropped, since they are issued again after the release. */
-const DROPPED_ORDERS: ReadonlySet<Operation['type']> = new Set(['attempt', 'claim', 'quarantine'])
+/** Operations that are dropped, since they are issued again after the release. */
+const DROPPED_OPERATIONS: ReadonlySet<Operation['type']> = new Set(['attempt', 'claim', 'quarantine'])
 
 /** The result of a command to a quarantined actor; undefined when the command is applied as usual. */
 export function duringQuarantine(
@@ -46,8 +46,8 @@ export function duringQuarantine(
   if (record.quarantine === undefined) return undefined
   if (command.kind === 'timer') return { kind: 'dropped' }
   if (command.kind === 'operator') {
-    if (APPLIED_ORDERS.has(command.order.type) && !runsCleanUp(command.order, binding)) return undefined
-    if (DROPPED_ORDERS.has(command.order.type)) return { kind: 'dropped' }
+    if (APPLIED_OPERATIONS.has(command.order.type) && !runsCleanUp(command.order, binding)) return undefined
+    if (DROPPED_OPERATIONS.has(command.order.type)) return { kind: 'dropped' }
   }
   return { kind: 'refused', error: new QuarantinedError(record.address, record.quarantine.reason) }
 }
@@ -56,8 +56,8 @@ function runsCleanUp(order: Operation, binding: Binding): boolean {
   return order.type === 'stop' && order.cleansUp === true && isCancellable(binding)
 }
 
-/** Whether to hold a refused command. @param expectsReply whether a sender waits for the answer. */
-export function isToHold(
+/** Whether to hold a refused command. @param expectsReply whether a sender waits for the reply. */
+export function shouldHold(
   { record }: ActorInstance,
   command: Command,
   expectsReply: boolean,
@@ -78,7 +78,7 @@ export function hold(before: ActorInstance, command: Command, at: number, deps: 
   const { quarantine, successor = [] } = before.record
   if (isForSuccessor(before.record, command) && draft.mayUse(5)) draft.successor = [...successor, kept]
   else draft.quarantine = { ...quarantine!, held: [...quarantine!.held, kept] }
-  draft.weigh(kept)
+  draft.addSize(kept)
   // The result is now stored in the record, so the attempt must not run again.
   if (command.kind === 'result') parkResult(draft, command.token)
   draft.assertFits()
@@ -90,7 +90,7 @@ export function hold(before: ActorInstance, command: Command, at: number, deps: 
     sends: [],
     published: [],
     acts: [],
-    leavingBytes: 0,
+    outgoingBytes: 0,
     released: [],
   }
 }

@@ -115,7 +115,7 @@ export function cancelLinked(draft: Draft, { id, epoch, tasks }: Invocation): vo
   }
 }
 
-/** The tasks of a cancelled `each`: all are done, except those whose actors were asked to end. Empty if there are no such. */
+/** The tasks of a cancelled `each`: all are done, except those whose actors were asked to end. Empty if there is none. */
 export function awaitedTasks({ tasks }: Invocation): readonly Task[] {
   const isAwaited = ({ state, input }: Task) => state === 'linked' && !(input as LinkedActor).isAbandoned
   if (!tasks.some(isAwaited)) return []

@@ -25,16 +25,16 @@ export const OUTCOME_UNKNOWN: ErrorValue = {
 
 /**
  * An attempt that was running when this many processes in a row ended is suspected of ending them. A lower number
- * would delay thousands of innocent attempts.
+ * would delay thousands of harmless attempts.
  */
-export const SUSPECT_DEATHS = 3
+export const SUSPECT_CRASHES = 3
 
 /**
- * Whether the attempt begins by an order of its own, so that the record tells whether it was running when a process
+ * Whether the attempt is started by an operation of its own, so that the record tells whether it was running when a process
  * ended.
  */
 export function isSuspect({ deaths = 0 }: Task): boolean {
-  return deaths >= SUSPECT_DEATHS
+  return deaths >= SUSPECT_CRASHES
 }
 
 /**
@@ -66,14 +66,14 @@ export function lostTask({ away: _, ...task }: Task, policy: ActivityPolicy, for
 }
 
 /** Removes the count of ended processes, since this attempt did not end one. */
-export function withoutDeaths({ deaths: _, begunWith: __, ...task }: Task): Task {
+export function withoutCrashCount({ deaths: _, begunWith: __, ...task }: Task): Task {
   return task
 }
 
 /** Marks a suspect as started in a group of `begunWith`; without that number, clears it after it ran long enough. */
-export function markTried(task: Task, begunWith: number | undefined): Task {
+export function markInTrial(task: Task, begunWith: number | undefined): Task {
   return begunWith === undefined
-    ? { ...withoutDeaths(task), state: 'ready', deaths: SUSPECT_DEATHS - 1 }
+    ? { ...withoutCrashCount(task), state: 'ready', deaths: SUSPECT_CRASHES - 1 }
     : { ...task, state: 'started', begunWith }
 }
 

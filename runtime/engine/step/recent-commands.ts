@@ -27,11 +27,11 @@ export function remember(draft: Draft, command: Command, error: ErrorValue | und
   const isAgain = command.redriven !== undefined || command.kind === 'result'
   const others = isAgain ? draft.recent.filter(one => one.commandId !== command.commandId) : draft.recent
   const since = draft.at - recentCommandAgeMsMax
-  let gone = Math.max(0, others.length + 1 - recentCommandsMax)
-  while (gone < others.length && others[gone]!.at < since) gone++
-  const young = others.slice(gone)
-  young.push(recentOf(draft, command, error))
-  draft.recent = young
+  let expired = Math.max(0, others.length + 1 - recentCommandsMax)
+  while (expired < others.length && others[expired]!.at < since) expired++
+  const kept = others.slice(expired)
+  kept.push(recentOf(draft, command, error))
+  draft.recent = kept
 }
 
 function recentOf(draft: Draft, command: Command, error: ErrorValue | undefined): RecentCommand {

@@ -17,7 +17,7 @@ import { type StateNames, stateNames } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 
 /** The snapshot fields that a condition reads. Some logics have no `value` or `tags`. */
-type Judged = Partial<Pick<ActorSnapshot, 'value' | 'tags'>> & Pick<ActorSnapshot, 'status'>
+type ConditionFields = Partial<Pick<ActorSnapshot, 'value' | 'tags'>> & Pick<ActorSnapshot, 'status'>
 
 /** The source of valid state names. Actors on older versions may have other states. */
 export type Versioned = Pick<Behavior, 'version' | 'kind' | 'logic'> & {
@@ -25,7 +25,7 @@ export type Versioned = Pick<Behavior, 'version' | 'kind' | 'logic'> & {
 }
 
 /** A state that may be the actor's last. */
-type Last = Pick<Judged, 'status' | 'value'> & {
+type Last = Pick<ConditionFields, 'status' | 'value'> & {
   readonly version: string
   readonly seq: number
   /** The error that ended the actor, if any. */
@@ -34,12 +34,12 @@ type Last = Pick<Judged, 'status' | 'value'> & {
   readonly failure?: ErrorValue | undefined
 }
 
-const NAMES_SHOWN_MAX = 8
+const LISTED_NAMES_MAX = 8
 const ENDED = { done: 'it has ended', stopped: 'it was terminated' } as const
 const NO_STATES: Pick<StateNames, 'paths' | 'tags'> = { paths: new Set(), tags: new Set() }
 
 /** @throws InvalidEventError for a malformed condition. */
-export function matchesUntil(actor: Address, until: string): (snapshot: Judged) => boolean {
+export function matchesUntil(actor: Address, until: string): (snapshot: ConditionFields) => boolean {
   if (typeof until !== 'string' || until === '' || until === '#')
     throw new InvalidEventError(
       actor,
@@ -55,7 +55,7 @@ export function matchesUntil(actor: Address, until: string): (snapshot: Judged) 
 export function assertKnownState(actor: Address, until: string, of: Versioned): void {
   const versions = [of, ...of.previous]
   if (versions.some(one => mayHave(one, until))) return
-  throw new InvalidEventError(actor, `'until' as ${shownNames(until, versions)}`, `'${until}'`)
+  throw new InvalidEventError(actor, `'until' as ${listStateNames(until, versions)}`, `'${until}'`)
 }
 
 /** The source of a child's state names, which only its shard knows. */
@@ -69,7 +69,7 @@ export function versionedChild({ record, binding }: ActorInstance): Versioned {
  * @param of the actor's definition, if available
  * @param commandId the command that came with the wait, which has been applied
  */
-export function neverAfter(
+export function unreachableError(
   actor: Address,
   until: string | undefined,
   { status, value, version, seq, error, failure }: Last,
@@ -83,7 +83,7 @@ export function neverAfter(
   if (until === undefined || of === undefined) return undefined
   const own = of.version === version ? of : of.previous.find(one => one.version === version)
   if (own === undefined || mayHave(own, until)) return undefined
-  return never(`it runs version '${version}', which has ${shownNames(until, [own])}`)
+  return never(`it runs version '${version}', which has ${listStateNames(until, [own])}`)
 }
 
 function inState(value: unknown): string {
@@ -105,18 +105,18 @@ function namesOf({ kind, logic }: Versioned): Pick<StateNames, 'paths' | 'tags'>
 }
 
 /** Lists the names most similar to `until` first. */
-function shownNames(until: string, versions: readonly Versioned[]): string {
+function listStateNames(until: string, versions: readonly Versioned[]): string {
   const all = new Set<string>()
   for (const { paths, tags } of versions.flatMap(one => namesOf(one) ?? [])) {
     for (const path of paths) all.add(path)
     for (const tag of tags) all.add(`#${tag}`)
   }
   all.add('done')
-  const shown = nearestFirst(until, all)
-    .slice(0, NAMES_SHOWN_MAX)
+  const listed = nearestFirst(until, all)
+    .slice(0, LISTED_NAMES_MAX)
     .map(name => `'${name}'`)
-  const more = all.size - shown.length
-  const [only] = shown
+  const more = all.size - listed.length
+  const [only] = listed
   if (all.size === 1) return `${only}: it has no states`
-  return `one of ${shown.join(', ')}${more === 0 ? '' : ` or ${more} others`}`
+  return `one of ${listed.join(', ')}${more === 0 ? '' : ` or ${more} others`}`
 }

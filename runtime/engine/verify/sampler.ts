@@ -2,8 +2,8 @@
  * Verification in production: periodically replays one recently committed actor from a persisted snapshot, and compares
  * the result with what was committed.
  *
- * It works in slices of a few entries, within a bounded share of the time. It writes nothing itself: a difference is
- * logged, and optionally leads to a quarantine order.
+ * It works in slices of a few entries, within a bounded fraction of the time. It writes nothing itself: a difference is
+ * logged, and optionally leads to a quarantine of the actor.
  *
  * Invariants: sampling is deterministic, so a run is reproducible. An actor whose version is not registered is skipped.
  */
@@ -15,7 +15,7 @@ import type { Commit } from '../../../actors/model/commit.js'
 import type { Difference } from '../shared/observer.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
-import { Refold } from './verify.js'
+import { VerifyingReplay } from './verify.js'
 
 /** Entries of one actor that a sample verifies. */
 const SAMPLE_ENTRIES_MAX = 512
@@ -66,38 +66,38 @@ export class Sampler {
     const address = this.#picked
     this.#picked = undefined
     this.#commits = 0
-    const run = { ms: 0, refold: undefined as Refold | undefined }
+    const run = { ms: 0, replay: undefined as VerifyingReplay | undefined }
     if (address === undefined) return this.#pause(0)
     this.#timed(run, () => {
-      run.refold = this.#refoldOf(address)
-      return run.refold !== undefined
+      run.replay = this.#replayOf(address)
+      return run.replay !== undefined
     })
-    if (run.refold === undefined) this.#pause(run.ms)
-    else this.#slice(address, run.refold, run)
+    if (run.replay === undefined) this.#pause(run.ms)
+    else this.#slice(address, run.replay, run)
   }
 
   /** Replays a few entries, then yields. */
-  #slice(address: Address, refold: Refold, run: { ms: number }): void {
+  #slice(address: Address, replay: VerifyingReplay, run: { ms: number }): void {
     if (this.#isOver) return
     const { journal, limits, clock } = this.#deps
     const hasMore = this.#timed(run, () => {
-      if (refold.entries >= SAMPLE_ENTRIES_MAX) return this.#ended(address, refold, undefined)
+      if (replay.entries >= SAMPLE_ENTRIES_MAX) return this.#ended(address, replay, undefined)
       // Since the last slice its history may have been pruned, or the actor removed.
-      const { record } = refold
+      const { record } = replay
       if (
         record &&
-        refold.entries > 0 &&
+        replay.entries > 0 &&
         journal.entries(address, record.seq - 1, 1)[0]?.position !== record.position
       )
-        return this.#ended(address, refold, undefined)
-      const entries = journal.entries(address, refold.seq, limits.readShareEntriesMax)
+        return this.#ended(address, replay, undefined)
+      const entries = journal.entries(address, replay.seq, limits.readShareEntriesMax)
       for (const entry of entries) {
-        const difference = refold.take(entry)
-        if (difference !== undefined) return this.#ended(address, refold, difference)
+        const difference = replay.take(entry)
+        if (difference !== undefined) return this.#ended(address, replay, difference)
       }
-      return entries.length > 0 || this.#ended(address, refold, refold.end())
+      return entries.length > 0 || this.#ended(address, replay, replay.end())
     })
-    if (hasMore) clock.soon(() => this.#slice(address, refold, run))
+    if (hasMore) clock.soon(() => this.#slice(address, replay, run))
     else this.#pause(run.ms)
   }
 
@@ -117,8 +117,8 @@ export class Sampler {
 
   #pause(ms: number): void {
     const { limits, clock } = this.#deps
-    const shareMs = Math.min((ms * 100) / limits.verifyPercentMax, limits.verifyRestMsMax)
-    this.#pauseMs = Math.max(limits.verifyEveryMs, shareMs) * this.#hosts
+    const restMs = Math.min((ms * 100) / limits.verifyPercentMax, limits.verifyRestMsMax)
+    this.#pauseMs = Math.max(limits.verifyEveryMs, restMs) * this.#hosts
     this.#cancel =
       this.#picked === undefined || this.#isOver ? undefined : clock.after(this.#pauseMs, () => this.#begin())
   }
@@ -131,7 +131,7 @@ export class Sampler {
    * Starts from the second newest snapshot, or the first entry. Undefined if the actor was deleted or its version is
    * not registered.
    */
-  #refoldOf(address: Address): Refold | undefined {
+  #replayOf(address: Address): VerifyingReplay | undefined {
     const { journal, bindings, limits } = this.#deps
     const stored = journal.read(address)
     if (stored === undefined || !bindings.hasVersion(idOf(address).type, stored.record.version))
@@ -143,11 +143,11 @@ export class Sampler {
     if (base !== undefined && !bindings.hasVersion(idOf(address).type, base.version)) return undefined
     // Without a snapshot, the replay starts at the first retained entry.
     const instance: ActorInstance | undefined = base && revive(base, bindings.of(base))
-    return new Refold(address, instance, { journal, bindings, limits })
+    return new VerifyingReplay(address, instance, { journal, bindings, limits })
   }
 
   /** Reports the result. Returns false to end the replay. */
-  #ended(actor: Address, { entries }: Refold, difference: Difference | undefined): false {
+  #ended(actor: Address, { entries }: VerifyingReplay, difference: Difference | undefined): false {
     const { observer, logger, verify } = this.#deps
     const isNew = difference !== undefined && !this.#reported.has(actor)
     observer?.verified?.(entries, isNew ? difference : undefined)

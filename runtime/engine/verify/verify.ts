@@ -50,25 +50,25 @@ export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limi
   }
 }
 
-type Verified = Pick<Refold, 'entries' | 'digests' | 'effects' | 'effectsCompared'> & {
+type Verified = Pick<VerifyingReplay, 'entries' | 'digests' | 'effects' | 'effectsCompared'> & {
   readonly difference: Difference | undefined
 }
 
 function verifyActor(address: Address, journal: Journal, bindings: Bindings, limits: Limits): Verified {
-  const refold = new Refold(address, undefined, { journal, bindings, limits })
+  const verifier = new VerifyingReplay(address, undefined, { journal, bindings, limits })
   const verified = (difference: Difference | undefined): Verified => {
-    const { entries, digests, effects, effectsCompared } = refold
+    const { entries, digests, effects, effectsCompared } = verifier
     return { entries, digests, effects, effectsCompared, difference }
   }
   for (const entry of entriesOf(journal, address, 0, limits)) {
-    const difference = refold.take(entry)
+    const difference = verifier.take(entry)
     if (difference !== undefined) return verified(difference)
   }
-  return verified(refold.end())
+  return verified(verifier.end())
 }
 
 /** Replays one actor and compares the result of each entry. */
-export class Refold {
+export class VerifyingReplay {
   entries = 0
   digests = 0
   /** Entries that had effects, and those of them with a digest. */
@@ -171,7 +171,7 @@ function recordDifference(
     const stored = journal.read(address)
     if (stored === undefined) return undefined
     if (stored.stale !== undefined) return `its record is damaged: ${stored.stale.reason}`
-    // The journal was created from an image, which omits this actor's history.
+    // The journal was created from a checkpoint, which omits this actor's history.
     if (instance === undefined && stored.record.position < journal.historyFrom) return undefined
     // Pruning keeps the last entry.
     if (instance === undefined)
@@ -201,7 +201,7 @@ function difference(was: JournalEntry, is: JournalEntry): string | undefined {
   if (is.outcome !== was.outcome) return `the outcome is '${is.outcome}' now, and was '${was.outcome}'`
   if (is.seq !== was.seq) return `the entry number is ${is.seq} now, and was ${was.seq}`
   if (digest(is.value) !== digest(was.value))
-    return `it leads to state ${shown(is.value)} now, and led to ${shown(was.value)}`
+    return `it leads to state ${formatState(is.value)} now, and led to ${formatState(was.value)}`
   if (is.digest !== was.digest && was.digest !== undefined) return 'the digest of state and effects differs'
   return undefined
 }
@@ -223,6 +223,6 @@ function hasEffects(
 }
 
 /** An entry has a state value only if it changed. */
-function shown(value: unknown): string {
+function formatState(value: unknown): string {
   return value === undefined ? '(unchanged)' : JSON.stringify(value)
 }

@@ -57,13 +57,13 @@ export function editedVersions(bindings: Bindings, journal: Journal): readonly B
 
 /** In production a version must be given. @throws SetupError */
 export function assertVersioned(bindings: Bindings): void {
-  const nameless = bindings.all.find(one => !one.versioned)
-  if (nameless === undefined) return
+  const unversioned = bindings.all.find(one => !one.versioned)
+  if (unversioned === undefined) return
   throw new SetupError(
     'InvalidDefinition',
-    `${nameless.type} has no version: in production defineActor needs 'version', so that active actors keep the ` +
+    `${unversioned.type} has no version: in production defineActor needs 'version', so that active actors keep the ` +
       'definition they started on when the code changes',
-    { type: nameless.type },
+    { type: unversioned.type },
   )
 }
 

@@ -24,7 +24,7 @@ import {
 } from '../../engine/shared/queues.js'
 import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
 import { currentTask } from '../../engine/step/apply-result.js'
-import { idempotencyKeyOf, orderOf } from '../../engine/step/attempt-commands.js'
+import { idempotencyKeyOf, reportCommand } from '../../engine/step/attempt-commands.js'
 import { heartbeatDueMs } from '../../engine/step/external-attempts.js'
 import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
 import { Coordinator } from './coordinator.js'
@@ -205,7 +205,7 @@ export class ShardQueues implements Queues {
   async #claim(attempt: IndexedAttempt, leaseMs: number | undefined): Promise<LeasedTask | undefined> {
     const { clock, limits, observer } = this.#options
     const { token, trace, since, group } = attempt
-    const command = orderOf({ type: 'claim', token, ...(leaseMs !== undefined && { leaseMs }) }, trace)
+    const command = reportCommand({ type: 'claim', token, ...(leaseMs !== undefined && { leaseMs }) }, trace)
     const outcome = await new Promise<CommandOutcome>(resolve => {
       const settle = (given: CommandOutcome) => {
         if (!isProvisional(given)) resolve(given)

@@ -13,7 +13,7 @@ import { completed, recordHeartbeat } from '../../client/handle/completing.js'
 import type { PollRequest } from '../../engine/shared/queues.js'
 import { currentTask } from '../../engine/step/apply-result.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import type { EmbeddedService, Shard } from '../../shard/shard-service.js'
+import type { Shard, ShardService } from '../../shard/shard-service.js'
 import { POLL_MS_MAX } from './workers.js'
 
 /** Bounds what the coordinator remembers of a poll. */
@@ -21,7 +21,7 @@ const NAME_CHARS_MAX = 1_024
 const NAMES_MAX = 1_000
 
 interface ReportDeps {
-  readonly service: EmbeddedService
+  readonly service: ShardService
   readonly bindings: Bindings
   shard(): Shard
 }

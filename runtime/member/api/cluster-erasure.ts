@@ -26,7 +26,7 @@ import type {
   StreamMarks,
 } from '../../../cluster/index.js'
 import { openDataDirectory } from '../../shard/data-directory.js'
-import { eraseAtRest } from '../../shard/offline-operations.js'
+import { eraseOffline } from '../../shard/offline-operations.js'
 import type { CheckpointKeeper } from '../shards/checkpoint-keeper.js'
 import type { MemberShard } from '../shards/member-shard.js'
 import { hasJournal, type ShardDirectoryDeps, setAside } from '../shards/shard-directory.js'
@@ -161,7 +161,7 @@ export class ClusterErasure {
     await deps.keeper.inTurn(async () => {
       for (const name of readdirSync(deps.path).filter(one => one.startsWith(`shard-${number}.set-aside-`))) {
         const journal = openDataDirectory({ ...deps, path: join(deps.path, name), acceptLoss: true })
-        await eraseAtRest(root, { ...deps, journal }).finally(() => journal.close())
+        await eraseOffline(root, { ...deps, journal }).finally(() => journal.close())
       }
     })
   }

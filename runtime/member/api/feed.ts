@@ -14,7 +14,7 @@ import type { ActorService, CommittedState } from '../../client/handle/service.j
 import { StateFollower } from '../../client/handle/states.js'
 
 export interface FeedDeps {
-  readonly service: ActorService & { seeNow(address: Address): CommittedState | undefined }
+  readonly service: ActorService & { readSync(address: Address): CommittedState | undefined }
   readonly clock: Clock
   /** `changesWaitMs` and `readAheadEntriesMax` end the feed. */
   readonly limits: Limits
@@ -66,7 +66,7 @@ export class Feed {
       () => follower.stop(),
       clock.after(limits.changesWaitMs, () => this.end()),
     )
-    const now = service.seeNow(address)
+    const now = service.readSync(address)
     const lastSeq = now?.seq ?? 0
     let afterSeq = lastSeq
     if (after === undefined) this.#sendState(now)

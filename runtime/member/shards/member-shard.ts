@@ -19,7 +19,7 @@ import { Followers } from '../../engine/shared/followers.js'
 import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
 import { assertFingerprints } from '../../engine/verify/versions.js'
 import { shardFeatures } from '../../features/built-in.js'
-import { EmbeddedService, type Shard } from '../../shard/shard-service.js'
+import { type Shard, ShardService } from '../../shard/shard-service.js'
 import { within } from '../../util/within.js'
 import type { DetachedAttempts } from './detached-attempts.js'
 import { MemberInbox } from './inbox.js'
@@ -149,7 +149,7 @@ export class MemberShard {
   #readTo: LogPosition | undefined
   #epochRead = 0
   #owned: Owned | undefined
-  #service: EmbeddedService | undefined
+  #service: ShardService | undefined
   /** Whether this member has asked the current owner for the shard. */
   isReady = false
 
@@ -159,7 +159,7 @@ export class MemberShard {
   }
 
   /** For requests about its actors, while it is owned here. */
-  get service(): EmbeddedService | undefined {
+  get service(): ShardService | undefined {
     return this.#service
   }
 
@@ -366,7 +366,7 @@ export class MemberShard {
       inboxes.delayed(reason)
     })
     this.#owned = { shard, inboxes, log, copied, epoch, at, stopListening }
-    this.#service = new EmbeddedService({
+    this.#service = new ShardService({
       bindings,
       clock,
       limits,

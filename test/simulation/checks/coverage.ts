@@ -104,7 +104,7 @@ export function* coveredEvents({ durableModel, service }: ShardEvidence): Genera
   }
   for (const { address } of durableModel.records.values()) {
     const [type, , child] = address.split('/')
-    const seen = service.seeNow(address)?.snapshot
+    const seen = service.readSync(address)?.snapshot
     if (child !== undefined || seen === undefined) continue
     if (['transfer', 'job', 'tour', 'excursion'].includes(type!)) yield `${type} ${String(seen.value)}`
     if (type !== 'job') continue

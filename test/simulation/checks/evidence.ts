@@ -5,7 +5,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import type { Bindings } from '../../../runtime/engine/step/bindings.js'
-import type { EmbeddedService } from '../../../runtime/shard/shard-service.js'
+import type { ShardService } from '../../../runtime/shard/shard-service.js'
 import type { Submission } from '../clients.js'
 import type { DurableModel } from '../durable-model.js'
 import type { EffectLedger } from '../world.js'
@@ -13,7 +13,7 @@ import type { EffectLedger } from '../world.js'
 /** A shard, with the model of its durable state. */
 export interface ShardEvidence {
   readonly journal: Journal
-  readonly service: Pick<EmbeddedService, 'seeNow'>
+  readonly service: Pick<ShardService, 'readSync'>
   readonly bindings: Bindings
   readonly durableModel: DurableModel
 }
@@ -42,7 +42,7 @@ export function* actorsOf<Context>({ shards }: Evidence, type: string): Generato
   for (const { journal, service, durableModel } of shards)
     for (const { address } of journal.list({ type, limit: Number.MAX_SAFE_INTEGER })) {
       const [, key = '', child] = address.split('/')
-      const seen = service.seeNow(address)
+      const seen = service.readSync(address)
       if (child !== undefined || seen === undefined) continue
       const { context, value, status } = seen.snapshot
       yield { id: address, key, context: context as Context, value, status, durableModel }

@@ -81,7 +81,7 @@ function checkSeen(
   const shown = answers.flatMap(answer => answer.seen ?? [])
   if (entry === undefined || shown.length === 0) return
   const { address, seq } = entry
-  const then = of(address).service.seeNow(address, seq)?.snapshot
+  const then = of(address).service.readSync(address, seq)?.snapshot
   if (then === undefined) return fail(`${name}: entry ${seq} cannot be folded`)
   const expected = digest([then.value, then.context, then.status])
   for (const seen of shown) {

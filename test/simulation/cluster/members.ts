@@ -10,7 +10,7 @@ import { shardOf } from '../../../cluster/connection/names.js'
 import { LiveApi } from '../../../runtime/api/live-api.js'
 import type { AttemptRequest } from '../../../runtime/engine/step/attempt-commands.js'
 import type { LogEnd } from '../../../runtime/member/shards/member-shard.js'
-import type { EmbeddedService } from '../../../runtime/shard/shard-service.js'
+import type { ShardService } from '../../../runtime/shard/shard-service.js'
 import type { Operated } from '../operator.js'
 import type { Random } from '../random.js'
 import type { Sabotage } from '../sabotage.js'
@@ -71,7 +71,7 @@ export class Members {
     return this.all.find(one => one === this.#table.shards[shard]!.owner && one.shards.get(shard)?.isOwned)
   }
 
-  serviceOf(shard: number): EmbeddedService | undefined {
+  serviceOf(shard: number): ShardService | undefined {
     return this.ownerOf(shard)?.shards.get(shard)?.service
   }
 

@@ -127,7 +127,7 @@ test('an actor that a batch ended and that was deleted before the repeat counts 
   assert.deepEqual(await batch.output(), { matched: 2, applied: 2, skipped: 0, failed: 0 })
 })
 
-test('an order that was stored before its step is still checked by the next process', async t => {
+test('an operation that was stored before its step is still checked by the next process', async t => {
   await using rt = await twoOrders()
   await approve(rt)
   // After a kill, commands are committed as pending before they are stepped.

@@ -119,7 +119,8 @@ async function world() {
   mended = false
   return engineWorld([fragile, late, sender, dependent])
 }
-const settle = (rt: VirtualTimeRuntime, order: DeadLetterOperation) => rt.engine.service.settleLetter(order)
+const settle = (rt: VirtualTimeRuntime, order: DeadLetterOperation) =>
+  rt.engine.service.resolveDeadLetter(order)
 const only = (rt: VirtualTimeRuntime) => {
   const letters = deadLetters(rt)
   assert.equal(letters.length, 1)

@@ -138,7 +138,7 @@ suite('poison detection', () => {
     const step = () => {
       const { batch } = careful.next(commits.deps, sources)
       commits.take(batch)
-      for (const { delivery, answer } of batch.answers) delivery.settle(answer)
+      for (const { delivery, outcome } of batch.replies) delivery.settle(outcome)
       marks.push(commits.pending.map(one => one.attempts))
     }
     step()
@@ -188,7 +188,7 @@ suite('poison detection', () => {
       })
       const sources = { take: () => waiting.shift() } as unknown as CommandSources
       const { batch } = new PoisonDetector(true, [], bounds, new MemoryJournal()).next(commits.deps, sources)
-      for (const { delivery, answer } of batch.answers) delivery.settle(answer)
+      for (const { delivery, outcome } of batch.replies) delivery.settle(outcome)
       const { deadLetters, taken } = batch.toCommit()
       assert.deepEqual(told, [refusal, refusal])
       assert.deepEqual(
@@ -237,7 +237,7 @@ suite('poison detection', () => {
     commits.take(careful.next(commits.deps, sources).batch)
     const answers = () => {
       const { batch } = careful.next(commits.deps, sources)
-      const ids = batch.answers.map(({ delivery }) => delivery.command.commandId)
+      const ids = batch.replies.map(({ delivery }) => delivery.command.commandId)
       return { batch, ids }
     }
     const lost = answers()
@@ -338,8 +338,8 @@ suite('a poison command for an actor that was never created', () => {
     const delivery = { command, bytes: 1, settle: () => {} }
     batch.apply(command, delivery)
     assert.deepEqual(batch.toCommit().deadLetters, [])
-    const [{ answer } = assert.fail()] = batch.answers
-    return answer.ok ? 'applied' : answer.error.code
+    const [{ outcome } = assert.fail()] = batch.replies
+    return outcome.ok ? 'applied' : outcome.error.code
   }
 
   test('is refused when resent, also after a restart; other commands are not', async () => {

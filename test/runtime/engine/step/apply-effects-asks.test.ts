@@ -229,7 +229,7 @@ suite('circular asks', () => {
   })
 })
 
-test('an ask whose deadline passes during downtime gets one result: Timeout or the answer', async () => {
+test('an ask whose deadline passes during downtime gets one result: Timeout or the reply', async () => {
   const asker = askerOf('counter', 'n', { timeoutMs: 5_000 })
   await using rt = await engineWorld([asker, counter], { batchCommandsMax: 1 })
   const a = rt.actor(asker, 'a')

@@ -210,7 +210,7 @@ suite('each', () => {
   })
 })
 
-test('each over asks returns answers and errors in input order, with concurrency 3', async () => {
+test('each over asks returns replies and errors in input order, with concurrency 3', async () => {
   const counter = defineActor({
     machine: counterMachine,
     version: '1',

@@ -93,7 +93,7 @@ suite('upgrade', () => {
     for (const value of ['a', 'choice', 'end', 'unknown']) await startOld(rt, `m/${value}`, value)
     await rt.advance(0)
     await rt.actor(v2, 'a').upgrade()
-    assert.equal(rt.engine.service.seeNow('m/a/watch')?.snapshot.status, 'stopped')
+    assert.equal(rt.engine.service.readSync('m/a/watch')?.snapshot.status, 'stopped')
     await rt.actor(v2, 'a').waitFor('end')
     assert.deepEqual([rt.calls('mail').length, rt.calls('audit').length], [4, 1])
     assert.equal((await rt.actor(v2, 'choice').upgrade()).snapshot.status, 'done')

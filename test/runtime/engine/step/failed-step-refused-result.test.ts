@@ -142,11 +142,11 @@ test('a workflow with a bug keeps its result as a dead letter until the code is 
   assert.deepEqual([(await one.getSnapshot())?.status, more], ['active', []])
   isMended = true
   await rt.crash()
-  await rt.engine.service.settleLetter({ type: 'redrive', letter: letter!.id })
+  await rt.engine.service.resolveDeadLetter({ type: 'redrive', letter: letter!.id })
   assert.equal(await one.output(), 'not { json')
 })
 
-test('an actor whose state has no room for an error still ends with that error', async () => {
+test('an actor whose state has no space for an error still ends with that error', async () => {
   const full = workflow({
     type: 'full',
     version: '1',

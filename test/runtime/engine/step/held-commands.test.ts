@@ -160,7 +160,7 @@ suite('a quarantined actor', () => {
     assertRefolds(rt)
   })
 
-  test('fires its timers only after the release; repeated orders have no effect', async () => {
+  test('fires its timers only after the release; repeated operations have no effect', async () => {
     const { till, teller } = worldOf(never)
     await using rt = await engineWorld([till, teller])
     const { api } = rt.engine

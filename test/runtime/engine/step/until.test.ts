@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { createMachine } from 'xstate'
 import { behavior } from '../../../../actors/model/definition.js'
 import { defineActor } from '../../../../machines/index.js'
-import { assertKnownState, neverAfter } from '../../../../runtime/engine/step/until.js'
+import { assertKnownState, unreachableError } from '../../../../runtime/engine/step/until.js'
 
 const lamp = (version: string, states: readonly string[], previous: ReturnType<typeof defineActor>[] = []) =>
   defineActor({
@@ -25,7 +25,8 @@ test("`until` may name a state of any version, but fails once the actor's versio
     message: "lamp/a: expected 'until' as one of 'dimmed', 'off', 'on', 'done', found 'dim'",
   })
   const after = (version: string, until: string) =>
-    neverAfter('lamp/a', until, { status: 'active', value: 'off', version, seq: 1 }, current, 'c')?.message
+    unreachableError('lamp/a', until, { status: 'active', value: 'off', version, seq: 1 }, current, 'c')
+      ?.message
   assert.equal(after('2', 'dimmed'), undefined)
   assert.equal(after('1', 'on'), undefined)
   assert.match(after('1', 'dimmed') ?? '', /'dimmed' cannot be reached.*version '1', .*'on'.*'c' is applied/)
