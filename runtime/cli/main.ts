@@ -21,7 +21,7 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 try {
   await perdureProgram({ isQuiet: wantsJson(process.argv) }).parseAsync()
 } catch (error) {
-  process.exitCode = explained(error)
+  process.exitCode = printFailure(error)
   // Requests that are still pending would keep the process running.
   if (process.exitCode === exitCodes.interrupted) process.exit()
 }
@@ -30,7 +30,7 @@ try {
  * Prints the error, unless commander has printed it, and returns the exit code. An unexpected error is printed with its
  * stack.
  */
-function explained(error: unknown): number {
+function printFailure(error: unknown): number {
   if (error instanceof CommanderError && error.exitCode === 0) return exitCodes.done
   const code = error instanceof CommanderError ? exitCodes.badInput : exitCodeOf(error)
   if (wantsJson(process.argv)) {

@@ -74,12 +74,12 @@ export function perdureProgram({ isQuiet = false } = {}): Command {
     .addHelpText(
       'after',
       `
-Actors are named TYPE/KEY, as in order/o-1. Commands find the data directory by
---path or PERDURE_PATH (./data), and there the runtime that runs on it; when none
-runs, those that only look read its journal. With --nats or NATS_URL they ask the
-cluster there.
+Actors are named TYPE/KEY, as in order/o-1. Commands connect to the runtime that
+uses the data directory (--path or PERDURE_PATH; default: ./data). If it is
+stopped, read-only commands use its journal. With --nats or NATS_URL, commands
+connect to that cluster.
 
-Begin with:
+Get started:
   $ perdure demo --kill 20
   $ perdure dev ./orders.ts
 
@@ -96,7 +96,7 @@ ${exitCodesHelp}`,
   return program
 }
 
-/** Exit code 1 is a negative answer, so an invalid argument must have another code. */
+/** Exit code 1 is a negative result, so an invalid argument must have another code. */
 function withoutExit(command: Command, isQuiet: boolean): void {
   command.exitOverride()
   command.configureOutput({ ...commanderOutput, ...(isQuiet ? { outputError: () => {} } : {}) })

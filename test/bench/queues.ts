@@ -114,7 +114,7 @@ async function filledQueue(
     url: http.url,
     reach: server ? { servers: server.url } : { path: paths[0] },
     async [Symbol.asyncDispose]() {
-      http.retire()
+      http.stopAccepting()
       await Promise.all(runtimes.map(one => one.stop()))
       await http.close()
       await server?.stop()

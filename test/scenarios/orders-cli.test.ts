@@ -60,7 +60,7 @@ describe('perdure demo', () => {
     assert.match(restructured.stderr, /order@1 has another structure .*'previous'/)
     const nothing = perdure('verify', path, '--actors', main.replace('main.js', 'index.js'))
     assert.equal(nothing.status, 2)
-    assert.match(nothing.stderr, /exports nothing that defineActor returned/)
+    assert.match(nothing.stderr, /exports no actor definitions/)
   })
 
   it('reads orders from a file and reports those that disagree with the orders.csv beside it', () => {

@@ -54,7 +54,7 @@ async function complete(token: string, output: unknown, flags: CompleteFlags): P
   const error = message === undefined ? undefined : { message, retry, ...defined({ code }) }
   const receipt = await withApi(flags, api => api.complete({ token, ...defined({ output, error }) }))
   if (flags.json) printJson(receipt)
-  else printLine(`the attempt is over: ${receiptText(receipt)}`)
+  else printLine(`the attempt is completed: ${receiptText(receipt)}`)
 }
 
 async function beat(token: string, details: unknown, flags: Flags): Promise<void> {

@@ -4,7 +4,7 @@
 import { resolve } from 'node:path'
 import { Command } from 'commander'
 import type { BackupReply } from '../../../actors/contract/views.js'
-import { someText } from '../input/arguments.js'
+import { nonEmpty } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { interruptible } from '../output/interruption.js'
 import { printJson, printLine } from '../output/output.js'
@@ -20,7 +20,7 @@ export function backupCommand(): Command {
     .description(
       'Copy a consistent state of the journal to a new or empty directory, while the runtime continues to work. Works on a stopped runtime too.',
     )
-    .argument('<dir>', 'the new directory, on the machine of the runtime', someText)
+    .argument('<dir>', 'the new directory, on the machine of the runtime', nonEmpty)
     .action(backup)
   return withHelp(withSourceOptions(command), [
     'backup ./backups/monday',
@@ -33,11 +33,11 @@ export function restoreCommand(): Command {
     .summary('make a data directory from a backup')
     .description(
       'Check every commit in a backup, and make a data directory from it. A runtime continues from there: activities ' +
-        'that were pending run again, with the same idempotency keys. Never run it beside the original.',
+        'that were pending run again, with the same idempotency keys. Never run it at the same time as the original.',
     )
-    .argument('<backup>', "what 'perdure backup' wrote", someText)
-    .argument('<dir>', 'a new or empty directory', someText)
-    .option('--json', 'for programs: JSON instead of text')
+    .argument('<backup>', "what 'perdure backup' wrote", nonEmpty)
+    .argument('<dir>', 'a new or empty directory', nonEmpty)
+    .option('--json', 'print JSON instead of text')
     .action(restore)
   return withHelp(command, [
     'restore ./backups/monday ./restored && perdure run ./orders.js --path ./restored',
@@ -60,5 +60,5 @@ async function restore(from: string, dir: string, flags: { readonly json?: boole
 function report(reply: BackupReply, { json }: { readonly json?: boolean }): void {
   if (json) return printJson(reply)
   const { to, position, bytes } = reply
-  printLine(`${to} holds all up to position ${position} (${bytes.toLocaleString('en')} bytes)`)
+  printLine(`${to} contains everything up to position ${position} (${bytes.toLocaleString('en')} bytes)`)
 }

@@ -13,8 +13,8 @@ import {
 } from '../../features/batches/batch-workflow.js'
 import { BATCH_START_ID } from '../../features/batches/client.js'
 import { mintCommandId } from '../../util/command-id.js'
-import { eventOf, payload, someText } from '../input/arguments.js'
-import { type FilterFlags, filtering, filterOf } from '../input/filter-flags.js'
+import { eventOf, nonEmpty, payload } from '../input/arguments.js'
+import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
 import { unknownState } from '../input/known-names.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
@@ -32,69 +32,73 @@ const PROGRESS_MS = 1_000
 
 export function batchCommand(): Command {
   const command = new Command('batch')
-    .summary('give one order to all matching actors')
+    .summary('apply one operation to all matching actors')
     .description(
-      'Batches: each matching active actor gets the order once. A batch continues if this command is stopped.',
+      'Batches: the operation is applied once to each matching active actor. A batch continues if this command is stopped.',
     )
-    .addCommand(sending())
-    .addCommand(terminating())
-    .addCommand(retrying())
-    .addCommand(upgrading())
+    .addCommand(sendSubcommand())
+    .addCommand(terminateSubcommand())
+    .addCommand(retrySubcommand())
+    .addCommand(upgradeSubcommand())
   return withHelp(command, [
     `batch send order CANCEL --where 'customer=ann'`,
     `batch terminate order 'made by mistake' --in approval --idle 30d`,
   ])
 }
 
-function sending(): Command {
+function sendSubcommand(): Command {
   const command = new Command('send')
     .description('Send an event to each matching actor.')
-    .argument('<type>', 'of the actors')
+    .argument('<type>', 'the actor type')
     .argument('<event>', "the event's type")
     .argument('[fields]', "the event's other fields, a JSON object", payload)
     .action((type: string, event: string, fields: Record<string, unknown> | undefined, flags: Flags) =>
       run(type, { send: eventOf(event, fields) }, flags),
     )
-  return withHelp(withSourceOptions(named(filtering(command))), [
+  return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
     `batch send order CANCEL '{"by":"ann"}' --where 'customer=ann' --id ann-left`,
   ])
 }
 
-function terminating(): Command {
+function terminateSubcommand(): Command {
   const command = new Command('terminate')
     .description('Terminate each matching actor. Their histories are kept.')
-    .argument('<type>', 'of the actors')
-    .argument('<reason>', 'kept in their histories', someText)
+    .argument('<type>', 'the actor type')
+    .argument('<reason>', 'recorded in their histories', nonEmpty)
     .action((type: string, reason: string, flags: Flags) => run(type, { terminate: reason }, flags))
-  return withHelp(withSourceOptions(named(filtering(command))), [
+  return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
     `batch terminate order 'made by mistake' --in approval --idle 30d`,
   ])
 }
 
-function retrying(): Command {
+function retrySubcommand(): Command {
   const command = new Command('retry')
     .description('Retry the failed activities of each matching actor now.')
-    .argument('<type>', 'of the actors')
+    .argument('<type>', 'the actor type')
     .action((type: string, flags: Flags) => run(type, { retry: true }, flags))
-  return withHelp(withSourceOptions(named(filtering(command))), ['batch retry order --in charging'])
+  return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
+    'batch retry order --in charging',
+  ])
 }
 
-function upgrading(): Command {
+function upgradeSubcommand(): Command {
   const command = new Command('upgrade')
     .description("Move each matching actor to the newest version, by that version's 'migrate'.")
-    .argument('<type>', 'of the actors')
+    .argument('<type>', 'the actor type')
     .action((type: string, flags: Flags) => run(type, { upgrade: true }, flags))
-  return withHelp(withSourceOptions(named(filtering(command))), ['batch upgrade order --version 1'])
+  return withHelp(withSourceOptions(withIdOption(withFilterOptions(command))), [
+    'batch upgrade order --version 1',
+  ])
 }
 
-function named(command: Command): Command {
-  return command.option('--id <id>', 'name of the batch; repeat it to see the progress', someText)
+function withIdOption(command: Command): Command {
+  return command.option('--id <id>', 'name of the batch; repeat it to see the progress', nonEmpty)
 }
 
-async function run(type: string, order: BatchOperation, flags: Flags): Promise<void> {
+async function run(type: string, operation: BatchOperation, flags: Flags): Promise<void> {
   const id = flags.id ?? mintCommandId()
   const address = addressOf(BATCH_TYPE, id)
-  const input: BatchInput = { query: { ...defined(filterOf(flags)), type }, order }
+  const input: BatchInput = { query: { ...defined(filterOf(flags)), type }, order: operation }
   const ended = await interruptible(signal =>
     withApi(
       flags,
@@ -106,11 +110,11 @@ async function run(type: string, order: BatchOperation, flags: Flags): Promise<v
             `a type of ${types.map(one => one.type).join(', ')}`,
             `'${type}'`,
           )
-        const problem = await impossibleFilter(api, input.query)
+        const problem = await invalidFilterReason(api, input.query)
         if (problem !== undefined) return problem
         await api.start({ address, input, id: BATCH_START_ID })
         if (!flags.json) printError(`batch ${id} continues if this command is stopped`)
-        return followed(api, address, signal, flags)
+        return followProgress(api, address, signal, flags)
       },
       signal,
     ),
@@ -120,14 +124,14 @@ async function run(type: string, order: BatchOperation, flags: Flags): Promise<v
     return printError(ended)
   }
   const { matched, applied, skipped = 0, failed, failure } = ended.context as BatchContext
-  if (ended.status !== 'done') throw new StepFailedError(address, ended.seq, whyOf(ended))
+  if (ended.status !== 'done') throw new StepFailedError(address, ended.seq, failureReason(ended))
   if (failed > 0) process.exitCode = exitCodes.no
   if (flags.json) return printJson({ id, matched, applied, skipped, failed, failure })
   printLine(countsText(ended))
 }
 
 /** Explains, as `perdure list` does, a state or tag that neither a definition nor a stored actor has. */
-async function impossibleFilter(
+async function invalidFilterReason(
   api: Api,
   { type, state, tag }: BatchInput['query'],
 ): Promise<string | undefined> {
@@ -137,7 +141,12 @@ async function impossibleFilter(
 }
 
 /** Prints progress until the batch has ended. */
-async function followed(api: Api, address: string, signal: AbortSignal, { json }: Flags): Promise<ActorView> {
+async function followProgress(
+  api: Api,
+  address: string,
+  signal: AbortSignal,
+  { json }: Flags,
+): Promise<ActorView> {
   for (;;) {
     try {
       const view = await api.get({ address })
@@ -152,7 +161,7 @@ async function followed(api: Api, address: string, signal: AbortSignal, { json }
   }
 }
 
-function whyOf({ status, error }: ActorView): string {
+function failureReason({ status, error }: ActorView): string {
   return error === undefined ? `it was ${status}` : String((error as { message?: unknown }).message ?? error)
 }
 

@@ -7,10 +7,10 @@ import type { DeadLetterView, ReceiptReply, TellReply } from '../../../actors/co
 import { DeadLetterNotFoundError, PerdureError } from '../../../actors/errors/errors.js'
 import { explained } from '../../../actors/errors/wire-error.js'
 import { idOf } from '../../../actors/model/address.js'
-import { parseInteger, pastTime, someText } from '../input/arguments.js'
+import { nonEmpty, parseInteger, pastTime } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
-import { factsOf, printJson, printLine, printTable, printText } from '../output/output.js'
+import { formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
 import { formatTime, formatValue, receiptText } from '../output/text.js'
 import { pagesOf, type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
@@ -27,7 +27,7 @@ interface Filter {
   readonly before?: number
 }
 
-/** Letters in one answer. Each may have the size of a payload. */
+/** Letters in one reply. Each may have the size of a payload. */
 const PAGE_LETTERS = 100
 
 export function deadCommand(): Command {
@@ -36,20 +36,24 @@ export function deadCommand(): Command {
     .description(
       'Dead letters: commands that could not be applied. The newest are stored, by default for 30 days.',
     )
-    .addCommand(listing())
-    .addCommand(counting())
-    .addCommand(showing())
+    .addCommand(listSubcommand())
+    .addCommand(countSubcommand())
+    .addCommand(showSubcommand())
     .addCommand(
-      settling('retry', 'Send letters to their actors again. One that fails again becomes a new letter.', {
-        settle: (api, id) => api.retryDeadLetter({ id }),
-        done: 'was handed in again',
-      }),
+      actionSubcommand(
+        'retry',
+        'Send letters to their actors again. One that fails again becomes a new letter.',
+        {
+          apply: (api, id) => api.retryDeadLetter({ id }),
+          done: 'was sent again',
+        },
+      ),
     )
     .addCommand(
-      settling('drop', "Delete letters. The failed entries stay in their actors' histories.", {
-        settle: (api, id, reason) => api.dropDeadLetter({ id, reason }),
+      actionSubcommand('drop', "Delete letters. The failed entries stay in their actors' histories.", {
+        apply: (api, id, reason) => api.dropDeadLetter({ id, reason }),
         done: 'is dropped',
-      }).option('--reason <text>', 'kept in the journal'),
+      }).option('--reason <text>', 'recorded in the journal'),
     )
   return withHelp(command, ['dead count', 'dead list', 'dead show <id>', 'dead retry <id>'])
 }
@@ -57,12 +61,12 @@ export function deadCommand(): Command {
 function withFilter(command: Command): Command {
   return withSourceOptions(
     command
-      .option('--type <type>', 'only letters for actors of this type', someText)
-      .option('--event <type>', 'only letters with this event', someText)
+      .option('--type <type>', 'only letters for actors of this type', nonEmpty)
+      .option('--event <type>', 'only letters with this event', nonEmpty)
       .option(
         '--error <text>',
         'only letters with this text in the name, code or message of their error',
-        someText,
+        nonEmpty,
       )
       .option(
         '--since <time>',
@@ -77,7 +81,7 @@ function errorText({ error }: DeadLetterView): string {
   return `${error.name}: ${explained(error)}`
 }
 
-function fits(letter: DeadLetterView, { type, event, error, since, before }: Filter): boolean {
+function matches(letter: DeadLetterView, { type, event, error, since, before }: Filter): boolean {
   if (type !== undefined && idOf(letter.address).type !== type) return false
   if (event !== undefined && letter.event !== event) return false
   if ((since !== undefined && letter.at < since) || (before !== undefined && letter.at >= before))
@@ -98,16 +102,16 @@ async function* lettersOf(
     api.deadLetters({ after: last?.id, limit: PAGE_LETTERS }),
   )) {
     if (left === 0) return
-    if (!fits(letter, filter)) continue
+    if (!matches(letter, filter)) continue
     left--
     yield letter
   }
 }
 
-function listing(): Command {
+function listSubcommand(): Command {
   const command = new Command('list')
     .description('List the letters, oldest first. Works on a stopped runtime too.')
-    .option('--limit <n>', 'at most that many', parseInteger)
+    .option('--limit <n>', 'maximum number to show', parseInteger)
     .action(list)
   return withHelp(withFilter(command), ['dead list', 'dead list --type order --since 2h'])
 }
@@ -127,7 +131,7 @@ async function list(flags: Flags & Filter & { readonly limit?: number }): Promis
   })
 }
 
-function counting(): Command {
+function countSubcommand(): Command {
   const command = new Command('count')
     .description('Count the letters by type of actor, event and error. Works on a stopped runtime too.')
     .action(count)
@@ -153,10 +157,10 @@ async function count(flags: Flags & Filter): Promise<void> {
     )
 }
 
-function showing(): Command {
+function showSubcommand(): Command {
   const command = new Command('show')
     .description('Show all fields of one letter. Works on a stopped runtime too.')
-    .argument('<id>', 'as the list shows it')
+    .argument('<id>', "the id of the letter, as 'dead list' shows it")
     .action(show)
   return withHelp(withSourceOptions(command), ['dead show <id>', 'dead show <id> --json | jq .command'])
 }
@@ -167,7 +171,7 @@ async function show(id: string, flags: Flags): Promise<void> {
   if (flags.json) return printJson(letter)
   const { address, at, position, event, command, error } = letter
   printText(
-    factsOf([
+    formatFields([
       ['letter', id],
       ['actor', address],
       ['time', formatTime(at)],
@@ -180,19 +184,19 @@ async function show(id: string, flags: Flags): Promise<void> {
   )
 }
 
-interface Settling {
+interface LetterAction {
   readonly done: string
-  settle(api: Api, id: string, reason: string | undefined): Promise<ReceiptReply | TellReply>
+  apply(api: Api, id: string, reason: string | undefined): Promise<ReceiptReply | TellReply>
 }
 
-type SettlingFlags = Flags & Filter & { readonly reason?: string; readonly all?: boolean }
+type LetterActionFlags = Flags & Filter & { readonly reason?: string; readonly all?: boolean }
 
-function settling(name: string, description: string, how: Settling): Command {
+function actionSubcommand(name: string, description: string, how: LetterAction): Command {
   const command: Command = new Command(name)
     .description(description)
-    .argument('[ids...]', 'as the list shows them')
+    .argument('[ids...]', "the ids of the letters, as 'dead list' shows them")
     .option('--all', 'all letters')
-    .action(async (ids: readonly string[], flags: SettlingFlags) => {
+    .action(async (ids: readonly string[], flags: LetterActionFlags) => {
       const { all, type, event, error, since, before } = flags
       const isFiltered = [all, type, event, error, since, before].some(one => one !== undefined)
       if (isFiltered === ids.length > 0)
@@ -200,8 +204,8 @@ function settling(name: string, description: string, how: Settling): Command {
           'error: expected either ids of letters, or --all, --type, --event, --error, --since or --before',
         )
       await withApi(flags, async api => {
-        if (isFiltered) await settleMatching(api, flags, how)
-        else for (const id of ids) await settleOne(api, id, flags, how)
+        if (isFiltered) await applyToMatching(api, flags, how)
+        else for (const id of ids) await applyToOne(api, id, flags, how)
       })
     })
   return withHelp(withFilter(command), [
@@ -210,31 +214,31 @@ function settling(name: string, description: string, how: Settling): Command {
   ])
 }
 
-async function settleOne(
+async function applyToOne(
   api: Api,
   id: string,
-  flags: SettlingFlags,
-  { settle, done }: Settling,
+  flags: LetterActionFlags,
+  { apply, done }: LetterAction,
 ): Promise<void> {
-  const receipt = await settle(api, id, flags.reason)
+  const receipt = await apply(api, id, flags.reason)
   const isUnhandled = 'handled' in receipt && !receipt.handled
   if (isUnhandled) process.exitCode = exitCodes.no
   if (flags.json) printJson({ letter: id, ...receipt })
   else
     printLine(
-      `${id} ${done}${isUnhandled ? ', and its actor does nothing on it' : ''}: ${receiptText(receipt)}`,
+      `${id} ${done}${isUnhandled ? ', but its actor did not handle it' : ''}: ${receiptText(receipt)}`,
     )
 }
 
 /** One letter after the other, so that an actor gets its commands in their first order. A letter that fails does not stop the rest. */
-async function settleMatching(api: Api, flags: SettlingFlags, how: Settling): Promise<void> {
+async function applyToMatching(api: Api, flags: LetterActionFlags, how: LetterAction): Promise<void> {
   // All ids are read first: a retry that fails makes a new letter, which would match again.
   const ids: string[] = []
   for await (const { id } of lettersOf(api, flags)) ids.push(id)
   let failed = 0
   for (const id of ids) {
     try {
-      await settleOne(api, id, flags, how)
+      await applyToOne(api, id, flags, how)
     } catch (thrown) {
       const isOfLetter =
         thrown instanceof PerdureError && (thrown.code !== 'Unavailable' || thrown.actorId !== undefined)

@@ -48,22 +48,25 @@ export function demoCommand(): Command {
       '--input <file>',
       'orders from a file instead (JSON Lines, a JSON array, CSV or TSV, also gzipped); - is standard input',
     )
-    .option(
-      '--kill <n>',
-      'kill -9 the runtime process that often (not at all; on a cluster once)',
-      parseInteger,
-    )
+    .option('--kill <n>', 'how many times to kill -9 the runtime process (0; on a cluster 1)', parseInteger)
     .addOption(
       new Option('--latency', 'also measure the time from purchase to fraud verdict').conflicts('cluster'),
     )
-    .option('--cluster <members>', 'run on a cluster of so many members, in real time', parsePositiveInteger)
-    .option('--nats <url>', 'the NATS server of the cluster; one is found or fetched when absent')
-    .option('--gateway-ms <ms>', 'how long the payment gateway takes to answer', parseInteger, 0)
+    .option(
+      '--cluster <members>',
+      'run on a cluster with this many members, in real time',
+      parsePositiveInteger,
+    )
+    .option(
+      '--nats <url>',
+      'the NATS server of the cluster; default: start a local one, downloaded if necessary',
+    )
+    .option('--gateway-ms <ms>', 'response time of the payment gateway', parseInteger, 0)
     .option(
       '--gateway-faults <list>',
       'failure rates of the gateway, as in timeout=0.3,5xx=0.1,hang=0.01,drop=0.01,decline=0.02,latency=20',
     )
-    .option('--path <dir>', 'keep journal, ledger and logs there (new or empty)')
+    .option('--path <dir>', 'keep the journal, ledger and logs in this new or empty directory')
     .option('--keep', 'keep the temporary directory')
     .option('--json', 'end with one line of JSON')
     .action(demo)
@@ -92,6 +95,6 @@ async function demo({ kill, orders, ...flags }: Flags): Promise<void> {
   process.off('SIGTERM', interrupt)
   if (failure !== undefined) throw failure
   if (code === exitCodes.interrupted) throw new InterruptedError()
-  if (signal !== null) throw new UnavailableError(`the demo's process was ended by ${signal}`)
+  if (signal !== null) throw new UnavailableError(`the demo's process was killed by ${signal}`)
   process.exitCode = code
 }

@@ -14,7 +14,7 @@ import { printError } from '../output/output.js'
 import { withRuntimeOptions } from './run.js'
 
 /** A process that ran for less than this many milliseconds is restarted with a delay. */
-const SHORT_LIFE_MS = 1_000
+const SHORT_RUN_MS = 1_000
 /** Longer than the time limit for stopping a runtime (`stopMsMax`). After this, its code is considered to hang. */
 const STOP_MS_MAX = 15_000
 
@@ -22,7 +22,7 @@ export function devCommand(): Command {
   return withHelp(
     withRuntimeOptions(
       new Command('dev')
-        .summary('as run, with a restart after each change or crash')
+        .summary('like run, with a restart after each change or crash')
         .description(
           "Run a module's definitions during development, with a restart after each change of its files and after a crash. " +
             'Actors continue where they were. A machine whose structure has changed gets a new version for new actors; ' +
@@ -49,31 +49,31 @@ async function dev(module: string, _flags: object, command: Command): Promise<vo
 /** Runs one process until there is a reason to start another. */
 async function runOnce(args: readonly string[], files: SourceWatch, stop: AbortSignal): Promise<void> {
   const startedAt = performance.now()
-  const child = started(args, files)
+  const child = spawnRuntime(args, files)
   const ended = once(child, 'exit') as Promise<[number | null, NodeJS.Signals | null]>
   const stopped = stop.aborted ? Promise.resolve() : once(stop, 'abort')
   const changed = files.changed().then(file => `${file} has changed`)
-  let isTold = false
+  let isStopping = false
   const killed = ended.then(([code, signal]) => {
-    if (signal !== null) return `it was killed (${signal})`
-    if (!isTold) printError(`it ended with ${code}: it is started again when a file changes`)
+    if (signal !== null) return `the process was killed (${signal})`
+    if (!isStopping) printError(`the process exited with code ${code}; it restarts when a file changes`)
     return changed
   })
   const why = await Promise.race([stopped.then(() => undefined), changed, killed])
   // Closing the channel stops the process. This works on every system, and also when this process is killed.
-  isTold = true
+  isStopping = true
   if (child.connected) child.disconnect()
   const hung = setTimeout(() => child.kill('SIGKILL'), STOP_MS_MAX)
   await ended
   clearTimeout(hung)
   if (why === undefined) return
-  printError(`${why}: started again`)
-  if (performance.now() - startedAt < SHORT_LIFE_MS)
-    await pause(SHORT_LIFE_MS, undefined, { signal: stop }).catch(() => {})
+  printError(`${why}: restarting`)
+  if (performance.now() - startedAt < SHORT_RUN_MS)
+    await pause(SHORT_RUN_MS, undefined, { signal: stop }).catch(() => {})
 }
 
 /** With `WATCH_REPORT_DEPENDENCIES`, Node reports the files that a child process loads. */
-function started(args: readonly string[], files: SourceWatch): ChildProcess {
+function spawnRuntime(args: readonly string[], files: SourceWatch): ChildProcess {
   const main = process.argv[1] ?? ''
   const child = spawn(process.execPath, [...process.execArgv, main, 'run', '--dev', ...args], {
     stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
@@ -95,7 +95,7 @@ function loadedFiles(message: unknown): string[] {
 }
 
 /** Milliseconds to wait for further changes: editors write a file in several steps, and several files at once. */
-const SETTLE_MS = 100
+const DEBOUNCE_MS = 100
 
 /**
  * Watches the source files that a process has loaded. It watches their folders, since editors replace a file when they save
@@ -105,7 +105,7 @@ class SourceWatch {
   readonly #files = new Set<string>()
   readonly #folders = new Map<string, FSWatcher>()
   #onChange = (_file: string) => {}
-  #settling: NodeJS.Timeout | undefined
+  #debounce: NodeJS.Timeout | undefined
 
   /** Packages are ignored: they change only by an installation. */
   add(file: string): void {
@@ -131,7 +131,7 @@ class SourceWatch {
   }
 
   close(): void {
-    clearTimeout(this.#settling)
+    clearTimeout(this.#debounce)
     for (const watcher of this.#folders.values()) watcher.close()
     this.#folders.clear()
   }
@@ -142,7 +142,7 @@ class SourceWatch {
       one => dirname(one) === folder && (name === null || basename(one) === name),
     )
     if (file === undefined) return
-    clearTimeout(this.#settling)
-    this.#settling = setTimeout(() => this.#onChange(file), SETTLE_MS)
+    clearTimeout(this.#debounce)
+    this.#debounce = setTimeout(() => this.#onChange(file), DEBOUNCE_MS)
   }
 }

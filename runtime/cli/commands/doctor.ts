@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { Command, Option } from 'commander'
 import { SetupError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { DoctorFlags } from '../doctor/cluster-findings.js'
-import { each, someText } from '../input/arguments.js'
+import { each, nonEmpty } from '../input/arguments.js'
 import { serversOf, withClusterOptions } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
@@ -28,19 +28,19 @@ export function doctorCommand(): Command {
         'letters, quarantined and failed actors, retrying activities, and missing versions. ' +
         'Or check a cluster (--nats): versions, replicas and disk writes of its servers, free space in its streams, clocks, members, shards ' +
         "without an owner, whether members' journals agree with the log and with each other, the age of the shards' " +
-        "images, and the length of the log. Changes nothing. The exit code is 1 when a finding is 'bad'.",
+        "checkpoints, and the length of the log. Changes nothing. The exit code is 1 when a finding is 'bad'.",
     )
     .addOption(
       new Option(
         '--monitor <url>',
-        "a server's monitoring port, which says whether it syncs before it acknowledges; repeatable",
+        "URL of a server's monitoring port, to check whether it syncs before it acknowledges; repeatable",
       ).argParser(each(String)),
     )
     .addOption(
       new Option(
         '--path <dir>',
         'check this data directory; without it, PERDURE_PATH or ./data is checked if no cluster is named and none is at the default address',
-      ).argParser(someText),
+      ).argParser(nonEmpty),
     )
     .option(
       '--actors <module>',
@@ -59,7 +59,12 @@ function goneFindings(error: unknown): readonly Finding[] {
   const isGone = error instanceof SetupError && error.details.isGone === true
   if (!isGone) throw error
   return [
-    { about: `stream ${error.details.stream}`, verdict: 'bad', found: 'it is gone', advice: error.message },
+    {
+      about: `stream ${error.details.stream}`,
+      verdict: 'bad',
+      found: 'the stream does not exist',
+      advice: error.message,
+    },
   ]
 }
 

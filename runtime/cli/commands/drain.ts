@@ -33,20 +33,20 @@ export function drainCommand(): Command {
 }
 
 async function drain(named: string | undefined, flags: Flags): Promise<void> {
-  const [{ withCluster }, { drained }] = await Promise.all([
+  const [{ withCluster }, { drainMember }] = await Promise.all([
     import('../sources/cluster.js'),
     import('../sources/member-replies.js'),
   ])
   const { member, isDrained } = await withCluster(flags, async cluster => {
     const { members } = await cluster.tables()
     const member = selectedMember(named, members, flags)
-    return { member, isDrained: await drained(cluster, member) }
+    return { member, isDrained: await drainMember(cluster, member) }
   })
   if (!isDrained) process.exitCode = exitCodes.no
   if (flags.json) return printJson({ member, drained: isDrained })
   printLine(
     isDrained
-      ? `${member} owns no shards any more, and takes none`
+      ? `${member} owns no shards any more, and accepts no new ones`
       : `${member} takes no new shards, but still owns some that no other member has taken over: 'perdure shards' lists them`,
   )
 }
@@ -63,7 +63,7 @@ function selectedMember(named: string | undefined, members: readonly MemberRow[]
   if (here !== undefined) return here.id
   throw new PerdureError(
     'NotFound',
-    `no member runs on ${path} on this machine: name one of ${known}, or its data directory with --path`,
+    `no member on this machine uses ${path}: name one of ${known}, or pass its data directory with --path`,
   )
 }
 

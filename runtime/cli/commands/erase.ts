@@ -14,13 +14,16 @@ interface Flags extends SourceFlags {
 
 export function eraseCommand(): Command {
   const command = new Command('erase')
-    .summary('delete an actor and every byte of it')
+    .summary('permanently delete an actor and all its data')
     .description(
       'End an actor, and delete it with its children, history, events and dead letters. Returns when the files of its runtime hold ' +
         'nothing of it. Backups and what it has sent to others are not covered. Cannot be undone. Works on a stopped runtime too.',
     )
     .argument('<actor>', 'TYPE/KEY', address)
-    .option('--wait', 'in a cluster: also clean standbys, images and streams, and wait for that')
+    .option(
+      '--wait',
+      'in a cluster: also erase it from standbys, checkpoints and streams, and wait until that is done',
+    )
     .action(erase)
   return withHelp(withSourceOptions(command), [
     'erase customer/ann',
@@ -32,7 +35,7 @@ export function compactCommand(): Command {
   const command = new Command('compact')
     .summary('return unused space of the journal to the disk')
     .description(
-      'Rewrite the journal without its free space, while the runtime continues to work. Needs room for a copy of the live data. ' +
+      'Rewrite the journal without its free space, while the runtime continues to work. Needs disk space for a copy of the live data. ' +
         'Works on a stopped runtime too.',
     )
     .action(compact)
@@ -44,7 +47,7 @@ async function erase(actor: Address, flags: Flags): Promise<void> {
   if (flags.json) return printJson(reply)
   printLine(reply.existed ? `${actor} is erased` : `${actor} does not exist; anything left of it is erased`)
   if (serversOf(flags) !== undefined && !flags.wait)
-    printLine('images and streams still hold it: repeat with --wait')
+    printLine('checkpoints and streams still contain it: repeat with --wait')
   printLine('not covered: backups, and what it has sent to other actors and programs')
 }
 

@@ -30,7 +30,7 @@ export function exportCommand(): Command {
     .description(
       'Write the history of an actor, or of all actors of a type, with one JSON object for each entry (ndjson), or the ' +
         'events they published, one in each line (audit); or the machine of a module as a diagram (mermaid) or for Stately ' +
-        'Studio (stately). Works on a stopped runtime too: audit takes --actors then.',
+        'Studio (stately). Works on a stopped runtime too, where audit needs --actors.',
     )
     .argument('<what>', 'an actor (order/o-1), a type (order), or a module (./orders.ts)')
     .addOption(
@@ -41,10 +41,10 @@ export function exportCommand(): Command {
         'stately',
       ]),
     )
-    .option('--type <type>', 'of the machines in the module, the one of this type')
+    .option('--type <type>', "which of the module's machines to export")
     .addOption(pathOption())
     .option('--actors <module>', 'the module with the definition of an actor or a type')
-    .action(exported)
+    .action(runExport)
   return withHelp(command, [
     'export order/o-1 > o-1.ndjson',
     'export order --format ndjson | gzip > orders.ndjson.gz',
@@ -53,14 +53,14 @@ export function exportCommand(): Command {
   ])
 }
 
-async function exported(what: string, flags: Flags): Promise<void> {
+async function runExport(what: string, flags: Flags): Promise<void> {
   const isModule = isModulePath(what)
   const format = flags.format ?? (isModule ? 'mermaid' : 'ndjson')
   if (format !== 'ndjson' && format !== 'audit') return exportMachine(what, isModule, format, flags)
   if (isModule)
     throw new PerdureError(
       'InvalidEvent',
-      `${format} is of actors: name one (order/o-1) or a type, and not ${what}`,
+      `the format ${format} needs an actor (order/o-1) or a type, but ${what} is a module`,
     )
   await interruptible(signal => withApi(flags, api => exportLines(what, linesOf[format], api), signal))
 }
@@ -114,19 +114,23 @@ async function exportMachine(
   if (module === undefined)
     throw new SetupError(
       'InvalidDefinition',
-      `${format} takes the machine of '${what}': give the module it is in, with --actors or as the argument`,
+      `the format ${format} needs the machine of '${what}': pass its module with --actors or as the argument`,
     )
   const asked = type ?? (isModule ? undefined : idOf(what.includes('/') ? address(what) : `${what}/`).type)
-  const definition = chosen(await definitionsOf(module), asked, module)
+  const definition = selectDefinition(await definitionsOf(module), asked, module)
   if (format === 'mermaid')
     printText((await import('../../../machines/statechart/diagram/export.js')).toMermaid(definition))
   else printText((await import('../../../machines/statechart/diagram/export.js')).toStately(definition))
 }
 
-function chosen(definitions: readonly Definition[], type: string | undefined, module: string): Definition {
+function selectDefinition(
+  definitions: readonly Definition[],
+  type: string | undefined,
+  module: string,
+): Definition {
   const types = definitions.map(one => one.type).join(', ')
   if (type === undefined && definitions.length > 1)
-    throw new SetupError('InvalidDefinition', `${module} exports ${types}: say which with --type`)
+    throw new SetupError('InvalidDefinition', `${module} exports ${types}: select one with --type`)
   const found = type === undefined ? definitions[0] : definitions.find(one => one.type === type)
   if (found === undefined)
     throw new SetupError('InvalidDefinition', `${module} exports no '${type}': it exports ${types}`)

@@ -17,8 +17,8 @@ export function getCommand(): Command {
   const command = new Command('get')
     .summary("an actor's state, now or after an entry")
     .description('Show the state of an actor, without waking it. Works on a stopped runtime too.')
-    .argument('<actor>', 'TYPE/KEY, or that of a child: TYPE/KEY/CHILD', address)
-    .option('--at <seq>', 'as it was after that entry of its history', parseInteger)
+    .argument('<actor>', 'TYPE/KEY, or TYPE/KEY/CHILD for a child', address)
+    .option('--at <seq>', 'the state after this entry of its history', parseInteger)
     .addOption(actorsOption())
     .action(get)
   return withHelp(withSourceOptions(command), ['get order/o-1', 'get order/o-1 --at 3 --json'])
@@ -28,7 +28,7 @@ async function get(actor: Address, flags: Flags): Promise<void> {
   const { at } = flags
   const view = await withApi(flags, api => api.get({ address: actor, atSeq: at }))
   if (view === undefined) {
-    const when = at === undefined ? 'was never started' : `has no entry ${at} that is kept`
+    const when = at === undefined ? 'was never started' : `has no entry ${at} in its stored history`
     throw new PerdureError('NotFound', `${actor} ${when}: 'perdure list' shows the actors that exist`, {
       actorId: actor,
     })

@@ -24,9 +24,9 @@ export function historyCommand(): Command {
   const command = new Command('history')
     .summary('what happened to an actor')
     .description('Show every command of an actor and its result. Works on a stopped runtime too.')
-    .argument('<actor>', 'TYPE/KEY, or that of a child: TYPE/KEY/CHILD', address)
-    .option('--after <seq>', 'only entries after that one', parseInteger, 0)
-    .option('--limit <n>', 'at most that many', parseInteger)
+    .argument('<actor>', 'TYPE/KEY, or TYPE/KEY/CHILD for a child', address)
+    .option('--after <seq>', 'only entries after this one', parseInteger, 0)
+    .option('--limit <n>', 'maximum number to show', parseInteger)
     .addOption(new Option('-f, --follow', 'also show new entries, until interrupted').conflicts('limit'))
     .action(history)
   return withHelp(withSourceOptions(command), [
@@ -43,7 +43,7 @@ async function history(actor: Address, flags: Flags): Promise<void> {
     withApi(flags, async api => {
       let last = flags.after
       const first = await api.history({ address: actor, after: last, limit: 1 })
-      if (first.length === 0 && !flags.follow) await assertBorn(api, actor)
+      if (first.length === 0 && !flags.follow) await assertExists(api, actor)
       if (!flags.json && (first[0]?.seq ?? 0) > last + 1)
         printLine(`entries before ${first[0]!.seq} are no longer kept`)
       if (!flags.json) printLine(entryLineHead(terminalColumns()))
@@ -65,7 +65,7 @@ async function history(actor: Address, flags: Flags): Promise<void> {
   )
 }
 
-async function assertBorn(api: Api, actor: Address): Promise<void> {
+async function assertExists(api: Api, actor: Address): Promise<void> {
   if ((await api.get({ address: actor })) !== undefined) return
   throw new PerdureError(
     'NotFound',

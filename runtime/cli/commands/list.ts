@@ -6,7 +6,7 @@ import type { ListedView } from '../../../actors/contract/views.js'
 import type { Attributes } from '../../../actors/model/attributes.js'
 import { positionOf } from '../../../actors/model/list.js'
 import { parseInteger } from '../input/arguments.js'
-import { type FilterFlags, filtering, filterOf } from '../input/filter-flags.js'
+import { type FilterFlags, filterOf, withFilterOptions } from '../input/filter-flags.js'
 import { unknownState } from '../input/known-names.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
@@ -25,15 +25,15 @@ interface Flags extends SourceFlags, FilterFlags {
 }
 
 export function listCommand(): Command {
-  const command = filtering(
+  const command = withFilterOptions(
     new Command('list')
-      .summary('actors by type and state, or how many')
+      .summary('list or count actors by type and state')
       .description('List actors, in order of their ids, without waking them. Works on a stopped runtime too.')
-      .argument('[type]', 'of that type only'),
+      .argument('[type]', 'only actors of this type'),
   )
-    .option('--order-by <attribute>', "in the order of that attribute; '-total' for descending")
-    .option('--limit <n>', `at most that many (${defaultRows}; with --json all)`, parseInteger)
-    .option('--count', 'only say how many')
+    .option('--order-by <attribute>', "sort by this attribute; '-total' for descending")
+    .option('--limit <n>', `maximum number to show (${defaultRows}; with --json all)`, parseInteger)
+    .option('--count', 'print only the number of actors')
     .action(list)
   return withHelp(withSourceOptions(command), [
     'list order --in approval --idle 1h',
@@ -96,21 +96,21 @@ async function printRows(api: Api, asked: Input<'list'>, limit: number): Promise
       one.version,
       one.seq,
       formatTime(one.at),
-      ...(hasAttributes ? [shownAttributes(one.attributes)] : []),
+      ...(hasAttributes ? [formatAttributes(one.attributes)] : []),
     ]),
     [5],
   )
   if (rows.length > limit)
-    printError(`${limit} are shown and there are more: --limit says how many, --count counts`)
+    printError(`showing the first ${limit} actors: use --limit for more, or --count for the total`)
 }
 
-function shownAttributes(attributes: Attributes = {}): string {
+function formatAttributes(attributes: Attributes = {}): string {
   return Object.entries(attributes)
     .map(([name, value]) => `${name}=${value instanceof Date ? value.toISOString() : value}`)
     .join(' ')
 }
 
-/** None is no error, unless there can be none. */
+/** An empty list is an error only if the filter names a state or tag that does not exist. */
 async function printNone(api: Api, { type, state, tag }: Input<'list'>): Promise<void> {
   for (const name of [state, tag === undefined ? undefined : `#${tag}`]) {
     const why = name === undefined ? undefined : await unknownState(api, type, name)

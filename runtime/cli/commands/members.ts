@@ -51,7 +51,7 @@ async function members(flags: Flags): Promise<void> {
 }
 
 function stateOf({ draining, skewed, isOutdated }: MemberRow): string {
-  if (skewed) return 'clock is off'
+  if (skewed) return 'clock skew'
   if (isOutdated) return 'version too old'
   return draining ? 'draining' : 'takes shards'
 }

@@ -3,7 +3,7 @@
  */
 import { Command } from 'commander'
 import type { Address } from '../../../actors/model/address.js'
-import { address, someText } from '../input/arguments.js'
+import { address, nonEmpty } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine } from '../output/output.js'
 import { receiptText } from '../output/text.js'
@@ -21,7 +21,7 @@ export function quarantineCommand(): Command {
         'refused, and all others are held until the release. Other actors are not affected. Works on a stopped runtime too.',
     )
     .argument('<actor>', 'TYPE/KEY', address)
-    .argument('<reason>', 'kept in its history', someText)
+    .argument('<reason>', 'recorded in its history', nonEmpty)
     .action(quarantine)
   return withHelp(withSourceOptions(command), [
     `quarantine order/o-1 'differs at entry 7'`,

@@ -5,7 +5,7 @@ import type { Api } from '../../../actors/contract/contract.js'
 import type { AskReply } from '../../../actors/contract/views.js'
 import type { Address } from '../../../actors/model/address.js'
 import { defined } from '../../../actors/util/defined.js'
-import { address, parsePositiveInteger, someText } from '../input/arguments.js'
+import { address, nonEmpty, parsePositiveInteger } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printLine, printReply, printText } from '../output/output.js'
 import { viewText } from '../output/text.js'
@@ -20,17 +20,20 @@ interface Flags extends SourceFlags {
 }
 
 const RERUN = ['--rerun', 'run again what was in progress at that entry'] as const
-const ID = ['--id <id>', 'idempotency key of the command; generated when absent'] as const
+const ID = ['--id <id>', 'idempotency key of the command; default: a generated one'] as const
 
 export function resetCommand(): Command {
   const command = new Command('reset')
-    .summary('take an actor back to an entry')
+    .summary('reset an actor to an earlier entry')
     .description('Let an actor continue from its state after an earlier entry. Its history stays.')
     .argument('<actor>', 'TYPE/KEY', address)
     .argument('<seq>', "the number of the entry, as 'history' shows it", parsePositiveInteger)
-    .argument('<reason>', 'kept in its history', someText)
+    .argument('<reason>', 'recorded in its history', nonEmpty)
     .option(...RERUN)
-    .option('--new-keys', 'reset although it has started actors since: it will start other keys, or none')
+    .option(
+      '--new-keys',
+      'reset even if it started actors after that entry; it must then start other keys, or none',
+    )
     .option(...ID)
     .action((actor: Address, toSeq: number, reason: string, flags: Flags) =>
       run(flags, `is reset to entry ${toSeq}`, (api, id) =>
@@ -52,7 +55,7 @@ export function forkCommand(): Command {
     .summary('copy an actor to a new key')
     .description('Start another actor of the same type with the state of this one.')
     .argument('<actor>', 'TYPE/KEY', address)
-    .argument('<key>', 'of the new actor', someText)
+    .argument('<key>', 'the key of the new actor', nonEmpty)
     .option('--at <seq>', 'with the state after that entry', parsePositiveInteger)
     .option(...RERUN)
     .option(...ID)

@@ -1,5 +1,6 @@
 /**
- * `perdure run`: runs a runtime with the definitions of a module until it is stopped.
+ * `perdure run`: runs a runtime with the definitions of a module until it is stopped, optionally with a local HTTP server. Under
+ * `perdure dev`, a machine whose structure has changed gets a new version.
  */
 
 import { once } from 'node:events'
@@ -18,7 +19,7 @@ import type { Runtime } from '../../client/types.js'
 import type { InspectOptions } from '../../inspector/options.js'
 import { http } from '../../util/node-http.js'
 import { packageVersion } from '../../util/package-version.js'
-import { each, json, parseInteger, port, shownActors, someText } from '../input/arguments.js'
+import { each, inspectedActors, json, nonEmpty, parseInteger, port } from '../input/arguments.js'
 import { type ClusterFlags, clusterNameOption, formatServers, natsOption } from '../input/cluster-flags.js'
 import { definitionsOf } from '../input/definitions.js'
 import { withHelp } from '../input/with-help.js'
@@ -55,7 +56,7 @@ export function runCommand(): Command {
     )
       .addOption(natsOption('join the cluster on these NATS servers, comma-separated'))
       .addOption(clusterNameOption())
-      .option('--member <id>', "the member's name; default: made from host and process", someText)
+      .option('--member <id>', "the member's name; default: made from host and process", nonEmpty)
       .option(
         '--shards <n>',
         'for a new cluster: number of shards, which cannot be changed later (64)',
@@ -72,7 +73,7 @@ export function runCommand(): Command {
       )
       .option(
         '--accept-shard-loss',
-        'start shards empty of which neither the log nor a started member has a copy; their actors are lost',
+        'start a shard empty if neither the log nor a running member has a copy of it; their actors are lost',
       )
       .addOption(new Option('--dev', 'as `dev` starts it').hideHelp())
       .action(run),
@@ -88,10 +89,10 @@ export function runCommand(): Command {
 /** Options of both `run` and `dev`. */
 export function withRuntimeOptions(command: Command): Command {
   return command
-    .argument('<module>', 'exports what defineActor returned; TypeScript through tsx')
+    .argument('<module>', 'a JavaScript or TypeScript module that exports actor definitions')
     .addOption(pathOption())
     .option('--http <port>', 'serve the HTTP API on 127.0.0.1; 0 for a free port', port)
-    .option('--metrics', "count, and serve Prometheus' format at /metrics beside the HTTP API")
+    .option('--metrics', 'collect metrics, and serve them in Prometheus format at /metrics of the HTTP API')
     .option(
       '--queues <how>',
       "'elsewhere' leaves all queues to workers; or options by queue, as JSON",
@@ -104,7 +105,7 @@ export function withRuntimeOptions(command: Command): Command {
     )
     .addOption(
       new Option('--inspect <what>', 'what --stately shows: an actor, a type, or TYPE:STATE; repeatable')
-        .argParser(each(shownActors))
+        .argParser(each(inspectedActors))
         .implies({ stately: true }),
     )
     .addOption(
@@ -132,19 +133,19 @@ async function run(module: string, flags: Flags): Promise<void> {
       metrics: flags.metrics === true,
       queues: flags.queues,
       onFailed: error => failed(error),
-      ...inspecting(flags, actors),
+      ...inspectOptions(flags, actors),
     })
     return { runtime, actors }
   }
-  const begun = flags.dev ? withNewVersions(definitions, begin, tellNewVersion) : begin(definitions)
+  const begun = flags.dev ? withNewVersions(definitions, begin, printNewVersion) : begin(definitions)
   const { runtime, actors } = await begun
-  let door: HttpDoor | undefined
+  let server: HttpServer | undefined
   // Keeps the process running when neither a control socket nor a port does; only a signal ends it.
   const held = setInterval(() => {}, 60_000)
   try {
-    if (flags.http !== undefined) door = await startHttpServer(runtime, flags.http, flags.metrics === true)
-    const doors = { cluster: formatServers(flags), HTTP: door?.url, inspector: runtime.inspectUrl }
-    printLine(banner(actors, path, doors))
+    if (flags.http !== undefined) server = await startHttpServer(runtime, flags.http, flags.metrics === true)
+    const addresses = { cluster: formatServers(flags), HTTP: server?.url, inspector: runtime.inspectUrl }
+    printLine(banner(actors, path, addresses))
     const error = await Promise.race([stopping, failure])
     if (error !== undefined) {
       printError(`the runtime failed: ${error.message}`)
@@ -152,15 +153,15 @@ async function run(module: string, flags: Flags): Promise<void> {
     }
   } finally {
     clearInterval(held)
-    door?.retire()
+    server?.stopAccepting()
     await runtime.stop()
-    await door?.close()
+    await server?.close()
   }
 }
 
-function tellNewVersion(type: string, before: string, now: string): void {
+function printNewVersion(type: string, before: string, now: string): void {
   printError(
-    `${type} has another structure than its version ${before} began with: new actors are of version ${now}, and those of ` +
+    `the structure of ${type} has changed since version ${before} first ran: new actors get version ${now}, and those of ` +
       `${before} wait. To let them finish, give the new machine a version and list the old one under 'previous'`,
   )
 }
@@ -189,7 +190,7 @@ async function memberClusterOptions(flags: Flags, path: string) {
 }
 
 /** The requested actors, or some of every type. */
-function inspecting(
+function inspectOptions(
   { stately, inspect, redact }: Flags,
   definitions: readonly Definition[],
 ): { inspect?: InspectOptions } {
@@ -208,14 +209,14 @@ function inspecting(
 function banner(
   definitions: readonly Definition[],
   path: string,
-  doors: Readonly<Record<string, string | undefined>>,
+  addresses: Readonly<Record<string, string | undefined>>,
 ): string {
   const actors = definitions.map(one => {
     const { type, version: current, previous } = one[behavior]
     const older = previous.map(each => each.version)
     return older.length === 0 ? `${type}@${current}` : `${type}@${current} (and ${older.join(', ')})`
   })
-  const reached = Object.entries(doors).flatMap(([name, url]) =>
+  const reached = Object.entries(addresses).flatMap(([name, url]) =>
     url === undefined ? [] : `, ${name} at ${url}`,
   )
   return `perdure ${packageVersion()} runs ${actors.join(', ')} on ${path}${reached.join('')}, pid ${process.pid}`
@@ -235,8 +236,6 @@ function untilStopped({ dev }: Flags): Promise<undefined> {
     process.channel?.unref()
   })
 }
-
-// Versions of definitions during development: a machine whose structure has changed gets a new version.
 
 /** Called for each version that is replaced by a new one. */
 type VersionReplaced = (type: string, before: string, now: string) => void
@@ -278,34 +277,32 @@ function isChanged({ [behavior]: { type, version, fingerprint } }: Definition, e
   return details?.type === type && details.version === version && details.found === fingerprint
 }
 
-// The HTTP API of a runtime on a local port, for `perdure run --http`. It has no authentication: every process on this
-// machine can use it. A service with users mounts `runtime.handler` behind its own authentication.
-//
-// Web pages can also send requests to 127.0.0.1, directly or through a host name that resolves to it. Therefore requests
-// with another host or origin are refused.
-
 const HOST = '127.0.0.1'
 /** Names of this machine in a `Host` or `Origin` header. */
-const HERE: readonly string[] = ['localhost', HOST, '[::1]']
+const LOCAL_HOSTS: readonly string[] = ['localhost', HOST, '[::1]']
 
-export interface HttpDoor {
+export interface HttpServer {
   readonly url: string
   /** Accepts no new connections; requests on open ones are still answered. */
-  retire(): void
+  stopAccepting(): void
   /** Closes the remaining connections, after the runtime has stopped. */
   close(): Promise<void>
 }
 
-/** @throws SetupError `PortTaken` when the port cannot be opened. */
+/**
+ * Serves the HTTP API on a local port, without authentication. Web pages can also send requests to 127.0.0.1, directly or through a
+ * host name that resolves to it, so requests with another host or origin are refused.
+ * @throws SetupError `PortTaken` when the port cannot be opened.
+ */
 export async function startHttpServer(
   runtime: Runtime,
   port: number,
   withMetrics: boolean,
-): Promise<HttpDoor> {
+): Promise<HttpServer> {
   const server = http.createServer((request, response) => {
-    if (!isFromHere(request)) {
-      const refusal = new HttpRefusal(403, `expected a Host and an Origin of ${HERE.join(', ')}`, {
-        hosts: HERE,
+    if (!isLocalRequest(request)) {
+      const refusal = new HttpRefusal(403, `expected a Host and an Origin of ${LOCAL_HOSTS.join(', ')}`, {
+        hosts: LOCAL_HOSTS,
       })
       return replyError(request, response, refusal, () => {})
     }
@@ -323,7 +320,7 @@ export async function startHttpServer(
   } catch (error) {
     throw new SetupError(
       'PortTaken',
-      `--http: cannot listen on ${HOST}:${port} (${toErrorValue(error).code}); give another port, or 0 for a free one`,
+      `--http: cannot listen on ${HOST}:${port} (${toErrorValue(error).code}); use another port, or 0 for a free one`,
       { port },
       error,
     )
@@ -332,7 +329,7 @@ export async function startHttpServer(
   const closed = once(server, 'close')
   return {
     url: `http://${HOST}:${given}`,
-    retire: () => {
+    stopAccepting: () => {
       server.close()
       server.closeIdleConnections()
     },
@@ -343,10 +340,10 @@ export async function startHttpServer(
   }
 }
 
-function isFromHere({ headers: { host = '', origin } }: IncomingMessage): boolean {
-  return isHere(`http://${host}`) && (origin === undefined || isHere(origin))
+function isLocalRequest({ headers: { host = '', origin } }: IncomingMessage): boolean {
+  return isLocalOrigin(`http://${host}`) && (origin === undefined || isLocalOrigin(origin))
 }
 
-function isHere(origin: string): boolean {
-  return URL.canParse(origin) && HERE.includes(new URL(origin).hostname)
+function isLocalOrigin(origin: string): boolean {
+  return URL.canParse(origin) && LOCAL_HOSTS.includes(new URL(origin).hostname)
 }

@@ -19,7 +19,7 @@ import { SCHEDULE_TYPE } from '../../features/schedules/schedule-actor.js'
 import { assertPattern } from '../../features/schedules/ticks.js'
 import type { ScheduleContext, SchedulePlan } from '../../features/schedules/types.js'
 import { SystemClock } from '../../util/system-clock.js'
-import { payload, someText } from '../input/arguments.js'
+import { nonEmpty, payload } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printError, printJson, printLine, printTable } from '../output/output.js'
 import { formatTime, formatValue } from '../output/text.js'
@@ -39,7 +39,7 @@ export function scheduleCommand(): Command {
   const command = new Command('schedule')
     .summary('actors started by a cron pattern: set, list, pause, trigger')
     .description('Schedules: at each tick of a cron pattern an actor is started.')
-    .addCommand(setting())
+    .addCommand(setSubcommand())
     .addCommand(
       withHelp(
         withSourceOptions(
@@ -49,13 +49,13 @@ export function scheduleCommand(): Command {
       ),
     )
     .addCommand(
-      steering('pause', 'Start nothing until it is resumed.', 'is paused', reason => ({
+      eventSubcommand('pause', 'Start nothing until it is resumed.', 'is paused', reason => ({
         type: 'PAUSE',
         reason,
-      })).argument('<reason>', 'shown in the list', someText),
+      })).argument('<reason>', 'shown in the list', nonEmpty),
     )
     .addCommand(
-      steering(
+      eventSubcommand(
         'resume',
         'Continue with the next tick.',
         'is resumed',
@@ -63,10 +63,10 @@ export function scheduleCommand(): Command {
         'clock.waiting',
       ),
     )
-    .addCommand(triggering())
-    .addCommand(backfilling())
+    .addCommand(triggerSubcommand())
+    .addCommand(backfillSubcommand())
     .addCommand(
-      steering(
+      eventSubcommand(
         'remove',
         'Remove the schedule. Actors that it has started keep running.',
         'is removed',
@@ -79,23 +79,27 @@ export function scheduleCommand(): Command {
   ])
 }
 
-function setting(): Command {
+function setSubcommand(): Command {
   const command = new Command('set')
     .description(
       'Start an actor at each tick, under the key ID-TICK. An existing schedule with this id is changed.',
     )
-    .argument('<id>', 'its name', someText)
+    .argument('<id>', 'the id of the schedule', nonEmpty)
     .argument('<cron>', 'minute hour day month weekday; with a sixth field before them, seconds')
-    .argument('<type>', 'of the actors it starts')
-    .argument('[input]', "what each is started with, as a JSON object; 'at', the tick, is added", payload)
-    .option('--time-zone <zone>', 'IANA name, as Europe/Berlin', 'UTC')
+    .argument('<type>', 'the actor type to start')
+    .argument(
+      '[input]',
+      "the input of each actor, a JSON object; the time of the tick is added as 'at'",
+      payload,
+    )
+    .option('--time-zone <zone>', 'IANA name, such as Europe/Berlin', 'UTC')
     .addOption(
       new Option('--missed <which>', 'which ticks to start after downtime')
         .choices(['last', 'all', 'skip'])
         .default('last'),
     )
     .addOption(
-      new Option('--overlap <what>', 'a tick while the previous actor is still active')
+      new Option('--overlap <what>', 'what to do at a tick while the previous actor is still active')
         .choices(['skip', 'queue', 'allow'])
         .default('skip'),
     )
@@ -131,7 +135,7 @@ async function set(
     if (warning !== undefined) printError(`warning: ${warning}`)
     return (await api.ask({ address, event: { type: 'SET', plan }, start: { input: { id, plan } } })).snapshot
   })
-  if (flags.json) return printJson(shownSchedule(snapshot))
+  if (flags.json) return printJson(scheduleView(snapshot))
   printLine(`${id} starts ${type} at '${cron}', ${timeZone}`)
 }
 
@@ -159,12 +163,12 @@ async function list(flags: Flags): Promise<void> {
   )
 }
 
-async function schedulesOf(api: Api): Promise<ReturnType<typeof shownSchedule>[]> {
-  const found: ReturnType<typeof shownSchedule>[] = []
+async function schedulesOf(api: Api): Promise<ReturnType<typeof scheduleView>[]> {
+  const found: ReturnType<typeof scheduleView>[] = []
   const all = pagesOf<ListedView>(last => api.list({ type: SCHEDULE_TYPE, after: last?.id }))
   for await (const { id } of all) {
     const view = await api.get({ address: id })
-    if (view !== undefined && !isRemoved(view)) found.push(shownSchedule(view))
+    if (view !== undefined && !isRemoved(view)) found.push(scheduleView(view))
   }
   return found
 }
@@ -173,17 +177,17 @@ function isRemoved({ value }: ActorView): boolean {
   return (value as { clock?: unknown }).clock === 'removed'
 }
 
-function shownSchedule(view: ActorView) {
+function scheduleView(view: ActorView) {
   const { plan, next, paused, started, skipped, failed, failure } = contextOf(view)
   const { pattern, type, input, missed, overlap } = plan
   const times = { next, paused, started, skipped, failed, failure }
   return { id: idOf(view.id).key, type, ...pattern, input, missed, overlap, ...times }
 }
 
-function triggering(): Command {
+function triggerSubcommand(): Command {
   const command = new Command('trigger')
     .description('Start an actor now.')
-    .argument('<id>', 'of the schedule', someText)
+    .argument('<id>', 'the id of the schedule', nonEmpty)
     .action(trigger)
   return withHelp(withSourceOptions(command), ['schedule trigger nightly'])
 }
@@ -195,17 +199,17 @@ async function trigger(id: string, flags: Flags): Promise<void> {
     const view = await firstView(api, snapshot, ({ queue }) => queue.every(({ key }) => key !== triggered))
     if (contextOf(view).failed > failed)
       throw new UnavailableError(`${triggered} could not be started: ${contextOf(view).failure}`, view.id)
-    if (flags.json) return printJson({ handled: true, key: triggered, ...shownSchedule(view) })
+    if (flags.json) return printJson({ handled: true, key: triggered, ...scheduleView(view) })
     printLine(`${id} started ${plan.type}/${triggered}`)
   })
 }
 
-function backfilling(): Command {
+function backfillSubcommand(): Command {
   const command = new Command('backfill')
     .description('Start an actor for each tick of a past period.')
-    .argument('<id>', 'of the schedule', someText)
-    .argument('<from>', 'as 2026-05-01T02:00:00Z, included', date)
-    .argument('<to>', 'as 2026-05-04T02:00:00Z, included', date)
+    .argument('<id>', 'the id of the schedule', nonEmpty)
+    .argument('<from>', 'start of the period, inclusive: 2026-05-01T02:00:00Z', date)
+    .argument('<to>', 'end of the period, inclusive: 2026-05-04T02:00:00Z', date)
     .action(backfill)
   return withHelp(withSourceOptions(command), [
     'schedule backfill nightly 2026-05-01T00:00:00Z 2026-05-04T00:00:00Z',
@@ -224,22 +228,22 @@ async function backfill(id: string, from: number, to: number, flags: Flags): Pro
     if (isRemoved(view)) throw new NotStartedError(view.id)
     const { ticks, error } = contextOf(view).backfilled ?? {}
     if (ticks === undefined) throw new InvalidEventError(view.id, 'ticks to start', error ?? 'none')
-    if (flags.json) return printJson({ handled: true, ticks, ...shownSchedule(view) })
+    if (flags.json) return printJson({ handled: true, ticks, ...scheduleView(view) })
     printLine(`${id} starts ${ticks} ${ticks === 1 ? 'actor' : 'actors'}`)
   })
 }
 
-/** The first state of a schedule, from `view` on, whose context fits. */
+/** The first state of a schedule, from `view` on, whose context matches. */
 async function firstView(
   api: Api,
   view: ActorView,
-  fits: (context: ScheduleContext) => boolean,
+  matches: (context: ScheduleContext) => boolean,
 ): Promise<ActorView> {
-  if (fits(contextOf(view))) return view
+  if (matches(contextOf(view))) return view
   const signal = AbortSignal.timeout(limits.askTimeoutMs)
   try {
     for await (const next of api.changes({ address: view.id, after: view.seq, signal }))
-      if (fits(contextOf(next))) return next
+      if (matches(contextOf(next))) return next
   } catch (error) {
     if (!signal.aborted) throw error
   }
@@ -252,24 +256,26 @@ function contextOf({ context }: ActorView): ScheduleContext {
 
 function date(text: string): number {
   const time = Date.parse(text)
-  if (Number.isNaN(time)) throw new InvalidArgumentError('expected a time, as 2026-05-01T02:00:00Z.')
+  if (Number.isNaN(time)) throw new InvalidArgumentError('expected a time such as 2026-05-01T02:00:00Z.')
   return time
 }
 
 /** @param until the state to wait for */
-function steering(
+function eventSubcommand(
   name: string,
   description: string,
   done: string,
   eventOf: (reason: string) => ActorEvent,
   until?: string,
 ): Command {
-  const command = new Command(name).description(description).argument('<id>', 'of the schedule', someText)
+  const command = new Command(name)
+    .description(description)
+    .argument('<id>', 'the id of the schedule', nonEmpty)
   command.action(async (id: string, ...given: unknown[]) => {
     const reason = typeof given[0] === 'string' ? given[0] : ''
     const flags = command.opts<Flags>()
     const { handled, snapshot } = await withApi(flags, api => askSchedule(api, id, eventOf(reason), until))
-    if (flags.json) return printJson({ handled, ...shownSchedule(snapshot) })
+    if (flags.json) return printJson({ handled, ...scheduleView(snapshot) })
     printLine(handled ? `${id} ${done}` : `${id} is unchanged`)
   })
   return withHelp(withSourceOptions(command), [

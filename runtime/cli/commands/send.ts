@@ -10,7 +10,7 @@ import { unknownEvent, whyUnhandled } from '../input/known-names.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { interruptible } from '../output/interruption.js'
-import { factsOf, printError, printJson, printLine, printReply, printText } from '../output/output.js'
+import { formatFields, printError, printJson, printLine, printReply, printText } from '../output/output.js'
 import { receiptText, viewText } from '../output/text.js'
 import { type SourceFlags, withApi, withCommandId, withSourceOptions } from '../sources/source.js'
 
@@ -27,10 +27,10 @@ interface AskFlags extends SendFlags {
 }
 
 export function sendCommand(): Command {
-  const command = sending(
+  const command = eventCommand(
     'send',
     'send an event',
-    'Send an event to an actor. Done when it is on the disk and applied.',
+    'Send an event to an actor. Returns when the event is applied and durable.',
   ).action(send)
   return withHelp(withSourceOptions(command), [
     `send order/o-1 APPROVE '{"by":"ann"}'`,
@@ -40,13 +40,13 @@ export function sendCommand(): Command {
 }
 
 export function askCommand(): Command {
-  const command = sending(
+  const command = eventCommand(
     'ask',
-    'send an event and see what it leads to',
-    'Send an event to an actor and show the state it leads to.',
+    'send an event and show the resulting state',
+    'Send an event to an actor and show the resulting state.',
   )
-    .option('--until <state>', "the first state that fits: a path 'a.b', a '#tag', or 'done'")
-    .option('--timeout <time>', 'how long to wait for the answer: 10s, 5m', duration)
+    .option('--until <state>', "wait for this state: a path 'a.b', a '#tag', or 'done'")
+    .option('--timeout <time>', 'how long to wait for the reply: 10s, 5m', duration)
     .action(ask)
   return withHelp(withSourceOptions(command), [
     `ask order/o-1 APPROVE '{"by":"ann"}'`,
@@ -54,16 +54,16 @@ export function askCommand(): Command {
   ])
 }
 
-function sending(name: string, summary: string, description: string): Command {
+function eventCommand(name: string, summary: string, description: string): Command {
   return new Command(name)
     .summary(summary)
     .description(description)
     .argument('<actor>', 'TYPE/KEY', address)
     .argument('<event>', "the event's type")
     .argument('[fields]', "the event's other fields, a JSON object", payload)
-    .option('--start <input>', 'start it first with this input (JSON), if it is new', json)
-    .option('--id <id>', 'idempotency key: a repeated command gets the first answer')
-    .option('--delay <time>', 'apply the event that much later: 10s, 5m, 1h', duration)
+    .option('--start <input>', 'start the actor with this input (JSON) if it does not exist', json)
+    .option('--id <id>', 'idempotency key: a repeated command gets the first reply')
+    .option('--delay <time>', 'apply the event after this delay: 10s, 5m, 1h', duration)
 }
 
 async function send(
@@ -75,7 +75,7 @@ async function send(
   const { reply, why } = await withCommandId(flags.id, id =>
     withApi(flags, async api => {
       const reply = await api.tell(requestOf(actor, type, fields, { ...flags, id }))
-      return { reply, why: await whyNot(api, actor, type, reply) }
+      return { reply, why: await unhandledReason(api, actor, type, reply) }
     }),
   )
   if (!reply.handled) process.exitCode = exitCodes.no
@@ -95,17 +95,17 @@ async function ask(
     const work = async (api: Api) => {
       if (until !== undefined && !flags.json) await warnOfUnknownEvent(api, actor, type, until)
       const reply = await api.ask(request)
-      return { reply, why: await whyNot(api, actor, type, reply) }
+      return { reply, why: await unhandledReason(api, actor, type, reply) }
     }
     return interruptible(signal => withApi(flags, work, signal))
   })
   if (!reply.handled) process.exitCode = exitCodes.no
   if (flags.json) return printReply(reply)
-  printText(factsOf([['handled', why === undefined ? 'yes' : `no: ${why}`]]))
+  printText(formatFields([['handled', why === undefined ? 'yes' : `no: ${why}`]]))
   printText(viewText(reply.snapshot))
 }
 
-/** Otherwise a misspelt event would end in a time-out that does not name the mistake. */
+/** Otherwise a misspelled event would end in a time-out that does not name the mistake. */
 async function warnOfUnknownEvent(api: Api, actor: Address, type: string, until: string): Promise<void> {
   const why = await unknownEvent(api, actor, type).catch(() => undefined)
   if (why !== undefined) printError(`${why}. Still waiting for '${until}'`)
@@ -115,7 +115,7 @@ async function warnOfUnknownEvent(api: Api, actor: Address, type: string, until:
  * The reason why an event was not handled; undefined if it was. An error while finding the reason is ignored, since the
  * command itself succeeded.
  */
-async function whyNot(
+async function unhandledReason(
   api: Api,
   actor: Address,
   type: string,

@@ -15,7 +15,7 @@ export function shardsCommand(): Command {
     .summary('the shards of a cluster and their owners')
     .description(
       'List the shards of a cluster: owner, standby, the position of the owner, how many entries the standby is behind, ' +
-        'waiting commands, epoch, the last message of each shard in the log, the position of its newest image, and the ' +
+        'waiting commands, epoch, the last message of each shard in the log, the position of its newest checkpoint, and the ' +
         'position up to which the log was deleted. Positions and lags come from the members and are empty when a member ' +
         'does not reply.',
     )
@@ -44,7 +44,7 @@ async function shards(flags: Flags): Promise<void> {
       'epoch',
       'log',
       'sequence',
-      'image',
+      'checkpoint',
       'floor',
       'trouble',
     ],

@@ -57,8 +57,8 @@ export function createCommand(): Command {
     .description(`${DESCRIPTION} The same as 'perdure start', but the argument is never read as a module.`)
     .argument('<actor>', 'TYPE/KEY', address)
     .argument('[input]', 'its input, as JSON', json)
-    .option('--id <id>', 'idempotency key of the command; generated when absent')
-    .option('--timeout <time>', 'how long to wait for the answer: 10s, 5m', duration)
+    .option('--id <id>', 'idempotency key of the command; default: a generated one')
+    .option('--timeout <time>', 'how long to wait for the reply: 10s, 5m', duration)
     .action(create)
   return withHelp(withSourceOptions(command), [`create ${EXAMPLE}`])
 }
@@ -74,5 +74,5 @@ async function create(actor: Address, input: unknown, flags: Flags): Promise<voi
 }
 
 function notStarted(actor: Address, input: unknown): string {
-  return `${actor} exists already and is left as it is${input === undefined ? '' : ': the input was not taken'}`
+  return `${actor} already exists and is unchanged${input === undefined ? '' : ': the input was ignored'}`
 }

@@ -4,7 +4,7 @@
 import { Command } from 'commander'
 import type { Description, Stats } from '../../../actors/contract/views.js'
 import { withHelp } from '../input/with-help.js'
-import { factsOf, printJson, printLine, printTable, printText } from '../output/output.js'
+import { formatFields, printJson, printLine, printTable, printText } from '../output/output.js'
 import { formatTime } from '../output/text.js'
 import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
@@ -25,7 +25,7 @@ export function statsCommand(): Command {
 async function stats(flags: Flags): Promise<void> {
   const [description, numbers] = await withApi(flags, api => Promise.all([api.describe(), api.stats()]))
   if (flags.json) return printJson({ ...description, ...numbers })
-  printText(factsOf(facts(description, numbers)))
+  printText(formatFields(fieldsOf(description, numbers)))
   if (numbers.actors.length === 0) return
   printLine('')
   const { actors } = numbers
@@ -36,7 +36,7 @@ async function stats(flags: Flags): Promise<void> {
   )
 }
 
-function facts(
+function fieldsOf(
   { mode, path, pid, startedAt, perdure }: Description,
   { position, bytes, deadLetters, live }: Stats,
 ) {
@@ -46,7 +46,7 @@ function facts(
       'runtime',
       mode === 'live'
         ? `running, pid ${pid}, perdure ${perdure}`
-        : `${unreached(pid)}; read from its journal`,
+        : `${stoppedRuntimeText(pid)}; read from its journal`,
     ],
     ['since', startedAt === undefined ? undefined : formatTime(startedAt)],
     ['position', position],
@@ -59,6 +59,6 @@ function facts(
 }
 
 /** What is known of a runtime whose journal was read without it. */
-function unreached(pid: number | undefined): string {
-  return pid === undefined ? 'none runs' : `one runs here (pid ${pid}), but has no control socket`
+function stoppedRuntimeText(pid: number | undefined): string {
+  return pid === undefined ? 'not running' : `running (pid ${pid}) without a control socket`
 }

@@ -3,7 +3,7 @@
  */
 import { Command } from 'commander'
 import type { Address } from '../../../actors/model/address.js'
-import { address, someText } from '../input/arguments.js'
+import { address, nonEmpty } from '../input/arguments.js'
 import { withHelp } from '../input/with-help.js'
 import { printJson, printLine } from '../output/output.js'
 import { receiptText } from '../output/text.js'
@@ -18,7 +18,7 @@ export function terminateCommand(): Command {
     .summary('end an actor immediately')
     .description('End an actor immediately, with its activities, timers and children. Its history stays.')
     .argument('<actor>', 'TYPE/KEY', address)
-    .argument('<reason>', 'kept in its history', someText)
+    .argument('<reason>', 'recorded in its history', nonEmpty)
     .action(terminate)
   return withHelp(withSourceOptions(command), [`terminate order/o-1 'made by mistake'`])
 }
@@ -26,5 +26,5 @@ export function terminateCommand(): Command {
 async function terminate(actor: Address, reason: string, flags: Flags): Promise<void> {
   const receipt = await withApi(flags, api => api.terminate({ address: actor, reason }))
   if (flags.json) printJson(receipt)
-  else printLine(`${actor} is ended: ${receiptText(receipt)}`)
+  else printLine(`${actor} is terminated: ${receiptText(receipt)}`)
 }

@@ -22,18 +22,18 @@ export function verifyCommand(): Command {
     .description(
       "Replay a journal, entry by entry, and compare the states with the committed ones. Try 'migrate' on each active actor of an older version.",
     )
-    .argument('<dir>', "the data directory, or a demo's (--path)")
+    .argument('<dir>', 'the data directory of a runtime or of a demo')
     .option(
       '--actors <module>',
-      "a module, JavaScript or TypeScript, that exports the definitions; the demo's orders when absent",
+      'a module, JavaScript or TypeScript, that exports the definitions; default: those of the demo',
     )
     .option(
       '--quarantine',
       'quarantine each actor that differs, through the runtime there or, with --nats, the cluster',
     )
-    .option('--nats <url>', 'servers of the cluster that is to quarantine')
+    .option('--nats <url>', 'NATS servers of the cluster, for --quarantine')
     .addOption(clusterNameOption())
-    .option('--json', 'for programs: JSON instead of text')
+    .option('--json', 'print JSON instead of text')
     .action(verify)
   return withHelp(command, [
     'verify ./data --actors ./orders.ts',
@@ -43,8 +43,8 @@ export function verifyCommand(): Command {
 }
 
 async function verify(directory: string, flags: Flags): Promise<void> {
-  const { verified } = await import('../sources/verified.js')
-  const report = await verified(dataDirectory(directory), flags.actors)
+  const { verifyDirectory } = await import('../sources/verified.js')
+  const report = await verifyDirectory(dataDirectory(directory), flags.actors)
   const { actors, entries, digests, effects, edited, differences, upgrades = [] } = report
   if (differences.length > 0 || upgrades.some(({ failed }) => failed > 0)) process.exitCode = exitCodes.no
   if (flags.quarantine === true) await quarantine(directory, flags, differences)

@@ -16,12 +16,12 @@ import {
   type StreamRow,
 } from '../../../cluster/index.js'
 import type { ClusterFlags } from '../input/cluster-flags.js'
-import { clusterOf, type ReachedCluster } from '../sources/cluster.js'
+import { type ConnectedCluster, clusterOf } from '../sources/cluster.js'
 import { copiesOf, type MemberCopies } from '../sources/member-replies.js'
 import type { Finding } from '../sources/shard-reports.js'
 import { checkpointFindings, copyFindings } from './copy-findings.js'
 
-/** Above this share of its limit, a bounded stream is reported. */
+/** Above this fraction of its limit, a bounded stream is reported. */
 const FILL_WARNING = 0.8
 const FILL_CRITICAL = 0.98
 
@@ -31,7 +31,7 @@ export interface DoctorFlags extends ClusterFlags {
 }
 
 export async function clusterFindings(
-  cluster: ReachedCluster,
+  cluster: ConnectedCluster,
   flags: DoctorFlags,
 ): Promise<readonly Finding[]> {
   const { connection, layout } = cluster
@@ -104,7 +104,7 @@ async function otherServer(
 }
 
 async function durabilityFindings(
-  { layout }: ReachedCluster,
+  { layout }: ConnectedCluster,
   streams: readonly StreamRow[],
   monitors: readonly string[],
 ): Promise<Finding[]> {
@@ -183,7 +183,7 @@ function memberFindings(
 ): Finding[] {
   const unowned = shards.filter(one => one.owner === undefined).map(one => one.shard)
   const alone = shards.filter(one => one.standby === undefined).length
-  const silent = memberCopies.filter(one => one.silence !== undefined)
+  const silent = memberCopies.filter(one => one.requestError !== undefined)
   const outdated = members.filter(one => one.isOutdated)
   return [
     members.length === 0
@@ -195,10 +195,10 @@ function memberFindings(
         }
       : { about: 'members', verdict: 'good', found: members.map(one => one.id).join(', ') },
     ...silent.map(
-      ({ member, silence }): Finding => ({
+      ({ member, requestError }): Finding => ({
         about: `member ${member}`,
         verdict: 'poor',
-        found: silence ?? '',
+        found: requestError ?? '',
         advice:
           'it was just killed or is unresponsive: other members take over its shards when its lease expires',
       }),
@@ -246,7 +246,7 @@ function memberFindings(
 
 /** Compares the journals of the members with the log. */
 async function journalFindings(
-  { connection, layout }: ReachedCluster,
+  { connection, layout }: ConnectedCluster,
   { shards }: ClusterTables,
   memberCopies: readonly MemberCopies[],
 ): Promise<Finding[]> {

@@ -6,8 +6,8 @@ import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { type CheckpointRow, readCheckpoints } from '../../../cluster/index.js'
 import type { CopyDigest, DigestRequest } from '../../member/shards/copy-digest.js'
-import type { ReachedCluster } from '../sources/cluster.js'
-import { askedMember, type MemberCopies } from '../sources/member-replies.js'
+import type { ConnectedCluster } from '../sources/cluster.js'
+import { type MemberCopies, requestMember } from '../sources/member-replies.js'
 import type { Finding } from '../sources/shard-reports.js'
 
 /** Number of entries in each shard that are compared. */
@@ -19,7 +19,7 @@ interface Copy {
 }
 
 export async function copyFindings(
-  cluster: ReachedCluster,
+  cluster: ConnectedCluster,
   memberCopies: readonly MemberCopies[],
 ): Promise<readonly Finding[]> {
   const findings: Finding[] = []
@@ -41,7 +41,11 @@ export async function copyFindings(
   return [{ about: 'digests', verdict: 'good', found }]
 }
 
-async function ofShard(cluster: ReachedCluster, shard: number, copies: readonly Copy[]): Promise<Finding[]> {
+async function ofShard(
+  cluster: ConnectedCluster,
+  shard: number,
+  copies: readonly Copy[],
+): Promise<Finding[]> {
   const to = Math.min(...copies.map(copy => copy.position))
   const about = `digests of shard ${shard}`
   let request = { shard, after: Math.max(0, to - COMPARED_MAX), to }
@@ -71,7 +75,7 @@ type MemberDigest = CopyDigest & { readonly member: string }
 
 /** A digest of each copy, or the reason why one is missing. */
 async function digestsOf(
-  cluster: ReachedCluster,
+  cluster: ConnectedCluster,
   copies: readonly Copy[],
   request: DigestRequest,
 ): Promise<readonly MemberDigest[] | string> {
@@ -94,12 +98,12 @@ function differs(one: CopyDigest, other: CopyDigest): boolean {
 }
 
 async function digestOf(
-  cluster: ReachedCluster,
+  cluster: ConnectedCluster,
   member: string,
   request: DigestRequest,
 ): Promise<CopyDigest | string> {
   try {
-    const reply = await askedMember(cluster, member, 'digest', { body: encode(request) })
+    const reply = await requestMember(cluster, member, 'digest', { body: encode(request) })
     if (reply.ok && 'digest' in reply) return reply.digest
     return reply.ok ? 'its reply is malformed' : reply.message
   } catch (error) {
@@ -114,7 +118,7 @@ const OVERDUE = 2 * limits.imagePatience
  * Checks the checkpoints of shards, and how much of the log is kept because of them.
  */
 export async function checkpointFindings(
-  cluster: ReachedCluster,
+  cluster: ConnectedCluster,
   memberCopies: readonly MemberCopies[],
 ): Promise<Finding[]> {
   const rows = await readCheckpoints({ ...cluster, limits })

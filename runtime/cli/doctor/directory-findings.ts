@@ -1,5 +1,5 @@
 /**
- * The checks of `perdure doctor` for a data directory, with a runtime running or at rest. Files are read directly, so damage is found
+ * The checks of `perdure doctor` for a data directory, whether its runtime is running or stopped. Files are read directly, so damage is found
  * that a running runtime has not come across yet. Nothing is changed.
  */
 import { accessSync, constants, existsSync, statfsSync } from 'node:fs'
@@ -21,7 +21,7 @@ import { MEMBER_FILE, readMemberFile, shardsIn } from '../../shard/directory-mod
 import { SystemClock } from '../../util/system-clock.js'
 import { definitionsOf } from '../input/definitions.js'
 import { formatTime } from '../output/text.js'
-import { openAtRest } from '../sources/offline.js'
+import { openReadOnly } from '../sources/offline.js'
 import type { Finding } from '../sources/shard-reports.js'
 import { findRuntime } from '../sources/source.js'
 
@@ -108,7 +108,7 @@ interface JournalCheck {
 
 function checkJournal(about: string, path: string, more: (journal: Journal) => Finding[]): JournalCheck {
   try {
-    const journal = openAtRest(path)
+    const journal = openReadOnly(path)
     try {
       const integrity = checkIntegrity(path)
       const found = `intact up to position ${integrity.position}, ${formatBytes(journal.bytes())}`
@@ -247,7 +247,7 @@ function deadLetterFinding(journal: Journal): Finding {
   }
 }
 
-/** @param types undefined when no definitions are at hand. */
+/** @param types undefined when no definitions are available. */
 function versionFindings(counts: readonly ActorCount[], types: readonly TypeView[] | undefined): Finding[] {
   const about = 'versions'
   const active = counts.filter(

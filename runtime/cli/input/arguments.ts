@@ -42,13 +42,13 @@ export function pastTime(text: string): number {
 export function parseInteger(text: string): number {
   const number = Number(text)
   if (text.trim() === '' || !Number.isSafeInteger(number) || number < 0)
-    throw new InvalidArgumentError('expected a whole number, 0 or more.')
+    throw new InvalidArgumentError('expected an integer, 0 or more.')
   return number
 }
 
 export function parsePositiveInteger(text: string): number {
   const number = parseInteger(text)
-  if (number < 1) throw new InvalidArgumentError('expected a whole number, 1 or more.')
+  if (number < 1) throw new InvalidArgumentError('expected an integer, 1 or more.')
   return number
 }
 
@@ -74,7 +74,9 @@ export function payload(text: string): Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw new InvalidArgumentError('expected a JSON object: the fields of the event.')
   if ('type' in value)
-    throw new InvalidArgumentError("expected no 'type' in it: that is the argument before.")
+    throw new InvalidArgumentError(
+      "the fields must not contain 'type': the event's type is the previous argument.",
+    )
   return value as Record<string, unknown>
 }
 
@@ -87,7 +89,7 @@ export function eventOf(type: string, fields: Record<string, unknown> = {}): Act
  * copied from the output of `list` are already encoded and stay unchanged.
  */
 export function address(text: string): Address {
-  const [type = '', key = '', ...below] = text.split('/').map(plain)
+  const [type = '', key = '', ...below] = text.split('/').map(decodeToken)
   if (type === '' || key === '' || below.includes(''))
     throw new InvalidArgumentError('expected an actor: TYPE/KEY, as in order/o-1.')
   try {
@@ -101,11 +103,11 @@ export function address(text: string): Address {
  * Parses what an inspector shows: an actor `order/o-1`, a type `order`, or the actors in one of its states,
  * `order:approval`.
  */
-export function shownActors(text: string): string | InspectQuery {
+export function inspectedActors(text: string): string | InspectQuery {
   if (text.includes('/')) {
     const actor = address(text)
     if (parentOf(actor) === undefined) return actor
-    throw new InvalidArgumentError('expected a root: its children are shown with it.')
+    throw new InvalidArgumentError('expected a root actor; its children are shown with it.')
   }
   const [, type, state] = /^([^:]+)(?::(.+))?$/.exec(text) ?? []
   if (type === undefined)
@@ -115,9 +117,9 @@ export function shownActors(text: string): string | InspectQuery {
   return state === undefined ? { type } : { type, state }
 }
 
-/** A non-empty text. An unset shell variable gives an empty argument, which is refused. */
-export function someText(text: string): string {
-  if (text.trim() === '') throw new InvalidArgumentError('expected a text that is not empty.')
+/** A non-empty string. An unset shell variable gives an empty argument, which is refused. */
+export function nonEmpty(text: string): string {
+  if (text.trim() === '') throw new InvalidArgumentError('expected a non-empty string.')
   return text
 }
 
@@ -126,7 +128,7 @@ export function each<Value>(read: (text: string) => Value) {
   return (text: string, before: readonly Value[] = []): readonly Value[] => [...before, read(text)]
 }
 
-function plain(token: string): string {
+function decodeToken(token: string): string {
   try {
     return decodeURIComponent(token)
   } catch {

@@ -14,7 +14,7 @@ export function natsOption(what: string): Option {
   return new Option('--nats <url>', what).env('NATS_URL')
 }
 
-/** Undefined when no server is given. An unset shell variable gives an empty text, which counts as none. */
+/** Undefined when no server is given. An unset shell variable gives an empty string, which counts as none. */
 export function serversOf({ nats = '' }: ClusterFlags): string | undefined {
   return nats.trim() === '' ? undefined : nats
 }
@@ -33,5 +33,5 @@ export function withClusterOptions(command: Command): Command {
   return command
     .addOption(natsOption('NATS servers of the cluster, comma-separated; default: nats://127.0.0.1:4222'))
     .addOption(clusterNameOption())
-    .option('--json', 'for programs: JSON instead of a table')
+    .option('--json', 'print JSON instead of text')
 }

@@ -26,9 +26,13 @@ export function isModulePath(text: string): boolean {
 export async function definitionsOf(module: string): Promise<readonly Definition[]> {
   const found = new Set(exportedValues(await load(module)).filter(isDefinition))
   if (found.size === 0)
-    throw new SetupError('InvalidDefinition', `${module} exports nothing that defineActor returned`, {
-      module,
-    })
+    throw new SetupError(
+      'InvalidDefinition',
+      `${module} exports no actor definitions (from defineActor or workflow)`,
+      {
+        module,
+      },
+    )
   const older = new Set([...found].flatMap(one => one[behavior].previous))
   return [...found].filter(one => !older.has(one[behavior]))
 }
@@ -57,9 +61,9 @@ async function readTypeScript(): Promise<void> {
 
 /** A CommonJS module may have its exports only under `default`. */
 function exportedValues(exported: Record<string, unknown>): unknown[] {
-  const { default: whole } = exported
+  const { default: value } = exported
   const inside =
-    typeof whole === 'object' && whole !== null && !isDefinition(whole) ? Object.values(whole) : []
+    typeof value === 'object' && value !== null && !isDefinition(value) ? Object.values(value) : []
   return [...Object.values(exported), ...inside]
 }
 

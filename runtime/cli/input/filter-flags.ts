@@ -1,4 +1,4 @@
-/** Flags that say which actors are meant: of `perdure list` and `perdure batch`. */
+/** The options that select actors, for `perdure list` and `perdure batch`. */
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { Input } from '../../../actors/contract/contract.js'
 import type { AttributeValue, Comparison, Where } from '../../../actors/model/attributes.js'
@@ -17,25 +17,34 @@ export interface FilterFlags {
   readonly idle?: number
 }
 
-export function filtering(command: Command): Command {
+export function withFilterOptions(command: Command): Command {
   return (
     command
-      .option('--in <state>', "in that state or below it: 'a.b'")
+      .option('--in <state>', "only actors in this state or one of its substates: 'a.b'")
       // The name of this filter in code and over HTTP.
       .addOption(new Option('--state <state>').hideHelp().conflicts('in'))
-      .option('--tag <tag>', 'whose state has that tag')
+      .option('--tag <tag>', 'only actors whose state has this tag')
       .addOption(
-        new Option('--status <status>', 'of that status').choices(['active', 'done', 'error', 'stopped']),
+        new Option('--status <status>', 'only actors with this status').choices([
+          'active',
+          'done',
+          'error',
+          'stopped',
+        ]),
       )
-      .option('--version <version>', 'pinned to that version of their definition')
-      .option('--quarantined', 'that are quarantined')
+      .option('--version <version>', 'only actors that run this version of their definition')
+      .option('--quarantined', 'only quarantined actors')
       .option(
         '--where <condition>',
-        "whose attribute fits: 'customer=ann', 'total>100'; also >=, <, <=",
+        "only actors whose attribute matches: 'customer=ann', 'total>100'; also >=, <, <=",
         condition,
       )
-      .option('--retrying', 'whose activities have failed and are to be tried again')
-      .option('--idle <time>', 'without an entry for at least that long: 10s, 5m, 1h, 2d', duration)
+      .option('--retrying', 'only actors with a failed activity that will be retried')
+      .option(
+        '--idle <time>',
+        'only actors without a new entry for at least this long: 10s, 5m, 1h, 2d',
+        duration,
+      )
   )
 }
 
@@ -53,15 +62,13 @@ export function filterOf(flags: FilterFlags): Omit<Input<'list'>, 'type' | 'afte
   }
 }
 
-// Parses search conditions: `customer=ann`, `total>100`.
-
 const COMPARISONS = { '>': 'gt', '>=': 'gte', '<': 'lt', '<=': 'lte' } as const
 
-/** Adds a condition. Several conditions for one attribute must all be met. */
+/** Adds a condition such as `customer=ann` or `total>100`. Several conditions for one attribute must all be met. */
 export function condition(text: string, before: Where = {}): Where {
   const [, name, sign, value] = /^([^<>=]+)(>=|<=|=|<|>)(.*)$/s.exec(text) ?? []
   if (name === undefined || sign === undefined || value === undefined)
-    throw new InvalidArgumentError('expected an attribute and what it must be: customer=ann, total>100.')
+    throw new InvalidArgumentError('expected a condition on an attribute, such as customer=ann or total>100.')
   const attribute = name.trim()
   const one: Comparison =
     sign === '=' ? { in: valuesOf(value.trim()) } : { [COMPARISONS[sign as '>']]: valuesOf(value.trim())[0]! }
@@ -71,7 +78,7 @@ export function condition(text: string, before: Where = {}): Where {
   return { ...before, [attribute]: { ...found, ...one } }
 }
 
-/** Possible values of a text, the most likely first: `100` is a number or a text. In double quotes it is a text. */
+/** Possible values of an argument, the most likely first: `100` is a number or a string. In double quotes it is a string. */
 function valuesOf(text: string): [AttributeValue, ...AttributeValue[]] {
   const quoted = /^"(.*)"$/s.exec(text)
   if (quoted !== null) return [quoted[1]!]

@@ -7,7 +7,7 @@ import type { TypeView } from '../../../actors/contract/views.js'
 import { type Address, parentOf, typeOf } from '../../../actors/model/address.js'
 import { nearestFirst } from '../../../actors/util/similar-names.js'
 
-const NAMES_SHOWN_MAX = 8
+const SUGGESTIONS_MAX = 8
 
 /** Explains why an event changed nothing: no state handles it, or only other states do. */
 export async function whyUnhandled(api: Api, actor: Address, event: string): Promise<string> {
@@ -15,8 +15,8 @@ export async function whyUnhandled(api: Api, actor: Address, event: string): Pro
   const events = await eventsOf(api, actor)
   if (events === undefined) return plain
   if (!Object.hasOwn(events, event)) return noSuchEvent(actor, event, Object.keys(events))
-  const takers = events[event]!
-  return takers.length === 0 ? plain : `${plain} (states that have one: ${some('', takers)})`
+  const states = events[event]!
+  return states.length === 0 ? plain : `${plain} (states that have one: ${nearestNames('', states)})`
 }
 
 /** Explains that no state of the actor's type handles an event; undefined when one may. */
@@ -27,7 +27,7 @@ export async function unknownEvent(api: Api, actor: Address, event: string): Pro
 }
 
 function noSuchEvent(actor: Address, event: string, events: readonly string[]): string {
-  return `'${typeOf(actor)}' has no event ${event}: it takes ${some(event, events)}`
+  return `'${typeOf(actor)}' has no event ${event}: it accepts ${nearestNames(event, events)}`
 }
 
 /** All events of the actor's type; undefined if they are not known. */
@@ -53,20 +53,20 @@ export async function unknownState(
   }
   if (types.length === 0 || names.has(state)) return undefined
   const isTag = state.startsWith('#')
-  const whose = type === undefined ? 'no actor here' : `no actor of type '${type}'`
+  const whose = type === undefined ? 'no actor' : `no actor of type '${type}'`
   const others = [...names]
     .filter(name => name.startsWith('#') === isTag)
     .map(name => (isTag ? name.slice(1) : name))
   const asked = isTag ? state.slice(1) : state
-  return `${whose} can have the ${isTag ? 'tag' : 'state'} '${asked}': there is ${some(asked, others)}`
+  return `${whose} can have the ${isTag ? 'tag' : 'state'} '${asked}': expected ${nearestNames(asked, others)}`
 }
 
 async function typesOf(api: Api): Promise<readonly TypeView[]> {
   return (await api.describe()).types
 }
 
-function some(asked: string, names: readonly string[]): string {
-  const shown = nearestFirst(asked, names).slice(0, NAMES_SHOWN_MAX)
+function nearestNames(asked: string, names: readonly string[]): string {
+  const shown = nearestFirst(asked, names).slice(0, SUGGESTIONS_MAX)
   const more = names.length - shown.length
   return `${shown.join(', ') || 'none'}${more > 0 ? ` or ${more} others` : ''}`
 }

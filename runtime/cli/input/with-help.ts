@@ -5,6 +5,6 @@ import type { Command } from 'commander'
 import { exitCodesHelp } from '../output/exit-codes.js'
 
 export function withHelp(command: Command, examples: readonly string[]): Command {
-  const shown = examples.map(example => `  $ perdure ${example}`).join('\n')
-  return command.addHelpText('after', `\nExamples:\n${shown}\n\n${exitCodesHelp}`)
+  const lines = examples.map(example => `  $ perdure ${example}`).join('\n')
+  return command.addHelpText('after', `\nExamples:\n${lines}\n\n${exitCodesHelp}`)
 }

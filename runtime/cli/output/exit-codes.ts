@@ -11,7 +11,7 @@ import { InterruptedError } from './interruption.js'
 
 export const exitCodes = {
   done: 0,
-  /** The command was understood, and its answer is negative: not found, not handled, failed, or different. */
+  /** The command was understood, and its result is negative: not found, not handled, failed, or different. */
   no: 1,
   badInput: 2,
   /** No runtime is running there, it cannot handle the request, or its journal cannot be opened. */
@@ -23,8 +23,8 @@ export const exitCodes = {
 } as const
 
 export const exitCodesHelp =
-  'Exit codes: 0 done · 1 the answer is no (not found, not handled, failed, differs)\n' +
-  '  2 bad input · 3 no runtime, or it cannot take it · 4 timed out\n' +
+  'Exit codes: 0 done · 1 negative result (not found, not handled, failed, differs)\n' +
+  '  2 bad input · 3 runtime unavailable or overloaded · 4 timed out\n' +
   '  70 internal error · 130 interrupted'
 
 const ofRequests: Readonly<Record<RequestErrorCode, number>> = {

@@ -1,5 +1,5 @@
 /**
- * Formats an entry of an actor's history for people.
+ * Formats the entries of an actor's history: as lines of text, and as JSON for `perdure export`.
  */
 
 import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
@@ -14,7 +14,7 @@ import { formatState, formatTime, formatValue } from './text.js'
 /** Minimum width for an event's fields next to a long error. */
 const DETAIL_COLUMNS_MIN = 16
 /** In a terminal with fewer columns, states are shortened. */
-const ROOMY = 120
+const WIDE_COLUMNS = 120
 
 export function entryLineHead(columns: number): string {
   return line(['entry', 'time', 'state', 'event'], columns)
@@ -27,20 +27,19 @@ export function entryLine(entry: JournalEntry, columns: number): string {
   const ending = outcome(entry)
   const state = value === undefined ? '' : formatState(value)
   const start = line([String(seq), formatTime(at), state, type], columns)
-  const room = Math.max(DETAIL_COLUMNS_MIN, columns - start.length - ending.length)
-  return cut(`${start}${cut(detail(command), room)}${ending}`, columns)
+  const width = Math.max(DETAIL_COLUMNS_MIN, columns - start.length - ending.length)
+  return cut(`${start}${cut(detail(command), width)}${ending}`, columns)
 }
 
 /** The event is last, since it may be long. */
 function line([seq = '', time = '', state = '', event = '']: readonly string[], columns: number): string {
-  const room = columns < ROOMY ? 14 : 24
-  const shown = columns < ROOMY ? cut(state, room) : state
-  return `${seq.padStart(5)}  ${time.padEnd(20)}  ${shown.padEnd(room)}  ${event}`.trimEnd()
+  const width = columns < WIDE_COLUMNS ? 14 : 24
+  const shown = columns < WIDE_COLUMNS ? cut(state, width) : state
+  return `${seq.padStart(5)}  ${time.padEnd(20)}  ${shown.padEnd(width)}  ${event}`.trimEnd()
 }
 
 function outcome({ outcome, error }: JournalEntry): string {
-  if (outcome === 'failed')
-    return `  FAILED: ${error === undefined ? 'no reason is known' : explained(error)}`
+  if (outcome === 'failed') return `  FAILED: ${error === undefined ? 'unknown error' : explained(error)}`
   if (error !== undefined) return `  ENDED WITH ${error.name}: ${explained(error)}`
   if (outcome === 'held') return '  (held)'
   return outcome === 'unhandled' ? '  (not handled)' : ''
@@ -57,7 +56,7 @@ function detail(command: Command): string {
     case 'result': {
       const { token, outcome } = command
       const attempt = token.attempt > 1 ? ` attempt ${token.attempt}` : ''
-      return ` ${token.id}${attempt} ${outcome.status} ${shownOutcome(outcome)}`.trimEnd()
+      return ` ${token.id}${attempt} ${outcome.status} ${formatOutcome(outcome)}`.trimEnd()
     }
     case 'timer':
       return ` ${command.timer}`
@@ -68,14 +67,12 @@ function detail(command: Command): string {
   }
 }
 
-function shownOutcome(outcome: (Command & { kind: 'result' })['outcome']): string {
+function formatOutcome(outcome: (Command & { kind: 'result' })['outcome']): string {
   if (outcome.status === 'done') return formatValue(outcome.output)
   return outcome.status === 'error' ? `${outcome.error.name}: ${explained(outcome.error)}` : ''
 }
 
-// Formats an entry as JSON for programs: who did what to which actor, when, and with which result. Field names are stable;
-// times are ISO 8601 in UTC.
-
+/** An entry for programs: who did what to which actor, when, and with which result. Field names are stable; times are ISO 8601 in UTC. */
 export interface HistoryLine {
   readonly id: Address
   readonly seq: number

@@ -30,24 +30,24 @@ export function jsonHelp(text: string, why: string, shell: Shell): string {
   return `expected JSON: ${cause}. In ${shell} it is written ${repaired === undefined ? 'like ' : ''}${written}`
 }
 
-interface Meant {
+interface RepairedJson {
   readonly json: string
   readonly cause: string
 }
 
 /** Reverses the changes that shells and word processors make to JSON; undefined when the result is still invalid. */
-function repairedJson(text: string): Meant | undefined {
+function repairedJson(text: string): RepairedJson | undefined {
   const isCurly = text.search(CURLY_DOUBLE) >= 0 || text.search(CURLY_SINGLE) >= 0
   const straight = text.replace(CURLY_DOUBLE, '"').replace(CURLY_SINGLE, "'")
   const bare = straight.replace(/^'([\s\S]*)'$/, '$1')
   const causes: readonly (readonly [string, string])[] = [
     [
       bare,
-      isCurly ? 'its quotes are curly ones, as text programs make them' : 'the shell left quotes around it',
+      isCurly ? 'it has curly quotes, as word processors insert them' : 'the shell left quotes around it',
     ],
     [bare.replaceAll('\\"', '"'), 'it has backslashes before its quotes'],
-    [bare.replaceAll("'", '"'), 'its names and texts need double quotes'],
-    [withQuotes(bare), 'its double quotes are missing, as shells take them away'],
+    [bare.replaceAll("'", '"'), 'its keys and strings need double quotes'],
+    [withQuotes(bare), 'the shell removed its double quotes'],
   ]
   for (const [json, cause] of causes) if (isJson(json)) return { json, cause }
   return undefined

@@ -1,5 +1,6 @@
 /**
- * All output of the command line: lines and tables for people, JSON for programs, and errors.
+ * All output of the command line: lines and tables for people, JSON for programs, and errors. Text is shortened
+ * to the width of a terminal, but not in output to a file or another program.
  *
  * JSON has the format of the HTTP API, with tags for values that JSON lacks: `{"$date":"…"}` (actors/codec/codec.ts).
  *
@@ -19,7 +20,7 @@ export function printLine(text: string): void {
   process.stdout.write(`${visible(text)}\n`)
 }
 
-/** Prints several lines, or a text that ends with a line break. */
+/** Prints several lines, or text that ends with a line break. */
 export function printText(text: string): void {
   process.stdout.write(visibleLines(text.endsWith('\n') ? text : `${text}\n`))
 }
@@ -67,8 +68,8 @@ export function printView(view: ActorView): void {
 }
 
 /** Prints a reply that contains an actor's state. */
-export function printReply(answer: AskReply): void {
-  printJson({ ...answer, snapshot: readable(answer.snapshot) })
+export function printReply(reply: AskReply): void {
+  printJson({ ...reply, snapshot: readable(reply.snapshot) })
 }
 
 function readable({ state: _, ...view }: ActorView): object {
@@ -96,21 +97,21 @@ export function printTable(
   })
   for (const row of cells) table.push([...row])
   const [heading = '', ...lines] = trimmedRight(table.toString()).split('\n')
-  printStyled(isColoured() ? BOLD.join(heading) : heading)
+  printStyled(hasColors() ? BOLD.join(heading) : heading)
   if (lines.length > 0) printText(lines.join('\n'))
 }
 
 /** Prints names on the left and values on the right; a list takes one line for each item. */
-export function factsOf(facts: readonly (readonly [string, unknown])[]): string {
+export function formatFields(fields: readonly (readonly [string, unknown])[]): string {
   const table = new Table({
     chars: bare,
     style: { 'padding-left': 0, 'padding-right': 2, head: [], border: [] },
   })
-  table.push(...facts.filter(([, value]) => value !== undefined).map(([name, value]) => [name, cell(value)]))
+  table.push(...fields.filter(([, value]) => value !== undefined).map(([name, value]) => [name, cell(value)]))
   return trimmedRight(table.toString())
 }
 
-function isColoured(): boolean {
+function hasColors(): boolean {
   return process.stdout.isTTY === true && process.stdout.hasColors()
 }
 
@@ -134,8 +135,6 @@ function trimmedRight(text: string): string {
     .map(line => line.trimEnd())
     .join('\n')
 }
-
-// Shortens text with an ellipsis to the width of the terminal. Output to a file or another program is not shortened.
 
 /** Minimum width of a column. */
 const COLUMN_MIN = 8

@@ -1,5 +1,5 @@
 /**
- * Formats an actor's state for people.
+ * Formats actors' states, receipts, times and values as text.
  */
 import { toJson, toReplyJson } from '../../../actors/codec/codec.js'
 import type {
@@ -11,16 +11,16 @@ import type {
   TimerView,
 } from '../../../actors/contract/views.js'
 import { explained } from '../../../actors/errors/wire-error.js'
-import { factsOf } from './output.js'
+import { formatFields } from './output.js'
 
 /** Maximum number of lines for each kind of pending work. */
-const SHOWN_MAX = 10
+const LINES_MAX = 10
 
 const stateTexts: Readonly<Record<PendingView['state'], string>> = {
-  running: 'is under way',
-  waiting: 'begins',
-  elsewhere: 'is worked on elsewhere,',
-  queued: 'waits for its turn',
+  running: 'is running',
+  waiting: 'starts',
+  elsewhere: 'is running on an external worker,',
+  queued: 'is queued',
   parked: 'has a result that could not be applied yet',
 }
 
@@ -41,15 +41,15 @@ export function viewText({
   timers = [],
   children = [],
 }: ActorView): string {
-  return factsOf([
+  return formatFields([
     ['actor', id],
     ['state', formatState(value)],
     ['status', status],
     ['quarantine', quarantine && quarantineText(quarantine)],
     ...heartbeats.map((one): [string, string] => ['heartbeat', heartbeatText(one)]),
-    ...shownFew('activity', pending, pendingText),
-    ...shownFew('timer', timers, timerText),
-    ...shownFew('child', children, String),
+    ...firstLines('activity', pending, pendingText),
+    ...firstLines('timer', timers, timerText),
+    ...firstLines('child', children, String),
     ['tags', tags.length === 0 ? undefined : tags.join(' ')],
     ['version', version],
     ['entry', `${seq}, at ${formatTime(at)}`],
@@ -60,17 +60,17 @@ export function viewText({
 }
 
 function quarantineText({ reason, since, held }: QuarantineView): string {
-  return `${reason}, since ${formatTime(since)}; ${held} commands are kept for its release`
+  return `${reason}, since ${formatTime(since)}; ${held} commands are held until it is released`
 }
 
 /** Prints one line for each item, and the number of those left out. */
-function shownFew<Item>(
+function firstLines<Item>(
   name: string,
   items: readonly Item[],
   text: (item: Item) => string,
 ): [string, string][] {
-  const more = items.length - SHOWN_MAX
-  const lines = items.slice(0, SHOWN_MAX).map((one): [string, string] => [name, text(one)])
+  const more = items.length - LINES_MAX
+  const lines = items.slice(0, LINES_MAX).map((one): [string, string] => [name, text(one)])
   return more > 0 ? [...lines, ['', `and ${more.toLocaleString('en')} more: --json shows all`]] : lines
 }
 
@@ -97,8 +97,6 @@ function pretty(value: unknown): readonly string[] | undefined {
   return value === undefined ? undefined : JSON.stringify(JSON.parse(toReplyJson(value)), null, 2).split('\n')
 }
 
-// Formats states, times and values for table cells.
-
 /** A state value as the paths of its leaves: `charging`, `approval.waiting`, `payment.done shipping.open`. */
 export function formatState(value: unknown): string {
   return leaves(value).join(' ') || '-'
@@ -124,8 +122,6 @@ function leaves(value: unknown): string[] {
   })
 }
 
-// Formats a receipt for people.
-
 /** @param unhandled the reason why the event changed nothing, if so. */
 export function receiptText(
   { id, position, durability, duplicate }: ReceiptReply,
@@ -133,7 +129,8 @@ export function receiptText(
 ): string {
   const where = durability === 'disk' ? 'on the disk' : 'replicated'
   if (unhandled !== undefined)
-    return `${id} ${duplicate ? 'came before' : `is ${where}`}, at position ${position}, and changed nothing: ${unhandled}`
-  if (duplicate) return `${id} came before, at position ${position}: nothing was applied again`
+    return `${id} ${duplicate ? 'is a duplicate, first applied' : `is ${where}`}, at position ${position}, and changed nothing: ${unhandled}`
+  if (duplicate)
+    return `${id} is a duplicate of the command at position ${position}: it was not applied again`
   return `${id} is applied and ${where}, at position ${position}`
 }

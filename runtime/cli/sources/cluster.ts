@@ -13,7 +13,7 @@ import { mintCommandId } from '../../util/command-id.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { type ClusterFlags, serversOf } from '../input/cluster-flags.js'
 
-export interface ReachedCluster extends ClusterAccess {
+export interface ConnectedCluster extends ClusterAccess {
   readonly api: Api
   readonly clock: Clock
   tables(): Promise<ClusterTables>
@@ -33,18 +33,18 @@ export function clusterOf(flags: ClusterFlags) {
 /** Returns the result of `use` for the cluster. The signal aborts all waiting. */
 export async function withCluster<Result>(
   flags: ClusterFlags,
-  use: (cluster: ReachedCluster) => Promise<Result>,
+  use: (cluster: ConnectedCluster) => Promise<Result>,
   signal?: AbortSignal,
 ): Promise<Result> {
   const clock = new SystemClock()
-  const reach = await openCluster({ cluster: clusterOf(flags), clock, limits, mintId: mintCommandId })
-  const close = () => void reach.close().catch(() => {})
+  const access = await openCluster({ cluster: clusterOf(flags), clock, limits, mintId: mintCommandId })
+  const close = () => void access.close().catch(() => {})
   signal?.addEventListener('abort', close, { once: true })
   try {
-    const api = apiOf(reach.client, limits, mintCommandId)
-    const tables = () => readTables(reach.connection, reach.layout, () => clock.now())
-    return await use({ ...reach, clock, api, tables })
+    const api = apiOf(access.client, limits, mintCommandId)
+    const tables = () => readTables(access.connection, access.layout, () => clock.now())
+    return await use({ ...access, clock, api, tables })
   } finally {
-    await reach.close()
+    await access.close()
   }
 }

@@ -5,13 +5,13 @@ import { encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { UnavailableError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import { type LocalShard, type MemberReply, readMemberReply } from '../../member/api/member-views.js'
-import type { ReachedCluster } from './cluster.js'
+import type { ConnectedCluster } from './cluster.js'
 
 /** The shard copies of one member, or the reason why it did not reply. */
 export interface MemberCopies {
   readonly member: string
   readonly copies: readonly LocalShard[]
-  readonly silence?: string
+  readonly requestError?: string
   /** The reason why the member cannot store commits. */
   readonly trouble?: string
 }
@@ -20,43 +20,43 @@ export interface MemberCopies {
 const memberMsMax = 2_000
 
 export async function copiesOf(
-  cluster: ReachedCluster,
+  cluster: ConnectedCluster,
   members: readonly string[],
 ): Promise<readonly MemberCopies[]> {
   return Promise.all(
     members.map(async member => {
       try {
-        const answer = await askedMember(cluster, member, 'shards')
-        if (answer.ok && 'shards' in answer) {
-          const { shards: copies, trouble } = answer
+        const reply = await requestMember(cluster, member, 'shards')
+        if (reply.ok && 'shards' in reply) {
+          const { shards: copies, trouble } = reply
           return { member, copies, trouble }
         }
         return {
           member,
           copies: [],
-          silence: answer.ok ? 'its answer has an unexpected form' : answer.message,
+          requestError: reply.ok ? 'its reply is malformed' : reply.message,
         }
       } catch (error) {
-        return { member, copies: [], silence: toErrorValue(error).message }
+        return { member, copies: [], requestError: toErrorValue(error).message }
       }
     }),
   )
 }
 
 /** Whether other members have taken over all shards of the member. @throws UnavailableError */
-export async function drained(cluster: ReachedCluster, member: string): Promise<boolean> {
+export async function drainMember(cluster: ConnectedCluster, member: string): Promise<boolean> {
   const waitMs = limits.leaveMsMax + limits.remoteReplyMsMax
-  const answer = await askedMember(cluster, member, 'drain', { waitMs })
-  if (answer.ok && 'drained' in answer) return answer.drained
+  const reply = await requestMember(cluster, member, 'drain', { waitMs })
+  if (reply.ok && 'drained' in reply) return reply.drained
   throw new UnavailableError(
-    `member ${member}: expected its drain status, found ${answer.ok ? Object.keys(answer)[1] : answer.message}`,
+    `member ${member}: expected its drain status, found ${reply.ok ? Object.keys(reply)[1] : reply.message}`,
     undefined,
     false,
   )
 }
 
-export async function askedMember(
-  { client, layout }: ReachedCluster,
+export async function requestMember(
+  { client, layout }: ConnectedCluster,
   member: string,
   verb: string,
   { body = encode({}), waitMs = memberMsMax }: { readonly body?: Uint8Array; readonly waitMs?: number } = {},

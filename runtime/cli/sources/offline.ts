@@ -35,28 +35,28 @@ export async function withJournal<Result>(
     actors === undefined
       ? undefined
       : new Bindings(await definitionsOf(actors), { builtIn: builtInDefinitions() })
-  const journal = openAtRest(path)
+  const journal = openReadOnly(path)
   try {
     const perdure = packageVersion()
     const holderPid = runningHolder(path)?.pid
     const reads = offlineApi({ journal, path, clock, limits, perdure, bindings, holderPid })
-    return await use(holderPid === undefined ? { ...reads, ...writesAtRest(path, clock, journal) } : reads)
+    return await use(holderPid === undefined ? { ...reads, ...offlineWrites(path, clock, journal) } : reads)
   } finally {
     journal.close()
   }
 }
 
 /** The verbs that change a journal without a runtime. */
-function writesAtRest(path: string, clock: Clock, reader: Journal): Partial<Api> {
+function offlineWrites(path: string, clock: Clock, reader: Journal): Partial<Api> {
   // The file is replaced, so nothing else may have it open.
   const rewrite = <Result>(use: (journal: Journal) => Promise<Result>) => {
     reader.close()
     return withHeldJournal(path, clock, use)
   }
-  const commit = async (target: Address, order: Operation) => {
+  const commit = async (target: Address, operation: Operation) => {
     if (parentOf(target) !== undefined)
       throw new InvalidEventError(target, 'a root actor: its children are included', 'the address of a child')
-    const command = { kind: 'operator', commandId: mintCommandId(), target, order } as const
+    const command = { kind: 'operator', commandId: mintCommandId(), target, order: operation } as const
     return withHeldJournal(path, clock, journal => commitOperation(command, { journal, clock, limits }))
   }
   return {
@@ -79,7 +79,7 @@ async function withHeldJournal<Result>(
   const journal = openJournal({ path, ownThread: true, holder: { ...thisProcess(), since: clock.now() } })
   try {
     if (journal.logPosition === undefined) return await use(journal)
-    const why = `${path} is a copy of a cluster's log and cannot be changed alone: ask the cluster, with --nats`
+    const why = `${path} is a copy of a cluster's log and cannot be changed directly: use --nats to send the command to the cluster`
     throw new UnavailableError(why, undefined, false)
   } finally {
     journal.close()
@@ -89,7 +89,7 @@ async function withHeldJournal<Result>(
 }
 
 /** Opens a journal for reading, whether a runtime is running or not. @throws SetupError */
-export function openAtRest(path: string) {
+export function openReadOnly(path: string) {
   try {
     return openJournal({ path, readOnly: true })
   } catch (error) {

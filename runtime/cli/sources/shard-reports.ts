@@ -5,7 +5,7 @@
 import { limits } from '../../../actors/limits/limits.js'
 import { type CheckpointRow, readCheckpoints, readTail, type ShardRow } from '../../../cluster/index.js'
 import type { LocalShard } from '../../member/api/member-views.js'
-import type { ReachedCluster } from './cluster.js'
+import type { ConnectedCluster } from './cluster.js'
 import { copiesOf } from './member-replies.js'
 
 export interface Finding {
@@ -26,7 +26,7 @@ export interface ShardReport extends ShardRow {
   /** Incarnation of the log with the shard's last commit or claim. */
   readonly incarnation?: number
   readonly sequence?: number
-  /** Position of the newest image, up to which the log may be deleted. */
+  /** Position of the newest checkpoint, up to which the log may be deleted. */
   readonly image?: number
   readonly floor?: number
   /** Position from which the owner has the history; absent when it is complete. */
@@ -35,7 +35,7 @@ export interface ShardReport extends ShardRow {
 }
 
 /** One report for each shard, in order. */
-export async function shardReports(cluster: ReachedCluster): Promise<readonly ShardReport[]> {
+export async function shardReports(cluster: ConnectedCluster): Promise<readonly ShardReport[]> {
   const { connection, layout } = cluster
   const tables = await cluster.tables()
   const memberCopies = await copiesOf(
@@ -48,14 +48,14 @@ export async function shardReports(cluster: ReachedCluster): Promise<readonly Sh
     ),
   )
   const tails = await Promise.all(tables.shards.map(({ shard }) => readTail({ connection, layout }, shard)))
-  const images = await readCheckpoints({ ...cluster, limits })
+  const checkpoints = await readCheckpoints({ ...cluster, limits })
   return tables.shards.map((row, index) => ({
     ...reportOf(row, copies, tails[index]),
-    ...imageReport(images[index]),
+    ...checkpointReport(checkpoints[index]),
   }))
 }
 
-function imageReport(row: CheckpointRow | undefined): Pick<ShardReport, 'image' | 'floor'> {
+function checkpointReport(row: CheckpointRow | undefined): Pick<ShardReport, 'image' | 'floor'> {
   const image = row?.checkpoints[0]?.position
   const floor = row?.floor?.position
   return { image, floor }
@@ -74,7 +74,11 @@ function reportOf(row: ShardRow, copies: ReadonlyMap<string, LocalShard>, tail: 
     own?.noSpace ??
     standby?.error ??
     standby?.noSpace ??
-    (row.owner === undefined ? 'it has no owner' : own?.role === 'standby' ? 'not taken up yet' : undefined)
+    (row.owner === undefined
+      ? 'it has no owner'
+      : own?.role === 'standby'
+        ? 'its owner is still opening it'
+        : undefined)
   return {
     ...row,
     position,

@@ -1,6 +1,6 @@
 /**
  * Selects the source of a command's data: a cluster, the runtime that uses the data directory, or the journal in it when no
- * runtime is running.
+ * runtime is running. Also has the helpers for paged results and command ids.
  */
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -24,7 +24,7 @@ export interface SourceFlags extends ClusterFlags {
 }
 
 export function pathOption(): Option {
-  return new Option('--path <dir>', "the runtime's data directory, or a demo's (--path)")
+  return new Option('--path <dir>', 'the data directory of the runtime or of a demo')
     .env('PERDURE_PATH')
     .default('./data')
 }
@@ -32,7 +32,7 @@ export function pathOption(): Option {
 export function actorsOption(): Option {
   return new Option(
     '--actors <module>',
-    'definitions, JavaScript or TypeScript: for states of the past when no runtime runs',
+    'a module with the definitions, needed for earlier states when the runtime is stopped',
   )
 }
 
@@ -44,7 +44,7 @@ export function withSourceOptions(command: Command): Command {
       natsOption('use the cluster on these NATS servers; an explicit --path takes precedence over NATS_URL'),
     )
     .addOption(clusterNameOption())
-    .option('--json', 'for programs: JSON instead of a table')
+    .option('--json', 'print JSON instead of text')
     .hook('preAction', (_, asked) => preferPath(asked))
 }
 
@@ -90,7 +90,7 @@ export async function withApi<Result>(
   }
 }
 
-/** The runtime that uses the directory, if it answers. A killed runtime may have left its files behind. */
+/** The runtime that uses the directory, if it responds. A killed runtime may have left its files behind. */
 export async function findRuntime(path: string, clock: Clock): Promise<ControlApi | undefined> {
   if (findControl(path) === undefined) return undefined
   const live = controlApi({ path, clock, limits })
@@ -103,8 +103,6 @@ export async function findRuntime(path: string, clock: Clock): Promise<ControlAp
     throw error
   }
 }
-
-// Reads a paged result as one stream.
 
 /**
  * Items of all pages, until a page is empty or `limit` is reached. Each page is requested with the last item of the
@@ -124,10 +122,11 @@ export async function* pagesOf<Item>(
   }
 }
 
-// Runs a command under an id that is generated here unless the user gave one. If the runtime stops before it replies, the
-// command can be repeated with this id without being applied twice.
-
-/** @throws PerdureError that contains the id, if the command may have been applied. */
+/**
+ * Runs a command under the user's id or a generated one. If the runtime stops before it replies, the command can be repeated with
+ * this id without being applied twice.
+ * @throws PerdureError that contains the id, if the command may have been applied.
+ */
 export async function withCommandId<Result>(
   given: string | undefined,
   work: (id: string) => Promise<Result>,
@@ -136,7 +135,7 @@ export async function withCommandId<Result>(
   try {
     return await work(id)
   } catch (error) {
-    if (!isOpen(error) || error.message.includes(id)) throw error
+    if (!isOutcomeUnknown(error) || error.message.includes(id)) throw error
     const { code, retryable, actorId, details, message } = error
     throw new PerdureError(code, `${message}: --id ${id}`, {
       retryable,
@@ -146,7 +145,7 @@ export async function withCommandId<Result>(
   }
 }
 
-function isOpen(error: unknown): error is PerdureError {
+function isOutcomeUnknown(error: unknown): error is PerdureError {
   if (error instanceof ConnectionLostError || error instanceof SilentError) return true
   return error instanceof PerdureError && error.code === 'Timeout'
 }

@@ -19,7 +19,7 @@ import { builtInDefinitions } from '../../features/built-in.js'
 import { demoDefinitions } from '../../util/demo-program.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { definitionsOf } from '../input/definitions.js'
-import { openAtRest } from './offline.js'
+import { openReadOnly } from './offline.js'
 
 export interface Verified extends VerifyReport {
   /** Versions, such as `order@1`, whose functions have changed since the journal's actors started. */
@@ -32,10 +32,10 @@ export interface Verified extends VerifyReport {
  * @throws SetupError for a module or a journal that cannot be read, or for definitions with which a runtime would not
  * start.
  */
-export async function verified(path: string, module: string | undefined): Promise<Verified> {
+export async function verifyDirectory(path: string, module: string | undefined): Promise<Verified> {
   const definitions = await definitionsOf(module ?? fileURLToPath(demoDefinitions))
   const bindings = new Bindings(definitions, { builtIn: builtInDefinitions() })
-  const journal = openAtRest(path)
+  const journal = openReadOnly(path)
   try {
     if (module === undefined) assertOfDemo(path, journal, bindings)
     const edited = module === undefined ? [] : assertStartable(bindings, journal)
@@ -67,9 +67,9 @@ function assertOfDemo(path: string, journal: Journal, bindings: Bindings): void 
   throw new SetupError(
     'InvalidDefinition',
     areKnown
-      ? `the journal in ${path} is of a demo with other machines than this release's: verify it with the release that ` +
-          'made it, or give --actors a module that exports its definitions'
-      : `the journal in ${path} is not a demo's: expected --actors with a module that exports its definitions`,
+      ? `the journal in ${path} was written by the demo of another release: verify it with the release that ` +
+          'wrote it, or pass --actors with a module that exports its definitions'
+      : `the journal in ${path} was not written by the demo: pass --actors with a module that exports its definitions`,
     { path },
   )
 }

@@ -124,7 +124,7 @@ describe('perdure start', () => {
       [['start', 'cart/a'], 0, /^cart\/a is started/],
       [['start', 'cart/b.js', '{}'], 0, /^cart\/b%2Ejs is started/],
       [['create', 'cart/c.js'], 0, /^cart\/c%2Ejs is started/],
-      [['start', 'cart/c%2Ejs'], 0, /exists already/],
+      [['start', 'cart/c%2Ejs'], 0, /already exists/],
       [['start', 'cart/d.js'], 2, /cart\/d.js cannot be loaded/],
       [['start', 'cart/e', '--http', '0'], 2, /unknown option '--http'/],
       [['start', 'bin/serve', '--id', 'x'], 2, /unknown option '--id'/],

@@ -41,10 +41,7 @@ describe('a runtime without a control socket', () => {
       sent.stderr,
       new RegExp(`a runtime runs on .* \\(pid ${runtime.process.pid}\\), but has no control socket`),
     )
-    assert.match(
-      (await perdure(data, 'stats')).stdout,
-      /one runs here \(pid \d+\), but has no control socket/,
-    )
+    assert.match((await perdure(data, 'stats')).stdout, /running \(pid \d+\) without a control socket/)
     const { code, stderr } = await runtime.stop('SIGTERM')
     assert.equal(code, 0)
     assert.match(stderr, /no control socket/)
@@ -59,7 +56,7 @@ it('verify requires --actors for a journal that is not from a demo', async () =>
   await runtime.stop()
   const { code, stderr } = await perdure(undefined, 'verify', path)
   assert.equal(code, 2)
-  assert.match(stderr, /own-actors is not a demo's: expected --actors/)
+  assert.match(stderr, /own-actors was not written by the demo: pass --actors/)
   assert.equal((await perdure(undefined, 'verify', path, '--actors', shop)).code, 0)
 })
 

@@ -27,6 +27,7 @@ test('conditions are parsed, and several for one attribute are combined', () => 
 })
 
 test('a malformed or repeated condition is refused with an explanation', () => {
-  for (const text of ['customer', '=ann', '']) assert.throws(() => condition(text), /customer=ann, total>100/)
+  for (const text of ['customer', '=ann', ''])
+    assert.throws(() => condition(text), /customer=ann or total>100/)
   assert.throws(() => condition('total>2', condition('total>1')), /'total' is compared by '>' twice/)
 })

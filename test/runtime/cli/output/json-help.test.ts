@@ -6,7 +6,7 @@ import { cutJsonHelp, jsonHelp, type Shell, shellOf } from '../../../../runtime/
 describe('JSON on a command line', () => {
   const meant = '{"by":"ann","n":1}'
   const arrived: readonly (readonly [string, string])[] = [
-    ['{by:ann,n:1}', 'double quotes are missing'],
+    ['{by:ann,n:1}', 'removed its double quotes'],
     ['{“by”:“ann”,“n”:1}', 'curly'],
     [`'{"by":"ann","n":1}'`, 'quotes around it'],
     ['{\\"by\\":\\"ann\\",\\"n\\":1}', 'backslashes'],
