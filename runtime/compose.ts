@@ -6,7 +6,7 @@ import type { Tracer } from '@opentelemetry/api'
 import { toErrorValue } from '../actors/codec/codec.js'
 import { assertQueueSettings, type QueueSettings } from '../actors/contract/queues.js'
 import { SetupError } from '../actors/errors/errors.js'
-import { type Limits, limitsWith } from '../actors/limits/limits.js'
+import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { AnyDefinition } from '../machines/index.js'
 import { type ControlSocket, openControlSocket } from './api/control/control-socket.js'
@@ -69,7 +69,7 @@ export interface RuntimeOptions {
   /** The data directory, created if missing and locked exclusively. Default: `./data`. */
   readonly path?: string
   /** Overrides for the default limits. */
-  readonly limits?: Partial<Limits>
+  readonly limits?: LimitOptions
   /** A pino-compatible logger for warnings and errors. Default: pino, writing JSON lines to stderr. */
   readonly logger?: HostLogger
   /** Start even if the journal has lost its last commits, and continue without them. */

@@ -1,7 +1,7 @@
 /** Builds a client for a runtime in another process from a transport, the definitions and the local clock. */
 
 import { resolve } from 'node:path'
-import { type Limits, limitsWith } from '../actors/limits/limits.js'
+import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
 import type { ClusterOptions } from '../cluster/index.js'
 import type { AnyDefinition } from '../machines/index.js'
@@ -31,7 +31,7 @@ interface ConnectCommon {
   /** The definitions this client uses, including all versions whose states it must read. */
   readonly actors: readonly AnyDefinition[]
   /** Overrides for the default limits. */
-  readonly limits?: Partial<Limits>
+  readonly limits?: LimitOptions
   /** Receives errors thrown by listeners. Default: JSON lines on stderr. */
   readonly logger?: HostLogger
 }

@@ -7,6 +7,7 @@ export {
   SetupError,
   type SetupErrorCode,
 } from '../actors/errors/errors.js'
+export type { Duration } from '../actors/options/duration.js'
 export type {
   ActivityArguments,
   ActivityOptions,

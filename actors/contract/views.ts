@@ -99,7 +99,7 @@ export const PendingView = object(
   {
     /** Index of the item, within an `each`. */
     task: integer,
-    /** Maximum number of attempts, if the definition is available. */
+    /** Maximum number of attempts, if there is one and the definition is available. */
     attempts: integer,
     /** Milliseconds since 1970: when the next attempt is due; for `elsewhere`, when the attempt times out. */
     dueAt: number,

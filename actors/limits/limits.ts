@@ -4,6 +4,7 @@
  */
 
 import { SetupError } from '../errors/errors.js'
+import { A_DURATION, isDurationName, type WithDurations, withMs } from '../options/duration.js'
 import { suggestion, type WarningLogger, warnOnce } from '../options/option-names.js'
 import { fixedLimitNames, internalLimits } from './internal-limits.js'
 
@@ -162,6 +163,9 @@ export interface Limits
     Readonly<typeof internalLimits>,
     FixedLimits {}
 
+/** Limits to replace. Those whose names end with `Ms` or `MsMax` take any duration. */
+export type LimitOptions = WithDurations<Partial<Limits>>
+
 export const limits: Limits = { ...documentedLimits, ...internalLimits }
 
 /** The longest timeout that a caller may give. */
@@ -195,7 +199,8 @@ const SET_ELSEWHERE: { readonly [Name in keyof Limits]?: string } = {
  * The limits with some replaced. Warns of those that have no effect when they are given here.
  * @throws SetupError `InvalidDefinition` for an unknown name or an invalid value.
  */
-export function limitsWith(given: Partial<Limits> = {}, logger?: WarningLogger): Limits {
+export function limitsWith(options: LimitOptions = {}, logger?: WarningLogger): Limits {
+  const given = withMs(options)
   for (const [name, value] of Object.entries(given)) {
     if (!Object.hasOwn(limits, name) && !FIXED_NAMES.has(name))
       throw new SetupError(
@@ -203,6 +208,11 @@ export function limitsWith(given: Partial<Limits> = {}, logger?: WarningLogger):
         `unknown limit '${name}'${suggestion(name, Object.keys(limits))}`,
         { name },
       )
+    if (typeof value === 'string' && isDurationName(name))
+      throw new SetupError('InvalidDefinition', `limit '${name}': expected ${A_DURATION}, found '${value}'`, {
+        name,
+        found: value,
+      })
     if (typeof value !== 'number' || !Number.isFinite(value) || value < minimumOf(name))
       throw new SetupError(
         'InvalidDefinition',
@@ -223,7 +233,7 @@ export function limitsWith(given: Partial<Limits> = {}, logger?: WarningLogger):
 /** Durations may be 0; a count or size of 0 would block everything. */
 function minimumOf(name: string): number {
   if (name === 'poisonAttemptsMax') return 2
-  return /Ms(Max)?$/.test(name) ? 0 : 1
+  return isDurationName(name) ? 0 : 1
 }
 
 /** After the first crash it is not known which command caused it; at the second, each shard may have marked one. */

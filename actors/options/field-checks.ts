@@ -2,6 +2,7 @@
 
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import { whereProblem } from '../model/attributes.js'
+import { A_DURATION, toMs } from './duration.js'
 import { suggestion } from './option-names.js'
 
 /** Returns what is wrong with a value, or undefined. */
@@ -42,7 +43,7 @@ export const filterFields = {
   status: isOneOf('active', 'done', 'error', 'stopped'),
   version: isString,
   retrying: isOneOf(true, false),
-  idleMs: isNumber,
+  idleMs: value => (Number.isFinite(toMs(value)) ? undefined : `must be ${A_DURATION}`),
   where: value => {
     const expected = whereProblem(value)
     return expected && `needs ${expected}`

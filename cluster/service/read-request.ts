@@ -11,6 +11,7 @@ import { TIMEOUT_MS_MAX } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import type { Command } from '../../actors/model/command.js'
+import { toMs } from '../../actors/options/duration.js'
 import {
   HEADER,
   type HeaderFields,
@@ -209,8 +210,9 @@ function numberOf<Name extends keyof Options>(
   const text = options[name]
   if (text === undefined) return {}
   const most = name === 'timeoutMs' ? TIMEOUT_MS_MAX : Number.MAX_SAFE_INTEGER
-  const number = Number(text)
-  if (/^\d+$/.test(text) && number >= least && number <= most)
+  const digits = name === 'timeoutMs' ? String(toMs(text)) : text
+  const number = Number(digits)
+  if (/^\d+$/.test(digits) && number >= least && number <= most)
     return { [name]: number } as { readonly [Key in Name]?: number }
   const expected = `a ${OPTIONS[name]} that is an integer from ${least} to ${most}`
   throw new InvalidEventError(address, expected, `'${text}'`)

@@ -20,6 +20,7 @@ import {
 } from '../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../actors/model/command.js'
 import { COMMAND_ID_CHARS_MAX } from '../../actors/model/command.js'
+import { toMs } from '../../actors/options/duration.js'
 import { type HeaderFields, intendedHeader, JSON_TYPE, MSGPACK_TYPE, readBody, textOf } from './header.js'
 
 /** A message as the stream stores it. */
@@ -285,7 +286,7 @@ const NOTHING = {}
 
 function delayOf(target: Address, { delay }: HeaderFields): Part<{ delayMs?: number }> {
   if (delay === undefined) return NOTHING
-  const delayMs = Number(delay)
+  const delayMs = Number(toMs(delay))
   if (delay.trim() !== '' && delayMs >= 0 && delayMs <= DELAY_MS_MAX) return { delayMs }
   const expected = `a Perdure-Delay between 0 and ${DELAY_MS_MAX} ms`
   return new InvalidEventError(target, expected, `'${delay}'`)

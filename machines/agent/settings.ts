@@ -2,13 +2,14 @@
 
 import type { OutputInterface, ToolSet } from 'ai'
 import { behavior } from '../../actors/model/definition.js'
+import { A_DURATION, isDurationName, type WithMs, withMs } from '../../actors/options/duration.js'
 import { peerNamesFor } from '../../actors/options/option-names.js'
 import { nearestFirst } from '../../actors/util/similar-names.js'
 import { checkOptions } from '../define/check-options.js'
 import { Problems } from '../define/problems.js'
 import type { AgentSettings } from './types.js'
 
-export type Settings = Omit<AgentSettings<ToolSet, OutputInterface>, 'toolsContext'> & {
+export type Settings = WithMs<Omit<AgentSettings<ToolSet, OutputInterface>, 'toolsContext'>> & {
   readonly toolsContext?: Readonly<Record<string, unknown>>
   readonly historyTokens: number
   readonly messageBytesMax: number
@@ -97,7 +98,8 @@ const USES: Readonly<Record<keyof Settings, Use>> = {
 }
 
 /** The settings with defaults, and with deprecated names resolved. @throws SetupError `InvalidDefinition` */
-export function checkedSettings(given: Settings): Settings {
+export function checkedSettings(settings: Settings): Settings {
+  const given: Settings = withMs(settings)
   checkOptions(given.type ?? '', given, 'workflow')
   const problems = new Problems(`agent '${given.type}'`)
   for (const [name, value] of Object.entries(given)) {
@@ -139,6 +141,7 @@ function problemOf(name: string, value: unknown): string | undefined {
   }
   const use = USES[name as keyof Settings]
   if (typeof use === 'object') return `not supported: ${use.refused}`
+  if (isDurationName(name) && typeof value === 'string') return `expected ${A_DURATION}, found '${value}'`
   return use === 'count' && !isCount(value)
     ? `expected a positive integer, found ${String(value)}`
     : undefined

@@ -9,6 +9,7 @@ import type {
   UIDataTypes,
   UIMessage,
 } from 'ai'
+import type { Duration } from '../../actors/options/duration.js'
 import type { AnyDefinition } from '../common/definition-types.js'
 import type { DefinitionOptions } from '../define/define-actor.js'
 import type { WorkflowLogic } from '../workflow/types.js'
@@ -74,13 +75,13 @@ export interface OwnSettings<Tools extends ToolSet>
   /** About how many tokens of the newest messages the model is sent. Default: 100,000. */
   historyTokens?: number
   /** How long an approval may take before the call is denied. Default: no limit. */
-  approvalMs?: number
+  approvalMs?: Duration
   /** Maximum concurrent calls to this model, by all agents with this setting in all processes. */
   modelCallConcurrency?: number
   /** Whether the model's text is streamed. Default: in conversations. */
   stream?: boolean
   /** A conversation ends when no message has come for that long after an answer. Default: never. */
-  idleMs?: number
+  idleMs?: Duration
   /** Maximum size of a message, and of one step with its tool results. Must be below `limits.payloadBytesMax`. Default: 480 KiB. */
   messageBytesMax?: number
 }

@@ -6,6 +6,7 @@
 import { createRequire } from 'node:module'
 import { addressOf } from '../../actors/model/address.js'
 import { behavior, type Definition } from '../../actors/model/definition.js'
+import { A_DURATION, toMs } from '../../actors/options/duration.js'
 import { suggestion } from '../../actors/options/option-names.js'
 import { here } from '../../actors/util/here.js'
 import { isMachine } from '../invoke/logic-kind.js'
@@ -62,7 +63,7 @@ export function checkOptions(type: string, options: Options, kind?: 'workflow'):
   checkChoice('unhandled', options.unhandled, ['ignore', 'refuse'], problems)
   checkChoice('executor', options.executor, ['compiled', 'reference'], problems)
   checkNumber('snapshotEvery', options.snapshotEvery, 1, problems)
-  checkNumber('retainMs', options.retainMs, 0, problems)
+  checkDuration('retainMs', options.retainMs, problems)
   checkKeep(options.keep, problems)
   problems.assertNone()
 }
@@ -88,7 +89,7 @@ function checkKeep(keep: unknown, problems: Problems): void {
   if (entries === undefined && ms === undefined)
     return problems.add('keep', `expected { entries }, { ms } or both, found ${formatted(keep)}`)
   checkNumber('keep.entries', entries, 1, problems)
-  checkNumber('keep.ms', ms, 0, problems)
+  checkDuration('keep.ms', ms, problems)
 }
 
 function checkType(type: string, problems: Problems): void {
@@ -145,6 +146,12 @@ function checkSchemas(schemas: unknown, problems: Problems): void {
 function checkNumber(name: string, found: unknown, min: number, problems: Problems): void {
   if (found !== undefined && (!Number.isSafeInteger(found) || (found as number) < min))
     problems.add(name, `expected an integer of at least ${min}, found ${formatted(found)}`)
+}
+
+function checkDuration(name: string, found: unknown, problems: Problems): void {
+  const ms = toMs(found)
+  if (typeof ms === 'string') problems.add(name, `expected ${A_DURATION}, found '${ms}'`)
+  else checkNumber(name, ms, 0, problems)
 }
 
 function isVersion(version: unknown): boolean {

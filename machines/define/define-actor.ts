@@ -29,6 +29,7 @@ import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { type AttributeFunction, type Behavior, behavior } from '../../actors/model/definition.js'
 import type { ActorLogic } from '../../actors/model/logic.js'
+import { type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { type Names, OptionNames } from '../../actors/options/option-names.js'
 import type { ActorDefinition, AnyDefinition, Selectors } from '../common/definition-types.js'
 import { isReservedType } from '../common/reserved-events.js'
@@ -79,13 +80,13 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
   readonly cancelEvent?: Event
   /** Number of entries between two persisted snapshots. Default: 100. */
   readonly snapshotEvery?: number
-  /** How long an actor is kept after it has ended, in milliseconds. Default: forever. */
-  readonly retainMs?: number
+  /** How long an actor is kept after it has ended. Default: forever. */
+  readonly retainMs?: Duration
   /**
-   * The part of an actor's history that is kept: the newest `entries`, and all entries younger than `ms` milliseconds.
+   * The part of an actor's history that is kept: the newest `entries`, and all entries younger than `ms`.
    * Its state is not affected. Default: all of it.
    */
-  readonly keep?: Behavior['keep']
+  readonly keep?: { readonly entries?: number; readonly ms?: Duration }
 }
 
 export const DEFINITION_NAMES: Names<DefinitionOptions<never, EventObject>> = {
@@ -313,8 +314,8 @@ export function createDefinition(
       cancelEvent: normalize(definition.cancelEvent as ActorEvent),
     }),
     snapshotEvery: definition.snapshotEvery ?? limits.snapshotEvery,
-    ...(retainMs !== undefined && { retainMs }),
-    ...(definition.keep !== undefined && { keep: { ...definition.keep } }),
+    ...(retainMs !== undefined && { retainMs: toMs(retainMs) }),
+    ...(definition.keep !== undefined && { keep: withMs({ ...definition.keep }) }),
     checkInput: input => checkAgainst(schemas?.input, input),
     checkEvent: event => {
       const events: Readonly<Record<string, StandardSchemaV1 | undefined>> = schemas?.events ?? {}

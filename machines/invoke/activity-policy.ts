@@ -5,29 +5,30 @@
 import { assertThrottle, refuseOption } from '../../actors/contract/queues.js'
 import { type Limits, limits } from '../../actors/limits/limits.js'
 import type { ActivityPolicy, ErrorClass } from '../../actors/model/logic.js'
+import { A_DURATION, type Duration, isDurationName, toMs } from '../../actors/options/duration.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 
 export interface RetryOptions {
-  /** Maximum number of attempts, including the first. Default: 10. */
+  /** Maximum number of attempts, including the first; `Infinity` for no limit. Default: 10. */
   readonly attempts?: number
-  /** The wait before the second attempt, in milliseconds. Default: 100. */
-  readonly initialMs?: number
+  /** The wait before the second attempt. Default: 100 ms. */
+  readonly initialMs?: Duration
   /** Each further wait is multiplied by this factor. Default: 2. */
   readonly factor?: number
-  /** The longest wait, in milliseconds. Default: 60,000. */
-  readonly maxMs?: number
+  /** The longest wait. Default: 60 s. */
+  readonly maxMs?: Duration
   /** Classes, names or codes of errors that are not retried. They match the thrown error or any of its causes. */
   readonly nonRetryable?: readonly (string | ErrorClass)[]
 }
 
 export interface ActivityOptions {
   readonly retry?: RetryOptions
-  /** How long one attempt may run, in milliseconds. Default: 60 s. */
-  readonly attemptMs?: number
-  /** Limit for all attempts and the waits between them together, in milliseconds. Default: 7 days. */
-  readonly overallMs?: number
-  /** An attempt fails when it has not called `heartbeat` for this many milliseconds. Without it, no heartbeat is expected. */
-  readonly heartbeatMs?: number
+  /** How long one attempt may run. Default: 60 s. */
+  readonly attemptMs?: Duration
+  /** Limit for all attempts and the waits between them together. Default: 7 days, or none with `attempts: Infinity`. */
+  readonly overallMs?: Duration
+  /** An attempt fails when it has not called `heartbeat` for this long. Without it, no heartbeat is expected. */
+  readonly heartbeatMs?: Duration
   /** Run at most once. If the process ends during the attempt, the outcome is the error `OutcomeUnknown`. */
   readonly once?: boolean
   /** The queue from which workers take it. The runtime runs it itself while there is no worker, unless its option `queues` forbids that. */
@@ -45,6 +46,8 @@ export type PolicyDefaults = Pick<
   Limits,
   'retryAttempts' | 'retryInitialMs' | 'retryFactor' | 'retryMaxMs' | 'attemptMs' | 'overallMs'
 >
+
+const UNLIMITED = Number.POSITIVE_INFINITY
 
 export const RETRY_OPTIONS = new OptionNames<RetryOptions>(
   'activity retry',
@@ -81,7 +84,10 @@ export function activityPolicy(
   if (typeof retry !== 'object') refuseOption('retry', 'an object such as { attempts: 3 }', retry)
   const once = options.once ?? false
   if (typeof once !== 'boolean') refuseOption('once', 'true or false', once)
-  const attempts = integer('retry.attempts', retry.attempts, once ? 1 : defaults.retryAttempts, 1)
+  const attempts =
+    retry.attempts === UNLIMITED
+      ? UNLIMITED
+      : integer('retry.attempts', retry.attempts, once ? 1 : defaults.retryAttempts, 1)
   if (once && attempts !== 1)
     refuseOption('retry.attempts', '1, because an activity with `once` is not retried', attempts)
   const initialMs = number('retry.initialMs', retry.initialMs, defaults.retryInitialMs, 0)
@@ -94,7 +100,10 @@ export function activityPolicy(
     maxMs,
     ...nonRetryableOf(retry.nonRetryable ?? []),
     attemptMs: number('attemptMs', options.attemptMs, defaults.attemptMs, 1),
-    overallMs: number('overallMs', options.overallMs, defaults.overallMs, 1),
+    overallMs:
+      options.overallMs === UNLIMITED
+        ? UNLIMITED
+        : number('overallMs', options.overallMs, attempts === UNLIMITED ? UNLIMITED : defaults.overallMs, 1),
     heartbeatMs: number('heartbeatMs', options.heartbeatMs, 0, 0),
     once,
     queue: optionalName('queue', options.queue),
@@ -111,18 +120,27 @@ function throttleOf({ concurrency, perSecond, limitKey }: ActivityOptions): Pick
   return {}
 }
 
-/** @throws SetupError unless `found` is an integer of at least `min`; undefined stands for `fallback`. */
-export function integer(name: string, found: number | undefined, fallback: number, min: number): number {
-  if (found === undefined) return fallback
+/** @throws SetupError unless `given` is an integer of at least `min`; undefined stands for `fallback`. */
+export function integer(name: string, given: Duration | undefined, fallback: number, min: number): number {
+  if (given === undefined) return fallback
+  const found = numberIn(name, given)
   if (!Number.isSafeInteger(found) || found < min) refuseOption(name, `an integer of at least ${min}`, found)
   return found
 }
 
-/** @throws SetupError unless `found` is a finite number of at least `min`; undefined stands for `fallback`. */
-export function number(name: string, found: number | undefined, fallback: number, min: number): number {
-  if (found === undefined) return fallback
+/** @throws SetupError unless `given` is a finite number of at least `min`; undefined stands for `fallback`. */
+export function number(name: string, given: Duration | undefined, fallback: number, min: number): number {
+  if (given === undefined) return fallback
+  const found = numberIn(name, given)
   if (!Number.isFinite(found) || found < min) refuseOption(name, `a number of at least ${min}`, found)
   return found
+}
+
+/** Only an option that is named as a duration may have a unit. */
+function numberIn(name: string, given: Duration): number {
+  if (!isDurationName(name)) return given as number
+  const ms: unknown = toMs(given)
+  return typeof ms === 'string' ? refuseOption(name, A_DURATION, `'${ms}'`) : (ms as number)
 }
 
 /** A class also matches by name, since fingerprints, workers and reported errors have only its name. */

@@ -18,6 +18,7 @@ import { SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import { addressOf } from '../../actors/model/address.js'
 import { Reference } from '../../actors/model/reference.js'
+import { type Duration, toMs } from '../../actors/options/duration.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import type { AnyDefinition } from '../common/definition-types.js'
 import { number } from './activity-policy.js'
@@ -31,8 +32,8 @@ export interface Question<Event> {
 }
 
 export interface AskOptions {
-  /** Milliseconds to wait for the reply before it fails with `Timeout`. Default: 30 s. */
-  readonly timeoutMs?: number
+  /** How long to wait for the reply before it fails with `Timeout`. Default: 30 s. */
+  readonly timeoutMs?: Duration
 }
 
 const ASK_OPTIONS = new OptionNames<AskOptions>('asks', { timeoutMs: true })
@@ -70,7 +71,7 @@ export function asks(
   })
   const timeoutMs = number('timeoutMs', options.timeoutMs, limits.askTimeoutMs, 1)
   const source = { kind: 'ask', actorType, selector, timeoutMs } as const
-  return tagged(logic, source, askStructure(source, options.timeoutMs))
+  return tagged(logic, source, askStructure(source, toMs(options.timeoutMs)))
 }
 
 /** The input for starting an actor. */

@@ -4,6 +4,7 @@
  */
 import { inspect } from 'node:util'
 import type { ErrorValue } from '../../actors/errors/errors.js'
+import { A_DURATION, type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import type { JoinOptions, Step, StepRequest } from './types.js'
 
@@ -78,19 +79,20 @@ export class StepMaker {
     return this.make('race', { kind: 'race', names, steps: all, arePlain, concurrency: all.length })
   }
 
-  sleep(until: number | Date): Step<never> {
+  sleep(given: Duration | Date): Step<never> {
+    const until = toMs(given)
     const ms = typeof until === 'number' ? until : until?.getTime?.()
     if (ms === undefined || Number.isNaN(ms))
-      throw new WorkflowMistake(`sleep: expected milliseconds or a Date, found ${inspect(until)}`)
+      throw new WorkflowMistake(`sleep: expected a Date, ${A_DURATION}, found ${inspect(until)}`)
     return this.make('sleep', { kind: 'sleep', until })
   }
 
-  receive(type: string | readonly string[], options: { readonly timeoutMs?: number } = {}): Step<never> {
-    const { timeoutMs, ...unknown } = options
+  receive(type: string | readonly string[], options: { readonly timeoutMs?: Duration } = {}): Step<never> {
+    const { timeoutMs, ...unknown } = withMs(options)
     const isTime = timeoutMs === undefined || (typeof timeoutMs === 'number' && !Number.isNaN(timeoutMs))
     if (typeof options !== 'object' || !isTime || Object.keys(unknown).length > 0)
       throw new WorkflowMistake(
-        `receive: expected { timeoutMs: milliseconds } after the type, found ${inspect(options)}`,
+        `receive: expected { timeoutMs } after the type, with ${A_DURATION}, found ${inspect(options)}`,
       )
     // A deadline that has passed gives a negative time.
     return this.make('receive', {

@@ -11,6 +11,7 @@ import type {
   Snapshot,
   StateMachine,
 } from 'xstate'
+import type { Duration } from '../../actors/options/duration.js'
 import type { AnyDefinition } from '../common/definition-types.js'
 
 /** The request of a step to the code that runs the body. */
@@ -62,14 +63,14 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
   race<const Steps extends Readonly<Record<string, Step<unknown>>>>(
     steps: Steps,
   ): Step<{ [Name in keyof Steps]: { first: Name; value: ResultOf<Steps[Name]> } }[keyof Steps]>
-  /** Waits for a number of milliseconds or until a date, for years if necessary. */
-  sleep(until: number | Date): Step<void>
+  /** Waits for a duration or until a date, for years if necessary. */
+  sleep(until: Duration | Date): Step<void>
   /** The next event of that type, or of one of several types. Events that arrived earlier were kept. */
   receive<Type extends Event['type']>(type: Type | readonly Type[]): Step<Extract<Event, { type: Type }>>
   /** Undefined when no event arrives in time. With `timeoutMs: 0`, it only checks the events already received. */
   receive<Type extends Event['type']>(
     type: Type | readonly Type[],
-    options: { timeoutMs: number },
+    options: { timeoutMs: Duration },
   ): Step<Extract<Event, { type: Type }> | undefined>
   /**
    * Restarts the workflow with that input and an empty history, for workflows that run forever. Events not received yet are

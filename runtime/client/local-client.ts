@@ -6,6 +6,7 @@ import { type Address, addressOf, idOf } from '../../actors/model/address.js'
 import type { Where } from '../../actors/model/attributes.js'
 import { behavior, type Definition } from '../../actors/model/definition.js'
 import { positionOf } from '../../actors/model/list.js'
+import { toMs } from '../../actors/options/duration.js'
 import { filterFields, hasFields, isString } from '../../actors/options/field-checks.js'
 import type { ListFilter } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
@@ -81,8 +82,8 @@ export class LocalClient {
     this.#assertKnown(definition)
     const { clock, limits, logger } = this.#service
     callOptions.list.assertForCall(query, definition.type, logger)
-    const { limit = Number.POSITIVE_INFINITY, orderBy, where } = query
-    assertQuery(definition, { orderBy, where })
+    const { limit = Number.POSITIVE_INFINITY, orderBy, where, idleMs } = query
+    assertQuery(definition, { orderBy, where, idleMs })
     let after: Address | undefined
     for (let left = limit; left > 0; ) {
       const rows = Math.min(Math.ceil(left), limits.pageRowsMax)
@@ -141,7 +142,7 @@ function filterOf(
     status,
     version,
     retrying,
-    idleSince: idleMs === undefined ? undefined : nowMs - idleMs,
+    idleSince: idleMs === undefined ? undefined : nowMs - toMs(idleMs),
     ...defined({ where: where as Where | undefined }),
   }
 }

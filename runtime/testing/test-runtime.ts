@@ -6,11 +6,13 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { inspect } from 'node:util'
 import { decode, encode } from '../../actors/codec/codec.js'
 import { assertQueueSettings, type QueueSettings } from '../../actors/contract/queues.js'
 import { InvalidEventError } from '../../actors/errors/errors.js'
-import { type Limits, limitsWith } from '../../actors/limits/limits.js'
+import { type LimitOptions, limitsWith } from '../../actors/limits/limits.js'
 import { typeOf } from '../../actors/model/address.js'
+import { A_DURATION, type Duration, toMs } from '../../actors/options/duration.js'
 import { OptionNames, warnOnce } from '../../actors/options/option-names.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { nearMiss } from '../../actors/util/similar-names.js'
@@ -43,7 +45,7 @@ export interface TestRuntimeOptions {
   readonly actors: readonly AnyDefinition[]
   /** The start time in ISO 8601. Default: 2026-01-01T00:00:00Z. */
   readonly now?: string
-  readonly limits?: Partial<Limits>
+  readonly limits?: LimitOptions
   /**
    * Replacement functions by activity name. Retries and deadlines still apply. A name that no definition has is
    * refused.
@@ -63,7 +65,7 @@ const TEST_RUNTIME_OPTIONS = new OptionNames<TestRuntimeOptions>(
 
 export interface TestRuntime extends Runtime {
   /** Advances virtual time. Timers fire in order, and activities can complete in between. */
-  advance(ms: number): Promise<void>
+  advance(by: Duration): Promise<void>
   /** Drops everything in memory and recovers from the journal. */
   crash(): Promise<void>
   /** All calls of the activity `src` so far, including those before a crash. */
@@ -145,7 +147,10 @@ export class VirtualTimeRuntime implements TestRuntime {
     this.count = this.engine.count.bind(this.engine)
   }
 
-  async advance(ms: number): Promise<void> {
+  async advance(by: Duration): Promise<void> {
+    const ms = toMs(by)
+    if (typeof ms !== 'number' || Number.isNaN(ms))
+      throw new InvalidEventError('advance', A_DURATION, inspect(by))
     const until = this.clock.now() + ms
     await this.#untilIdle()
     while (this.clock.ring(until)) await this.#untilIdle()

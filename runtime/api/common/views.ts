@@ -142,7 +142,7 @@ function pendingIn({ id, src, startedAt, tasks }: Invocation, logic: ActorLogic 
       state,
       since: startedAt,
       ...(tasks.length > 1 && { task: index }),
-      ...(attempts !== undefined && { attempts }),
+      ...(Number.isFinite(attempts) && { attempts }),
       ...attemptOf(task),
     }
   })

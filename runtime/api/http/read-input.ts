@@ -4,6 +4,7 @@ import { decode, toErrorValue } from '../../../actors/codec/codec.js'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Schema, Verb } from '../../../actors/contract/schema.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import { isDurationName, toMs } from '../../../actors/options/duration.js'
 import { nearMiss } from '../../../actors/util/similar-names.js'
 import { assertBodyNames, assertQueryNames, assertTakesAddress, queryFields } from '../common/parameters.js'
 import { addressIn, MSGPACK } from './paths.js'
@@ -35,7 +36,12 @@ export function readInput(
   if (http.id !== undefined) input[http.id] = params.id ?? params[http.id]
   for (const name of queryFields(verb)) {
     const given = one(search, name)
-    if (given !== undefined) input[name] = readText(`'${name}'`, given, verb.input.properties[name]!)
+    if (given !== undefined)
+      input[name] = readText(
+        `'${name}'`,
+        isDurationName(name) ? String(toMs(given)) : given,
+        verb.input.properties[name]!,
+      )
   }
   if (verb.isCommand) Object.assign(input, commandNames(headers, one(search, 'commandId')))
   if (verb.stream !== undefined) resume(verb, input, headers)

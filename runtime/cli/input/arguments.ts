@@ -6,29 +6,21 @@ import { InvalidArgumentError } from 'commander'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, addressOf, encodeToken, parentOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import { parseDuration } from '../../../actors/options/duration.js'
 import type { InspectQuery } from '../../inspector/options.js'
 import { SystemClock } from '../../util/system-clock.js'
 import { jsonHelp, shellOf } from '../output/json-help.js'
 
-const MS_OF_UNIT: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-}
-
 /** Parses `500ms`, `10s`, `5m`, `1.5h` or `2d` to milliseconds. */
 export function duration(text: string): number {
-  const [, number, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text) ?? []
-  if (number === undefined || unit === undefined)
-    throw new InvalidArgumentError('expected a duration: 500ms, 10s, 5m, 1h or 2d.')
-  return Math.round(Number(number) * MS_OF_UNIT[unit]!)
+  const ms = parseDuration(text)
+  if (ms === undefined) throw new InvalidArgumentError('expected a duration: 500ms, 10s, 5m, 1h30m or 2d.')
+  return ms
 }
 
 /** Parses an ISO 8601 time, or a duration that means so long ago, to milliseconds since 1970. A time without a zone is UTC, as in tables. */
 export function pastTime(text: string): number {
-  if (/^[\d.]+[a-z]+$/.test(text)) return new SystemClock().now() - duration(text)
+  if (/^([\d.]+ ?[a-z]+ ?)+$/.test(text)) return new SystemClock().now() - duration(text)
   const [, day, time = '00:00', zone = 'Z'] =
     /^(\d{4}-\d\d-\d\d)(?:[T ]([\d:.]+) ?(Z|[+-][\d:]+)?)?$/i.exec(text) ?? []
   const parsed = day === undefined ? Number.NaN : Date.parse(`${day}T${time}${zone}`)

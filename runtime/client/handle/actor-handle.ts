@@ -18,6 +18,7 @@ import type { ActorEvent, MessageCommand, StartCommand } from '../../../actors/m
 import { type Behavior, behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic } from '../../../actors/model/logic.js'
 import { isWorkInProgress } from '../../../actors/model/revision.js'
+import type { Duration } from '../../../actors/options/duration.js'
 import type { OptionNames } from '../../../actors/options/option-names.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
@@ -106,7 +107,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   async send(
     event: EventFromLogic<L>,
-    options: { id?: string; start?: InputFrom<L>; delayMs?: number } = {},
+    options: { id?: string; start?: InputFrom<L>; delayMs?: Duration } = {},
   ): Promise<Receipt> {
     this.#assertNames(callOptions.send, options)
     const message = messageCommand(this.#to, event, withStart(this.#to, options))
@@ -271,7 +272,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     return this.#revised(await this.#service.revisions.fork({ ...from, key, address: this.#root }))
   }
 
-  async upgrade(options: { timeoutMs?: number; id?: string } = {}): Promise<Applied<L>> {
+  async upgrade(options: { timeoutMs?: Duration; id?: string } = {}): Promise<Applied<L>> {
     this.#assertNames(callOptions.upgrade, options)
     const { clock, revisions } = this.#service
     const request = { ...options, address: this.#root, version: this.#to.behavior.version }

@@ -15,6 +15,7 @@ import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import { COMMAND_ID_CHARS_MAX } from '../../../actors/model/command.js'
 import type { Behavior } from '../../../actors/model/definition.js'
+import { A_DURATION, type Duration, toMs } from '../../../actors/options/duration.js'
 import { isReservedType } from '../../../machines/index.js'
 
 /** @throws InvalidEventError, TooLargeError */
@@ -79,17 +80,22 @@ export function admitReason(actor: Address, reason: string, limits: Limits): str
 }
 
 /** A delay is stored as a timer of the actor, so it may be as long as any timer. @throws InvalidEventError */
-export function admitDelay(actor: Address, delayMs: number): number {
-  if (typeof delayMs !== 'number' || !(delayMs >= 0 && delayMs <= DELAY_MS_MAX))
-    throw new InvalidEventError(actor, `a delay between 0 and ${DELAY_MS_MAX} ms`, describe(delayMs))
-  return delayMs
+export function admitDelay(actor: Address, delay: Duration): number {
+  return admitDuration(actor, 'a delay', delay, DELAY_MS_MAX)
 }
 
 /** @throws InvalidEventError */
-export function admitWait(actor: Address, what: string, waitMs: number): number {
-  if (typeof waitMs !== 'number' || !(waitMs >= 0 && waitMs <= TIMEOUT_MS_MAX))
-    throw new InvalidEventError(actor, `${what} between 0 and ${TIMEOUT_MS_MAX} ms`, describe(waitMs))
-  return waitMs
+export function admitWait(actor: Address, what: string, wait: Duration): number {
+  return admitDuration(actor, what, wait, TIMEOUT_MS_MAX)
+}
+
+function admitDuration(actor: Address, what: string, given: Duration, maxMs: number): number {
+  const ms: unknown = toMs(given)
+  if (typeof ms === 'number' && ms >= 0 && ms <= maxMs) return ms
+  const expected = `${what} between 0 and ${maxMs} ms`
+  throw typeof ms === 'string'
+    ? new InvalidEventError(actor, `${expected}, as ${A_DURATION}`, `'${ms}'`)
+    : new InvalidEventError(actor, expected, describe(ms))
 }
 
 export function admitPayload(actor: Address, what: string, value: unknown, limits: Limits): unknown {

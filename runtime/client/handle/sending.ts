@@ -12,6 +12,7 @@ import type {
   StartCommand,
 } from '../../../actors/model/command.js'
 import type { Behavior } from '../../../actors/model/definition.js'
+import type { Duration } from '../../../actors/options/duration.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { mapMaybePromise } from '../../util/map-maybe-promise.js'
 import { admitCommandId, admitDelay, admitEvent, admitInput, admitReason, admitWait } from './admission.js'
@@ -27,8 +28,8 @@ export interface Recipient {
 }
 
 export interface WaitLimits {
-  /** Milliseconds; `limits.askTimeoutMs` when absent. */
-  readonly timeoutMs?: number
+  /** `limits.askTimeoutMs` when absent. */
+  readonly timeoutMs?: Duration
   readonly signal?: AbortSignal
 }
 
@@ -48,7 +49,7 @@ export function startCommand(
 export interface MessageOptions {
   readonly id?: string
   readonly start?: { readonly input: unknown }
-  readonly delayMs?: number
+  readonly delayMs?: Duration
   readonly trace?: string
 }
 

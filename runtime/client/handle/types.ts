@@ -17,6 +17,7 @@ import type { EraseReply, PendingView } from '../../../actors/contract/views.js'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { WhereOf } from '../../../actors/model/attributes.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
+import type { Duration } from '../../../actors/options/duration.js'
 import type { ActorDefinition } from '../../../machines/index.js'
 
 type SnapshotKey = 'value' | 'context' | 'status' | 'output' | 'error' | 'tags' | 'matches' | 'hasTag' | 'can'
@@ -66,8 +67,8 @@ export type Until<L extends AnyActorLogic> =
   | ((snapshot: DurableSnapshot<L>) => boolean)
 
 export interface Wait {
-  /** Milliseconds; `limits.askTimeoutMs` when absent. */
-  readonly timeoutMs?: number
+  /** `limits.askTimeoutMs` when absent. */
+  readonly timeoutMs?: Duration
   readonly signal?: AbortSignal
 }
 
@@ -104,7 +105,7 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
    */
   send(
     event: Sendable<EventFromLogic<L>>,
-    options?: { id?: string; start?: InputFrom<L>; delayMs?: number },
+    options?: { id?: string; start?: InputFrom<L>; delayMs?: Duration },
   ): Promise<Receipt>
   /**
    * Sends an event and resolves with the state after it; with `until`, with the first state at or after it that matches.
@@ -182,7 +183,7 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
    * work that the new version cannot take over.
    * @throws PerdureError `StepFailed` when `migrate` fails; `NotHandled` when the actor has ended, or that work is still running
    */
-  upgrade(options?: { timeoutMs?: number; id?: string }): Promise<Applied<L>>
+  upgrade(options?: { timeoutMs?: Duration; id?: string }): Promise<Applied<L>>
 }
 
 export interface ListOptions {
@@ -195,7 +196,7 @@ export interface ListOptions {
   /** Whether an activity of it has failed and waits for its next attempt. */
   readonly retrying?: boolean
   /** Only actors without a new entry for at least this long. */
-  readonly idleMs?: number
+  readonly idleMs?: Duration
   readonly limit?: number
 }
 

@@ -6,6 +6,7 @@ import { toErrorValue } from '../../../actors/codec/codec.js'
 import { classesOf, ERROR_DEPTH_MAX, read, stackOf } from '../../../actors/codec/error-value.js'
 import type { Failure } from '../../../actors/model/command.js'
 import type { ActivityPolicy, ErrorClass } from '../../../actors/model/logic.js'
+import { toMs } from '../../../actors/options/duration.js'
 
 export function failureOf(
   thrown: unknown,
@@ -13,7 +14,7 @@ export function failureOf(
   heartbeat: unknown,
 ): Failure {
   const causes = causesOf(thrown)
-  const retryAfterMs = causes.map(one => read(one, 'retryAfterMs')).find(isWait)
+  const retryAfterMs = causes.map(one => toMs(read(one, 'retryAfterMs'))).find(isWait)
   return {
     status: 'error',
     error: toErrorValue(thrown),

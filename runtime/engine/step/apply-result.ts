@@ -177,6 +177,8 @@ export function parkResult(draft: Draft, token: InvocationToken): void {
  * together are retried at different times.
  */
 export function backoffMs(policy: ActivityPolicy, invocation: string, attempt: number): number {
+  // After some thousand attempts the power is Infinity, and 0 times that is NaN.
+  if (policy.initialMs === 0) return 0
   const boundedMs = Math.min(policy.maxMs, policy.initialMs * policy.factor ** (attempt - 1))
   const hash = createHash('sha1').update(`${invocation}.${attempt}`).digest().readUInt32BE(0)
   return Math.round(boundedMs * (0.5 + hash / 2 ** 33))

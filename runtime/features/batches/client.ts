@@ -10,6 +10,7 @@ import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.j
 import { type Address, addressOf, idOf, parentOf, typeOf } from '../../../actors/model/address.js'
 import { behavior, type Definition } from '../../../actors/model/definition.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
+import { toMs, withMs } from '../../../actors/options/duration.js'
 import type { ListFilter } from '../../../actors/ports/journal.js'
 import { defined } from '../../../actors/util/defined.js'
 import { LocalActorHandle } from '../../client/handle/actor-handle.js'
@@ -65,7 +66,7 @@ export async function batchOf(
     batchBehavior(),
     service.limits,
   )
-  const given = defined(query)
+  const given = withMs(defined(query))
   const input = {
     query: { ...given, type: of.type },
     order: await admitOperation(address, of, order, service),
@@ -169,7 +170,7 @@ export function batchAccess({
 }
 
 function filterOf({ idleMs, status = 'active', ...query }: BatchQuery, now: number): ListFilter {
-  return { ...query, status, roots: true, ...(idleMs !== undefined && { idleSince: now - idleMs }) }
+  return { ...query, status, roots: true, ...(idleMs !== undefined && { idleSince: now - toMs(idleMs) }) }
 }
 
 /** The query for a page that was recorded without it, before format 5. Undefined if the batch's first entry is not kept here. */

@@ -1,4 +1,6 @@
 /** The public types of consumer groups. */
+
+import type { Duration } from '../../../actors/options/duration.js'
 import type { RetryOptions } from '../../../machines/index.js'
 
 export interface ConsumerGroupOptions<Type extends string = string> {
@@ -27,9 +29,9 @@ export interface ConsumerOptions {
   /** As for an activity. After the last attempt the event becomes a dead letter. */
   readonly retry?: RetryOptions
   /** How long one attempt may take; `limits.attemptMs` when absent. */
-  readonly attemptMs?: number
+  readonly attemptMs?: Duration
   /** How long after this consumer crashes its events go to other consumers. Leases are renewed automatically. Default: 10 s. */
-  readonly leaseMs?: number
+  readonly leaseMs?: Duration
 }
 
 export interface EventDelivery<Event> {

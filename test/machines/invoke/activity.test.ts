@@ -120,7 +120,7 @@ const bad: readonly [options: unknown, message: RegExp][] = [
   ],
   [{ retry: { tries: 3 } }, /activity retry has no option 'tries': expected one of attempts, initialMs/],
   [{ attemptMs: 0 }, /attemptMs: expected a number of at least 1, found 0/],
-  [{ overallMs: Number.POSITIVE_INFINITY }, /overallMs: expected a number of at least 1, found Infinity/],
+  [{ overallMs: Number.NaN }, /overallMs: expected a number of at least 1, found NaN/],
   [{ heartbeatMs: -1 }, /heartbeatMs/],
   [{ once: 'yes' }, /once: expected true or false, found yes/],
   [

@@ -100,7 +100,7 @@ test('a receive whose deadline has passed does not wait', async () => {
 })
 
 for (const [tool, args, message] of [
-  ['sleep', ['1 day'], /milliseconds or a Date, found '1 day'/],
+  ['sleep', ['1 day'], /a duration such as '30s' or '1h30m', found '1 day'/],
   ['receive', ['GO', 100], /timeoutMs.*found 100/],
   ['receive', ['GO', { timeout: 100 }], /timeoutMs.*found { timeout: 100 }/],
   ['race', [{ *trip() {} }], /call it, as in trip\(\)/],

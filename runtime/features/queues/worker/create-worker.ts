@@ -4,8 +4,9 @@ import { resolve } from 'node:path'
 import type { AnyActorLogic } from 'xstate'
 import type { Api } from '../../../../actors/contract/contract.js'
 import { assertThrottle, refuseOption } from '../../../../actors/contract/queues.js'
-import { type Limits, limitsWith } from '../../../../actors/limits/limits.js'
+import { type LimitOptions, type Limits, limitsWith } from '../../../../actors/limits/limits.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
+import type { Duration } from '../../../../actors/options/duration.js'
 import { OptionNames } from '../../../../actors/options/option-names.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import type { ClusterOptions } from '../../../../cluster/index.js'
@@ -31,10 +32,10 @@ export type WorkerOptions = ({ readonly path: string } | ClusterOptions | Worker
   /** Maximum number of attempts started per second, across all workers of the queue. */
   readonly perSecond?: number
   /** The worker's attempts fail if it cannot renew their leases for this long. Renewal is automatic. Default: 15 s. */
-  readonly leaseMs?: number
+  readonly leaseMs?: Duration
   /** How long `stop` lets attempts run before it aborts their signals. Default: 5 s. */
-  readonly graceMs?: number
-  readonly limits?: Partial<Limits>
+  readonly graceMs?: Duration
+  readonly limits?: LimitOptions
   /** Default: JSON lines on stderr. */
   readonly logger?: HostLogger
 }

@@ -1,0 +1,60 @@
+/**
+ * Durations in options and arguments: milliseconds, or a string with units. They are converted where they enter, so
+ * fingerprints, entries and messages between processes contain only numbers.
+ */
+
+const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 }
+
+type Unit = keyof typeof UNIT_MS
+
+/**
+ * Milliseconds, or a string of numbers with the units `ms`, `s`, `m`, `h`, `d` (24 hours) and `w` (7 days): `'30s'`,
+ * `'1.5h'`, `'1h30m'`.
+ */
+export type Duration = number | `${number}${Unit}` | `${number}${Unit}${string}${Unit}`
+
+type DurationName = `${string}Ms` | `${string}MsMax` | 'ms'
+
+/** The options with numbers for their durations. */
+export type WithMs<Options> = {
+  [Name in keyof Options]: Name extends DurationName ? Exclude<Options[Name], string> : Options[Name]
+}
+
+/** The options with durations for their milliseconds. */
+export type WithDurations<Options> = {
+  [Name in keyof Options]: Name extends DurationName ? Options[Name] | Duration : Options[Name]
+}
+
+/** What a message says is expected in place of an invalid duration. */
+export const A_DURATION = "milliseconds or a duration such as '30s' or '1h30m'"
+
+const PART = /(\d+(?:\.\d+)?) ?(ms|[smhdw]) ?/gy
+
+/** Milliseconds, rounded to an integer. Undefined if the string is not a duration, as is a number without a unit. */
+export function parseDuration(text: string): number | undefined {
+  let ms = 0
+  let length = 0
+  for (const [part, number, unit] of text.matchAll(PART)) {
+    ms += Number(number) * UNIT_MS[unit as Unit]
+    length += part.length
+  }
+  return length > 0 && length === text.length ? Math.round(ms) : undefined
+}
+
+/** Converts a duration to milliseconds. Any other value is returned unchanged, and the caller's check must refuse it. */
+export function toMs<Value>(value: Value): Value extends string ? number : Value {
+  return (typeof value === 'string' ? (parseDuration(value) ?? value) : value) as never
+}
+
+export function isDurationName(name: string): boolean {
+  return name.endsWith('Ms') || name.endsWith('MsMax') || name === 'ms'
+}
+
+/** Applies `toMs` to the fields that are named as durations. Returns the same object if none of them is a string. */
+export function withMs<Options>(options: Options): WithMs<Options> {
+  if (typeof options !== 'object' || options === null) return options as WithMs<Options>
+  let converted = options
+  for (const [name, value] of Object.entries(options))
+    if (typeof value === 'string' && isDurationName(name)) converted = { ...converted, [name]: toMs(value) }
+  return converted as WithMs<Options>
+}
