@@ -13,6 +13,8 @@ export const internalLimits = {
   pendingBytesMax: 32 * 1024 * 1024,
   /** Bytes of everything that one step sends, emits and passes to its children. */
   stepSendsBytesMax: 16 * 1024 * 1024,
+  /** Effects of one step while a member needs format 4, in which all events of a commit must fit one batch. Members lower it. */
+  format4StepEffectsMax: Number.MAX_SAFE_INTEGER,
   /** Events and commands to other shards in one commit; reaching it ends the batch. */
   commitMessagesMax: 4_096,
   /** Cached sets of active states of a compiled machine; a full cache is cleared. */

@@ -31,6 +31,7 @@
  *    A misspelled name in the input of `starts` or `asks` fails the invocation (runtime/engine/step/linked-actors.ts).
  *    The operation `watch` and `ActorRecord.watchers`; the state of a schedule with `runs` (runtime/features/schedules/schedule-step.ts).
  *    `Command.onlyIf`, the operation `retry`, the request `applyIf` between members, and `skipped` in the state of a batch.
+ *    Events of a commit in several batches of the log (cluster/log/commit-log.ts).
  *    Seeds of more than 32 bits in the rows of a workflow's state (machines/common/random.ts); values of the global `crypto` that depend on the actor.
  *    `MemberAbout.directory`, and the keys `cluster`, `recovery` and `empty.N` of the bucket of shards. Older members ignore them, so they are
  *    written at once.

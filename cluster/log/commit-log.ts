@@ -4,6 +4,9 @@
  * This is the fence between owners: a commit is accepted only if it follows the last message of its shard's owner. After a
  * claim by another member every append of the previous owner fails, whatever its lease says. The server checks the
  * condition, which atomic-batch.ts sets as `Nats-Expected-Last-Subject-Sequence`.
+ *
+ * Invariant: every event of a commit is in the log once, before the shard's next commit. If an owner dies between the batches
+ * of a commit's events, the next owner appends the rest with its claim.
  */
 import { headers, nuid } from '@nats-io/transport-node'
 import { encode, toErrorValue } from '../../actors/codec/codec.js'
@@ -21,13 +24,20 @@ import {
   type CommitDeps,
   type CommitForm,
   type CommitWriter,
+  eventMessages,
   type PreparedAppend,
   prepareClaim,
   prepareCommit,
 } from './commit-messages.js'
 import type { ClusterObserver, LogStorage } from './in-flight-commits.js'
 import { type Followed, type InFlightCommit, InFlightCommits } from './in-flight-commits.js'
-import { HEADER, positionOf, type StoredLogMessage } from './log-message.js'
+import {
+  HEADER,
+  type LogMessage,
+  positionOf,
+  type StoredLogMessage,
+  type UnpublishedEvents,
+} from './log-message.js'
 import { type LogDeps, lastMessage, messageAt } from './stream-reads.js'
 import { verifyPosition } from './verify-position.js'
 
@@ -50,6 +60,7 @@ export interface LastPosition extends LogPosition {
   readonly commitId: string
   /** Number of messages it consists of. */
   readonly chunks: number
+  readonly unpublished?: UnpublishedEvents
 }
 
 /** The log of one shard, for its owner. */
@@ -89,8 +100,9 @@ export class ClusterCommitLog {
   async last(shard: number): Promise<LastPosition | undefined> {
     const last = await lastMessage(this.#deps, shard)
     if (last === undefined) return undefined
-    const { epoch, member, commitId, chunks } = last
-    return { ...positionOf(await this.#firstChunk(last)), epoch, member, commitId, chunks }
+    const { epoch, member, commitId, chunks, unpublished } = last
+    const position = positionOf(await this.#firstChunk(last))
+    return { ...position, epoch, member, commitId, chunks, ...(unpublished && { unpublished }) }
   }
 
   /**
@@ -117,10 +129,35 @@ export class ClusterCommitLog {
       last?.incarnation === this.#deps.layout.incarnation
         ? { sequence: last.sequence + last.chunks - 1, commitId: last.commitId }
         : undefined
-    const prepared = prepareClaim(this.#deps, shard, epoch, nuid.next())
+    const unpublished = last?.unpublished && {
+      of: last.unpublished.of,
+      events: await this.#eventsOf(shard, last.unpublished),
+    }
+    const prepared = prepareClaim(this.#deps, shard, epoch, nuid.next(), unpublished)
     const appendOutcome = await this.#inFlightCommits.append({ prepared, follows }).outcome
     if (appendOutcome.kind === 'lost') return undefined
-    return new OwnedShard(this.#deps, this.#inFlightCommits, epoch, prepared, appendOutcome.sequence)
+    const owned = new OwnedShard(this.#deps, this.#inFlightCommits, epoch, prepared, appendOutcome.sequence)
+    if (unpublished !== undefined) await owned.publish(unpublished.of, prepared.left)
+    return owned
+  }
+
+  /** The log still has the commit: it is the shard's last. */
+  async #eventsOf(shard: number, { of, count }: UnpublishedEvents): Promise<LogMessage[]> {
+    const bodies: Uint8Array[] = []
+    for (let chunks = 1; bodies.length < chunks; ) {
+      const chunk = await messageAt(this.#deps, of + bodies.length)
+      if (typeof chunk !== 'object')
+        throw new UnavailableError(
+          `shard ${shard}: cannot publish the last ${count} events of its last commit: message ${of + bodies.length} of the log is missing`,
+        )
+      chunks = chunk.chunks
+      bodies.push(chunk.body)
+    }
+    return eventMessages(
+      this.#deps,
+      shard,
+      this.#deps.form.unpack(Buffer.concat(bodies)).published.slice(-count),
+    )
   }
 
   async #firstChunk(last: StoredLogMessage): Promise<StoredLogMessage> {
@@ -167,13 +204,32 @@ class OwnedShard implements ShardLog {
       throw new Error(`shard ${this.#shard}: a commit is already in flight`)
     const bytes = this.#writer.pack(commit, before)
     const prepared = prepareCommit(this.#deps, this.#shard, this.#epoch, nuid.next(), commit, bytes)
-    const { incarnation } = this.#deps.layout
+    const sequence = await this.#write(prepared)
+    if (prepared.left.length > 0) await this.publish(sequence, prepared.left)
+    return { incarnation: this.#deps.layout.incarnation, sequence, hash: prepared.hash }
+  }
+
+  /**
+   * Appends events that did not fit the batch of their commit. That commit is durable already, so a failure is thrown by the
+   * next append, and the next owner publishes what is left.
+   * @param of sequence of the commit
+   */
+  async publish(of: number, events: readonly LogMessage[]): Promise<void> {
+    for (let left = events; left.length > 0 && this.#failure === undefined; ) {
+      const prepared = prepareClaim(this.#deps, this.#shard, this.#epoch, nuid.next(), { of, events: left })
+      await this.#write(prepared).catch(() => {})
+      left = prepared.left
+    }
+  }
+
+  /** Returns the sequence of the first message. */
+  async #write(prepared: PreparedAppend): Promise<number> {
     try {
       this.#inFlightCommit = this.#inFlightCommits.append({ prepared, follows: this.#follows })
       const appendOutcome = await this.#inFlightCommit.outcome
       if (appendOutcome.kind === 'lost') throw new FencedError(this.#shard, appendOutcome.to, this.#epoch)
       this.#follows = { sequence: appendOutcome.sequence + prepared.chunks - 1, commitId: prepared.commitId }
-      return { incarnation, sequence: appendOutcome.sequence, hash: prepared.hash }
+      return appendOutcome.sequence
     } catch (error) {
       this.#failure = error instanceof Error ? error : new Error(String(error))
       throw error

@@ -1,6 +1,6 @@
 /**
  * Turns a commit into messages of the log: its bytes in chunks, then commands to other shards, then published events. They are
- * written as one atomic batch.
+ * written as one atomic batch. Events that do not fit it follow in further batches, each headed by a claim of the owner.
  */
 import { encode, toReplyJson } from '../../actors/codec/codec.js'
 import { CommitTooLargeError } from '../../actors/errors/errors.js'
@@ -10,7 +10,7 @@ import type { Commit, LoggedCommit, PublishedEvent, StatesBefore } from '../../a
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { shardOf } from '../connection/names.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
-import { HEADER, type LogMessage, messageHash } from './log-message.js'
+import { HEADER, type LogMessage, messageHash, type UnpublishedEvents } from './log-message.js'
 
 export interface CommitDeps {
   readonly layout: ClusterLayout
@@ -28,11 +28,13 @@ export interface PreparedAppend {
   readonly chunks: number
   /** Hash of the first message. */
   readonly hash: string
+  /** The events that did not fit. */
+  readonly left: readonly LogMessage[]
 }
 
 /**
  * @param bytes the encoded commit.
- * @throws CommitTooLargeError when it does not fit one batch.
+ * @throws CommitTooLargeError when it does not fit one batch even without its events.
  */
 export function prepareCommit(
   deps: CommitDeps,
@@ -45,35 +47,41 @@ export function prepareCommit(
   const bodyBytesMax = deps.layout.maxPayload - HEADER_RESERVE_BYTES
   const chunks = chunksOf(bytes, bodyBytesMax)
   const subject = deps.layout.names.commit(deps.layout.incarnation, shard)
+  const sent = sentMessages(deps, shard, commitId, commit.sent ?? [], bodyBytesMax)
+  const events = eventMessages(deps, shard, commit.published)
+  const left = events.splice(Math.max(0, deps.limits.clusterBatchMessagesMax - chunks.length - sent.length))
   const messages: LogMessage[] = chunks.map((body, index) => ({
     subject,
     body,
     headers: [
       ...headers(deps, 'commit', epoch, commitId, `${index + 1}/${chunks.length}`),
       [HEADER.first, `${commit.first}`],
+      ...(left.length > 0 ? [[HEADER.eventsLeft, `${left.length}`] as const] : []),
     ],
   }))
-  messages.push(
-    ...sentMessages(deps, shard, commitId, commit.sent ?? [], bodyBytesMax),
-    ...commit.published.map(event => eventMessage(deps, shard, event, bodyBytesMax)),
-  )
-  return checked(deps, { commitId, shard, messages, chunks: chunks.length })
+  messages.push(...sent, ...events)
+  return checked(deps, { commitId, shard, messages, chunks: chunks.length, left })
 }
 
-/** The message by which a member claims a shard. */
+/**
+ * The message by which a member claims a shard.
+ * @param unpublished events of the shard's last commit that are not in the log yet. As many as fit are appended with the claim.
+ */
 export function prepareClaim(
   deps: CommitDeps,
   shard: number,
   epoch: number,
   commitId: string,
+  unpublished?: Pick<UnpublishedEvents, 'of'> & { readonly events: readonly LogMessage[] },
 ): PreparedAppend {
+  const events = [...(unpublished?.events ?? [])]
+  const left = events.splice(deps.limits.clusterBatchMessagesMax - 1)
+  const fields = headers(deps, 'claim', epoch, commitId, '1/1')
+  if (left.length > 0)
+    fields.push([HEADER.eventsLeft, `${left.length}`], [HEADER.eventsOf, `${unpublished?.of}`])
   const subject = deps.layout.names.commit(deps.layout.incarnation, shard)
-  const message = {
-    subject,
-    body: new Uint8Array(0),
-    headers: headers(deps, 'claim', epoch, commitId, '1/1'),
-  }
-  return checked(deps, { commitId, shard, messages: [message], chunks: 1 })
+  const messages = [{ subject, body: new Uint8Array(0), headers: fields }, ...events]
+  return checked(deps, { commitId, shard, messages, chunks: 1, left })
 }
 
 function headers(
@@ -152,6 +160,15 @@ function bodiesOf(commands: readonly Command[], shard: number, bytesMax: number)
     ...bodiesOf(commands.slice(0, middle), shard, bytesMax),
     ...bodiesOf(commands.slice(middle), shard, bytesMax),
   ]
+}
+
+/** @throws CommitTooLargeError for an event that does not fit a message. */
+export function eventMessages(
+  deps: CommitDeps,
+  shard: number,
+  events: readonly PublishedEvent[],
+): LogMessage[] {
+  return events.map(event => eventMessage(deps, shard, event, deps.layout.maxPayload - HEADER_RESERVE_BYTES))
 }
 
 /** As JSON, which every language reads; as MessagePack only when the JSON is too long. */

@@ -18,6 +18,10 @@ export const HEADER = {
   chunk: 'Perdure-Chunk',
   /** Position of the commit's first entry. */
   first: 'Perdure-First',
+  /** How many of a commit's events are not in the log yet, after the batch of this message. */
+  eventsLeft: 'Perdure-Events-Left',
+  /** On a claim with `eventsLeft`: the sequence of that commit's first message. */
+  eventsOf: 'Perdure-Events-Of',
   /** The server's condition for an append; it is stored with the message. */
   expected: 'Nats-Expected-Last-Subject-Sequence',
   /** This and the following are on published events. */
@@ -50,7 +54,15 @@ export interface StoredLogMessage {
   readonly chunks: number
   /** Sequence of the message it follows on its subject, 0 for none; only on a first chunk. */
   readonly follows: number | undefined
+  readonly unpublished?: UnpublishedEvents
   readonly body: Uint8Array
+}
+
+/** The last events of a commit, which did not fit its batch and have not been appended since. */
+export interface UnpublishedEvents {
+  /** Sequence of the commit's first message. */
+  readonly of: number
+  readonly count: number
 }
 
 /** A message as the client gives it. */
@@ -73,7 +85,10 @@ export function storedMessage({
   const kind = headers?.get(HEADER.kind)
   if (parts?.kind !== 'commit' || headers === undefined || !chunk || !chunks) return undefined
   if (kind !== 'commit' && kind !== 'claim') return undefined
+  const count = Number(headers.get(HEADER.eventsLeft))
+  const of = kind === 'claim' ? Number(headers.get(HEADER.eventsOf)) : sequence - chunk + 1
   return {
+    ...(count > 0 && { unpublished: { of, count } }),
     sequence,
     subject,
     incarnation: parts.incarnation,

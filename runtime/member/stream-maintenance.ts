@@ -114,16 +114,18 @@ function positionsOf(shards: Iterable<MemberShard>): Map<number, InboxPosition> 
 
 /** Share of a batch's messages for the commit itself; the rest is for what it sends and publishes. */
 const CHUNKS_SHARE = 0.09
+/** Share for one message to each shard. Large sends take further messages, at most twice as many as chunks. */
+const SHARDS_SHARE = 1 - 2 * CHUNKS_SHARE
 
 /**
- * Lowers the limits of a member so that each commit fits one atomic batch of the log, which the servers bound in messages
- * and bytes.
+ * Lowers the limits of a member so that each commit, with what it sends, fits one atomic batch of the log, which the
+ * servers bound in messages and bytes.
  *
  * @throws SetupError `ServerUnfit` when the largest record would not fit a batch.
  */
 export function fitLimitsToBatch(
   limits: Limits,
-  { batchMessagesMax, maxPayload }: Pick<ClusterLayout, 'batchMessagesMax' | 'maxPayload'>,
+  { batchMessagesMax, maxPayload, shards }: Pick<ClusterLayout, 'batchMessagesMax' | 'maxPayload' | 'shards'>,
 ): Limits {
   const messages = Math.min(limits.clusterBatchMessagesMax, batchMessagesMax)
   const chunkBytes = maxPayload - HEADER_RESERVE_BYTES
@@ -145,7 +147,9 @@ export function fitLimitsToBatch(
     clusterBatchMessagesMax: messages,
     clusterCommitBytesMax: bytes,
     commitMessagesMax: Math.min(limits.commitMessagesMax, share),
-    stepEffectsMax: Math.min(limits.stepEffectsMax, share),
+    stepEffectsMax:
+      shards <= messages * SHARDS_SHARE ? limits.stepEffectsMax : Math.min(limits.stepEffectsMax, share),
+    format4StepEffectsMax: Math.min(limits.format4StepEffectsMax, share),
     commitBytesMax: Math.min(limits.commitBytesMax, bytes / 2),
     stepSendsBytesMax: Math.min(limits.stepSendsBytesMax, Math.floor(bytes * 0.15)),
     pendingBytesMax: Math.min(limits.pendingBytesMax, Math.floor(bytes * 0.2)),

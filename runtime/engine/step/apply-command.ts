@@ -188,6 +188,7 @@ function withoutStepBounds(limits: Limits): Limits {
       payloadBytesMax: max,
       stepSendsBytesMax: max,
       stepEffectsMax: max,
+      format4StepEffectsMax: max,
       actorTimersMax: max,
       actorInvocationsMax: max,
       actorChildrenMax: max,

@@ -25,10 +25,8 @@ import { assertNames, awaitedTasks, cancelLinked, startLinked } from './linked-a
 
 /** @throws Error when an effect is malformed or exceeds a limit, which fails the step. */
 export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
-  if (effects.length > draft.limits.stepEffectsMax)
-    throw new Error(
-      `one step has ${effects.length} effects, at most ${draft.limits.stepEffectsMax} are allowed`,
-    )
+  if (effects.length > draft.effectsMax)
+    throw new Error(`one step has ${effects.length} effects, at most ${draft.effectsMax} are allowed`)
   const sortKey = sortKeyOfStep(draft, effects)
   for (const [index, effect] of effects.entries()) {
     // XState starts the children of a new actor before it executes any other action.

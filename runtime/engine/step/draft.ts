@@ -179,6 +179,11 @@ export class Draft implements FormatGate {
     return this.#before === undefined
   }
 
+  get effectsMax(): number {
+    const { stepEffectsMax, format4StepEffectsMax } = this.limits
+    return this.#format > 4 ? stepEffectsMax : Math.min(stepEffectsMax, format4StepEffectsMax)
+  }
+
   mayUse(format: number): boolean {
     if (format > this.#format) return false
     if (format > this.#formatUsed) this.#formatUsed = format

@@ -10,7 +10,7 @@ import {
 } from '../../../actors/errors/errors.js'
 import type { Command } from '../../../actors/model/command.js'
 import { shardOf } from '../../../cluster/connection/names.js'
-import type { ShardLog } from '../../../cluster/log/commit-log.js'
+import { ClusterCommitLog, type ShardLog } from '../../../cluster/log/commit-log.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { commitsOf, type LogMember, memberFor } from '../../support/cluster-log.js'
 import { Link } from '../../support/faults/link.js'
@@ -204,16 +204,58 @@ test('a commit too large for a batch is refused, and the shard can still append'
     assert.match(error.message, /shard 1: a commit has 200\d{3} bytes, at most 100000/)
     return true
   })
-  const published = Array.from({ length: 1_000 }, (_, index) => ({
+  assert.equal((await log.append(commitsOf('order/o-1')())).sequence, 2)
+})
+
+/** A commit whose events take four batches of 10 messages. */
+function commitWithEvents() {
+  const numbers = Array.from({ length: 30 }, (_, index) => index)
+  const published = numbers.map(index => ({
     address: 'order/o-1',
     seq: 1,
     position: 1,
     at: 1,
-    event: { type: `e${index}` },
+    event: { type: 'counted', index },
   }))
-  await assert.rejects(log.append({ ...commitsOf('order/o-1')(), published }), /1001 messages, at most 1000/)
-  assert.equal((await log.append({ ...commitsOf('order/o-1')(), published: published.slice(1) })).sequence, 2)
+  return { numbers, commit: { ...commitsOf('order/o-1')(), published } }
+}
+
+async function publishedNumbers(member: LogMember) {
+  const events = (await stored(member)).filter(({ subject }) => subject.includes('.event.'))
+  return events.map(({ body }) => JSON.parse(body.toString()).index)
+}
+
+test('events that do not fit the batch of their commit follow it in order', async t => {
+  const limits = { clusterBatchMessagesMax: 10 }
+  const member = await memberFor(t, server.url, 'm1', { name: 'many-events', limits })
+  const { numbers, commit } = commitWithEvents()
+  const log = await claimed(member, 1)
+  assert.equal((await log.append(commit)).sequence, 2)
+  assert.deepEqual(await publishedNumbers(member), numbers)
+  await log.append(commitsOf('order/o-1')())
+  await claimed(member, 1, 2)
+  assert.deepEqual(await publishedNumbers(member), numbers)
 })
+
+for (const batches of [1, 2, 3])
+  test(`the next owner publishes the events that are left after ${batches} of 4 batches`, async t => {
+    const options = { name: `left-${batches}`, limits: { clusterBatchMessagesMax: 10 } }
+    const first = await memberFor(t, server.url, 'm1', options)
+    const next = await memberFor(t, server.url, 'm2', options)
+    let written = 0
+    // Releases the shard once the outcome of that batch is known, before the next one is sent.
+    const appended = () =>
+      void (written++ === batches && queueMicrotask(() => queueMicrotask(() => log.release())))
+    const log = await claimed(
+      { ...first, log: new ClusterCommitLog({ ...first, observer: { appended } }) },
+      1,
+    )
+    const { numbers, commit } = commitWithEvents()
+    assert.equal((await log.append(commit)).sequence, 2)
+    assert.deepEqual(await publishedNumbers(next), numbers.slice(0, 9 * batches))
+    await claimed(next, 1, 2)
+    assert.deepEqual(await publishedNumbers(next), numbers)
+  })
 
 test('appends that are retried before their acknowledgement arrives are written once', async t => {
   const member = await memberFor(t, server.url, 'm1', {

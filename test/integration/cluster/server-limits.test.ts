@@ -12,6 +12,7 @@ import { managerOf, serverFor } from '../../support/nats/nats-world.js'
 import { talker } from '../../support/talker.js'
 import { testLimits } from '../../support/timeouts.js'
 import { counter } from '../../support/troubled-actors.js'
+import { until } from '../../support/until.js'
 
 const MIB = 1024 ** 2
 
@@ -70,11 +71,15 @@ test('a small max_request_batch: commands and events are read in several request
   following.unsubscribe()
 })
 
-test('small atomic batches: commits wait for the next batch, and an oversized step fails', async t => {
+test('small atomic batches: commits wait for the next batch, and a step may publish more events than fit one', async t => {
   const { runtime } = await memberOn(t, { jetstream: 'limits { batch { max_msgs: 120 } }' }, { shards: 2 })
   const talkers = Array.from({ length: 12 }, (_, n) => runtime.actor(talker, `t-${n}`))
   await Promise.all(talkers.map(one => one.ask({ type: 'EMIT', times: 30, bytes: 10 })))
-  await assert.rejects(talkers[0]!.ask({ type: 'EMIT', times: 119, bytes: 1 }), { code: 'StepFailed' })
+  let heard = 0
+  const following = talkers[0]!.on('SAID', () => void heard++)
+  await talkers[0]!.ask({ type: 'EMIT', times: 500, bytes: 1 })
+  await until(() => heard === 500 || undefined)
+  following.unsubscribe()
   await assertWorks(runtime)
 })
 
