@@ -109,7 +109,7 @@ export const documentedLimits = {
   eventsWaitingMax: 1_000,
   /** Bytes of an HTTP request's body. More than a payload's, since JSON is longer. */
   requestBytesMax: 2 * 1024 * 1024,
-  /** Actors that a client in another process follows at a time, each over its own connection; as many may read histories. */
+  /** Actors that a client of a data directory follows at a time, each over its own connection; as many may read histories. */
   remoteStreamsMax: 256,
   /** How long a stream waits for a client that reads nothing. The client can resume it later. */
   streamStallMsMax: 600_000,
@@ -123,6 +123,8 @@ export const documentedLimits = {
 
   // A cluster
 
+  /** Actors that a member or a client of a cluster waits for or listens to at a time. */
+  clusterSubscriptionsMax: 100_000,
   /** How long a member's heartbeat is valid. A member that sends none for longer loses its shards. */
   leaseMs: 3_000,
   /** How far a member's wall clock may differ from the servers'; beyond that it may not own shards. */

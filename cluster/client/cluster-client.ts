@@ -6,13 +6,13 @@
  * the id repeats its first reply. Nothing else is retried here.
  */
 
-import { DeliverPolicy, type StreamInfo } from '@nats-io/jetstream'
+import { type ConsumerMessages, DeliverPolicy, type StreamInfo } from '@nats-io/jetstream'
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { Input } from '../../actors/contract/contract.js'
 import {
   JournalFullError,
   OverloadedError,
-  type PerdureError,
+  PerdureError,
   TimeoutError,
   TooLargeError,
   UnavailableError,
@@ -26,6 +26,7 @@ import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { onAbort } from '../../actors/util/on-abort.js'
 import { type ClusterConnection, messagesAtOnce, StalledServer } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
+import { messageOf } from '../connection/message-of.js'
 import { shardOf } from '../connection/names.js'
 import { HEADER } from '../log/log-message.js'
 import { Requests } from '../requests/requests.js'
@@ -291,13 +292,39 @@ export class ClusterClient {
   /**
    * Calls the listener for each event that the actor publishes, from when this resolves until the signal aborts.
    * @param onlyNew leave out events that were committed before this call. `EVENTS` lags behind the log, so they may still arrive.
+   * @param onLost called if the subscription ends earlier
+   * @throws UnavailableError
    */
   async events(
     address: Address,
     listener: (event: ActorEvent, seq?: number) => void,
     signal: AbortSignal,
     onlyNew: boolean,
+    onLost: (error: Error) => void = () => {},
   ): Promise<void> {
+    const { connection, layout } = this.#deps
+    const unavailable = (error: unknown) =>
+      error instanceof PerdureError
+        ? error
+        : new UnavailableError(`stream ${layout.names.eventsStream}: ${messageOf(error)}`)
+    assertConnected(connection)
+    const messages = await this.#consumeEvents(address, listener, onlyNew).catch((error: unknown) => {
+      throw unavailable(error)
+    })
+    void messages.closed().then(error => {
+      if (!signal.aborted) onLost(unavailable(error ?? 'the subscription has ended'))
+    })
+    const end = () => void messages.close()
+    if (signal.aborted) end()
+    else onAbort(signal, end)
+    this.liveEvents.subscribe(address, listener, signal)
+  }
+
+  async #consumeEvents(
+    address: Address,
+    listener: (event: ActorEvent, seq?: number) => void,
+    onlyNew: boolean,
+  ): Promise<ConsumerMessages> {
     const { connection, layout } = this.#deps
     const published = new PublishedEvents(onlyNew ? await endOfLog(this.#deps) : undefined)
     const [type, key] = address.split('/')
@@ -307,7 +334,7 @@ export class ClusterClient {
     })
     // Waits until the consumer exists on the server, so that no event is missed after this resolves.
     await consumer.info()
-    const messages = await consumer.consume({
+    return consumer.consume({
       max_messages: await messagesAtOnce(consumer, EVENTS_AT_ONCE),
       callback: message => {
         if (message.headers?.get(HEADER.address) !== address) return
@@ -315,10 +342,6 @@ export class ClusterClient {
         if (event !== undefined) listener(event, Number(message.headers.get(HEADER.seq)))
       },
     })
-    const end = () => void messages.close()
-    if (signal.aborted) end()
-    else onAbort(signal, end)
-    this.liveEvents.subscribe(address, listener, signal)
   }
 
   eventLog(request: Input<'eventLog'>): AsyncIterable<EventPage> {

@@ -7,14 +7,16 @@
 import type { NatsConnection, Subscription } from '@nats-io/transport-node'
 import { UnavailableError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
-import { TIMEOUT_MS_MAX } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { ListenerList, type Slot } from '../../actors/util/listener-list.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import type { Feed } from '../requests/pending-request.js'
-import type { Requests } from '../requests/requests.js'
+import { FEED_TOKEN, type Requests } from '../requests/requests.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
+
+/** Longer than the time for which the owner holds a worker's poll. */
+const REPLY_MS_MIN = 2_000
 
 export interface OwnersDeps {
   readonly connection: ClusterConnection
@@ -50,7 +52,7 @@ export class Owners {
   /**
    * Asks the owner of a shard. While the shard has no owner the next one is waited for, within a limit; a request that only
    * reads is also sent to the next owner when that begins before the previous one has answered.
-   * @throws UnavailableError when there is no owner for that long, or no reply in time
+   * @throws UnavailableError when there is no owner for that long, no reply in time, or the owner was replaced
    */
   async ask(
     shard: number,
@@ -72,9 +74,7 @@ export class Owners {
         timeoutMs - tookMs,
       )
       try {
-        // A request without a deadline would wait for a dead owner forever.
-        const endsWithOwner = isRead || timeoutMs >= TIMEOUT_MS_MAX
-        const reply = await (endsWithOwner ? Promise.race([expected.reply, next.begins]) : expected.reply)
+        const reply = await Promise.race([expected.reply, isRead ? next.begins : next.replaces()])
         if (reply !== undefined) return reply
         if (!isRead)
           throw new UnavailableError(
@@ -97,30 +97,39 @@ export class Owners {
     return () => ownershipNotices.forget(shard, slot)
   }
 
-  /** Resolves when an owner begins with the shard. */
+  /** Waits for the next owner of a shard, for a request that is sent now. */
   #nextOwner(shard: number) {
-    let forget = () => {}
+    const { clock, limits } = this.#deps
+    const sentMs = clock.elapsed()
+    let stopListening = () => {}
+    let cancelTimer = () => {}
     const begins = new Promise<undefined>(resolve => {
-      forget = this.#onNewOwner(shard, () => resolve(undefined))
+      stopListening = this.#onNewOwner(shard, () => resolve(undefined))
     })
-    const within = (waitMs: number) =>
-      new Promise<void>(resolve => {
-        const cancel = this.#deps.clock.after(waitMs, resolve)
-        void begins.then(() => {
-          cancel()
-          resolve()
-        })
+    const after = (delayMs: number) =>
+      new Promise<undefined>(resolve => {
+        cancelTimer = clock.after(Math.max(0, delayMs), () => resolve(undefined))
       })
-    return { begins, within, forget }
+    return {
+      begins,
+      within: (waitMs: number) => Promise.race([begins, after(waitMs)]),
+      /** A request that was sent just before the notice arrived may have reached the new owner, which gets time to reply. */
+      replaces: () =>
+        begins.then(() => after(sentMs + Math.max(limits.leaseMs, REPLY_MS_MIN) - clock.elapsed())),
+      forget() {
+        stopListening()
+        cancelTimer()
+      },
+    }
   }
 
   /**
    * Subscribes to an actor at the owner of its shard. While the shard has no owner the next one is waited for, as in `ask`.
-   * @throws UnavailableError, OverloadedError when it cannot be asked.
+   * @throws UnavailableError when it cannot be asked.
    */
   follow(shard: number, body: Uint8Array, timeoutMs: number, listener: OwnerFeedListener): OwnerFeed {
     const { connection, layout, clock, limits } = this.#deps
-    const subject = layout.names.owner(shard, 'follow')
+    const subject = layout.names.owner(shard, FEED_TOKEN)
     const startedMs = clock.elapsed()
     let feed: Feed | undefined
     let cancelRetry = () => {}

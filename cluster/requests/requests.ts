@@ -26,6 +26,9 @@ import {
 /** Status of a request that no subscriber received. */
 const NO_RESPONDERS = 503
 
+/** The last token of requests for a feed. A feed ends by itself after a few seconds, and holds up no other request. */
+export const FEED_TOKEN = 'follow'
+
 export interface RequestsDeps {
   readonly nc: NatsConnection
   /** Subject for this client's replies, without the token of each. */
@@ -53,6 +56,8 @@ export class Requests {
   readonly #outgoing: OutgoingReplies
   #token = 0
   #inProgress = 0
+  /** Open requests that are feeds. Their number is limited by whoever opens them. */
+  readonly #feeds = new Set<number>()
   #isClosed = false
 
   constructor(deps: RequestsDeps) {
@@ -95,10 +100,11 @@ export class Requests {
   /**
    * Sends a request and gets every reply until `end`.
    * @param timeoutMs for all replies together; the other side ends the feed earlier.
-   * @throws UnavailableError, OverloadedError when the request cannot be sent.
+   * @throws UnavailableError when the request cannot be sent.
    */
   feed(subject: string, what: string, body: Uint8Array, timeoutMs: number, listener: FeedListener): Feed {
-    const feed = this.#wait(what, timeoutMs, listener)
+    const feed = this.#open(what, timeoutMs, listener)
+    this.#feeds.add(feed.slot)
     this.#ask(subject, body, feed)
     return feed
   }
@@ -115,11 +121,15 @@ export class Requests {
   }
 
   #wait(what: string, timeoutMs: number | undefined, listener: FeedListener): PendingRequest {
-    if (this.#isClosed) throw closed()
-    const { replyPrefix, clock, limits } = this.#deps
-    const pending = this.#waiting.length - this.#freeSlots.length
-    if (pending >= limits.remoteRequestsMax)
+    const pending = this.#waiting.length - this.#freeSlots.length - this.#feeds.size
+    if (pending >= this.#deps.limits.remoteRequestsMax)
       throw new OverloadedError('the open requests of this client', pending)
+    return this.#open(what, timeoutMs, listener)
+  }
+
+  #open(what: string, timeoutMs: number | undefined, listener: FeedListener): PendingRequest {
+    if (this.#isClosed) throw closed()
+    const { replyPrefix, clock } = this.#deps
     const slot = this.#freeSlots.pop() ?? this.#waiting.length
     const token = `${BATCH_TOKEN}${slot}-${(++this.#token).toString(36)}`
     const waiting = new PendingRequest(what, { replyPrefix, token, slot }, listener, this.#ended)
@@ -134,6 +144,7 @@ export class Requests {
   readonly #ended = ({ slot }: PendingRequest) => {
     this.#waiting[slot] = undefined
     this.#freeSlots.push(slot)
+    if (this.#feeds.size > 0) this.#feeds.delete(slot)
   }
 
   /**
@@ -146,17 +157,20 @@ export class Requests {
       queue,
       callback: (error, message) => {
         if (error !== null) return
-        // An ignored request is repeated by its sender after a timeout.
-        if (this.#inProgress >= limits.remoteRequestsMax) return
-        this.#inProgress++
         const lastToken = message.subject.slice(message.subject.lastIndexOf('.') + 1)
+        const weight = lastToken === FEED_TOKEN ? 0 : 1
+        // An ignored request is repeated by its sender after a timeout.
+        if (this.#inProgress + weight > limits.remoteRequestsMax) return
+        this.#inProgress += weight
         const to = message.reply ?? ''
         const reply = (body: Uint8Array) => {
           if (to !== '') this.sendReply(to, body)
         }
         void handler(lastToken, message.data, { subject: to, reply })
           .then(reply)
-          .finally(() => this.#inProgress--)
+          .finally(() => {
+            this.#inProgress -= weight
+          })
       },
     })
     return () => subscription.unsubscribe()

@@ -124,7 +124,7 @@ test('a client detects a hung runtime, and a resent command is applied once', as
     await assert.rejects(c.send({ type: 'ADD', n: 1 }, { id: 'x' }), {
       code: 'Unavailable',
       retryable: true,
-      message: /not answered for 600 ms.*same id/,
+      message: /did not respond within 600 ms.*same id/,
     })
     await assert.rejects(c.getSnapshot(), { code: 'Unavailable', retryable: true })
     child.process.kill('SIGCONT')

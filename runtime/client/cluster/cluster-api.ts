@@ -62,6 +62,7 @@ export interface ClusterWire extends ShardWire {
     listener: (event: ActorEvent, seq?: number) => void,
     signal: AbortSignal,
     onlyNew: boolean,
+    onLost: (error: Error) => void,
   ): Promise<void>
   readonly eventLog: Api['eventLog']
   mintId(): string
@@ -85,6 +86,7 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
     ...workerVerbs(wire, requests, limits),
     changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
     events: request => events(wire, limits, request, ofOwner.published),
+    isCluster: true,
     eventLog: wire.eventLog,
     watch: (request, listener) =>
       readFeed({ ...request, isBare: true }, feedsOf(wire, limits, request.address), listener),
@@ -180,17 +182,21 @@ async function* events(
   const { address, signal, onOpen } = request
   const ending = new AbortController()
   let notify: (event: ActorEvent, seq?: number) => void = () => {}
+  let onLost: (error: Error) => void = () => {}
   const source = {
     address,
     follow: (listener: typeof notify) => {
       notify = listener
       return () => ending.abort()
     },
-    onEnd: () => () => {},
+    onEnd: (listener: typeof onLost) => {
+      onLost = listener
+      return () => {}
+    },
   }
   const queued = queuedEvents(source, eventsWaitingMax, signal)
   // A resumed stream needs older events too: the owner's history may not have the last commit in the log yet.
-  await wire.events(address, notify, ending.signal, request.after === undefined)
+  await wire.events(address, notify, ending.signal, request.after === undefined, onLost)
   // A stream that begins in the history is established once the owner has responded.
   if (request.after === undefined) onOpen?.()
   yield* resumedEvents(request, queued, async input => {

@@ -78,8 +78,9 @@ export function firstFromNow<Found>(
       cancelAlarm()
       listener(committed)
     }
-    const { now, stop } = service.watch(address, next, () => {
-      if (presence === 'present') fail(new RemovedError(address))
+    const { now, stop } = service.watch(address, next, error => {
+      if (error !== undefined) fail(error)
+      else if (presence === 'present') fail(new RemovedError(address))
     })
     const tested = now.then(committed => {
       if (committed !== undefined) {
@@ -114,7 +115,7 @@ export function firstSince<Found>(
   applied: AppliedCommand & Pick<CommittedState, 'outline'>,
 ): Promise<Found> {
   return firstOf(condition, waiting, (listener, isEnough, nothingAfter, fail) => {
-    const stop = service.follow(address, listener, () => fail(new RemovedError(address)))
+    const stop = service.follow(address, listener, error => fail(error ?? new RemovedError(address)))
     const test = async () => {
       let isLast = true
       for await (const committed of service.states(address, applied.seq)) {

@@ -47,6 +47,12 @@ export interface CommittedState {
   waiting?(): Pick<ActorView, 'pending' | 'timers' | 'children'>
 }
 
+/**
+ * Tells a wait that states will be missing. Without an error, the actor was removed before its last states could be delivered, as during a
+ * lost connection. With one, its subscription has failed.
+ */
+export type OnLost = (error?: PerdureError) => void
+
 export interface Watch {
   /** Undefined if the actor does not exist. @throws PerdureError */
   readonly now: Promise<CommittedState | undefined>
@@ -83,14 +89,13 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   /**
    * Calls the listener for each state committed from now on, in order, without gaps. Returns a function that ends it. A later call of `getState`,
    * `states` or `submit` shows every state that the listener does not get. Heartbeats make no new state, here and in `states`.
-   * @param onRemoved called when the actor was removed before its last states could be delivered, as during a lost connection
    */
-  follow(address: Address, listener: (committed: CommittedState) => void, onRemoved?: () => void): () => void
+  follow(address: Address, listener: (committed: CommittedState) => void, onLost?: OnLost): () => void
   /** `follow`, together with the actor as last committed, after which the listener's states begin. */
-  watch(address: Address, listener: (committed: CommittedState) => void, onRemoved?: () => void): Watch
+  watch(address: Address, listener: (committed: CommittedState) => void, onLost?: OnLost): Watch
   /** Calls the listener for each event that the actor publishes, and that its running activities emit. */
   followEvents(address: Address, listener: (event: ActorEvent) => void): () => void
-  /** Calls the listener once when the runtime has ended or cannot be reached any more. Returns a function that removes it. */
+  /** Calls the listener once when the runtime has ended, or the client is closed. Returns a function that removes it. */
   onEnd(listener: (error: PerdureError) => void): () => void
   /** The states after entry `after` up to the last committed, oldest first. Keeps one page in memory. */
   states(address: Address, after: number): AsyncIterable<CommittedState>

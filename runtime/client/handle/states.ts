@@ -38,7 +38,11 @@ export class StateFollower {
     this.#service = service
     this.#listener = listener
     this.#stops = [
-      service.follow(address, committed => this.#receive(committed)),
+      service.follow(
+        address,
+        committed => this.#receive(committed),
+        error => error && listener.failed(error),
+      ),
       service.onEnd(listener.failed),
     ]
   }

@@ -1,7 +1,7 @@
 /**
- * Repeats requests while a runtime cannot be reached, with growing pauses, up to `remoteAwayMsMax`.
+ * Repeats requests while a runtime cannot be reached, with growing pauses: up to `remoteAwayMsMax`, or for subscriptions without end.
  *
- * Invariants: a wait ends when that time is over, or at once when the client is closed; an error from the runtime itself is never retried.
+ * Invariants: a wait ends at once when the client is closed; an error from the runtime itself is never retried.
  */
 
 import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
@@ -41,8 +41,8 @@ export class Reconnecting {
   }
 
   /** Repeats the request while the runtime is unreachable. @param onFailed called after each failure. */
-  async retry<Result>(request: () => Promise<Result>, onFailed = () => {}): Promise<Result> {
-    let outage: Outage | undefined
+  async retry<Result>(request: () => Promise<Result>, onFailed = () => {}, given?: Outage): Promise<Result> {
+    let outage = given
     for (;;) {
       if (this.#over !== undefined) throw this.#over
       try {
@@ -59,8 +59,8 @@ export class Reconnecting {
   async *stream<Item>(
     open: (opening: { readonly signal: AbortSignal; onOpen(): void }) => AsyncIterable<Item>,
     signal: AbortSignal | undefined,
+    outage = this.outage(),
   ): AsyncGenerator<Item> {
-    const outage = this.outage()
     const isAborted = () => signal?.aborted === true
     while (!isAborted()) {
       const closing = new AbortController()
@@ -81,7 +81,8 @@ export class Reconnecting {
     }
   }
 
-  outage(): Outage {
+  /** @param onAway makes the outage endless: it is called after each failure, and told whether `remoteAwayMsMax` is over */
+  outage(onAway?: (error: PerdureError, isOverdue: boolean) => void): Outage {
     const { remoteAwayMsMax } = this.#limits
     let since: number | undefined
     let delayMs = RECONNECT_INITIAL_MS
@@ -95,7 +96,9 @@ export class Reconnecting {
         if (!isAway(error)) throw error
         const now = this.#clock.elapsed()
         since ??= now
-        if (now - since >= remoteAwayMsMax) throw error
+        const isOverdue = now - since >= remoteAwayMsMax
+        if (onAway !== undefined) onAway(error as PerdureError, isOverdue)
+        else if (isOverdue) throw error
         await this.#sleep(delayMs)
         delayMs = Math.min(2 * delayMs, RECONNECT_MS_MAX)
       },

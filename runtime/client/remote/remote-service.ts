@@ -3,10 +3,12 @@
  *
  * While the runtime is away for a short time, callers notice nothing: commands are sent again under their ids (an actor applies an id once,
  * as long as it remembers it: per-actor-limiter.ts), reads are repeated, and subscriptions continue after the last state.
+ * Listeners outlast any outage. So do waits in a cluster; those on a data directory fail after `remoteAwayMsMax`, since no process may come.
  *
  * Invariant: a subscription that is begun before a read or a command shows everything that these do not show yet.
  */
 
+import { toErrorValue } from '../../../actors/codec/codec.js'
 import { callVerb } from '../../../actors/contract/command-verbs.js'
 import type { Input } from '../../../actors/contract/contract.js'
 import {
@@ -30,9 +32,9 @@ import type { ListedActor, ListFilter, ListQuery } from '../../../actors/ports/j
 import { ListenerList } from '../../../actors/util/listener-list.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import type { ActorService, CommittedState, Revisions, Watch } from '../handle/service.js'
+import type { ActorService, CommittedState, OnLost, Revisions, Watch } from '../handle/service.js'
 import { PerActorLimiter, type Slot } from './per-actor-limiter.js'
-import { isAway, Reconnecting } from './reconnecting.js'
+import { isAway, type Outage, Reconnecting } from './reconnecting.js'
 import { appliedIn, committedIn, RemoteApplied, type StateView } from './remote-snapshots.js'
 import {
   EventSubscription,
@@ -41,6 +43,8 @@ import {
   type WatchListener,
 } from './subscriptions.js'
 import { type RemoteApi, watchThroughRestarts } from './watching.js'
+
+const OUTAGE_WARNING_MS = 60_000
 
 export interface RemoteDeps {
   readonly api: RemoteApi
@@ -65,13 +69,14 @@ export class RemoteService implements ActorService {
   readonly #deps: RemoteDeps
   readonly #reconnecting: Reconnecting
   /** Subscriptions and reads that have begun. The former delay reads and commands, the latter only commands. */
-  readonly #subscriptionBarrier = new SubscriptionBarrier()
-  readonly #readBarrier = new SubscriptionBarrier()
+  readonly #subscriptionBarrier: SubscriptionBarrier
+  readonly #readBarrier: SubscriptionBarrier
   readonly #perActorLimiter: PerActorLimiter
   readonly #subscriptions = new Map<Address, SharedSubscription>()
   readonly #eventSubscriptions = new Set<EventSubscription>()
   /** Listeners for the end of the runtime; each wait adds one. */
   readonly #ends = new ListenerList<(error: PerdureError) => void>()
+  #warnedAt = Number.NEGATIVE_INFINITY
 
   constructor(deps: RemoteDeps) {
     this.#deps = deps
@@ -79,6 +84,8 @@ export class RemoteService implements ActorService {
     this.limits = deps.limits
     this.logger = deps.logger
     this.types = deps.bindings.types
+    this.#subscriptionBarrier = new SubscriptionBarrier(deps.clock)
+    this.#readBarrier = new SubscriptionBarrier(deps.clock)
     this.#perActorLimiter = new PerActorLimiter(deps.limits)
     this.#reconnecting = new Reconnecting(deps.clock, deps.limits)
   }
@@ -219,24 +226,20 @@ export class RemoteService implements ActorService {
     )
   }
 
-  #get(address: Address, atSeq?: number): Promise<ActorView | undefined> {
-    return this.#reconnecting.retry(() => this.#deps.api.get({ address, atSeq }))
+  #get(address: Address, atSeq?: number, outage?: Outage): Promise<ActorView | undefined> {
+    return this.#reconnecting.retry(() => this.#deps.api.get({ address, atSeq }), undefined, outage)
   }
 
   /** @throws OverloadedError when this client follows too many actors. */
-  follow(
-    address: Address,
-    listener: (committed: CommittedState) => void,
-    onRemoved?: () => void,
-  ): () => void {
-    const { stop } = this.watch(address, listener, onRemoved)
+  follow(address: Address, listener: (committed: CommittedState) => void, onLost?: OnLost): () => void {
+    const { stop } = this.watch(address, listener, onLost)
     return stop
   }
 
   /** @throws OverloadedError as `follow` does. */
-  watch(address: Address, listener: (committed: CommittedState) => void, onRemoved?: () => void): Watch {
+  watch(address: Address, listener: (committed: CommittedState) => void, onLost?: OnLost): Watch {
     const subscription = this.#subscriptions.get(address) ?? this.#subscribe(address)
-    const watch = subscription.add(listener, onRemoved)
+    const watch = subscription.add(listener, onLost)
     this.#subscriptionBarrier.hold(address, watch.now)
     return watch
   }
@@ -245,9 +248,12 @@ export class RemoteService implements ActorService {
     this.#assertCapacity()
     const subscription: SharedSubscription = new SharedSubscription(
       {
-        now: async () => this.#optionalState(await this.#get(address)),
+        now: async isWanted => {
+          const get = async () => (isWanted() ? this.#deps.api.get({ address }) : undefined)
+          return this.#optionalState(await this.#reconnecting.retry(get, undefined, this.#endless(address)))
+        },
         watch: listener => this.#watch(address, listener),
-        onFailed: error => this.#fail(error),
+        onFailed: error => this.#logFailed(address, error),
         logger: this.#deps.logger,
       },
       () => {
@@ -263,10 +269,10 @@ export class RemoteService implements ActorService {
     const { api, logger } = this.#deps
     const subscription = new EventSubscription({
       events: opening => api.events({ address, ...opening }),
-      reconnecting: this.#reconnecting,
+      outage: this.#endless(address),
       listener,
       hold: opening => this.#subscriptionBarrier.hold(address, opening),
-      onFailed: error => this.#fail(error),
+      onFailed: error => this.#logFailed(address, error),
       logger,
     })
     this.#eventSubscriptions.add(subscription)
@@ -285,6 +291,7 @@ export class RemoteService implements ActorService {
     return this.#reconnecting.stream(
       opening => this.#deps.api.events({ ...request, ...opening, ...(after && { after }), onId }),
       request.signal,
+      this.#outageOfWait(),
     )
   }
 
@@ -294,13 +301,40 @@ export class RemoteService implements ActorService {
     return this.#reconnecting.stream(
       ({ signal }) => this.#deps.api.eventLog({ ...request, signal }),
       request.signal,
+      this.#outageOfWait(),
     )
   }
 
   #assertCapacity(): void {
-    const { remoteStreamsMax } = this.limits
-    if (this.#subscriptions.size + this.#eventSubscriptions.size >= remoteStreamsMax)
-      throw new OverloadedError('the subscriptions of this client', remoteStreamsMax)
+    const { remoteStreamsMax, clusterSubscriptionsMax } = this.limits
+    const max = Math.max(remoteStreamsMax, this.#deps.api.isCluster === true ? clusterSubscriptionsMax : 0)
+    if (this.#subscriptions.size + this.#eventSubscriptions.size >= max)
+      throw new OverloadedError('the subscriptions of this client', max)
+  }
+
+  /** For a subscription, which is never given up. Calls that it delays, and waits on a data directory, fail in their time. */
+  #endless(address: Address): Outage {
+    return this.#reconnecting.outage((error, isOverdue) => {
+      this.#subscriptionBarrier.failOverdue(address, this.limits.remoteAwayMsMax, error)
+      if (!isOverdue) return
+      if (this.#deps.api.isCluster !== true) this.#subscriptions.get(address)?.failWaits(error)
+      this.#warnOfOutage(error)
+    })
+  }
+
+  #outageOfWait(): Outage {
+    if (this.#deps.api.isCluster !== true) return this.#reconnecting.outage()
+    return this.#reconnecting.outage((error, isOverdue) => isOverdue && this.#warnOfOutage(error))
+  }
+
+  #warnOfOutage(error: PerdureError): void {
+    const now = this.clock.elapsed()
+    if (now - this.#warnedAt < OUTAGE_WARNING_MS) return
+    this.#warnedAt = now
+    this.logger.warn(
+      { error: toErrorValue(error) },
+      'the runtime is unreachable: subscriptions continue when it is back',
+    )
   }
 
   onEnd(listener: (error: PerdureError) => void): () => void {
@@ -308,14 +342,16 @@ export class RemoteService implements ActorService {
   }
 
   async *states(address: Address, after: number): AsyncGenerator<CommittedState> {
-    await this.#subscriptionBarrier.passed(address)
-    const now = await this.#get(address)
+    const barrier = this.#subscriptionBarrier
+    await (this.#deps.api.isCluster === true ? barrier.established(address) : barrier.passed(address))
+    const now = await this.#get(address, undefined, this.#outageOfWait())
     if (now === undefined || now.seq <= after) return
     if (now.seq === after + 1 && !hasFailedTimer(now)) return yield this.#stateOf(now)
     let cursor = after
     const views = this.#reconnecting.stream(
       opening => this.#deps.api.changes({ address, after: cursor, ...opening }),
       undefined,
+      this.#outageOfWait(),
     )
     for await (const view of views) {
       cursor = view.seq
@@ -326,7 +362,7 @@ export class RemoteService implements ActorService {
 
   /** The current state and each one after it, without gaps, over restarts of the runtime. */
   #watch(address: Address, listener: WatchListener): () => void {
-    return watchThroughRestarts(this.#deps.api, address, this.#reconnecting.outage(), {
+    return watchThroughRestarts(this.#deps.api, address, this.#endless(address), {
       next: view => listener.next(view && this.#stateOf(view)),
       failed: error => listener.failed(error),
     })
@@ -381,16 +417,14 @@ export class RemoteService implements ActorService {
       subscription.end()
     this.#subscriptions.clear()
     this.#eventSubscriptions.clear()
-    this.#notifyEnd(error)
-  }
-
-  /** A subscription was lost: callers that wait for one of its states get an error. */
-  #fail(error: unknown): void {
-    this.#notifyEnd(error instanceof PerdureError ? error : new UnavailableError(String(error)))
-  }
-
-  #notifyEnd(error: PerdureError): void {
     for (const listener of this.#ends.all()) listener(error)
+  }
+
+  #logFailed(actor: Address, error: unknown): void {
+    this.logger.error(
+      { actor, error: toErrorValue(error) },
+      'a subscription has failed: its listeners are not called again',
+    )
   }
 
   #optionalState(view: ActorView | undefined): CommittedState | undefined {

@@ -6,12 +6,13 @@
  */
 import { types } from 'node:util'
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import { PerdureError } from '../../../actors/errors/errors.js'
+import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
+import type { Clock } from '../../../actors/ports/clock.js'
 import type { HostLogger } from '../../util/default-logger.js'
-import type { CommittedState, Watch } from '../handle/service.js'
-import { type Reconnecting, streamEnded } from './reconnecting.js'
+import type { CommittedState, OnLost, Watch } from '../handle/service.js'
+import { type Outage, streamEnded } from './reconnecting.js'
 
 export interface WatchListener {
   /** First the current state, undefined if the actor does not exist; then each state after it, or undefined if it was removed. */
@@ -20,18 +21,20 @@ export interface WatchListener {
 }
 
 export interface SubscriptionSource {
-  /** The current state, undefined if the actor does not exist. */
-  now(): Promise<CommittedState | undefined>
+  /** The current state, undefined if the actor does not exist. Asks again during an outage while `isWanted`. */
+  now(isWanted: () => boolean): Promise<CommittedState | undefined>
   /** The current state and each one after it, over restarts of the runtime, until the returned function is called. */
   watch(listener: WatchListener): () => void
-  /** Called with the reason when the subscription has to be given up. */
+  /** Called with the reason when the subscription has to be given up, if a listener has no `onLost`. */
   onFailed(error: unknown): void
   readonly logger: HostLogger
 }
 
 interface Listener {
   readonly notify: (committed: CommittedState) => void
-  readonly onRemoved: (() => void) | undefined
+  readonly onLost: OnLost | undefined
+  /** Rejects the listener's wait for the current state. */
+  reject(error: unknown): void
   /** The listener gets states after this entry; undefined while that is not known. */
   after: number | undefined
   /** States held back until then, in order. */
@@ -47,6 +50,8 @@ export class SharedSubscription {
   #stop = nothing
   /** Resolves the first listener's wait for the current state, which will not come any more. */
   #giveUp = nothing
+  /** Resolves with the state after which the source delivers. A listener that joins must not begin before it. */
+  #begun: Promise<unknown> | undefined
   #isOver = false
 
   /** @param onEmpty called when the last listener is gone. */
@@ -56,13 +61,28 @@ export class SharedSubscription {
   }
 
   /** The listener gets every state after the one that `now` resolves to. */
-  add(notify: (committed: CommittedState) => void, onRemoved?: () => void): Watch {
-    const listener: Listener = { notify, onRemoved, after: undefined, held: [] }
+  add(notify: (committed: CommittedState) => void, onLost?: OnLost): Watch {
+    const listener: Listener = { notify, onLost, reject: nothing, after: undefined, held: [] }
     const isFirst = this.#listeners.size === 0
     this.#listeners.add(listener)
-    const now = isFirst ? this.#begin(listener) : this.#join(listener)
-    now.catch(error => this.#fail(error))
+    const now = new Promise<CommittedState | undefined>((resolve, reject) => {
+      listener.reject = reject
+      const known = isFirst ? this.#begin(listener) : this.#join(listener)
+      if (isFirst) this.#begun = known
+      known.then(resolve, error => this.#fail(error))
+    })
+    // A listener may ignore the current state.
+    now.catch(nothing)
     return { stop: () => this.#remove(listener), now }
+  }
+
+  /** Fails the listeners that wait for something. The others go on. */
+  failWaits(error: PerdureError): void {
+    for (const listener of [...this.#listeners]) {
+      if (listener.onLost === undefined) continue
+      listener.reject(error)
+      listener.onLost(error)
+    }
   }
 
   end(): void {
@@ -75,7 +95,7 @@ export class SharedSubscription {
   }
 
   #begin(listener: Listener): Promise<CommittedState | undefined> {
-    return new Promise((resolve, reject) => {
+    return new Promise(resolve => {
       let isBase = true
       this.#giveUp = () => resolve(undefined)
       const stop = this.#source.watch({
@@ -85,10 +105,7 @@ export class SharedSubscription {
           listener.after = committed?.seq ?? 0
           resolve(committed)
         },
-        failed: error => {
-          reject(error)
-          this.#fail(error)
-        },
+        failed: error => this.#fail(error),
       })
       this.#stop = stop
       if (this.#isOver) stop()
@@ -96,7 +113,8 @@ export class SharedSubscription {
   }
 
   async #join(listener: Listener): Promise<CommittedState | undefined> {
-    const committed = await this.#source.now()
+    await this.#begun
+    const committed = await this.#source.now(() => this.#listeners.has(listener))
     const after = committed?.seq ?? 0
     listener.after = after
     const { held } = listener
@@ -116,7 +134,7 @@ export class SharedSubscription {
   #removed(): void {
     for (const listener of [...this.#listeners]) {
       if (listener.after !== undefined) listener.after = 0
-      listener.onRemoved?.()
+      listener.onLost?.()
     }
   }
 
@@ -139,17 +157,20 @@ export class SharedSubscription {
   }
 
   #fail(error: unknown): void {
+    const listeners = [...this.#listeners]
+    for (const { reject } of listeners) reject(error)
     if (this.#isOver) return
     this.end()
     this.#onEmpty()
-    this.#source.onFailed(error)
+    if (listeners.some(({ onLost }) => onLost === undefined)) this.#source.onFailed(error)
+    this.failWaits(error instanceof PerdureError ? error : new UnavailableError(String(error)))
   }
 }
 
 export interface EventSubscriptionOptions {
   /** Opens a stream; `onOpen` is called once it is established. */
   events(opening: { readonly signal: AbortSignal; readonly onOpen: () => void }): AsyncIterable<ActorEvent>
-  readonly reconnecting: Reconnecting
+  readonly outage: Outage
   listener(event: ActorEvent): void
   /** Delays commands to the actor until the stream is established, so that the events they cause are not missed. */
   hold(opening: Promise<void>): void
@@ -181,8 +202,7 @@ export class EventSubscription {
 
   async #run(): Promise<void> {
     const { signal } = this.#ending
-    const { events, reconnecting } = this.#options
-    const outage = reconnecting.outage()
+    const { events, outage } = this.#options
     const onOpen = () => {
       outage.answered()
       this.#opened()
@@ -197,6 +217,7 @@ export class EventSubscription {
       if (signal.aborted) return
       this.#opening()
       await outage.waitOut(this.#translated(lost))
+      if (signal.aborted) return
     }
   }
 
@@ -231,12 +252,23 @@ export class EventSubscription {
   }
 }
 
+interface Waiter {
+  readonly since: number
+  reject(error: unknown): void
+}
+
 /**
  * Delays reads of an actor, and commands to it, until subscriptions that began earlier are established. Otherwise a state could be missed,
  * since subscriptions and requests use different connections.
  */
 export class SubscriptionBarrier {
   readonly #open = new Map<Address, Set<Promise<void>>>()
+  readonly #waiters = new Map<Address, Set<Waiter>>()
+  readonly #clock: Clock
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
 
   /** Delays later calls until `opening` has settled. */
   hold(address: Address, opening: Promise<unknown>): void {
@@ -254,9 +286,33 @@ export class SubscriptionBarrier {
     return this.#open.has(address)
   }
 
-  /** Resolves once everything that began before this call is established. */
+  /** Resolves once everything that began before this call is established. @throws what `failOverdue` is given */
   async passed(address: Address): Promise<void> {
     const held = this.#open.get(address)
-    if (held !== undefined) await Promise.all(held)
+    if (held === undefined) return
+    const waiters = this.#waiters.get(address) ?? new Set()
+    this.#waiters.set(address, waiters)
+    const waiter: Waiter = { since: this.#clock.elapsed(), reject: nothing }
+    waiters.add(waiter)
+    try {
+      await new Promise((resolve, reject) => {
+        waiter.reject = reject
+        void Promise.all(held).then(resolve)
+      })
+    } finally {
+      waiters.delete(waiter)
+      if (waiters.size === 0) this.#waiters.delete(address)
+    }
+  }
+
+  /** Like `passed`, but waits for as long as it takes. */
+  async established(address: Address): Promise<void> {
+    await Promise.all(this.#open.get(address) ?? [])
+  }
+
+  /** Fails the calls that have waited that long, since the runtime is still away. */
+  failOverdue(address: Address, waitMs: number, error: PerdureError): void {
+    const now = this.#clock.elapsed()
+    for (const { since, reject } of this.#waiters.get(address) ?? []) if (now - since >= waitMs) reject(error)
   }
 }

@@ -25,6 +25,8 @@ export interface RemoteApi extends Api {
    * under its id. Absent: after a timeout the command has not been stepped yet.
    */
   readonly storesCommands?: boolean
+  /** Whether it reaches a cluster. Then subscriptions share one connection, and waits outlast any outage. */
+  readonly isCluster?: boolean
   /**
    * Sends a command of any kind. The result has value, tags and status of the state besides its encoded form. With `until` it may be the
    * first state at or after the command that matches. Absent: commands are sent by their verbs.
