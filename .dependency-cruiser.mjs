@@ -40,7 +40,7 @@ const LAYERS = {
     'client/handle', 'api/common', 'shard', 'features/queues', 'features/schedules', 'features/batches',
     'features/consumer-groups', 'features',
     // Clients, and the servers they talk to
-    'client', 'client/remote', 'api/http', 'api/control', 'client/cluster', 'features/queues/worker',
+    'api/http', 'client', 'client/remote', 'api/control', 'client/cluster', 'features/queues/worker',
     'api', 'inspector',
     // The two kinds of runtime, and the entry point `perdure`
     'embedded', 'member/shards', 'member/repair', 'member/api', 'member', '.',

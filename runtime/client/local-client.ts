@@ -1,6 +1,9 @@
-/** A client on an `ActorService`: gives handles, and lists actors. */
+/** A client on an `ActorService`: gives handles, lists actors, runs operations and serves the HTTP API. */
 
+import { resolve } from 'node:path'
 import type { AnyActorLogic } from 'xstate'
+import type { Api } from '../../actors/contract/contract.js'
+import type { BackupReply, Stats } from '../../actors/contract/views.js'
 import { InvalidEventError, UnknownTypeError } from '../../actors/errors/errors.js'
 import { type Address, addressOf, idOf } from '../../actors/model/address.js'
 import type { Where } from '../../actors/model/attributes.js'
@@ -11,6 +14,9 @@ import { filterFields, hasFields, isString } from '../../actors/options/field-ch
 import type { ListFilter } from '../../actors/ports/journal.js'
 import { defined } from '../../actors/util/defined.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
+import type { HttpHandler } from '../api/http/exchange.js'
+import { type FetchHandler, fetchHandler } from '../api/http/fetch.js'
+import { type HandlerDeps, httpHandler } from '../api/http/handler.js'
 import type { BatchOperation, BatchQuery } from '../features/batches/batch-workflow.js'
 import { type BatchHandle, type BatchOperationFor, batchOf } from '../features/batches/client.js'
 import { ConsumerGroups } from '../features/consumer-groups/client.js'
@@ -22,19 +28,44 @@ import {
   scheduleOf,
   schedulesOf,
 } from '../features/schedules/client.js'
-import type { HostLogger } from '../util/default-logger.js'
+import { type HostLogger, quietLogger } from '../util/default-logger.js'
 import { LocalActorHandle } from './handle/actor-handle.js'
 import { callOptions } from './handle/call-options.js'
 import type { ActorService } from './handle/service.js'
 import type { ActorHandle, Listed, ListOptions, Query } from './handle/types.js'
+import { type AttemptHandle, attemptOf, type DeadLetters, deadLettersOf, nonEmpty } from './operations.js'
 
 export class LocalClient {
   readonly #service: ActorService
+  readonly #logger: HostLogger | undefined
+  #handler: HttpHandler | undefined
   readonly groups: ConsumerGroups
+  readonly handler: HttpHandler = (request, response) => {
+    this.#handler ??= httpHandler(this.api, this.handlerDeps)
+    this.#handler(request, response)
+  }
+  readonly fetch: FetchHandler = fetchHandler(this.handler)
 
   constructor(service: ActorService, logger?: HostLogger) {
     this.groups = new ConsumerGroups(service, logger)
     this.#service = service
+    this.#logger = logger
+  }
+
+  /** All verbs of the contract. */
+  get api(): Api {
+    return this.#service.api!
+  }
+
+  /** For HTTP handlers on this client. */
+  get handlerDeps(): HandlerDeps {
+    const { clock, limits } = this.#service
+    return {
+      clock,
+      limits,
+      logger: this.#logger ?? quietLogger(),
+      onEnd: listener => this.#service.onEnd(listener),
+    }
   }
 
   actor<L extends AnyActorLogic, S>(definition: ActorDefinition<L, S>, key: string): ActorHandle<L, S> {
@@ -113,6 +144,22 @@ export class LocalClient {
 
   compact(): ReturnType<ActorService['compact']> {
     return this.#service.compact()
+  }
+
+  stats(): Promise<Stats> {
+    return this.api.stats()
+  }
+
+  async backup(directory: string): Promise<BackupReply> {
+    return this.api.backup({ to: resolve(nonEmpty('backup', 'a directory', directory)) })
+  }
+
+  get deadLetters(): DeadLetters {
+    return deadLettersOf(this.api)
+  }
+
+  attempt(token: string): AttemptHandle {
+    return attemptOf(token, this.api, this.#service)
   }
 
   #assertKnown(definition: Definition): void {

@@ -1,12 +1,14 @@
 /** The public types of clients and runtimes. */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AnyActorLogic, EmittedFrom, EventFromLogic } from 'xstate'
-import type { CompactReply } from '../../actors/contract/views.js'
+import type { BackupReply, CompactReply, Stats } from '../../actors/contract/views.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
 import type { BatchHandle, BatchOperationFor } from '../features/batches/client.js'
 import type { ConsumerGroup, ConsumerGroupOptions } from '../features/consumer-groups/types.js'
 import type { ListedSchedule, Schedule, ScheduleOptions } from '../features/schedules/client.js'
 import type { ActorHandle, Listed, Query, Receipt, Sendable } from './handle/types.js'
+import type { AttemptHandle, DeadLetters } from './operations.js'
 
 export interface Client extends AsyncDisposable {
   /**
@@ -54,6 +56,27 @@ export interface Client extends AsyncDisposable {
     definition: ActorDefinition<L, unknown>,
     options?: ConsumerGroupOptions<Type>,
   ): Promise<ConsumerGroup<EmittedFrom<L> & { type: Type }>>
+  /** The numbers of actors by type, version and status, of dead letters, and of bytes in the journal. */
+  stats(): Promise<Stats>
+  /**
+   * Copies the journal to a new or empty directory, while work continues.
+   * @throws SetupError `DirectoryNotEmpty`, `DirectoryUnwritable`
+   */
+  backup(directory: string): Promise<BackupReply>
+  /** The commands that could not be applied. */
+  readonly deadLetters: DeadLetters
+  /** A handle on the attempt that an activity has handed off with that token. @throws PerdureError `InvalidEvent` for a malformed token */
+  attempt(token: string): AttemptHandle
+  /**
+   * The HTTP API for any Node server: `createServer(runtime.handler)`, or mounted in a router that removes its prefix from `req.url`. It has no
+   * authentication: put your own before it.
+   */
+  readonly handler: (request: IncomingMessage, response: ServerResponse) => void
+  /**
+   * The same API for web requests, as in Hono or Next.js. The route begins at the first segment of the path that a route can begin with, such
+   * as `actors`; pass `{ basePath }` if the mount path has such a segment itself.
+   */
+  readonly fetch: (request: Request, context?: { readonly basePath: string } | object) => Promise<Response>
   /**
    * Closes the client, as the end of an `await using` block does. Waits and subscriptions fail with `Unavailable`. The runtime it is connected
    * to keeps running; a `Runtime` itself is stopped.
@@ -62,11 +85,6 @@ export interface Client extends AsyncDisposable {
 }
 
 export interface Runtime extends Client {
-  /**
-   * The HTTP API for any Node server: `createServer(runtime.handler)`, or mounted in a router that removes its prefix from `req.url`. It has no
-   * authentication: put your own before it.
-   */
-  readonly handler: (request: IncomingMessage, response: ServerResponse) => void
   /** Address of the inspector, if there is one. */
   readonly inspectUrl?: string | undefined
   /**

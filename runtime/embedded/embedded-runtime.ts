@@ -11,13 +11,7 @@ import type { Limits } from '../../actors/limits/limits.js'
 import type { Definition } from '../../actors/model/definition.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import {
-  type HandlerDeps,
-  type Health,
-  type HttpHandler,
-  httpHandler,
-  metricsOff,
-} from '../api/http/handler.js'
+import { type HandlerDeps, type Health, metricsOff } from '../api/http/handler.js'
 import { type About, LiveApi } from '../api/live-api.js'
 import { LocalClient } from '../client/local-client.js'
 import type { Runtime } from '../client/types.js'
@@ -83,7 +77,6 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   readonly #startedAt: number
   readonly #storage: StorageHealth
   #api: Api | undefined
-  #handler: HttpHandler | undefined
   #shard: Shard
   #stopped: Promise<void> | undefined
 
@@ -101,6 +94,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       mintId: () => options.mintId(),
       shard: () => this.#shard,
       tracing: options.tracing,
+      api: () => this.api,
     })
     super(service, options.logger)
     this.service = service
@@ -117,8 +111,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     this.#shard = this.#begin()
   }
 
-  /** All verbs of the contract. */
-  get api(): Api {
+  override get api(): Api {
     this.#api ??= new LiveApi({
       service: this.service,
       bindings: this.bindings,
@@ -129,19 +122,9 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     return this.#api
   }
 
-  get handler(): HttpHandler {
-    this.#handler ??= httpHandler(this.api, this.handlerDeps)
-    return this.#handler
-  }
-
-  /** For HTTP handlers on this runtime. */
-  get handlerDeps(): HandlerDeps {
-    const { clock, limits, logger } = this.#options
+  override get handlerDeps(): HandlerDeps {
     return {
-      clock,
-      limits,
-      logger,
-      onEnd: listener => this.service.onEnd(listener),
+      ...super.handlerDeps,
       metrics: () => this.metrics(),
       health: () => this.#health(),
       admit: request => admitBuiltIn(request, this.service, this.bindings),

@@ -16,7 +16,7 @@ import type {
   LongDisconnect,
   Membership,
 } from '../../cluster/index.js'
-import { type HandlerDeps, type HttpHandler, httpHandler, metricsOff } from '../api/http/handler.js'
+import { type HandlerDeps, metricsOff } from '../api/http/handler.js'
 import { queueNetwork } from '../client/cluster/cluster-queues.js'
 import { RemoteClient } from '../client/remote/remote-client.js'
 import type { RemoteService } from '../client/remote/remote-service.js'
@@ -25,7 +25,6 @@ import type { Endpoint } from '../embedded/embedded-runtime.js'
 import { CommitScheduler } from '../engine/shared/commit-scheduler.js'
 import { PoisonLock } from '../engine/shared/poison-lock.js'
 import type { Bindings } from '../engine/step/bindings.js'
-import { admitBuiltIn } from '../features/built-in.js'
 import type { MemberActors } from './api/member-actors.js'
 import { ShardEndpoints, type ShardEndpointsDeps } from './api/shard-endpoints.js'
 import { MemberCounts, memberHealth } from './member-health.js'
@@ -84,7 +83,6 @@ export interface ClusterMemberDeps
 type Step = () => Promise<unknown>
 
 export class ClusterMember extends RemoteClient implements Runtime {
-  readonly api: Api
   readonly counts = new MemberCounts()
   /** The actors of the shards that it owns now. */
   readonly actors: MemberActors
@@ -107,12 +105,10 @@ export class ClusterMember extends RemoteClient implements Runtime {
   readonly #ends: (() => void)[] = []
   #isStopping = false
   #stopped: Promise<void> | undefined
-  #handler: HttpHandler | undefined
 
   constructor(deps: ClusterMemberDeps) {
     super(deps.service, () => {})
     this.#deps = deps
-    this.api = deps.api
     this.#shardEndpoints = new ShardEndpoints(deps)
     this.actors = this.#shardEndpoints.actors
     this.#failures = new ShardFailures(deps, number => this.#drop(number))
@@ -174,22 +170,9 @@ export class ClusterMember extends RemoteClient implements Runtime {
     return this.#shards.get(number)
   }
 
-  get handler(): HttpHandler {
-    this.#handler ??= httpHandler(this.api, this.handlerDeps)
-    return this.#handler
-  }
-
-  get handlerDeps(): HandlerDeps {
-    const { bindings, clock, limits, logger, service, storage } = this.#deps
-    return {
-      clock,
-      limits,
-      logger,
-      onEnd: listener => service.onEnd(listener),
-      metrics: () => this.metrics(),
-      health: () => memberHealth(this, storage),
-      admit: request => admitBuiltIn(request, service, bindings),
-    }
+  override get handlerDeps(): HandlerDeps {
+    const { reach: _, ...deps } = super.handlerDeps
+    return { ...deps, metrics: () => this.metrics(), health: () => memberHealth(this, this.#deps.storage) }
   }
 
   async metrics(): Promise<string> {

@@ -1,7 +1,7 @@
 /** `ActorService` on a shard host in this process. */
 
 import { encodedLength } from '../../actors/codec/codec.js'
-import type { Input } from '../../actors/contract/contract.js'
+import type { Api, Input } from '../../actors/contract/contract.js'
 import type { CompactReply, EraseReply, PublishedPage } from '../../actors/contract/views.js'
 import { DeadLetterNotFoundError, LaterEntryError, type PerdureError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
@@ -63,6 +63,7 @@ export interface ShardServiceDeps {
   /** The shard as it runs now. */
   shard(): Shard
   readonly tracing: Tracing | undefined
+  api?(): Api
 }
 
 export class ShardService implements ActorService {
@@ -91,6 +92,10 @@ export class ShardService implements ActorService {
 
   get logger(): ActorService['logger'] {
     return this.#deps.logger
+  }
+
+  get api(): Api | undefined {
+    return this.#deps.api?.()
   }
 
   get types(): readonly string[] {

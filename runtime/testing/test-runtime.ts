@@ -109,6 +109,11 @@ export class VirtualTimeRuntime implements TestRuntime {
   readonly schedules: Runtime['schedules']
   readonly consumerGroup: Runtime['consumerGroup']
   readonly count: Runtime['count']
+  readonly stats: Runtime['stats']
+  readonly backup: Runtime['backup']
+  readonly deadLetters: Runtime['deadLetters']
+  readonly attempt: Runtime['attempt']
+  readonly fetch: Runtime['fetch']
 
   constructor(options: VirtualTimeOptions) {
     const startMs = Date.parse(options.now ?? '2026-01-01T00:00:00Z')
@@ -145,6 +150,11 @@ export class VirtualTimeRuntime implements TestRuntime {
     this.schedules = this.engine.schedules.bind(this.engine)
     this.consumerGroup = this.engine.consumerGroup.bind(this.engine)
     this.count = this.engine.count.bind(this.engine)
+    this.stats = this.engine.stats.bind(this.engine)
+    this.backup = this.engine.backup.bind(this.engine)
+    this.deadLetters = this.engine.deadLetters
+    this.attempt = this.engine.attempt.bind(this.engine)
+    this.fetch = this.engine.fetch
   }
 
   async advance(by: Duration): Promise<void> {

@@ -138,6 +138,9 @@ const ofHandles: Cases<typeof handle> = {
   child: 'no options',
   terminate: 'no options',
   pending: 'no options',
+  retry: 'no options',
+  quarantine: 'no options',
+  release: 'no options',
   start: [[o => handle.start(undefined, o), { idempotencyKey: 'id', timeout: 'timeoutMs' }]],
   send: [
     [
@@ -164,6 +167,11 @@ const ofRuntimes: Cases<perdure.EventTimeRuntime & testing.TestRuntime & typeof 
   schedules: 'no options',
   close: 'no options',
   handler: 'no options',
+  fetch: 'no options',
+  stats: 'no options',
+  backup: 'no options',
+  deadLetters: 'no options',
+  attempt: 'no options',
   inspectUrl: 'no options',
   metrics: 'no options',
   stop: 'no options',

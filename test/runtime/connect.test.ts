@@ -265,3 +265,40 @@ test('a listener that throws is logged and does not affect other listeners', asy
   while (heard.length < 2 || warned.length < 3) await new Promise(setImmediate)
   assert.deepEqual([heard, new Set(warned)], [[1, 2], new Set(['a listener threw'])])
 })
+
+test('a client makes a backup that a runtime starts on', async () => {
+  await using w = await place([counter])
+  await using client = await w.client([counter])
+  await client.actor(counter, 'c').send({ type: 'ADD', n: 3 })
+  const { to } = await client.backup(join(w.path, 'copy'))
+  await assert.rejects(w.runtime.backup(to), { code: 'DirectoryNotEmpty' })
+  await using restored = await createRuntime({ actors: [counter], path: to })
+  assert.equal((await restored.actor(counter, 'c').getSnapshot())?.context.n, 3)
+})
+
+test('the HTTP API of a client continues requests and streams when its runtime is restarted', async () => {
+  await using w = await place([counter])
+  await using client = await w.client([counter])
+  const url = 'http://shop.test/actors/counter/c'
+  const headers = { 'content-type': 'application/json' }
+  const post = (path: string, event: object) =>
+    client.fetch(new Request(url + path, { method: 'POST', headers, body: JSON.stringify(event) }))
+  const waiting = post('/ask?until=done', { type: 'ADD', n: 1 })
+  await client.actor(counter, 'c').waitFor(({ context }) => context.n === 1)
+  const stream = await client.fetch(new Request(`${url}/events`))
+  // More commands than the actor remembers the ids of.
+  for (let sent = 0; sent < 70; sent++) await w.runtime.actor(counter, 'c').send({ type: 'NOTE', text: '' })
+  let sending: Promise<Response> | undefined
+  await w.again(async () => {
+    sending = post('/send', { type: 'ADD', n: 10 })
+  })
+  assert.equal((await sending)?.status, 200)
+  await post('/send', { type: 'STOP' })
+  assert.equal(JSON.parse(await (await waiting).text()).snapshot.output, 11)
+  let text = ''
+  for await (const chunk of stream.body!.pipeThrough(new TextDecoderStream())) {
+    text += chunk
+    if (text.includes('data:')) break
+  }
+  assert.match(text, /data: {"type":"ADDED","n":10}/)
+})

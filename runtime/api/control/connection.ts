@@ -179,6 +179,8 @@ export class ControlConnection {
     const { code } = error as { code?: unknown }
     if (code === 'ENOENT' || code === 'ECONNREFUSED' || code === 'ENOTSOCK')
       return new NotRunningError(this.#directory)
+    if (code === 'EAGAIN')
+      return new NotRunningError(this.#directory, 'its backlog of connections is full', 'Try again')
     if (code === 'ECONNRESET' || code === 'EPIPE' || code === 'ERR_STREAM_PREMATURE_CLOSE')
       return new ConnectionLostError(this.#directory)
     if (code === 'EACCES' || code === 'EPERM')
@@ -232,4 +234,8 @@ export class SilentError extends UnavailableError {
       `the runtime on ${directory} did not respond within ${replyMsMax} ms: retry, with the same id if it was a command`,
     )
   }
+}
+
+export function mayHaveArrived(error: unknown): boolean {
+  return error instanceof ConnectionLostError || error instanceof SilentError
 }

@@ -16,9 +16,9 @@ import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { RemoteApi } from '../../client/remote/watching.js'
 import { forwardingApi } from '../common/forwarding-api.js'
-import { MSGPACK } from '../http/paths.js'
+import { METRICS_PATH, MSGPACK } from '../http/paths.js'
 import { writeRequest } from '../http/write-request.js'
-import { ControlConnection, type WireStream } from './connection.js'
+import { ControlConnection, mayHaveArrived, type WireStream } from './connection.js'
 import { decodeReply, errorIn } from './wire-reply.js'
 
 export interface ControlApiOptions {
@@ -31,6 +31,9 @@ export interface ControlApiOptions {
 export interface ControlApi extends RemoteApi {
   /** Ends everything in progress with `Unavailable`. */
   close(): void
+  mayHaveArrived(error: PerdureError): boolean
+  /** The metrics of the runtime. @throws UnavailableError if it has none */
+  metrics(): Promise<string>
 }
 
 type Input = Readonly<Record<string, unknown>> & { readonly signal?: AbortSignal }
@@ -41,7 +44,18 @@ export function controlApi({ path, clock, limits }: ControlApiOptions): ControlA
     verbOf(name).stream === undefined
       ? requestVerb(connection, limits, name, input)
       : stream(connection, limits, name, input)
-  return { ...(forwardingApi(forward) as RemoteApi), close: () => connection.close() }
+  return {
+    ...(forwardingApi(forward) as RemoteApi),
+    close: () => connection.close(),
+    mayHaveArrived,
+    metrics: () => metrics(connection),
+  }
+}
+
+async function metrics(connection: ControlConnection): Promise<string> {
+  const reply = await connection.request({ method: 'GET', path: METRICS_PATH, headers: {} })
+  if (reply.status !== 200) decodeReply(reply)
+  return Buffer.from(reply.body).toString()
 }
 
 export async function requestVerb(

@@ -3,7 +3,8 @@
  * without a body or with a plain one, beacons), and adds the user's cookies. Other cross-origin writes follow a preflight,
  * which only the server around the handler can allow.
  */
-import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingHttpHeaders } from 'node:http'
+import type { HttpRequest, HttpResponse } from './exchange.js'
 import { isReadable, mediaType } from './read-input.js'
 import { HttpRefusal } from './replies.js'
 
@@ -20,7 +21,7 @@ const PREFLIGHTED_HEADERS = [
 const AMBIENT_AUTHORIZATION = /^(?:basic|digest|negotiate|ntlm)\b/i
 
 /** @throws HttpRefusal 403 */
-export function assertNotForged({ headers }: IncomingMessage, response: ServerResponse): void {
+export function assertNotForged({ headers }: HttpRequest, response: HttpResponse): void {
   if (!isCrossOrigin(headers) || wasPreflighted(headers) || isAllowedByServer(headers, response)) return
   const { origin = 'another site' } = headers
   throw new HttpRefusal(
@@ -67,7 +68,7 @@ function wasPreflighted(headers: IncomingHttpHeaders): boolean {
 }
 
 /** Whether CORS middleware before the handler has allowed the origin. As in CORS itself, `*` does not cover credentials. */
-function isAllowedByServer(headers: IncomingHttpHeaders, response: ServerResponse): boolean {
+function isAllowedByServer(headers: IncomingHttpHeaders, response: HttpResponse): boolean {
   const allowed = response.getHeader('access-control-allow-origin')
   if (allowed === '*') return headers.cookie === undefined && headers.authorization === undefined
   return allowed !== undefined && String(allowed) === headers.origin

@@ -1,9 +1,8 @@
 /**
- * The HTTP handler: routes requests to the verbs of the contract, in any Node server. It reads `request.url` as given, so it can be mounted
- * under any prefix. It has no authentication; that is the task of the server it is mounted in.
+ * The HTTP handler: routes requests to the verbs of the contract, for Node servers and, through fetch.ts, for web requests. It has no
+ * authentication; that is the task of the server it is mounted in.
  */
 
-import type { IncomingMessage, ServerResponse } from 'node:http'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
 import type { Verb } from '../../../actors/contract/schema.js'
@@ -18,6 +17,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { parseEventId } from '../../client/handle/resumed-events.js'
 import { assertNotForged } from './cross-origin.js'
+import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
 import { openApiDocument } from './openapi.js'
 import { decoded, HEALTH_PATH, METRICS_PATH, OPENAPI_PATH, READY_PATH } from './paths.js'
 import { bodyOf, one, oneOf, readInput, unexpectedBodyOf } from './read-input.js'
@@ -34,6 +34,8 @@ export interface HandlerDeps {
   metrics?(): Promise<string>
   /** The current health; healthy when absent. */
   health?(): Health
+  /** For `/readyz` of a client. @throws UnavailableError when its runtime cannot be reached */
+  reach?(): Promise<unknown>
   /** Checks the input of a verb against what only this process knows. @throws PerdureError */
   admit?(input: Readonly<Record<string, unknown>>): Promise<void>
 }
@@ -59,8 +61,6 @@ export interface HandlerOptions extends HandlerDeps {
   readonly isLocal?: boolean
 }
 
-export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => void
-
 export function httpHandler(api: Api, options: HandlerOptions): HttpHandler {
   const unexpected = (error: unknown) =>
     options.logger.error({ error: toErrorValue(error) }, 'an HTTP request failed unexpectedly')
@@ -81,8 +81,8 @@ type HandlerContext = HandlerOptions & StreamDeps
 
 async function serve(
   api: Api,
-  request: IncomingMessage,
-  response: ServerResponse,
+  request: HttpRequest,
+  response: HttpResponse,
   deps: HandlerContext,
 ): Promise<void> {
   const { method = 'GET' } = request
@@ -96,7 +96,7 @@ async function serve(
   if (what === 'openapi') return replyDocument(response, openApiDocument(await api.describe()))
   if (what === 'metrics') return replyMetrics(response, await metricsOf(deps))
   if (what === 'healthz' || what === 'readyz')
-    return reply(request, response, 200, { ok: true, status: healthStatus(what, deps) })
+    return reply(request, response, 200, { ok: true, status: await healthStatus(what, deps) })
   const verb = verbOf(what)
   if (verb.http.method !== 'GET') assertNotForged(request, response)
   const query = new URLSearchParams(search)
@@ -122,8 +122,8 @@ async function serve(
 }
 
 function replyResult(
-  request: IncomingMessage,
-  response: ServerResponse,
+  request: HttpRequest,
+  response: HttpResponse,
   { http }: Verb,
   { address, atSeq, id }: Record<string, unknown>,
   result: unknown,
@@ -138,11 +138,12 @@ function replyResult(
 }
 
 /** @throws UnavailableError when the runtime is unhealthy or not ready; retryable if that is temporary. */
-function healthStatus(route: 'healthz' | 'readyz', deps: HandlerContext): string {
+async function healthStatus(route: 'healthz' | 'readyz', deps: HandlerContext): Promise<string> {
   const { unhealthy, unready } = deps.health?.() ?? {}
   if (unhealthy !== undefined) throw new UnavailableError(unhealthy, undefined, false)
   if (route === 'healthz') return 'healthy'
   if (unready !== undefined) throw new UnavailableError(unready)
+  await deps.reach?.()
   return 'ready'
 }
 
@@ -186,6 +187,13 @@ const DOCUMENTS: ReadonlyMap<string, Document> = new Map([
 ])
 
 const routes = verbNames.map(name => ({ name, ...verbOf(name).http }))
+
+/** The first segments of all routes. */
+export const ROUTE_ROOTS: ReadonlySet<string> = new Set(
+  [...routes.map(route => route.path), ...DOCUMENTS.keys()]
+    .map(path => path.split('/')[1]!)
+    .filter(root => root !== ''),
+)
 
 /** The methods of a path. */
 export interface Route {

@@ -1,5 +1,5 @@
 /** Reads the input of a verb from the path, query, headers and body of an HTTP request, as the contract describes them. */
-import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
+import type { IncomingHttpHeaders } from 'node:http'
 import { decode, toErrorValue } from '../../../actors/codec/codec.js'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Schema, Verb } from '../../../actors/contract/schema.js'
@@ -7,6 +7,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import { isDurationName, toMs } from '../../../actors/options/duration.js'
 import { nearMiss } from '../../../actors/util/similar-names.js'
 import { assertBodyNames, assertQueryNames, assertTakesAddress, queryFields } from '../common/parameters.js'
+import type { HttpRequest } from './exchange.js'
 import { addressIn, MSGPACK } from './paths.js'
 import { badRequest, HttpRefusal } from './replies.js'
 
@@ -156,7 +157,7 @@ const DRAIN_FACTOR = 8
  * Undefined when there is no body.
  * @throws HttpRefusal 400, 413, 415
  */
-export async function bodyOf(request: IncomingMessage, limits: Limits): Promise<unknown> {
+export async function bodyOf(request: HttpRequest, limits: Limits): Promise<unknown> {
   const bytes = await contentOf(request, limits)
   if (!(bytes instanceof Uint8Array)) return bytes
   if (bytes.length === 0) return undefined
@@ -180,7 +181,7 @@ export async function bodyOf(request: IncomingMessage, limits: Limits): Promise<
  * It is read as MessagePack, JSON or a form, and is undefined if it is none of these.
  * @throws HttpRefusal 413
  */
-export async function unexpectedBodyOf(request: IncomingMessage, limits: Limits): Promise<unknown> {
+export async function unexpectedBodyOf(request: HttpRequest, limits: Limits): Promise<unknown> {
   const { method, headers } = request
   if (method !== 'POST' && !(Number(headers['content-length']) > 0)) return undefined
   const content = await contentOf(request, limits)
@@ -196,13 +197,13 @@ export async function unexpectedBodyOf(request: IncomingMessage, limits: Limits)
 }
 
 /** The bytes, or what a framework has parsed them to already. */
-function contentOf(request: IncomingMessage, limits: Limits): unknown {
+function contentOf(request: HttpRequest, limits: Limits): unknown {
   const { body } = request as { body?: unknown }
   const isRead = body instanceof Uint8Array || (body !== undefined && request.readableEnded)
   return isRead ? body : bytesOf(request, limits.requestBytesMax)
 }
 
-async function bytesOf(request: IncomingMessage, bytesMax: number): Promise<Uint8Array> {
+async function bytesOf(request: HttpRequest, bytesMax: number): Promise<Uint8Array> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   for await (const chunk of request as AsyncIterable<Uint8Array>) {

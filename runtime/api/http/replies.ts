@@ -1,5 +1,5 @@
 /** Writes responses as JSON or MessagePack, and maps errors to HTTP statuses. Responses must not be cached. */
-import type { IncomingMessage, ServerResponse } from 'node:http'
+
 import { encode, toReplyJson } from '../../../actors/codec/codec.js'
 import {
   PerdureError,
@@ -13,6 +13,7 @@ import {
   internalError,
   type PublicError,
 } from '../../../actors/errors/wire-error.js'
+import type { HttpRequest, HttpResponse } from './exchange.js'
 import { MSGPACK } from './paths.js'
 
 export const SAFE_HEADERS = {
@@ -24,8 +25,8 @@ export const SAFE_HEADERS = {
 const RETRY_AFTER_S = '1'
 
 export function reply(
-  request: IncomingMessage,
-  response: ServerResponse,
+  request: HttpRequest,
+  response: HttpResponse,
   status: number,
   body: object,
   headers: Readonly<Record<string, string>> = {},
@@ -40,19 +41,19 @@ export function reply(
 }
 
 /** JSON without the tags for special values, for documents that contain no actor's values. */
-export function replyDocument(response: ServerResponse, document: object): void {
+export function replyDocument(response: HttpResponse, document: object): void {
   send(response, 200, Buffer.from(JSON.stringify(document)), { 'content-type': JSON_TYPE })
 }
 
 /** Metrics in Prometheus' text format, version 0.0.4. */
-export function replyMetrics(response: ServerResponse, text: string): void {
+export function replyMetrics(response: HttpResponse, text: string): void {
   send(response, 200, Buffer.from(text), { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' })
 }
 
 const JSON_TYPE = 'application/json; charset=utf-8'
 
 function send(
-  response: ServerResponse,
+  response: HttpResponse,
   status: number,
   bytes: Uint8Array,
   headers: Readonly<Record<string, string>>,
@@ -64,8 +65,8 @@ function send(
 
 /** @param unexpected called with errors that no caller can have caused. */
 export function replyError(
-  request: IncomingMessage,
-  response: ServerResponse,
+  request: HttpRequest,
+  response: HttpResponse,
   thrown: unknown,
   unexpected: (error: unknown) => void,
 ): void {
@@ -101,7 +102,7 @@ function withoutState(body: object): object {
   return exposed
 }
 
-function wantsPacked(request: IncomingMessage): boolean {
+function wantsPacked(request: HttpRequest): boolean {
   return (request.headers.accept ?? '').toLowerCase().includes(MSGPACK)
 }
 

@@ -2,12 +2,13 @@
  * Writes server-sent events. The next item is requested only when the client can take more, so nothing accumulates. A stream ends when the
  * client disconnects, when it reads nothing for too long, and when the runtime ends.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http'
+
 import { encode } from '../../../actors/codec/codec.js'
 import type { PerdureError } from '../../../actors/errors/errors.js'
 import { asPublicError, errorBody, internalError } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import type { HttpRequest, HttpResponse } from './exchange.js'
 import { jsonText, SAFE_HEADERS } from './replies.js'
 
 /** Idle time after which a comment is sent to keep a stream open. */
@@ -32,8 +33,8 @@ export interface Streamed {
 const RETRY_MS = 1_000
 
 export async function stream<Item extends object>(
-  request: IncomingMessage,
-  response: ServerResponse,
+  request: HttpRequest,
+  response: HttpResponse,
   items: AsyncIterable<Item>,
   { event, idOf, isPacked }: Streamed,
   deps: StreamDeps,
@@ -72,13 +73,13 @@ function written(item: object, isPacked: boolean): string {
 
 /** Writes text, waits until the client can take more, and sends a comment from time to time to keep the connection open. */
 class Writer {
-  readonly #response: ServerResponse
+  readonly #response: HttpResponse
   readonly #deps: StreamDeps
   readonly #stops: (() => void)[]
   #cancelBeat = () => {}
   #isStalled = false
 
-  constructor(response: ServerResponse, deps: StreamDeps) {
+  constructor(response: HttpResponse, deps: StreamDeps) {
     this.#response = response
     this.#deps = deps
     // When the runtime ends, a client that does not read would keep its connection open forever.

@@ -22,7 +22,7 @@ import type {
   StartReply,
   Stats,
 } from '../../../actors/contract/views.js'
-import { InvalidEventError, TimeoutError, UnavailableError } from '../../../actors/errors/errors.js'
+import { InvalidEventError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, addressOf, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
@@ -36,11 +36,12 @@ import { queuedEvents } from '../../api/common/event-queue.js'
 import { forwardingApi } from '../../api/common/forwarding-api.js'
 import { actorView } from '../../api/common/views.js'
 import type { Bindings } from '../../engine/step/bindings.js'
-import { matchesUntil, unreachableError } from '../../engine/step/until.js'
+import { matchesUntil } from '../../engine/step/until.js'
 import type { Tracing } from '../../observe/tracing.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { resumedEvents } from '../handle/resumed-events.js'
 import { RemoteService } from '../remote/remote-service.js'
+import { replyWhen } from '../remote/retrying-api.js'
 import type { RemoteApi, StatesListener } from '../remote/watching.js'
 import { workerVerbs } from './cluster-queues.js'
 import { type FeedRequest, readFeedMessage } from './feed-messages.js'
@@ -124,47 +125,23 @@ async function sendAndWait(
   { wire, limits, requests }: { wire: ClusterWire; limits: Limits; requests: ShardRequests },
 ): Promise<StartReply> {
   const waitMs = timeoutMs ?? limits.askTimeoutMs
-  const matches = until === undefined ? undefined : matchesUntil(command.target, until)
-  const startedMs = wire.clock.elapsed()
+  const endsAt = wire.clock.elapsed() + waitMs
+  // Refuses a malformed condition before the command is sent.
+  if (until !== undefined) matchesUntil(command.target, until)
   const options = { timeoutMs: waitMs, ...(until !== undefined && { until }), ...(signal && { signal }) }
   const reply = replyOf(command.target, await wire.command(command, options))
-  if (matches === undefined || matches(matchableState(reply.snapshot))) return reply
-  const { id: address, seq: after, status } = reply.snapshot
-  const neverFrom = (state: ActorView) => unreachableError(address, until, state, undefined, reply.id)
-  if (status !== 'active') {
-    // The reply to a repeated command may show the current state: the states in between are in the history.
-    const now = reply.duplicate
-      ? ((await requests.ofOwner('get', { address })) as ActorView | undefined)
-      : undefined
-    if ((now?.seq ?? after) === after) throw neverFrom(reply.snapshot)
+  if (until === undefined) return reply
+  const states: Pick<Api, 'get' | 'changes'> = {
+    get: request => requests.ofOwner('get', request) as ReturnType<Api['get']>,
+    changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
   }
-  const ending = new AbortController()
-  const end = () => ending.abort()
-  const cancel = wire.clock.after(Math.max(0, waitMs - (wire.clock.elapsed() - startedMs)), end)
-  const removeAbortListener = signal && onAbort(signal, end)
-  try {
-    const feeds = feedsOf(wire, limits, address)
-    for await (const snapshot of changesFromFeeds({ address, after, signal: ending.signal }, feeds)) {
-      if (matches(matchableState(snapshot))) return { ...reply, snapshot }
-      const never = neverFrom(snapshot)
-      if (never !== undefined) throw never
-    }
-  } finally {
-    cancel()
-    removeAbortListener?.()
-  }
-  signal?.throwIfAborted()
-  throw new TimeoutError(command.target, `the wait for '${until}'`, waitMs, reply.id)
+  return replyWhen(reply, { until, signal, timeoutMs: waitMs, endsAt }, states, wire.clock)
 }
 
 function replyOf(address: Address, applied: AppliedCommand): StartReply {
   const { commandId: id, position, duplicate, handled, created } = applied
   const snapshot = actorView(address, applied)
   return { id, position, durability: 'replicated', duplicate, handled, created, snapshot }
-}
-
-function matchableState({ value, status, tags }: ActorView) {
-  return { value, status, tags: new Set(tags) }
 }
 
 /** Feeds from the shard's owner, each of which ends after a while. */

@@ -25,6 +25,7 @@ import { onAbort } from '../../../actors/util/on-abort.js'
 import type { ActorDefinition } from '../../../machines/index.js'
 import { assertKnownState, matchesUntil } from '../../engine/step/until.js'
 import { mapMaybePromise } from '../../util/map-maybe-promise.js'
+import { admitReason } from './admission.js'
 import { callOptions } from './call-options.js'
 import { durableSnapshot, selected } from './durable-snapshot.js'
 import { firstFromNow, neverFor, type StateCondition } from './first-state.js'
@@ -242,6 +243,19 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     this.#assertNames(callOptions.erase, options)
     const { wait = false } = options
     return this.#service.erase({ address: this.id, wait })
+  }
+
+  async retry(): Promise<number> {
+    return (await this.#service.api!.retry({ address: this.id })).begun
+  }
+
+  async quarantine(reason: string): Promise<Receipt> {
+    const { api, limits } = this.#service
+    return api!.quarantine({ address: this.id, reason: admitReason(this.id, reason, limits) })
+  }
+
+  async release(): Promise<Receipt> {
+    return this.#service.api!.release({ address: this.id })
   }
 
   async pending(): Promise<readonly PendingWork[]> {

@@ -71,6 +71,8 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   readonly logger?: WarningLogger | undefined
   readonly types: readonly string[]
   readonly revisions: Revisions
+  /** All verbs, for operations. Absent only for a shard of a member, which has no clients of its own. */
+  readonly api?: Api | undefined
   erase(request: Input<'erase'>): Promise<EraseReply>
   compact(): Promise<CompactReply>
   /** A new, unique command id. */

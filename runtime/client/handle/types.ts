@@ -158,6 +158,12 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
    * `wait`, when standbys, checkpoints and streams of a cluster do not either. Backups and what it has sent to others are not covered.
    */
   erase(options?: { wait?: boolean }): Promise<EraseReply>
+  /** Starts the next attempt of its failed activities now, and resolves with their number. @throws PerdureError `NotFound` */
+  retry(): Promise<number>
+  /** Pauses the actor and its children until `release`. Requests that need a step fail with `Unavailable`; other commands are held. */
+  quarantine(reason: string): Promise<Receipt>
+  /** Ends the quarantine. Commands that were held are applied first. */
+  release(): Promise<Receipt>
   /** Its activities and asks that have no result yet. @throws PerdureError `NotFound` */
   pending(): Promise<readonly PendingWork[]>
   /**

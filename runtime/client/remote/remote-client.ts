@@ -7,7 +7,9 @@ import {
   UnavailableError,
   UnknownTypeError,
 } from '../../../actors/errors/errors.js'
+import type { HandlerDeps } from '../../api/http/handler.js'
 import type { Bindings } from '../../engine/step/bindings.js'
+import { admitBuiltIn } from '../../features/built-in.js'
 import { LocalClient } from '../local-client.js'
 import type { Client } from '../types.js'
 import type { RemoteService } from './remote-service.js'
@@ -23,6 +25,15 @@ export class RemoteClient extends LocalClient implements Client {
     this.#close = error => {
       this.#service.end(error)
       return close()
+    }
+  }
+
+  override get handlerDeps(): HandlerDeps {
+    const service = this.#service
+    return {
+      ...super.handlerDeps,
+      reach: () => service.api.describe(),
+      admit: request => admitBuiltIn(request, service, service.bindings),
     }
   }
 

@@ -10,7 +10,7 @@
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { callVerb } from '../../../actors/contract/command-verbs.js'
-import type { Input } from '../../../actors/contract/contract.js'
+import type { Api, Input } from '../../../actors/contract/contract.js'
 import {
   type ActorView,
   type AskReply,
@@ -36,6 +36,7 @@ import type { ActorService, CommittedState, OnLost, Revisions, Watch } from '../
 import { PerActorLimiter, type Slot } from './per-actor-limiter.js'
 import { isAway, type Outage, Reconnecting } from './reconnecting.js'
 import { appliedIn, committedIn, RemoteApplied, type StateView } from './remote-snapshots.js'
+import { retryingApi } from './retrying-api.js'
 import {
   EventSubscription,
   SharedSubscription,
@@ -61,6 +62,8 @@ export class RemoteService implements ActorService {
   readonly limits: Limits
   readonly types: readonly string[]
   readonly logger: HostLogger
+  readonly bindings: Bindings
+  readonly api: Api
   readonly revisions: Revisions = {
     reset: request => this.#revise(request, id => this.#deps.api.reset({ ...request, id })),
     fork: request => this.#revise(request, id => this.#deps.api.fork({ ...request, id })),
@@ -88,6 +91,11 @@ export class RemoteService implements ActorService {
     this.#readBarrier = new SubscriptionBarrier(deps.clock)
     this.#perActorLimiter = new PerActorLimiter(deps.limits)
     this.#reconnecting = new Reconnecting(deps.clock, deps.limits)
+    this.bindings = deps.bindings
+    this.api =
+      deps.api.mayHaveArrived === undefined
+        ? deps.api
+        : retryingApi({ ...deps, reconnecting: this.#reconnecting, limiter: this.#perActorLimiter })
   }
 
   mintId(): string {
@@ -197,14 +205,14 @@ export class RemoteService implements ActorService {
     return appliedIn(await this.#reconnecting.retry(request), this.#deps.bindings)
   }
 
-  /** Not repeated: by then the address may be another actor's. */
+  /** Not repeated if it may have arrived: by then the address may be another actor's. */
   async erase(request: Input<'erase'>): Promise<EraseReply> {
     await this.#passed(request.address)
-    return this.#deps.api.erase(request)
+    return this.api.erase(request)
   }
 
   compact(): Promise<CompactReply> {
-    return this.#deps.api.compact()
+    return this.api.compact()
   }
 
   async select(address: Address, selector: string): Promise<unknown> {

@@ -27,6 +27,8 @@ export interface RemoteApi extends Api {
   readonly storesCommands?: boolean
   /** Whether it reaches a cluster. Then subscriptions share one connection, and waits outlast any outage. */
   readonly isCluster?: boolean
+  /** For an error that says that the runtime is away: whether it may have received the request. Absent: the transport repeats requests itself. */
+  mayHaveArrived?(error: PerdureError): boolean
   /**
    * Sends a command of any kind. The result has value, tags and status of the state besides its encoded form. With `until` it may be the
    * first state at or after the command that matches. Absent: commands are sent by their verbs.

@@ -4,6 +4,7 @@ import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-
 import { clientContract } from '../../contracts/client.contract.js'
 import { clientFollowingContract } from '../../contracts/client-following.contract.js'
 import { clientListingContract } from '../../contracts/client-listing.contract.js'
+import { clientOperationsContract } from '../../contracts/client-operations.contract.js'
 import { clusterWorld } from '../../support/cluster-world.js'
 
 let server: NatsServer
@@ -17,3 +18,4 @@ const world = clusterWorld(() => server.url)
 clientContract('through a cluster', world)
 clientFollowingContract('through a cluster', world)
 clientListingContract('through a cluster', world)
+clientOperationsContract('through a cluster', world)

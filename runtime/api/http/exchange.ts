@@ -1,0 +1,24 @@
+/**
+ * What the HTTP handler needs of a request and a response. Node's own objects have all of it; fetch.ts provides it for web
+ * requests.
+ */
+import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http'
+import type { Readable, Writable } from 'node:stream'
+
+export interface HttpRequest extends Readable {
+  readonly method?: string | undefined
+  /** Path and query, without the mount path. */
+  readonly url?: string | undefined
+  readonly headers: IncomingHttpHeaders
+  /** Whether the client has sent all of the request. */
+  readonly complete: boolean
+}
+
+export interface HttpResponse extends Writable {
+  readonly headersSent: boolean
+  writeHead(status: number, headers: OutgoingHttpHeaders): this
+  /** A header that middleware has set before the handler. */
+  getHeader(name: string): unknown
+}
+
+export type HttpHandler = (request: HttpRequest, response: HttpResponse) => void

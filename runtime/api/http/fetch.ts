@@ -1,0 +1,137 @@
+/** Serves web `Request`s with the HTTP handler: finds the mount path, and adapts bodies, backpressure and disconnects. */
+import type { OutgoingHttpHeaders } from 'node:http'
+import { Readable, Writable } from 'node:stream'
+import { onAbort } from '../../../actors/util/on-abort.js'
+import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
+import { ROUTE_ROOTS } from './handler.js'
+
+/** `context` is `{ basePath }`, or whatever a framework passes to its handlers. */
+export type FetchHandler = (
+  request: Request,
+  context?: { readonly basePath: string } | object,
+) => Promise<Response>
+
+/** nginx's status for a request whose client has disconnected. */
+const CLIENT_CLOSED = 499
+/** Bytes of a stream that are buffered for a slow client. */
+const STREAM_BUFFER_BYTES = 16 * 1024
+
+export function fetchHandler(handler: HttpHandler): FetchHandler {
+  return async (request, context) => {
+    const url = new URL(request.url)
+    const path = await routePath(url.pathname, Object(context))
+    return new Promise(resolve => {
+      if (request.signal.aborted) resolve(new Response(null, { status: CLIENT_CLOSED }))
+      else handler(requestOf(request, url, path), new WebResponse(request, resolve))
+    })
+  }
+}
+
+/**
+ * The path without the mount path. Unless the context says where that ends, the route begins at the first segment that
+ * any route begins with. Later segments are never tried, since middleware may have authorized the request by its path.
+ */
+async function routePath(path: string, context: { basePath?: unknown; params?: unknown }): Promise<string> {
+  const segments = path.split('/').slice(1)
+  if (typeof context.basePath === 'string') {
+    const base = context.basePath.split('/').filter(segment => segment !== '')
+    const isMounted = base.every((segment, index) => segments[index] === segment)
+    return isMounted ? `/${segments.slice(base.length).join('/')}` : path
+  }
+  // Next.js passes the segments of a catch-all route as an array, and nothing for the mount path itself.
+  const params = await context.params
+  const values = Object.values(params ?? {})
+  if (params !== undefined && values.every(value => value === undefined)) return '/'
+  const catchAll = values.find(Array.isArray)
+  if (catchAll !== undefined) {
+    const end = segments.at(-1) === '' ? segments.length - 1 : segments.length
+    return `/${segments.slice(end - catchAll.length, end).join('/')}`
+  }
+  const start = segments.findIndex(segment => ROUTE_ROOTS.has(segment))
+  if (start !== -1) return `/${segments.slice(start).join('/')}`
+  return 'params' in context || path.endsWith('/') ? '/' : path
+}
+
+function requestOf(request: Request, { host, search }: URL, path: string): HttpRequest {
+  if (request.bodyUsed)
+    throw new TypeError(
+      'the body of the request has already been read: pass request.clone() to what reads it first',
+    )
+  return Object.assign(Readable.from(request.body ?? [], { objectMode: false }), {
+    method: request.method,
+    url: `${path}${search}`,
+    headers: { host, ...Object.fromEntries(request.headers) },
+    complete: true,
+  })
+}
+
+/** Becomes a `Response` when its head is written. Its body is a stream, unless the head states a length. */
+class WebResponse extends Writable implements HttpResponse {
+  /** Also keeps the request from being collected, after which its signal would no longer abort. */
+  readonly #request: Request
+  readonly #resolve: (response: Response) => void
+  readonly #removeAbortListener: () => void
+  #head: ResponseInit | undefined
+  #stream: ReadableStreamDefaultController<Uint8Array> | undefined
+  /** Completes the write that filled the stream's buffer. */
+  #resume: (() => void) | undefined
+
+  constructor(request: Request, resolve: (response: Response) => void) {
+    super()
+    this.#request = request
+    this.#resolve = resolve
+    this.#removeAbortListener = onAbort(request.signal, () => this.destroy())
+  }
+
+  get headersSent(): boolean {
+    return this.#head !== undefined
+  }
+
+  getHeader(): undefined {
+    return undefined
+  }
+
+  /** The connection is the server's to manage. */
+  writeHead(status: number, { connection: _, ...headers }: OutgoingHttpHeaders): this {
+    this.#head = { status, headers: Object.entries(headers).map(([name, value]) => [name, String(value)]) }
+    if (status === 204 || this.#request.method === 'HEAD') this.#resolve(new Response(null, this.#head))
+    else if (headers['content-length'] === undefined)
+      this.#resolve(new Response(this.#openStream(), this.#head))
+    return this
+  }
+
+  #openStream(): ReadableStream<Uint8Array> {
+    return new ReadableStream<Uint8Array>(
+      {
+        start: controller => {
+          this.#stream = controller
+        },
+        pull: () => {
+          const resume = this.#resume
+          this.#resume = undefined
+          resume?.()
+        },
+        cancel: () => {
+          this.#stream = undefined
+          this.destroy()
+        },
+      },
+      new ByteLengthQueuingStrategy({ highWaterMark: STREAM_BUFFER_BYTES }),
+    )
+  }
+
+  override _write(chunk: Uint8Array<ArrayBuffer>, _encoding: string, done: () => void): void {
+    const stream = this.#stream
+    if (stream === undefined) this.#resolve(new Response(chunk, this.#head))
+    else stream.enqueue(chunk)
+    if (stream === undefined || stream.desiredSize! > 0) done()
+    else this.#resume = done
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#removeAbortListener()
+    this.#stream?.close()
+    if (!this.headersSent) this.#resolve(new Response(null, { status: CLIENT_CLOSED }))
+    done(error)
+  }
+}

@@ -1,0 +1,94 @@
+/** What a client can do with dead letters, and with an attempt of which it has the token. */
+
+import { toErrorValue } from '../../actors/codec/codec.js'
+import { stackOf } from '../../actors/codec/error-value.js'
+import type { Api } from '../../actors/contract/contract.js'
+import { type ErrorValue, InvalidEventError } from '../../actors/errors/errors.js'
+import { readAttemptToken } from '../../actors/model/attempt-token.js'
+import { OptionNames } from '../../actors/options/option-names.js'
+import { defined } from '../../actors/util/defined.js'
+import { admitPayload } from './handle/admission.js'
+import type { ActorService } from './handle/service.js'
+import type { Receipt } from './handle/types.js'
+
+/** A command that could not be applied. */
+export interface DeadLetter {
+  readonly id: string
+  /** The actor that it was for: `order/o-1`. */
+  readonly address: string
+  /** Milliseconds since 1970. */
+  readonly at: number
+  /** The type of the event; `$start`, `$result` or `$timer` for other commands. */
+  readonly event: string
+  readonly command: unknown
+  readonly error: ErrorValue
+}
+
+/** The commands that could not be applied. */
+export interface DeadLetters {
+  /** All dead letters, oldest first; in a cluster, shard by shard. Those that are made during the iteration may be included. */
+  list(): AsyncIterable<DeadLetter>
+  /** Undefined if there is none with that id. */
+  get(id: string): Promise<DeadLetter | undefined>
+  /**
+   * Applies the command again and removes the dead letter, in one commit.
+   * @throws PerdureError `NotFound`; `StepFailed` if it fails again, which makes a new dead letter
+   */
+  retry(id: string): Promise<Receipt & { handled: boolean }>
+  /** Removes the dead letter. The reason is kept in the journal. @throws PerdureError `NotFound` */
+  drop(id: string, reason?: string): Promise<Receipt>
+}
+
+/** An attempt of an activity that was handed off. All methods throw `NotFound` once the actor no longer waits for it. */
+export interface AttemptHandle {
+  /** Ends the attempt with a result. Safe to repeat. */
+  complete(output?: unknown): Promise<Receipt>
+  /** Ends the attempt with an error. It is retried by the activity's policy, unless `retry` is false. Safe to repeat. */
+  fail(error: Error | string, options?: { retry?: boolean }): Promise<Receipt>
+  /** Reports that the work goes on. The next attempt gets the details as `lastHeartbeat`. */
+  heartbeat(details?: unknown): Promise<Receipt>
+}
+
+/** Each may have the size of a payload. */
+const PAGE_DEAD_LETTERS = 100
+const FAIL_OPTIONS = new OptionNames<{ retry?: boolean }>('fail', { retry: true }, { others: 'refuse' })
+
+export function deadLettersOf(api: Api): DeadLetters {
+  return {
+    async *list() {
+      for (let after: string | undefined; ; ) {
+        const page: readonly DeadLetter[] = await api.deadLetters({ after, limit: PAGE_DEAD_LETTERS })
+        if (page.length === 0) return
+        after = page.at(-1)!.id
+        yield* page
+      }
+    },
+    get: async id => api.deadLetter({ id: nonEmpty('deadLetters.get', 'an id', id) }),
+    retry: async id => api.retryDeadLetter({ id: nonEmpty('deadLetters.retry', 'an id', id) }),
+    drop: async (id, reason) => api.dropDeadLetter({ id: nonEmpty('deadLetters.drop', 'an id', id), reason }),
+  }
+}
+
+/** @throws InvalidKeyError for a malformed token */
+export function attemptOf(token: string, api: Api, { limits, logger }: ActorService): AttemptHandle {
+  const { actor } = readAttemptToken(nonEmpty('attempt', 'a token', token))
+  return {
+    complete: async output =>
+      api.complete({ token, output: admitPayload(actor, 'a result', output, limits) }),
+    async fail(thrown, options = {}) {
+      FAIL_OPTIONS.assertForCall(options, actor, logger)
+      const error = typeof thrown === 'string' ? { message: thrown } : toErrorValue(thrown)
+      const { retryAfterMs } = Object(thrown) as { retryAfterMs?: number }
+      const more = defined({ retry: options.retry, retryAfterMs, stack: stackOf(thrown) })
+      return api.complete({ token, error: { ...error, ...more } })
+    },
+    heartbeat: async details =>
+      api.beat({ token, details: admitPayload(actor, 'the details of a heartbeat', details, limits) }),
+  }
+}
+
+/** @throws InvalidEventError */
+export function nonEmpty(method: string, expected: string, value: string): string {
+  if (typeof value === 'string' && value !== '') return value
+  throw new InvalidEventError(method, `${expected} as a string`, value === '' ? 'an empty one' : typeof value)
+}

@@ -1,0 +1,108 @@
+/** Client contract for local and remote runtimes: what operators do, and the HTTP API of a client. */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { activity, type Client, type DeadLetter, workflow } from '../../runtime/index.js'
+import { until } from '../support/until.js'
+import { add, counter } from './client.contract.js'
+import type { WorldMaker } from './client-worlds.js'
+
+async function lettersOf(client: Client): Promise<DeadLetter[]> {
+  const letters = []
+  for await (const letter of client.deadLetters.list()) letters.push(letter)
+  return letters
+}
+
+export function clientOperationsContract(name: string, world: WorldMaker): void {
+  suite(`${name}: an operator`, () => {
+    test('counts, reads, retries and drops dead letters, and quarantines an actor', async () => {
+      await using w = await world([counter], { pageRowsMax: 2 })
+      const { deadLetters } = w.client
+      for (const key of ['a', 'b', 'c'])
+        await assert.rejects(w.client.actor(counter, key).send({ type: 'BREAK', why: key }))
+      const letters = await lettersOf(w.client)
+      assert.deepEqual(letters.map(({ error }) => error.message).sort(), ['a', 'b', 'c'])
+      const [first, second] = letters as [DeadLetter, DeadLetter]
+      assert.deepEqual(await deadLetters.get(first.id), first)
+      await deadLetters.drop(first.id, 'obsolete')
+      await assert.rejects(deadLetters.drop(first.id), { code: 'NotFound' })
+      await assert.rejects(deadLetters.retry(second.id), { code: 'StepFailed' })
+      assert.equal(await deadLetters.get(second.id), undefined)
+      await assert.rejects(deadLetters.retry(second as never), /expected an id as a string, found object/)
+      assert.equal((await w.client.stats()).deadLetters, 2)
+
+      const actor = w.client.actor(counter, 'q')
+      await actor.send(add(1))
+      await actor.quarantine('under review')
+      await assert.rejects(actor.ask(add(1)), /under review/)
+      await actor.release()
+      assert.equal((await actor.ask(add(1))).snapshot.context.n, 2)
+    })
+
+    test('fails an attempt by its token, retries it early and completes the next one', async () => {
+      const attempts: { token: string; lastHeartbeat: unknown }[] = []
+      const sign = activity<Date, void>(
+        async ({ token, lastHeartbeat, elsewhere }) => {
+          attempts.push({ token, lastHeartbeat })
+          return elsewhere()
+        },
+        { retry: { initialMs: 3_600_000, maxMs: 3_600_000 } },
+      )
+      const contract = workflow({
+        type: 'contract',
+        version: '1',
+        actors: { sign },
+        *run({ sign }) {
+          return yield* sign()
+        },
+      })
+      await using w = await world([contract])
+      const handle = w.client.actor(contract, 'c')
+      const handedOff = async (count: number) => {
+        await until(async () => (await handle.pending())[0]?.state === 'elsewhere' || undefined)
+        return w.client.attempt(attempts[count - 1]!.token)
+      }
+      await handle.start(undefined)
+      const first = await handedOff(1)
+      await first.heartbeat({ page: 7 })
+      await first.fail(new RangeError('no ink'))
+      const [{ lastError } = {}] = await handle.pending()
+      assert.deepEqual([lastError?.name, lastError?.message], ['RangeError', 'no ink'])
+      assert.equal(await handle.retry(), 1)
+      const second = await handedOff(2)
+      assert.deepEqual(attempts[1]!.lastHeartbeat, { page: 7 })
+      await assert.rejects(first.heartbeat(), { code: 'NotFound' })
+      await assert.rejects(
+        second.complete(() => {}),
+        { code: 'InvalidEvent' },
+      )
+      await second.complete(new Date(5))
+      assert.equal((await second.complete(new Date(5))).duplicate, true)
+      assert.deepEqual(await handle.output(), new Date(5))
+      assert.throws(() => w.client.attempt('no token'), { code: 'InvalidEvent' })
+    })
+
+    test('serves web requests, with waits and streams', async () => {
+      await using w = await world([counter])
+      const url = 'http://shop.test/api/actors/counter/c'
+      const post = async (path: string, event: object) => {
+        const init = { method: 'POST', headers: { 'content-type': 'application/json' } }
+        return JSON.parse(
+          await (
+            await w.client.fetch(new Request(url + path, { ...init, body: JSON.stringify(event) }))
+          ).text(),
+        )
+      }
+      const waiting = post('/ask?until=done', add(2))
+      await w.client.actor(counter, 'c').waitFor(({ context }) => context.n === 2)
+      assert.equal((await post('/send', { type: 'STOP' })).handled, true)
+      assert.equal((await waiting).snapshot.output, 2)
+      const stream = await w.client.fetch(new Request(`${url}/events?after=0`))
+      let text = ''
+      for await (const chunk of stream.body!.pipeThrough(new TextDecoderStream())) {
+        text += chunk
+        if (text.includes('data:')) break
+      }
+      assert.match(text, /id: \d\.1\ndata: {"type":"ADDED","n":2}/)
+    })
+  })
+}
