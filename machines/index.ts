@@ -17,7 +17,7 @@ export { frozenLogic } from './define/frozen-logic.js'
 export { type ReadableState, readableState } from './define/readable-state.js'
 export { type StateNames, stateNames } from './define/state-names.js'
 export { workflow } from './define/workflow.js'
-export { type ActivityArguments, activity } from './invoke/activity.js'
+export { type ActivityArguments, activity, NO_SERVICES } from './invoke/activity.js'
 export {
   type ActivityOptions,
   activityPolicy,

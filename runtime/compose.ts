@@ -15,6 +15,7 @@ import { CONNECTION_NAMES } from './client/connection-options.js'
 import type { EventTimeRuntime, Runtime } from './client/types.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded/embedded-runtime.js'
 import { EventTimeEmbedded } from './embedded/event-time.js'
+import { HOOK_NAMES, type Hooks, hooksOf } from './engine/shared/hooks.js'
 import type { VerifyOptions } from './engine/shared/shard-host-options.js'
 import { warnOfUnusedQueues } from './engine/step/activity-names.js'
 import type { RunningInspector } from './inspector/inspect-server.js'
@@ -63,14 +64,14 @@ const VERIFY_OPTIONS = new OptionNames<VerifyOptions>('verify', { quarantine: tr
 
 const DEFAULT_PATH = './data'
 
-export interface RuntimeOptions {
+export interface RuntimeOptions extends Hooks {
   /** The actor definitions to run. */
   readonly actors: readonly AnyDefinition[]
   /** The data directory, created if missing and locked exclusively. Default: `./data`. */
   readonly path?: string
   /** Overrides for the default limits. */
   readonly limits?: LimitOptions
-  /** A pino-compatible logger for warnings and errors. Default: pino, writing JSON lines to stderr. */
+  /** A pino-compatible logger for warnings, errors and the `log` of activities. Default: pino, writing JSON lines to stderr. */
   readonly logger?: HostLogger
   /** Start even if the journal has lost its last commits, and continue without them. */
   readonly acceptLoss?: boolean
@@ -113,6 +114,7 @@ const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
   logger: true,
   acceptLoss: true,
   onFailed: true,
+  ...HOOK_NAMES,
   metrics: true,
   tracing: true,
   verify: VERIFY_OPTIONS,
@@ -178,6 +180,7 @@ async function createMemberRuntime(options: RuntimeOptions, cluster: ClusterSett
     about: { perdure: packageVersion(), path: resolve(path), pid: process.pid },
     holder: thisProcess(),
     queues: options.queues,
+    hooks: hooksOf(options),
     versionsRequired: process.env.NODE_ENV === 'production',
     isFrozen: process.env.NODE_ENV === 'development',
     ...verifyOf(options),
@@ -234,6 +237,7 @@ async function embeddedOptions(
   return {
     actors: options.actors,
     queues: options.queues,
+    hooks: hooksOf(options),
     clock,
     limits,
     logger,

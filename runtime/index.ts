@@ -7,7 +7,9 @@ export {
   SetupError,
   type SetupErrorCode,
 } from '../actors/errors/errors.js'
+export type { Services } from '../actors/model/logic.js'
 export type { Duration } from '../actors/options/duration.js'
+export type { Logger } from '../actors/util/logger.js'
 export type {
   ActivityArguments,
   ActivityOptions,
@@ -38,6 +40,7 @@ export type { AttemptHandle, DeadLetter, DeadLetters } from './client/operations
 export type { Client, EventTimeRuntime, Runtime } from './client/types.js'
 export { createRuntime, type RuntimeOptions } from './compose.js'
 export { type ConnectOptions, connect } from './connect.js'
+export type { ActivityInterceptor, ActorErrorReport } from './engine/shared/hooks.js'
 export type { BatchHandle } from './features/batches/client.js'
 export type {
   Consumer,

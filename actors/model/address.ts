@@ -19,6 +19,12 @@ export interface ActorId {
   readonly key: string
 }
 
+/** An actor as activities and hooks see it. A child has the type and key of its root. */
+export interface ActorIdentity extends ActorId {
+  /** Its address: `order/o-1`, or `order/o-1/payment` for a child. */
+  readonly id: string
+}
+
 /** The written form: percent-encoded tokens joined by `/`: type, key, then the path of a child. */
 export type Address = string
 
@@ -65,6 +71,11 @@ export function childAddress(parent: Address, id: string): Address {
 export function idOf(address: Address): ActorId {
   const [type = '', key = ''] = address.split('/', 2)
   return { type: decodeToken(type), key: decodeToken(key) }
+}
+
+export function identityOf(address: Address): ActorIdentity {
+  const { type, key } = idOf(address)
+  return { type, key, id: address }
 }
 
 /** The root's type, decoded. */

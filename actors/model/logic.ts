@@ -4,7 +4,8 @@
  */
 
 import type { ErrorValue } from '../errors/errors.js'
-import type { Address, InstanceId } from './address.js'
+import type { Logger } from '../util/logger.js'
+import type { ActorIdentity, Address, InstanceId } from './address.js'
 import type { ActorEvent } from './command.js'
 import type { FormatGate } from './formats.js'
 
@@ -137,9 +138,21 @@ export function isCancellable({ logic, cancelEvent }: Omit<ChildSource, 'kind'>)
   return logic.cancel !== undefined || cancelEvent !== undefined
 }
 
+/**
+ * The type of the option `services`, which every activity gets. Add to it with
+ * `declare module 'perdure' { interface Services { db: Db } }`.
+ */
+// biome-ignore lint/suspicious/noEmptyInterface: applications add its members
+export interface Services {}
+
 /** The argument of an activity's function. */
 export interface ActivityCall {
   readonly input: unknown
+  readonly actor: ActorIdentity
+  /** The activity's name in the actor's definition. */
+  readonly activity: string
+  readonly log: Logger
+  readonly services: Services
   /** Aborted when the invocation is stopped, when its time is over, and when the runtime stops. */
   readonly signal: AbortSignal
   /** From 1. Repetitions after a crash count. */

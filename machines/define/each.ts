@@ -8,6 +8,7 @@
 
 import {
   type AnyActorLogic,
+  type AnyActorRef,
   type AnyStateMachine,
   assign,
   type EventObject,
@@ -32,7 +33,7 @@ import {
 } from '../../actors/model/logic.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import type { AnyDefinition } from '../common/definition-types.js'
-import { never, promiseSource } from '../invoke/activity.js'
+import { callOutsideRuntime, promiseSource } from '../invoke/activity.js'
 import { integer } from '../invoke/activity-policy.js'
 import { isMachine } from '../invoke/logic-kind.js'
 import { eachChildStructure, eachStructure } from '../invoke/source-structure.js'
@@ -70,7 +71,7 @@ export function each(given: AnyActorLogic | AnyDefinition, options: EachOptions 
   const logic = given as AnyActorLogic
   const of = taskOf(logic)
   const forAll = fromPromise<PromiseSettledResult<unknown>[], readonly unknown[]>(({ input, signal, self }) =>
-    settleAll(input, concurrency, runnerOf(of, signal, `${self.sessionId}/${self.id}`)),
+    settleAll(input, concurrency, runnerOf(of, signal, self)),
   )
   return tagged(forAll, { kind: 'each', of, concurrency }, eachStructure(logic, of, options.concurrency))
 }
@@ -97,16 +98,12 @@ function taskOf(logic: object): TaskSource {
 }
 
 /** Runs one item under plain `createActor`: once, without retries. */
-function runnerOf(task: TaskSource, signal: AbortSignal, key: string) {
+function runnerOf(task: TaskSource, signal: AbortSignal, self: AnyActorRef) {
   return async (input: unknown, index: number): Promise<unknown> => {
     if (task.kind === 'ask')
       throw new Error(`asks('${task.actorType}', '${task.selector}') needs a Perdure runtime`)
     if (task.kind === 'start') throw new Error(`starts('${task.actorType}') needs a Perdure runtime`)
-    const idempotencyKey = `${key}/${index}`
-    const nothing = () => {}
-    const token = idempotencyKey
-    const rest = { attempt: 1, heartbeat: nothing, emit: nothing, token, elsewhere: never }
-    return task.run({ input, signal, idempotencyKey, ...rest })
+    return task.run({ ...callOutsideRuntime(self, signal, index), input })
   }
 }
 

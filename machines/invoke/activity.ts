@@ -3,9 +3,18 @@
  * like any promise. A runtime retries, times and records it by its policy; plain `createActor` runs it once. Plain
  * `fromPromise` logic runs as an activity with the default policy.
  */
-import { type EventObject, fromPromise, type NonReducibleUnknown, type PromiseActorLogic } from 'xstate'
+
+import {
+  type AnyActorRef,
+  type EventObject,
+  fromPromise,
+  type NonReducibleUnknown,
+  type PromiseActorLogic,
+} from 'xstate'
 import { SetupError } from '../../actors/errors/errors.js'
-import type { ActivityCall, ActivitySource } from '../../actors/model/logic.js'
+import type { ActorIdentity } from '../../actors/model/address.js'
+import type { ActivityCall, ActivitySource, Services } from '../../actors/model/logic.js'
+import { childLogger, type Logger } from '../../actors/util/logger.js'
 import { type ActivityOptions, activityPolicy } from './activity-policy.js'
 import { kindOf } from './logic-kind.js'
 import { activityStructure } from './source-structure.js'
@@ -14,6 +23,14 @@ import { tagged } from './source-tag.js'
 /** The arguments of an activity's function. */
 export interface ActivityArguments<Input, Live extends EventObject = EventObject> {
   input: Input
+  /** The actor that invoked it. */
+  actor: ActorIdentity
+  /** Its name in the actor's definition. */
+  activity: string
+  /** A child of the runtime's logger, with the fields `actor`, `activity` and `attempt`. */
+  log: Logger
+  /** The option `services` of the runtime or the worker that runs the attempt. */
+  services: Services
   /** Aborted when the invocation is stopped, its deadline passes, or the runtime stops. */
   signal: AbortSignal
   /** Starts at 1. An attempt that is repeated after a crash has the next number. */
@@ -39,9 +56,53 @@ export interface ActivityArguments<Input, Live extends EventObject = EventObject
   elsewhere(): Promise<never>
 }
 
-/** Never resolves: without a runtime, no external worker can complete the attempt. */
-export function never(): Promise<never> {
-  return new Promise(() => {})
+/** Stands in for `services` where none were given, so that reading one throws an error that names the option. */
+export const NO_SERVICES: Services = new Proxy(
+  {},
+  {
+    get(empty, name) {
+      if (typeof name === 'symbol' || name in empty || name === 'then' || name === 'toJSON')
+        return Reflect.get(empty, name)
+      throw new Error(
+        `services.${name} is missing: pass the option 'services' to createRuntime, createWorker or createTestRuntime`,
+      )
+    },
+  },
+)
+
+/**
+ * The arguments under plain `createActor`. The root machine stands for the actor, and lines go to XState's logger.
+ * @param item the index within an `each`
+ */
+export function callOutsideRuntime(
+  self: AnyActorRef,
+  signal: AbortSignal,
+  item?: number,
+): Omit<ActivityCall, 'input'> {
+  let root = self
+  while (root._parent !== undefined) root = root._parent
+  const actor = { type: (root.src as { id?: string }).id ?? '', key: root.id, id: root.id }
+  const activity = typeof self.src === 'string' ? self.src : self.id
+  const write = self.system._logger
+  const log = childLogger(
+    { info: write, warn: write, error: write },
+    { actor: actor.id, activity, attempt: 1 },
+  )
+  const token = `${self.sessionId}/${self.id}${item === undefined ? '' : `/${item}`}`
+  return {
+    actor,
+    activity,
+    log,
+    services: NO_SERVICES,
+    signal,
+    attempt: 1,
+    idempotencyKey: token,
+    token,
+    heartbeat: () => {},
+    emit: () => {},
+    // Without a runtime, no external worker can complete the attempt.
+    elsewhere: () => new Promise(() => {}),
+  }
 }
 
 /**
@@ -55,16 +116,7 @@ export function activity<Output, Input = NonReducibleUnknown, Live extends Event
   if (typeof run !== 'function')
     throw new SetupError('InvalidDefinition', `activity expects a function, found ${typeof run}`)
   const logic = fromPromise<Output, Input, Live>(({ input, signal, emit, self }) =>
-    run({
-      input,
-      signal,
-      attempt: 1,
-      idempotencyKey: `${self.sessionId}/${self.id}`,
-      heartbeat: () => {},
-      emit,
-      token: `${self.sessionId}/${self.id}`,
-      elsewhere: never,
-    }),
+    run({ ...callOutsideRuntime(self, signal), input, emit }),
   )
   const source: ActivitySource = {
     kind: 'activity',

@@ -18,6 +18,7 @@ import type { Runtime } from '../client/types.js'
 import { MemoryInbox } from '../engine/inbox/memory-inbox.js'
 import { ShardHost } from '../engine/shard-host.js'
 import { Followers } from '../engine/shared/followers.js'
+import type { Hooks } from '../engine/shared/hooks.js'
 import type { VerifyOptions } from '../engine/shared/shard-host-options.js'
 import { StorageHealth } from '../engine/shared/storage-health.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
@@ -53,6 +54,7 @@ export interface EmbeddedOptions {
   readonly tracing?: Tracing
   readonly verify?: VerifyOptions
   readonly queues?: QueueSettings
+  readonly hooks?: Hooks
   /** What `describe` says about this process; empty when absent. */
   readonly about?: About
 }
@@ -168,6 +170,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
       onAttempt,
       verify,
       queues: this.#options.queues,
+      hooks: this.#options.hooks,
       observer: this.#observer,
       onFailed: error => {
         this.#followers.end(new UnavailableError('the runtime failed'))

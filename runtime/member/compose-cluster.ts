@@ -36,6 +36,7 @@ import { CheckpointFiles, commitForm, type Holder, JournalThread, lockJournals }
 import type { About } from '../api/live-api.js'
 import { clientOf } from '../client/cluster/cluster-api.js'
 import { waitForServers } from '../client/cluster/connect-cluster.js'
+import type { Hooks } from '../engine/shared/hooks.js'
 import type { VerifyOptions } from '../engine/shared/shard-host-options.js'
 import { StorageHealth } from '../engine/shared/storage-health.js'
 import { Bindings } from '../engine/step/bindings.js'
@@ -94,6 +95,7 @@ export interface MemberParts {
   readonly tracing?: Tracing
   readonly verify?: VerifyOptions
   readonly queues?: QueueSettings
+  readonly hooks?: Hooks
   mintId(): string
 }
 
@@ -196,6 +198,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     about: parts.about,
     verify: parts.verify,
     queues: parts.queues,
+    hooks: parts.hooks,
     verbsOf: shard => layout.names.owner(shard, '*'),
     streamsOf: shard => streamsOf(shard, { ...parts, log, client }),
     repair: repairOf({ ...parts, member: id }, checkpointing.coldStart, recovery.emptyShards),

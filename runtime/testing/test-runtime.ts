@@ -12,6 +12,7 @@ import { assertQueueSettings, type QueueSettings } from '../../actors/contract/q
 import { InvalidEventError } from '../../actors/errors/errors.js'
 import { type LimitOptions, limitsWith } from '../../actors/limits/limits.js'
 import { typeOf } from '../../actors/model/address.js'
+import type { Services } from '../../actors/model/logic.js'
 import { A_DURATION, type Duration, toMs } from '../../actors/options/duration.js'
 import { OptionNames, warnOnce } from '../../actors/options/option-names.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -20,6 +21,7 @@ import type { AnyDefinition } from '../../machines/index.js'
 import type { Runtime } from '../client/types.js'
 import { sequentialIds, thisProcess } from '../compose.js'
 import { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
+import { HOOK_NAMES, type Hooks, hooksOf } from '../engine/shared/hooks.js'
 import { expectedOneOf, warnOfUnusedQueues } from '../engine/step/activity-names.js'
 import { type AttemptRequest, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
 import { BATCH_TYPE } from '../features/batches/batch-workflow.js'
@@ -41,7 +43,7 @@ export interface TestCall<Input = unknown> {
   readonly attempt: number
 }
 
-export interface TestRuntimeOptions {
+export interface TestRuntimeOptions extends Omit<Hooks, 'services'> {
   readonly actors: readonly AnyDefinition[]
   /** The start time in ISO 8601. Default: 2026-01-01T00:00:00Z. */
   readonly now?: string
@@ -51,6 +53,8 @@ export interface TestRuntimeOptions {
    * refused.
    */
   readonly activities?: ActivityReplacements
+  /** As for `createRuntime`, but a test may leave out those that it does not use. */
+  readonly services?: Partial<Services>
   /** As for `createRuntime`. */
   readonly queues?: QueueSettings
   /** As for `createRuntime`. */
@@ -59,7 +63,7 @@ export interface TestRuntimeOptions {
 
 const TEST_RUNTIME_OPTIONS = new OptionNames<TestRuntimeOptions>(
   'createTestRuntime',
-  { actors: true, activities: true, now: true, limits: true, queues: true, logger: true },
+  { actors: true, activities: true, now: true, limits: true, queues: true, logger: true, ...HOOK_NAMES },
   { unlisted: ['patienceMs', 'isFrozen'] },
 )
 
@@ -132,6 +136,7 @@ export class VirtualTimeRuntime implements TestRuntime {
       limits,
       logger,
       queues: options.queues,
+      hooks: hooksOf(options as Hooks),
       mintId: sequentialIds('test'),
       openJournal: () =>
         openDataDirectory({

@@ -89,7 +89,10 @@ suite('the manual', () => {
   const pages = readPages()
 
   test('has code that compiles against the built package', () => {
-    const errors = typeErrors([...pages, WRONG])
+    // A page that adds to the package's types would change them for all others.
+    const augmenting = pages.filter(page => /^declare module 'perdure'/m.test(page.text))
+    const others = pages.filter(page => !augmenting.includes(page))
+    const errors = [[...others, WRONG], ...augmenting.map(page => [page])].flatMap(typeErrors)
     const isExpected = (error: string) => error.startsWith(`${WRONG.path}:`)
     assert.deepEqual(
       errors.filter(error => !isExpected(error)),
@@ -118,7 +121,7 @@ function brokenLinks(pages: readonly Page[]): string[] {
   )
 }
 
-/** Compiles all pages in one run. The folder is inside the package, so that `perdure` resolves through its `exports`. */
+/** Compiles the pages in one run. The folder is inside the package, so that `perdure` resolves through its `exports`. */
 function typeErrors(pages: readonly Page[]): string[] {
   const folder = mkdtempSync(join(root, 'dist', 'manual-'))
   try {

@@ -9,7 +9,7 @@ import { limitsWith } from '../../actors/limits/limits.js'
 import { thisProcess } from '../../runtime/compose.js'
 import type { AnyDefinition } from '../../runtime/index.js'
 import type { ClusterMember } from '../../runtime/member/cluster-member.js'
-import { type ClusterSettings, createMember } from '../../runtime/member/compose-cluster.js'
+import { type ClusterSettings, createMember, type MemberParts } from '../../runtime/member/compose-cluster.js'
 import { mintCommandId } from '../../runtime/util/command-id.js'
 import { SystemClock } from '../../runtime/util/system-clock.js'
 import { testLimits } from './timeouts.js'
@@ -19,6 +19,7 @@ export async function runningMember(
   actors: readonly AnyDefinition[],
   cluster: ClusterSettings,
   queues?: QueueSettings,
+  more: Partial<MemberParts> = {},
 ): Promise<ClusterMember> {
   const path = await mkdtemp(join(tmpdir(), 'perdure-member-'))
   const member = await createMember({
@@ -33,6 +34,7 @@ export async function runningMember(
     holder: thisProcess(),
     versionsRequired: false,
     mintId: mintCommandId,
+    ...more,
   })
   t.after(async () => {
     await member.stop()

@@ -21,7 +21,7 @@ import { http } from '../../util/node-http.js'
 import { packageVersion } from '../../util/package-version.js'
 import { each, inspectedActors, json, nonEmpty, parseInteger, port } from '../input/arguments.js'
 import { type ClusterFlags, clusterNameOption, formatServers, natsOption } from '../input/cluster-flags.js'
-import { definitionsOf } from '../input/definitions.js'
+import { definitionsOf, exportedHooks } from '../input/definitions.js'
 import { withHelp } from '../input/with-help.js'
 import { exitCodes } from '../output/exit-codes.js'
 import { printError, printLine } from '../output/output.js'
@@ -121,6 +121,7 @@ async function run(module: string, flags: Flags): Promise<void> {
   const definitions = await definitionsOf(module)
   const path = dataDirectory(flags.path)
   const cluster = await memberClusterOptions(flags, path)
+  const hooks = await exportedHooks(module)
   let failed = (_error: Error) => {}
   const failure = new Promise<Error>(resolve => {
     failed = resolve
@@ -132,6 +133,7 @@ async function run(module: string, flags: Flags): Promise<void> {
       cluster,
       metrics: flags.metrics === true,
       queues: flags.queues,
+      ...hooks,
       onFailed: error => failed(error),
       ...inspectOptions(flags, actors),
     })

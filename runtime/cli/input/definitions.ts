@@ -4,12 +4,14 @@
  * The module resolves 'xstate' and 'perdure' from its own folder. So that it may use another copy of Perdure, definitions
  * are recognized by a symbol and not by their class.
  */
+
 import { existsSync } from 'node:fs'
 import { extname, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { behavior, type Definition } from '../../../actors/model/definition.js'
+import type { Hooks } from '../../engine/shared/hooks.js'
 
 const TYPESCRIPT = ['.ts', '.mts', '.cts', '.tsx']
 const JAVASCRIPT = ['.js', '.mjs', '.cjs']
@@ -35,6 +37,26 @@ export async function definitionsOf(module: string): Promise<readonly Definition
     )
   const older = new Set([...found].flatMap(one => one[behavior].previous))
   return [...found].filter(one => !older.has(one[behavior]))
+}
+
+/**
+ * The hooks that a module exports. `services` may be a function, so that commands that only need the definitions open
+ * no connections.
+ * @throws SetupError `InvalidDefinition` when that function throws.
+ */
+export async function exportedHooks(module: string): Promise<Hooks> {
+  const exported = await load(module)
+  const { services, aroundActivity, onActorError }: typeof exported = {
+    ...(exported.default as object),
+    ...exported,
+  }
+  try {
+    const made: unknown = await (typeof services === 'function' ? services() : services)
+    return { services: made, aroundActivity, onActorError } as Hooks
+  } catch (error) {
+    const message = `services() of ${module} failed: ${toErrorValue(error).message}`
+    throw new SetupError('InvalidDefinition', message, { module }, error)
+  }
 }
 
 async function load(module: string): Promise<Record<string, unknown>> {

@@ -36,7 +36,7 @@ import {
   isDeadLetterCommand,
   redrivenCommand,
 } from './dead-letters.js'
-import { type FailureReport, failuresIn } from './failure-report.js'
+import { deadLetterFailure, type FailureReport, failuresIn } from './failure-report.js'
 import {
   holdIfQuarantined,
   isInRecord,
@@ -450,6 +450,7 @@ export class Batch {
   }
 
   #addDeadLetter(command: Command, error: ErrorValue): void {
+    this.failures.push(deadLetterFailure(command, error))
     this.#letters.dead.push({
       position: this.#deps.position + this.entries.length,
       at: this.#deps.now,

@@ -1,13 +1,21 @@
-/** Log messages for failures in user code, with actor and entry. Each is logged once, when its entry is durable. */
+/** Describes failures for the log and for `onActorError`. Each is reported once, when its commit is durable. */
 
 import { commandAsEvent } from '../../../actors/contract/command-as-event.js'
-import type { Command } from '../../../actors/model/command.js'
+import type { ErrorValue, TracedErrorValue } from '../../../actors/errors/errors.js'
+import type { Address } from '../../../actors/model/address.js'
+import type { Command, ResultCommand } from '../../../actors/model/command.js'
 import { defined } from '../../../actors/util/defined.js'
+import type { ActorErrorReport } from '../shared/hooks.js'
 import type { Application, Applied } from '../step/application.js'
+import type { FailedAttempt } from '../step/draft.js'
+import { policyOf } from '../step/lost-attempts.js'
 
-export interface FailureReport {
-  readonly fields: object
-  readonly message: string
+export interface FailureReport extends Omit<ActorErrorReport, 'actor' | 'error'> {
+  readonly address: Address
+  readonly error: TracedErrorValue
+  /** The log line. Absent for refused commands, which are logged as counts. */
+  readonly message?: string
+  readonly fields?: object
 }
 
 const NONE: readonly never[] = []
@@ -15,8 +23,9 @@ const NONE: readonly never[] = []
 /** Empty unless user code has failed. */
 export function failuresIn(command: Command, application: Application): readonly FailureReport[] {
   if (application.kind === 'startFailed') {
-    const fields = { actor: command.target, event: commandAsEvent(command).type, error: application.error }
-    return [{ fields, message: 'an actor could not be started: its code failed' }]
+    const report = deadLetterFailure(command, application.error)
+    const message = 'an actor could not be started: its code failed'
+    return [{ ...report, message, fields: { event: report.event } }]
   }
   if (application.kind !== 'applied') return NONE
   const { entry, thrown, endedIn } = application
@@ -25,35 +34,51 @@ export function failuresIn(command: Command, application: Application): readonly
   const ofActivity = command.kind === 'result' ? activityFailure(command, application) : undefined
   const error = thrown ?? endedIn
   if (error === undefined) return ofActivity === undefined ? NONE : [ofActivity]
-  const { address: actor, seq } = entry
-  const ofStep = {
-    fields: { actor, entry: seq, event: commandAsEvent(command).type, ...attemptIn(command), error },
-    message:
-      thrown === undefined
-        ? 'an actor ended with an error'
-        : "an actor's code failed: its state is unchanged",
+  const { address, seq } = entry
+  const event = commandAsEvent(command).type
+  const ofStep: FailureReport = {
+    address,
+    seq,
+    event,
+    error,
+    fields: { entry: seq, event, ...attemptIn(command) },
+    ...(thrown === undefined
+      ? { kind: 'actor', message: 'an actor ended with an error' }
+      : { kind: 'deadLetter', message: "an actor's code failed: its state is unchanged" }),
   }
   return ofActivity === undefined ? [ofStep] : [ofActivity, ofStep]
 }
 
-/** A step that failed has no `failedAttempt`: then only the stack shows that the error is an activity's. */
-function activityFailure(
-  command: Extract<Command, { kind: 'result' }>,
-  { entry: { address: actor, seq: entry }, failedAttempt }: Applied,
-): FailureReport | undefined {
-  const { outcome, redriven } = command
-  if (outcome.status !== 'error' || redriven !== undefined) return undefined
-  const { error, stack } = outcome
-  if (failedAttempt === undefined && stack === undefined) return undefined
-  const fields = {
-    actor,
-    entry,
-    ...attemptIn(command),
-    retry: false,
-    ...failedAttempt,
-    error: { ...error, ...defined({ stack }) },
+export function deadLetterFailure(command: Command, error: ErrorValue): FailureReport {
+  return { kind: 'deadLetter', address: command.target, event: commandAsEvent(command).type, error }
+}
+
+export function actionFailure(address: Address, action: string, error: TracedErrorValue): FailureReport {
+  return { kind: 'action', address, action, error, message: 'a custom action failed', fields: { action } }
+}
+
+function activityFailure(command: ResultCommand, applied: Applied): FailureReport | undefined {
+  const { outcome, redriven, token } = command
+  if (outcome.status !== 'error' || outcome.ends !== undefined || redriven !== undefined) return undefined
+  const failed = applied.failedAttempt ?? parkedAttempt(command, applied)
+  if (failed === undefined) return undefined
+  const { address, seq } = applied.entry
+  return {
+    kind: failed.retry ? 'attempt' : 'activity',
+    address,
+    seq,
+    activity: failed.activity,
+    attempt: token.attempt,
+    error: { ...outcome.error, ...defined({ stack: outcome.stack }) },
+    message: 'an activity failed',
+    fields: { entry: seq, ...attemptIn(command), ...failed },
   }
-  return { fields, message: 'an activity failed' }
+}
+
+/** If the actor's code threw on the activity's error, the invocation is still in the record. */
+function parkedAttempt({ token }: ResultCommand, { instance, thrown }: Applied): FailedAttempt | undefined {
+  const invocation = thrown && instance.record.invocations.find(one => one.epoch === token.epoch)
+  return invocation && policyOf(instance, invocation) && { activity: invocation.src, retry: false }
 }
 
 function attemptIn(command: Command): { readonly invocation?: string; readonly attempt?: number } {

@@ -40,7 +40,7 @@ import { Attempt, type AttemptDeps } from './attempt.js'
 import { type SlotPool, SlotPools } from './slot-pools.js'
 import { Suspects } from './suspects.js'
 
-export interface RunnerDeps {
+export interface RunnerDeps extends Pick<AttemptDeps, 'logger' | 'hooks'> {
   readonly clock: Clock
   readonly limits: Limits
   /** Puts a command into the inbox. Space for it was reserved when the attempt began. */
@@ -65,7 +65,6 @@ export interface RunnerDeps {
   began?(request: AttemptRequest): void
   /** Decides which shard of the process may begin suspected attempts. */
   readonly suspectsLock: PoisonLock
-  warn(fields: object, message: string): void
   readonly queues: Pick<Queues, 'note' | 'activate' | 'isElsewhere'>
   readonly observer?: Observer
 }
@@ -99,11 +98,13 @@ export class ActivityRunner {
       submit: command => deps.submit(command),
       isPending: token => this.#findCurrent(token) !== undefined,
       isQueued: token => this.#pools.of(token.actor).isQueued(token),
-      warn: (fields, message) => deps.warn(fields, message),
+      warn: (fields, message) => deps.logger.warn(fields, message),
     })
     this.#attemptDeps = {
       clock: deps.clock,
       limits: deps.limits,
+      logger: deps.logger,
+      hooks: deps.hooks,
       emit: (attempt, event) => deps.live(attempt.request.token.actor, event),
       storedState: address => deps.read(address)?.record.state,
       ended: (attempt, outcome) => this.#ended(attempt, outcome),

@@ -8,11 +8,15 @@ import { copyKnown, takePayload, toErrorValue } from '../../../actors/codec/code
 import { stackOf } from '../../../actors/codec/error-value.js'
 import { type ErrorValue, TooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import type { Address } from '../../../actors/model/address.js'
+import { type Address, identityOf, isBuiltIn } from '../../../actors/model/address.js'
 import { attemptToken } from '../../../actors/model/attempt-token.js'
 import type { ActorEvent, Outcome } from '../../../actors/model/command.js'
-import type { ActivityCall } from '../../../actors/model/logic.js'
+import type { ActivityCall, Services } from '../../../actors/model/logic.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { childLogger, type Logger } from '../../../actors/util/logger.js'
+import { NO_SERVICES } from '../../../machines/index.js'
+import type { HostLogger } from '../../util/default-logger.js'
+import type { ActivityHooks, ActivityInterceptor } from '../shared/hooks.js'
 import type { AttemptObserver } from '../shared/observer.js'
 import { type AttemptRequest, idempotencyKeyOf } from '../step/attempt-commands.js'
 import { OUTCOME_UNKNOWN } from '../step/lost-attempts.js'
@@ -22,6 +26,8 @@ import { failureOf, isAbortError } from './thrown-failure.js'
 export interface AttemptDeps {
   readonly clock: Clock
   readonly limits: Limits
+  readonly logger: HostLogger
+  readonly hooks?: ActivityHooks | undefined
   /** Sends an event to the current subscribers of the actor. */
   emit(attempt: Attempt, event: ActorEvent): void
   /** Without an outcome, the process stopped during the attempt, and the same attempt must be repeated. */
@@ -120,9 +126,35 @@ export class Attempt {
   }
 
   #run(): Promise<unknown> {
-    const { source } = this.request
-    const call = new Call(this)
-    return this.observer === undefined ? source.run(call) : this.observer.within(() => source.run(call))
+    const { source, token } = this.request
+    const { services = NO_SERVICES, aroundActivity } = this.#deps.hooks ?? {}
+    const call = new Call(this, services)
+    const run =
+      aroundActivity === undefined || isBuiltIn(token.actor)
+        ? () => source.run(call)
+        : () => this.#intercepted(call, aroundActivity)
+    return this.observer === undefined ? run() : this.observer.within(run)
+  }
+
+  async #intercepted(call: Call, interceptor: ActivityInterceptor): Promise<unknown> {
+    let last: Promise<unknown> | undefined
+    const run = async (changes: object | undefined) => {
+      // The attempt may have timed out or been cancelled while the interceptor waited.
+      if (this.#ended) throw this.#aborted ?? new Error('the attempt has ended')
+      return this.request.source.run(Object.assign(call, changes))
+    }
+    const returned = await interceptor(call, changes => {
+      last = run(changes)
+      // The interceptor need not await it.
+      last.catch(nothing)
+      return last
+    })
+    return returned === undefined ? last : returned
+  }
+
+  createLogger(): Logger {
+    const { token, src } = this.request
+    return childLogger(this.#deps.logger, { actor: token.actor, activity: src, attempt: token.attempt })
   }
 
   emit(event: ActorEvent): void {
@@ -237,6 +269,10 @@ export class Attempt {
 class Call implements ActivityCall {
   /** A copy: the function may change it, which must affect neither the record nor the next attempt. */
   readonly input: unknown
+  readonly actor: ActivityCall['actor']
+  readonly activity: string
+  declare readonly log: Logger
+  readonly services: Services
   declare readonly signal: AbortSignal
   readonly attempt: number
   readonly idempotencyKey: string
@@ -244,10 +280,15 @@ class Call implements ActivityCall {
   readonly lastHeartbeat?: unknown
   readonly emit: ActivityCall['emit']
   readonly #of: Attempt
+  #log: Logger | undefined
 
-  constructor(of: Attempt) {
-    const { token, task } = of.request
+  constructor(of: Attempt, services: Services) {
+    const { token, task, src } = of.request
     this.input = copyKnown(task.input)
+    this.actor = identityOf(token.actor)
+    this.activity = src
+    Object.defineProperty(this, 'log', Call.#logProperty)
+    this.services = services
     Object.defineProperty(this, 'signal', Call.#signalProperty)
     this.attempt = token.attempt
     this.idempotencyKey = of.idempotencyKey
@@ -274,6 +315,17 @@ class Call implements ActivityCall {
   static readonly #signalProperty = {
     get(this: Call): AbortSignal {
       return this.#of.signal
+    },
+    enumerable: true,
+  }
+
+  static readonly #logProperty = {
+    get(this: Call): Logger {
+      this.#log ??= this.#of.createLogger()
+      return this.#log
+    },
+    set(this: Call, log: Logger) {
+      this.#log = log
     },
     enumerable: true,
   }

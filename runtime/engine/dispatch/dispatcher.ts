@@ -6,18 +6,21 @@
 
 import { types } from 'node:util'
 import { toErrorValue, toTracedError } from '../../../actors/codec/codec.js'
+import { errorOf } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
-import type { Address } from '../../../actors/model/address.js'
+import { type Address, identityOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { ListenerList } from '../../../actors/util/listener-list.js'
 import type { Batch, DueReply } from '../commit/batch.js'
+import { actionFailure, type FailureReport } from '../commit/failure-report.js'
 import type { CommandSources } from '../inbox/command-sources.js'
 import type { LostAttempts } from '../recovery/lost-attempts.js'
 import { PendingWorkScan } from '../recovery/pending-work-scan.js'
 import type { FollowedStep, Followers } from '../shared/followers.js'
+import type { Hooks } from '../shared/hooks.js'
 import { PoisonLock } from '../shared/poison-lock.js'
 import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { snapshotOf } from '../step/actor-instance.js'
@@ -37,6 +40,7 @@ export interface DispatcherDeps {
   readonly limits: Limits
   readonly followers: Followers
   readonly runner: ActivityRunner
+  readonly onActorError: Hooks['onActorError']
   warn(fields: object, message: string): void
 }
 
@@ -54,7 +58,7 @@ export class Dispatcher {
     for (const due of batch.replies) this.#reply(due)
     followers.notifySteps(batch.entries, batch.stepped)
     followers.notifyPublished(batch.published)
-    for (const { fields, message } of batch.failures) this.#deps.warn(fields, message)
+    for (const failure of batch.failures) this.#report(failure)
     for (const act of batch.acts) this.#act(act)
     for (const instance of batch.instances.values()) runner.reconcile(instance, now)
   }
@@ -94,16 +98,28 @@ export class Dispatcher {
     }
   }
 
-  /** Runs a custom action. Best effort: an error is logged and has no other effect. */
+  /** Runs a custom action. Best effort: an error is reported and has no other effect. */
   #act({ address, name, run }: Act): void {
-    const failed = (error: unknown) =>
-      this.#deps.warn({ actor: address, action: name, error: toTracedError(error) }, 'a custom action failed')
-    try {
-      const result: unknown = run()
-      if (types.isPromise(result)) result.catch(failed)
-    } catch (error) {
-      failed(error)
-    }
+    callSafely(run, thrown => this.#report(actionFailure(address, name, toTracedError(thrown))))
+  }
+
+  #report({ message, fields, address, error, ...about }: FailureReport): void {
+    const { warn, onActorError } = this.#deps
+    if (message !== undefined) warn({ actor: address, ...fields, error }, message)
+    if (onActorError === undefined) return
+    callSafely(
+      () => onActorError({ ...about, actor: identityOf(address), error: errorOf(error) }),
+      thrown => warn({ actor: address, error: toTracedError(thrown) }, 'onActorError threw'),
+    )
+  }
+}
+
+function callSafely(run: () => unknown, onError: (thrown: unknown) => void): void {
+  try {
+    const result = run()
+    if (types.isPromise(result)) result.catch(onError)
+  } catch (thrown) {
+    onError(thrown)
   }
 }
 
@@ -205,6 +221,7 @@ export function createDispatch(
     onGone,
     onAttempt,
     observer,
+    hooks,
     suspectsLock = new PoisonLock(),
   } = options
   const submit = (command: Command) => host.submit(command)
@@ -224,11 +241,21 @@ export function createDispatch(
     isGone: at => isGone?.(at) !== false,
     lose: onGone ?? submit,
     suspectsLock,
-    warn,
+    logger,
+    hooks,
     began: onAttempt,
     observer,
   })
-  const dispatcher = new Dispatcher({ journal, bindings, clock, limits, followers, runner, warn })
+  const dispatcher = new Dispatcher({
+    journal,
+    bindings,
+    clock,
+    limits,
+    followers,
+    runner,
+    warn,
+    onActorError: hooks?.onActorError,
+  })
   const workScan = new PendingWorkScan(lostAttempts, {
     journal,
     bindings,

@@ -13,6 +13,7 @@ import type { AttemptRequest } from '../step/attempt-commands.js'
 import type { Bindings } from '../step/bindings.js'
 import type { CommitScheduler } from './commit-scheduler.js'
 import type { Followers } from './followers.js'
+import type { Hooks } from './hooks.js'
 import type { Observer } from './observer.js'
 import type { PoisonLock } from './poison-lock.js'
 import type { QueueHost, QueueNetwork, Queues } from './queues.js'
@@ -30,6 +31,7 @@ export interface ShardHostOptions {
   /** The newest format that all readers of its commits support. Default: the current one. */
   readonly format?: () => number
   readonly logger: HostLogger
+  readonly hooks?: Hooks | undefined
   readonly followers: Followers
   /** `event`: commands carry their own time, and the caller decides when timers are due. */
   readonly time?: 'wall' | 'event'

@@ -109,6 +109,7 @@ type HostParts = Pick<
   | 'observer'
   | 'verify'
   | 'hosts'
+  | 'hooks'
   | 'queues'
   | 'queueNetwork'
 >
@@ -352,6 +353,7 @@ export class MemberShard {
       onAttempt,
       observer,
       verify,
+      hooks: this.#deps.hooks,
       queues: this.#deps.queues,
       queueNetwork: this.#deps.queueNetwork,
       hosts: () => this.#deps.hosts?.() ?? 1,

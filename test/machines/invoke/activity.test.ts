@@ -1,4 +1,5 @@
 /** activity, asks, each and ref: what they declare to the runtime, and how they run without a runtime. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createActor, fromPromise, fromTransition, setup, toPromise } from 'xstate'
@@ -6,6 +7,7 @@ import { SetupError } from '../../../actors/errors/errors.js'
 import { limits } from '../../../actors/limits/limits.js'
 import type { ActivityCall, ActivitySource, Source } from '../../../actors/model/logic.js'
 import { Reference } from '../../../actors/model/reference.js'
+import { childLogger } from '../../../actors/util/logger.js'
 import {
   type ActivityOptions,
   activity,
@@ -34,6 +36,10 @@ function call(input: unknown): ActivityCall & { heard: unknown[] } {
   const signal = new AbortController().signal
   return {
     input,
+    actor: { type: 'order', key: 'o-1', id: 'order/o-1' },
+    activity: 'charge',
+    log: childLogger({}, {}),
+    services: {},
     signal,
     attempt: 3,
     idempotencyKey: 'key',

@@ -15,6 +15,7 @@ import { integer } from '../../../../machines/invoke/activity-policy.js'
 import { sourceTag } from '../../../../machines/invoke/source-tag.js'
 import { CONNECTION_NAMES } from '../../../client/connection-options.js'
 import { Reconnecting } from '../../../client/remote/reconnecting.js'
+import { type ActivityHooks, hooksOf } from '../../../engine/shared/hooks.js'
 import { checkServedNames } from '../../../engine/step/activity-names.js'
 import { taskSource } from '../../../engine/step/apply-effects.js'
 import { mintCommandId } from '../../../util/command-id.js'
@@ -23,7 +24,9 @@ import { SystemClock } from '../../../util/system-clock.js'
 import { QueueWorker, type WorkerApi } from './queue-worker.js'
 import type { WorkerUrl } from './url-api.js'
 
-export type WorkerOptions = ({ readonly path: string } | ClusterOptions | WorkerUrl) & {
+export type WorkerOptions = ({ readonly path: string } | ClusterOptions | WorkerUrl) & WorkerSettings
+
+interface WorkerSettings extends ActivityHooks {
   readonly queue: string
   /** The activities to run, under the names that they have in the actors' definitions. */
   readonly activities: Readonly<Record<string, AnyActorLogic>>
@@ -40,20 +43,26 @@ export type WorkerOptions = ({ readonly path: string } | ClusterOptions | Worker
   readonly logger?: HostLogger
 }
 
-const WORKER_OPTIONS = new OptionNames<WorkerOptions>('createWorker', {
-  queue: true,
-  activities: true,
-  path: true,
-  url: true,
-  headers: true,
-  ...CONNECTION_NAMES,
-  concurrency: true,
-  perSecond: true,
-  leaseMs: true,
-  graceMs: true,
-  limits: true,
-  logger: true,
-})
+const WORKER_OPTIONS = new OptionNames<WorkerOptions>(
+  'createWorker',
+  {
+    queue: true,
+    activities: true,
+    path: true,
+    url: true,
+    headers: true,
+    ...CONNECTION_NAMES,
+    concurrency: true,
+    perSecond: true,
+    leaseMs: true,
+    graceMs: true,
+    limits: true,
+    logger: true,
+    services: true,
+    aroundActivity: true,
+  },
+  { ignored: { onActorError: 'give it to createRuntime, which reports the failures of workers too' } },
+)
 
 export interface Worker extends AsyncDisposable {
   /** Takes no more work, lets running attempts end, and returns the others to the queue without counting them. */
@@ -70,6 +79,7 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
   if (typeof queue !== 'string' || queue === '') refuseOption('queue', 'a name', queue)
   assertThrottle(options)
   const activities = sourcesOf(options)
+  const hooks = hooksOf(options)
   const leaseMs = integer('leaseMs', options.leaseMs, 15_000, 1)
   const graceMs = integer('graceMs', options.graceMs, 5_000, 0)
   const clock = new SystemClock()
@@ -80,6 +90,7 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
     clock,
     limits,
     logger,
+    hooks,
     queue,
     activities,
     concurrency,

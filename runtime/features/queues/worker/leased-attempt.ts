@@ -15,6 +15,7 @@ import type { ActivitySource } from '../../../../actors/model/logic.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { admitPayload } from '../../../client/handle/admission.js'
 import { Attempt } from '../../../engine/dispatch/attempt.js'
+import type { ActivityHooks } from '../../../engine/shared/hooks.js'
 import type { AttemptRequest } from '../../../engine/step/attempt-commands.js'
 import type { HostLogger } from '../../../util/default-logger.js'
 
@@ -24,6 +25,7 @@ export interface LeaseDeps {
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
+  readonly hooks?: ActivityHooks
   readonly reporter: Reporter
   /** Called once, when there is nothing more to report. */
   closed(attempt: LeasedAttempt): void
@@ -47,6 +49,8 @@ export class LeasedAttempt {
       {
         clock: deps.clock,
         limits: deps.limits,
+        logger: deps.logger,
+        hooks: deps.hooks,
         emit: (_, event) => this.#emit(event),
         beat: (_, details) => this.#report({ type: 'beat', details }),
         ended: (_, outcome) => this.#ended(outcome),

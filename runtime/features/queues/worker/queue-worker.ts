@@ -7,21 +7,15 @@
 import { toErrorValue } from '../../../../actors/codec/codec.js'
 import type { Api } from '../../../../actors/contract/contract.js'
 import type { LeasedTask } from '../../../../actors/contract/queues.js'
-import type { Limits } from '../../../../actors/limits/limits.js'
 import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limits/limits.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
-import type { Clock } from '../../../../actors/ports/clock.js'
-import type { HostLogger } from '../../../util/default-logger.js'
 import { within } from '../../../util/within.js'
 import { type LeaseDeps, LeasedAttempt, Reporter } from './leased-attempt.js'
 
 export type WorkerApi = Pick<Api, 'poll' | 'report'>
 
-export interface QueueWorkerOptions {
+export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'closed'> {
   readonly api: WorkerApi
-  readonly clock: Clock
-  readonly limits: Limits
-  readonly logger: HostLogger
   readonly queue: string
   readonly activities: ReadonlyMap<string, ActivitySource>
   readonly concurrency: number
