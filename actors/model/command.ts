@@ -36,8 +36,13 @@ interface Envelope {
   readonly onlyIf?: ListFilter
 }
 
+interface ParsedEnvelope extends Envelope {
+  /** Only in entries, if a schema has changed the input or event: the hash of the command as it was sent. */
+  readonly sentHash?: string
+}
+
 /** Starts an actor from outside. If the actor exists, nothing changes, unless it has ended and its definition has `reopen`. */
-export interface StartCommand extends Envelope {
+export interface StartCommand extends ParsedEnvelope {
   readonly kind: 'start'
   readonly input: unknown
   /** Only in entries: the version that the actor was started on, so that a replay uses the same. */
@@ -47,7 +52,7 @@ export interface StartCommand extends Envelope {
 }
 
 /** An event for the actor. */
-export interface MessageCommand extends Envelope {
+export interface MessageCommand extends ParsedEnvelope {
   readonly kind: 'message'
   readonly event: ActorEvent
   /** Input to start the actor with, if it does not exist. */

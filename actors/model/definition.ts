@@ -3,8 +3,9 @@
  * `workflow`.
  */
 
+import type { WarningLogger } from '../options/option-names.js'
 import type { ActorEvent } from './command.js'
-import type { ActorLogic, ActorSnapshot, Effect, StepContext } from './logic.js'
+import type { ActorLogic, ActorSnapshot, Effect, Parser, StepContext } from './logic.js'
 import type { ActorRecord } from './record.js'
 import type { StartInput } from './revision.js'
 
@@ -41,6 +42,7 @@ export interface Behavior {
   readonly unhandled: 'ignore' | 'refuse'
   /** The event that requests cancellation. If absent, the logic's own `cancel` is used. */
   readonly cancelEvent?: ActorEvent
+  readonly parser?: Parser | undefined
   readonly snapshotEvery: number
   /** How long an actor is kept after it has ended; undefined: forever. */
   readonly retainMs?: number
@@ -49,8 +51,8 @@ export interface Behavior {
   /** Whether it declares an input: by a schema, or by a parameter of its `run` or its `context`. */
   readonly readsInput?: boolean
   /** Validators return a problem, or undefined. They run before a command is accepted, not in a step. */
-  checkInput(input: unknown): Promise<string | undefined> | string | undefined
-  checkEvent(event: ActorEvent): Promise<string | undefined> | string | undefined
+  checkInput(input: unknown, logger?: WarningLogger): Promise<string | undefined> | string | undefined
+  checkEvent(event: ActorEvent, logger?: WarningLogger): Promise<string | undefined> | string | undefined
 }
 
 /** How actors of older versions continue on this one. Both functions are pure, and throw to refuse the upgrade. */

@@ -131,6 +131,24 @@ export interface ChildSource {
   readonly logic: ActorLogic
   /** That of the child's definition. */
   readonly cancelEvent?: ActorEvent | undefined
+  readonly parser?: Parser | undefined
+}
+
+/** What a schema returns for a value, or why it refuses the value. */
+export interface Parsed {
+  readonly value?: unknown
+  readonly problem?: string
+}
+
+/** The `input` and `events` schemas of a definition. A value without a schema is returned as it is. */
+export interface Parser {
+  /** For a step. */
+  input(input: unknown): Parsed
+  event(event: ActorEvent): Parsed
+  /** Before a command is accepted. They return the problem, and may be asynchronous. */
+  checkInput(input: unknown): Promise<string | undefined> | string | undefined
+  checkEvent(event: ActorEvent): Promise<string | undefined> | string | undefined
+  readonly isOfMachine?: boolean
 }
 
 /** Whether a child that is stopped may run code before it ends. */

@@ -36,6 +36,7 @@ export const commandFields = {
     'unheard',
     'link',
     'onlyIf',
+    'sentHash',
   ),
   message: fields<Extract<Command, { kind: 'message' }>>()(
     ...head,
@@ -49,6 +50,7 @@ export const commandFields = {
     'instance',
     'place',
     'onlyIf',
+    'sentHash',
   ),
   result: fields<Extract<Command, { kind: 'result' }>>()(
     ...head,

@@ -20,11 +20,14 @@ export interface ActorDefinition<
   Logic extends AnyActorLogic,
   Named = Record<never, never>,
   Found = Record<never, never>,
+  ParsedInput = unknown,
 > extends Definition,
     Searchable<Found> {
   /** The machine as given; for a store, equivalent XState logic that runs under `createActor`. */
   readonly machine: Logic
   readonly selectors: Named
+  /** Only a type: what the `input` schema returns. */
+  readonly '~parsed'?: { readonly input: ParsedInput }
 }
 
 /** A definition of any type. */

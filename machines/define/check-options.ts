@@ -9,6 +9,7 @@ import { behavior, type Definition } from '../../actors/model/definition.js'
 import { A_DURATION, toMs } from '../../actors/options/duration.js'
 import { suggestion } from '../../actors/options/option-names.js'
 import { here } from '../../actors/util/here.js'
+import { isReservedType } from '../common/reserved-events.js'
 import { isMachine } from '../invoke/logic-kind.js'
 import { Problems } from './problems.js'
 
@@ -23,6 +24,9 @@ interface Options {
   readonly selectors?: unknown
   readonly attributes?: unknown
   readonly schemas?: unknown
+  readonly input?: unknown
+  readonly events?: unknown
+  readonly replies?: unknown
   readonly unhandled?: unknown
   readonly cancelEvent?: unknown
   readonly snapshotEvery?: unknown
@@ -57,6 +61,9 @@ export function checkOptions(type: string, options: Options, kind?: 'workflow'):
   if (options.attributes !== undefined && typeof options.attributes !== 'function')
     problems.add('attributes', `expected a function of the state, found ${formatted(options.attributes)}`)
   checkSchemas(options.schemas, problems)
+  checkSchema('input', options.input, problems)
+  checkSchemasByType('events', options.events, problems)
+  checkSchemasByType('replies', options.replies, problems)
   const { cancelEvent } = options
   if (cancelEvent !== undefined && typeof (cancelEvent as { type?: unknown } | null)?.type !== 'string')
     problems.add('cancelEvent', `expected an event with a type, found ${formatted(cancelEvent)}`)
@@ -138,9 +145,29 @@ function checkSchemas(schemas: unknown, problems: Problems): void {
   if (schemas === undefined) return
   const { input, events } = schemas as { input?: unknown; events?: object }
   const all = [['input', input] as const, ...Object.entries(events ?? {})]
-  for (const [name, schema] of all)
-    if (schema !== undefined && typeof (schema as { '~standard'?: unknown })['~standard'] !== 'object')
-      problems.add(`schemas '${name}'`, `expected a Standard Schema, found ${formatted(schema)}`)
+  for (const [name, schema] of all) checkSchema(`schemas '${name}'`, schema, problems)
+}
+
+function checkSchemasByType(name: string, found: unknown, problems: Problems): void {
+  if (found === undefined) return
+  if (typeof found !== 'object' || found === null || Array.isArray(found) || isSchema(found))
+    return problems.add(
+      name,
+      'expected an object with a schema for each event type, such as { ADD: z.object({ … }) }',
+    )
+  for (const [type, schema] of Object.entries(found)) {
+    if (isReservedType(type)) problems.add(`${name}.${type}`, 'the type is reserved: it cannot be sent')
+    checkSchema(`${name}.${type}`, schema ?? null, problems)
+  }
+}
+
+function checkSchema(name: string, found: unknown, problems: Problems): void {
+  if (found !== undefined && !isSchema(found))
+    problems.add(name, `expected a Standard Schema, found ${formatted(found)}`)
+}
+
+function isSchema(value: unknown): boolean {
+  return typeof (value as { '~standard'?: unknown } | null)?.['~standard'] === 'object'
 }
 
 function checkNumber(name: string, found: unknown, min: number, problems: Problems): void {

@@ -3,7 +3,6 @@
  * schemas, and computes the fingerprint of the definition's structure.
  */
 
-import { types } from 'node:util'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type {
   AnyStore,
@@ -22,7 +21,7 @@ import type {
   SnapshotFrom,
 } from 'xstate'
 import * as codec from '../../actors/codec/codec.js'
-import { normalize, toErrorValue } from '../../actors/codec/codec.js'
+import { normalize } from '../../actors/codec/codec.js'
 import { digest } from '../../actors/codec/digest.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { DeclaredAttributes } from '../../actors/model/attributes.js'
@@ -31,13 +30,24 @@ import { type AttributeFunction, type Behavior, behavior } from '../../actors/mo
 import type { ActorLogic } from '../../actors/model/logic.js'
 import { type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { type Names, OptionNames } from '../../actors/options/option-names.js'
+import { nearMiss } from '../../actors/util/similar-names.js'
 import type { ActorDefinition, AnyDefinition, Selectors } from '../common/definition-types.js'
 import { isReservedType } from '../common/reserved-events.js'
+import type {
+  AnySchema,
+  AnySchemas,
+  MachineForSenders,
+  SchemasFor,
+  SchemaType,
+  SentInput,
+} from '../common/schema-types.js'
+import { checksOf, parserOf, type Schemas } from '../common/schemas.js'
 import { isMachine } from '../invoke/logic-kind.js'
-import { sourceStructure } from '../invoke/source-tag.js'
+import { sourceStructure, tagged } from '../invoke/source-tag.js'
 import { chosenLogic, referenceLogic } from '../statechart/machine-logic.js'
 import {
   type EmittedBy,
+  type SentPayloads,
   type StoreActorLogic,
   type StoreConfig,
   storeActorLogic,
@@ -63,7 +73,7 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
   readonly reopen?: 'ended' | 'failed'
   /** Makes the input for an actor that gets an event before it is started. Without it, such an event is refused with `NotFound`. */
   readonly create?: (key: string) => Input
-  /** Standard Schemas (zod, valibot, arktype) that an input, or an event of a type, must match before it is stored. */
+  /** Standard Schemas that only check an input, or an event of a type: the actor gets the value as it was sent. See `input` and `events`. */
   readonly schemas?: {
     readonly input?: StandardSchemaV1<Input>
     readonly events?: { readonly [Type in Event['type']]?: StandardSchemaV1 }
@@ -89,8 +99,26 @@ export interface DefinitionOptions<Input, Event extends EventObject, Previous ex
   readonly keep?: { readonly entries?: number; readonly ms?: Duration }
 }
 
-export const DEFINITION_NAMES: Names<DefinitionOptions<never, EventObject>> = {
+/** Standard Schemas (zod, valibot, arktype) that give a definition its types. Senders pass a schema's input type, and the actor gets what it returns. */
+export interface SchemaOptions<InputSchema, EventSchemas> {
+  /** Parses the input. A start whose input does not match is refused with `InvalidEvent`. */
+  readonly input?: InputSchema
+  /** For each event type, a schema that parses its fields besides `type`. */
+  readonly events?: EventSchemas
+}
+
+/** Other libraries' names for `input` and `events`, which definitions have always accepted with a warning. */
+export const IGNORED_NAMES = Object.fromEntries(
+  ['args', 'data', 'payload', 'params', 'types', 'eventTypes', 'topics', 'filter'].map(name => [
+    name,
+    "give schemas as 'input' and 'events'",
+  ]),
+)
+
+export const DEFINITION_NAMES: Names<DefinitionOptions<never, EventObject> & SchemaOptions<never, never>> = {
   type: true,
+  input: true,
+  events: true,
   version: true,
   previous: true,
   reopen: true,
@@ -115,7 +143,17 @@ export interface MachineDefinition<
   Found = None,
   Previous extends Versions = Versions,
   Value = string,
-> extends DefinitionOptions<InputFrom<Machine>, EventFromLogic<Machine>, Previous> {
+  InputSchema = undefined,
+  EventSchemas = undefined,
+> extends DefinitionOptions<
+      SentInput<NoInfer<InputSchema>, InputFrom<Machine>>,
+      EventFromLogic<Machine>,
+      Previous
+    >,
+    SchemaOptions<
+      InputSchema & StandardSchemaV1<unknown, InputFrom<Machine>>,
+      EventSchemas & NoInfer<SchemasFor<EventSchemas, EventFromLogic<Machine>>>
+    > {
   readonly machine: Machine
   /** The state in which `upgrade` lets an actor of an older version continue. Without `value` it keeps its own. */
   readonly migrate?: (old: OldSnapshot<Previous>) => {
@@ -138,7 +176,10 @@ export interface StoreDefinition<
   Named,
   Found = None,
   Previous extends Versions = Versions,
-> extends DefinitionOptions<Input, ExtractEvents<Events>, Previous> {
+  InputSchema = undefined,
+  EventSchemas = undefined,
+> extends DefinitionOptions<SentInput<NoInfer<InputSchema>, Input>, ExtractEvents<Events>, Previous>,
+    SchemaOptions<InputSchema, EventSchemas> {
   readonly type: string
   /** The context with which `upgrade` lets an actor of an older version continue. */
   readonly migrate?: (old: OldSnapshot<Previous>) => { readonly context: NoInfer<Context> }
@@ -166,7 +207,7 @@ const ACTOR_OPTIONS = new OptionNames<
     executor: true,
   },
   {
-    ignored: { actors: "give them to the machine's setup()" },
+    ignored: { ...IGNORED_NAMES, actors: "give them to the machine's setup()" },
   },
 )
 
@@ -194,9 +235,16 @@ export function defineActor<
   Found extends DeclaredAttributes = None,
   const Previous extends Versions = Versions,
   const Value extends string | object = string,
+  InputSchema extends AnySchema | undefined = undefined,
+  EventSchemas extends AnySchemas | undefined = undefined,
 >(
-  definition: MachineDefinition<Machine, Named, Found, Previous, Value>,
-): ActorDefinition<Machine, Named, Found>
+  definition: MachineDefinition<Machine, Named, Found, Previous, Value, InputSchema, EventSchemas>,
+): ActorDefinition<
+  MachineForSenders<Machine, InputSchema, EventSchemas>,
+  Named,
+  Found,
+  SchemaType<InputSchema, 'output', unknown>
+>
 export function defineActor<
   Context extends StoreContext,
   const Events extends EventPayloadMap,
@@ -205,11 +253,40 @@ export function defineActor<
   const Named extends Selectors<StoreActorLogic<Context, Events, EmittedBy<EmittedSchemas>, Input>> = None,
   Found extends DeclaredAttributes = None,
   const Previous extends Versions = Versions,
+  InputSchema extends AnySchema | undefined = undefined,
+  EventSchemas extends AnySchemas | undefined = undefined,
 >(
-  definition: StoreDefinition<Context, Events, EmittedBy<EmittedSchemas>, Input, Named, Found, Previous> & {
-    readonly store: StoreConfig<Context, Events, EmittedSchemas, Input>
+  definition: StoreDefinition<
+    Context,
+    Events,
+    EmittedBy<EmittedSchemas>,
+    Input,
+    Named,
+    Found,
+    Previous,
+    InputSchema,
+    EventSchemas
+  > & {
+    readonly store: StoreConfig<
+      Context,
+      Events,
+      EmittedSchemas,
+      Input,
+      NoInfer<InputSchema>,
+      NoInfer<EventSchemas>
+    >
   },
-): ActorDefinition<StoreActorLogic<Context, Events, EmittedBy<EmittedSchemas>, Input>, Named, Found>
+): ActorDefinition<
+  StoreActorLogic<
+    Context,
+    SentPayloads<Events, EventSchemas>,
+    EmittedBy<EmittedSchemas>,
+    SentInput<InputSchema, Input>
+  >,
+  Named,
+  Found,
+  SchemaType<InputSchema, 'output', unknown>
+>
 export function defineActor<
   Context extends StoreContext,
   Events extends EventPayloadMap,
@@ -217,45 +294,83 @@ export function defineActor<
   const Named extends Selectors<StoreActorLogic<Context, Events, Emitted, undefined>> = None,
   Found extends DeclaredAttributes = None,
   const Previous extends Versions = Versions,
+  EventSchemas extends AnySchemas | undefined = undefined,
 >(
-  definition: StoreDefinition<Context, Events, Emitted, undefined, Named, Found, Previous> & {
+  definition: StoreDefinition<
+    Context,
+    Events,
+    Emitted,
+    undefined,
+    Named,
+    Found,
+    Previous,
+    undefined,
+    EventSchemas & NoInfer<SchemasFor<EventSchemas, ExtractEvents<Events>>>
+  > & {
     readonly store: Store<Context, Events, Emitted>
   },
-): ActorDefinition<StoreActorLogic<Context, Events, Emitted, undefined>, Named, Found>
+): ActorDefinition<
+  StoreActorLogic<Context, SentPayloads<Events, EventSchemas>, Emitted, undefined>,
+  Named,
+  Found
+>
 export function defineActor(given: object): unknown {
   ACTOR_OPTIONS.assertForSetup(given)
   const definition = given as UncheckedOptions
   const { machine, store } = definition
   const type = definition.type ?? machine?.config?.id ?? ''
   checkOptions(type, definition)
-  if (machine !== undefined) {
-    checkMachine(machine)
-    return createDefinition(
-      'machine',
-      type,
-      definition,
-      machine,
-      { ...executed(machine, definition.executor), readsInput: takesArgument(machine.config.context) },
-      machine,
-    )
-  }
+  if (machine !== undefined) return machineDefinition(type, definition, machine)
   if (isStoreConfig(store)) STORE_OPTIONS.assertForSetup(store)
   checkStore(type, store)
   const logic = storeLogic(store as AnyStore | StoreShape) as ActorLogic
   const structure = storeStructure(store)
   const storeEvents = Array.isArray(structure.on) ? structure.on : Object.keys(structure.on)
+  checkSchemaTypes(type, definition, storeEvents)
+  const parser = parserOf(definition)
   return createDefinition(
     'store',
     type,
     definition,
-    storeActorLogic(logic),
-    { logic, storeEvents, readsInput: takesArgument(structure.context) },
+    storeActorLogic(logic, parser),
+    { logic, parser, storeEvents, readsInput: takesArgument(structure.context) },
     structure,
   )
 }
 
+function machineDefinition(
+  type: string,
+  definition: UncheckedOptions,
+  machine: AnyStateMachine,
+): AnyDefinition {
+  checkMachine(machine)
+  checkSchemaTypes(type, definition, machine.events)
+  const parts = {
+    ...executed(machine, definition.executor),
+    readsInput: takesArgument(machine.config.context),
+  }
+  const schemas = parserOf(definition)
+  if (schemas === undefined) return createDefinition('machine', type, definition, machine, parts, machine)
+  const parser = { ...schemas, isOfMachine: true }
+  // The definition's `machine` has the senders' types, so it must bring the schemas along when it is invoked.
+  const parsing = tagged(Object.create(machine), { kind: 'child', logic: parts.logic, parser }, machine)
+  return createDefinition('machine', type, definition, parsing, { ...parts, parser }, machine)
+}
+
+/** A schema under a misspelled event type would leave the events of the real type unparsed. */
+function checkSchemaTypes(type: string, { events = {} }: Schemas, handled: readonly string[]): void {
+  const problems = new Problems(`definition '${type}'`)
+  const withoutSchema = handled.filter(name => !Object.hasOwn(events, name))
+  for (const name of Object.keys(events)) {
+    const meant = handled.includes(name) ? undefined : nearMiss(name, withoutSchema)
+    if (meant !== undefined)
+      problems.add(`events.${name}`, `no transition has this event type; did you mean '${meant}'?`)
+  }
+  problems.assertNone()
+}
+
 /** The logic of a machine and its executor, or the logic of a store and its event types. */
-type Executed = Pick<Behavior, 'logic' | 'executor' | 'storeEvents' | 'readsInput'> &
+type Executed = Pick<Behavior, 'logic' | 'executor' | 'storeEvents' | 'readsInput' | 'parser'> &
   Partial<Pick<Behavior, 'migration'>>
 
 function takesArgument(context: unknown): boolean {
@@ -269,7 +384,7 @@ function executed(machine: AnyStateMachine, executor: UncheckedOptions['executor
 }
 
 /** A definition before it is checked. */
-interface UncheckedOptions extends DefinitionOptions<never, EventObject> {
+interface UncheckedOptions extends DefinitionOptions<never, EventObject>, Schemas {
   readonly machine?: AnyStateMachine
   readonly migrate?: (old: never) => unknown
   readonly store?: object
@@ -283,7 +398,7 @@ export function createDefinition(
   kind: Behavior['kind'],
   type: string,
   definition: DefinitionOptions<never, EventObject> &
-    Pick<UncheckedOptions, 'selectors' | 'attributes' | 'migrate'>,
+    Pick<UncheckedOptions, 'selectors' | 'attributes' | 'migrate' | 'input'>,
   machine: AnyDefinition['machine'],
   executed: Executed,
   structure: unknown,
@@ -300,7 +415,7 @@ export function createDefinition(
     fingerprint: hash,
     sources: sourcesFingerprint(structure),
     ...executed,
-    ...(schemas?.input !== undefined && { readsInput: true }),
+    ...((definition.input ?? schemas?.input) !== undefined && { readsInput: true }),
     ...(create !== undefined && { create }),
     selectors: selectors as Behavior['selectors'],
     ...(attributes !== undefined && {
@@ -316,11 +431,7 @@ export function createDefinition(
     snapshotEvery: definition.snapshotEvery ?? limits.snapshotEvery,
     ...(retainMs !== undefined && { retainMs: toMs(retainMs) }),
     ...(definition.keep !== undefined && { keep: withMs({ ...definition.keep }) }),
-    checkInput: input => checkAgainst(schemas?.input, input),
-    checkEvent: event => {
-      const events: Readonly<Record<string, StandardSchemaV1 | undefined>> = schemas?.events ?? {}
-      return Object.hasOwn(events, event.type) ? checkAgainst(events[event.type], event) : undefined
-    },
+    ...checksOf(type, schemas, [executed.parser, ...previous.map(older => older[behavior].parser)]),
   }
   return { type, version, machine, selectors, ...(attributes && { attributes }), [behavior]: definedBehavior }
 }
@@ -335,42 +446,6 @@ function storeStructure(store: unknown) {
   const { context, on, trigger, getInitialSnapshot } = store as StoreShape & Partial<AnyStore>
   if (getInitialSnapshot === undefined) return { context, on }
   return { context: getInitialSnapshot().context, on: Object.keys(trigger ?? {}).sort() }
-}
-
-/** A description of what is wrong; undefined when the value is valid. */
-type Validation = Promise<string | undefined> | string | undefined
-
-/**
- * Validates inputs and events with Standard Schemas. They only check: a value that a schema would transform is used
- * unchanged.
- */
-function checkAgainst(schema: StandardSchemaV1 | undefined, value: unknown): Validation {
-  if (schema === undefined) return undefined
-  try {
-    const result = schema['~standard'].validate(value)
-    return types.isPromise(result)
-      ? Promise.resolve(result).then(problemIn).catch(thrownProblem)
-      : problemIn(result)
-  } catch (error) {
-    return thrownProblem(error)
-  }
-}
-
-/** A refinement such as `url => new URL(url)` throws on a bad value, so what a schema throws is a refusal. */
-function thrownProblem(error: unknown): string {
-  const { name, message } = toErrorValue(error)
-  return `a value on which the schema threw ${name}: ${message}`
-}
-
-function problemIn({ issues }: StandardSchemaV1.Result<unknown>): string | undefined {
-  if (issues === undefined) return undefined
-  return issues.map(issue => `${pathOf(issue.path)}${issue.message}`).join('; ')
-}
-
-function pathOf(path: StandardSchemaV1.Issue['path']): string {
-  if (path === undefined || path.length === 0) return ''
-  const keys = path.map(part => String(typeof part === 'object' ? part.key : part))
-  return `${keys.join('.')}: `
 }
 
 /**

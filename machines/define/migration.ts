@@ -21,9 +21,14 @@ import type { WorkflowActorLogic } from '../workflow/workflow-logic.js'
 export type OldSnapshot<Previous extends readonly AnyDefinition[]> = {
   [Index in keyof Previous]: SnapshotFrom<Previous[Index]['machine']> & {
     readonly version: string
-    readonly input: InputFrom<Previous[Index]['machine']>
+    readonly input: StartedWith<Previous[Index]>
   }
 }[number]
+
+type ParsedInputOf<Of> = Of extends { readonly '~parsed'?: { readonly input: infer Input } } ? Input : unknown
+
+type StartedWith<Of extends AnyDefinition> =
+  unknown extends ParsedInputOf<Of> ? InputFrom<Of['machine']> : ParsedInputOf<Of>
 
 export function migrationOf(
   kind: Behavior['kind'],

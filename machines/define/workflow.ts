@@ -6,9 +6,11 @@ import { SetupError } from '../../actors/errors/errors.js'
 import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { behavior } from '../../actors/model/definition.js'
-import type { ActorLogic, ChildSource, Source } from '../../actors/model/logic.js'
+import type { ActorLogic, ChildSource, Parser, Source } from '../../actors/model/logic.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import type { ActorDefinition, AnyDefinition } from '../common/definition-types.js'
+import type { AnySchema, AnySchemas, SchemaEvents, SchemaType, SentInput } from '../common/schema-types.js'
+import { parserOf, type Schemas } from '../common/schemas.js'
 import { tagged } from '../invoke/source-tag.js'
 import { sourceOf } from '../statechart/interpreter/sources.js'
 import { machineLogic } from '../statechart/machine-logic.js'
@@ -23,7 +25,13 @@ import type {
 } from '../workflow/types.js'
 import { WorkflowActorLogic } from '../workflow/workflow-logic.js'
 import { checkOptions } from './check-options.js'
-import { createDefinition, DEFINITION_NAMES, type DefinitionOptions } from './define-actor.js'
+import {
+  createDefinition,
+  DEFINITION_NAMES,
+  type DefinitionOptions,
+  IGNORED_NAMES,
+  type SchemaOptions,
+} from './define-actor.js'
 import { withCleanUp } from './each.js'
 import type { OldSnapshot } from './migration.js'
 import { Problems } from './problems.js'
@@ -55,28 +63,44 @@ export type WorkflowOptions<
   Named,
   Found = None,
   Previous extends readonly AnyDefinition[] = readonly AnyDefinition[],
-> = Omit<DefinitionOptions<NoInfer<Input>, Event, Previous>, 'schemas'> & {
-  /** Schemas that an input or event must match before it is stored. The type of the input is that of `run`'s parameter. */
-  readonly schemas?: DefinitionOptions<unknown, Event>['schemas']
-  readonly type: string
-  /** The input with which `upgrade` begins an actor of an older version again, once it only waits for events and timers. */
-  readonly migrate?: (old: OldSnapshot<Previous>) => NoInfer<Input>
-  /** Only types, as in XState's `setup`. */
-  readonly types?: { readonly events?: Event; readonly context?: Context; readonly emitted?: Emitted }
-  /** Activities, `asks`, `each`, machines and other workflows. For each, `run` gets a function that makes a step. */
-  readonly actors?: Actors & { readonly [Name in keyof Actors & ToolName]: 'the name of a tool of run' }
-  /** Names under `actors` that were added while workflows of this version ran. They do not count as a change of structure. */
-  readonly addedActors?: readonly (keyof NoInfer<Actors> & string)[]
-  /** Named functions of its state, for `select` and `asks`. */
-  readonly selectors?: Named &
-    Record<string, (snapshot: { readonly context: Context }, nowMs: number) => unknown>
-  /** The attributes that `list` and `count` can search: strings, numbers, booleans, dates. */
-  readonly attributes?: (snapshot: { readonly context: Context }) => Found
-  run(
-    steps: WorkflowSteps<Actors, Input, Event, Context, Emitted>,
-    input: Input,
-  ): Generator<StepRequest, Output, unknown>
-} & (None extends Context ? { readonly context?: Context & {} } : { readonly context: Context & {} })
+  InputSchema = undefined,
+  EventSchemas = undefined,
+> = Omit<
+  DefinitionOptions<
+    NoInfer<SentInput<InputSchema, Input>>,
+    SchemaEvents<NoInfer<EventSchemas>, 'output', Event>,
+    Previous
+  >,
+  'schemas'
+> &
+  SchemaOptions<InputSchema, EventSchemas> & {
+    /** Schemas that only check an input or event: the workflow gets the value as it was sent. See `input` and `events`. */
+    readonly schemas?: DefinitionOptions<unknown, Event>['schemas']
+    readonly type: string
+    /** The input with which `upgrade` begins an actor of an older version again, once it only waits for events and timers. */
+    readonly migrate?: (old: OldSnapshot<Previous>) => NoInfer<SchemaType<InputSchema, 'output', Input>>
+    /** Only types, as in XState's `setup`. */
+    readonly types?: { readonly events?: Event; readonly context?: Context; readonly emitted?: Emitted }
+    /** Activities, `asks`, `each`, machines and other workflows. For each, `run` gets a function that makes a step. */
+    readonly actors?: Actors & { readonly [Name in keyof Actors & ToolName]: 'the name of a tool of run' }
+    /** Names under `actors` that were added while workflows of this version ran. They do not count as a change of structure. */
+    readonly addedActors?: readonly (keyof NoInfer<Actors> & string)[]
+    /** Named functions of its state, for `select` and `asks`. */
+    readonly selectors?: Named &
+      Record<string, (snapshot: { readonly context: Context }, nowMs: number) => unknown>
+    /** The attributes that `list` and `count` can search: strings, numbers, booleans, dates. */
+    readonly attributes?: (snapshot: { readonly context: Context }) => Found
+    run(
+      steps: WorkflowSteps<
+        Actors,
+        SchemaType<InputSchema, 'output', Input>,
+        SchemaEvents<EventSchemas, 'output', Event>,
+        Context,
+        Emitted
+      >,
+      input: SchemaType<InputSchema, 'output', Input>,
+    ): Generator<StepRequest, Output, unknown>
+  } & (None extends Context ? { readonly context?: Context & {} } : { readonly context: Context & {} })
 
 type AnyOptions = WorkflowOptions<WorkflowActors, never, unknown, EventObject, None, EventObject, None>
 
@@ -93,7 +117,7 @@ export const WORKFLOW_OPTIONS = new OptionNames<AnyOptions>(
       { events: true, context: true, emitted: true },
       {
         ignored: {
-          input: "the input has the type of run's second parameter",
+          input: "the input has the type of the schema 'input', or of run's second parameter",
           output: 'the output has the type that run returns',
         },
       },
@@ -104,7 +128,7 @@ export const WORKFLOW_OPTIONS = new OptionNames<AnyOptions>(
     selectors: true,
     attributes: true,
   },
-  { ignored: { retry: ON_ACTIVITIES, retries: ON_ACTIVITIES } },
+  { ignored: { ...IGNORED_NAMES, retry: ON_ACTIVITIES, retries: ON_ACTIVITIES } },
 )
 
 /**
@@ -123,9 +147,34 @@ export function workflow<
   const Named = None,
   Found extends DeclaredAttributes = None,
   const Previous extends readonly AnyDefinition[] = readonly AnyDefinition[],
+  InputSchema extends AnySchema | undefined = undefined,
+  EventSchemas extends AnySchemas | undefined = undefined,
 >(
-  options: WorkflowOptions<Actors, Input, Output, Event, Context, Emitted, Named, Found, Previous>,
-): ActorDefinition<WorkflowLogic<Input, Output, Event, Context, Emitted>, Named, Found> {
+  options: WorkflowOptions<
+    Actors,
+    Input,
+    Output,
+    Event,
+    Context,
+    Emitted,
+    Named,
+    Found,
+    Previous,
+    InputSchema,
+    EventSchemas
+  >,
+): ActorDefinition<
+  WorkflowLogic<
+    SentInput<InputSchema, Input>,
+    Output,
+    SchemaEvents<EventSchemas, 'input', Event>,
+    Context,
+    Emitted
+  >,
+  Named,
+  Found,
+  SchemaType<InputSchema, 'output', unknown>
+> {
   WORKFLOW_OPTIONS.assertForSetup(options)
   const { type, actors = {}, addedActors = [], context = {}, run } = options as UncheckedOptions
   checkOptions(type, options, 'workflow')
@@ -149,6 +198,7 @@ export function workflow<
     sourceNames,
   }) as ActorLogic
   rememberMachine(logic, diagramOf(type, sourceNames))
+  const parser = workflowParser(options as UncheckedOptions)
   const structure = {
     workflow: type,
     actors: Object.fromEntries(
@@ -165,27 +215,36 @@ export function workflow<
     options as UncheckedOptions,
     machineOf(
       type,
-      { kind: 'child', logic, cancelEvent: (options as UncheckedOptions).cancelEvent as ActorEvent },
+      { kind: 'child', logic, parser, cancelEvent: (options as UncheckedOptions).cancelEvent as ActorEvent },
       structure,
     ),
-    { logic, readsInput: run.length > 1 },
+    { logic, parser, readsInput: run.length > 1 },
     structure,
   ) as never
 }
 
-type UncheckedOptions = DefinitionOptions<never, EventObject> & {
-  readonly type: string
-  readonly actors?: WorkflowActors
-  readonly addedActors?: readonly string[]
-  readonly context?: object
-  readonly selectors?: AnyDefinition['selectors']
-  readonly attributes?: AnyDefinition['attributes']
-  readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>
+type UncheckedOptions = DefinitionOptions<never, EventObject> &
+  Schemas & {
+    readonly types?: { readonly events?: unknown }
+    readonly type: string
+    readonly actors?: WorkflowActors
+    readonly addedActors?: readonly string[]
+    readonly context?: object
+    readonly selectors?: AnyDefinition['selectors']
+    readonly attributes?: AnyDefinition['attributes']
+    readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>
+  }
+
+/** A workflow keeps an event until it receives it, so one that `events` does not list is refused, unless `types` declares more. */
+function workflowParser(options: UncheckedOptions): Parser | undefined {
+  const { types = {}, cancelEvent } = options
+  return parserOf(options, 'events' in types ? undefined : cancelEvent ? [cancelEvent.type] : [])
 }
 
 function sourceIn(type: string, name: string, actor: AnyActorLogic | AnyDefinition): Source {
   const defined = (actor as Partial<AnyDefinition> | undefined)?.[behavior]
-  if (defined !== undefined) return { kind: 'child', logic: defined.logic, cancelEvent: defined.cancelEvent }
+  if (defined !== undefined)
+    return { kind: 'child', logic: defined.logic, cancelEvent: defined.cancelEvent, parser: defined.parser }
   if (typeof actor !== 'object' || actor === null)
     throw new SetupError(
       'InvalidDefinition',

@@ -12,7 +12,8 @@ import type {
   StoreContext,
 } from '@xstate/store'
 import type { AnyActorLogic, AnyActorScope, EventObject, Snapshot, ActorLogic as XStateLogic } from 'xstate'
-import type { ActorLogic, StepContext } from '../../actors/model/logic.js'
+import type { ActorLogic, Parser, StepContext } from '../../actors/model/logic.js'
+import type { AnySchemas, SchemaEvent, SchemaType } from '../common/schema-types.js'
 import { storeChildStructure } from '../invoke/source-structure.js'
 import { tagged } from '../invoke/source-tag.js'
 
@@ -39,6 +40,15 @@ export type StoreActorLogic<
   [Emitted] extends [never] ? EventObject : Emitted
 >
 
+/** The fields of a store's events as senders pass them. */
+export type SentPayloads<Events extends EventPayloadMap, Schemas> = [Schemas] extends [AnySchemas]
+  ? {
+      [Type in keyof Events]: Type extends keyof Schemas
+        ? SchemaEvent<Type, Schemas[Type], 'input'> & {}
+        : Events[Type]
+    }
+  : Events
+
 /** The event types for a set of payload schemas. */
 export type EmittedBy<Schemas extends StandardSchemaMap | undefined> = ExtractEvents<
   ResolveStoreEmittedPayloadMap<Record<never, never>, Schemas>
@@ -50,9 +60,11 @@ export interface StoreConfig<
   Events extends EventPayloadMap,
   EmittedSchemas extends StandardSchemaMap | undefined,
   Input,
+  InputSchema = undefined,
+  EventSchemas = undefined,
 > {
-  readonly context: Context | ((input: Input) => Context)
-  /** As in `createStore`: the schemas of emitted events give the types of `enqueue.emit`. Events are checked by the `schemas` of the definition. */
+  readonly context: Context | ((input: SchemaType<InputSchema, 'output', Input>) => Context)
+  /** As in `createStore`: the schemas of emitted events give the types of `enqueue.emit`. Events are parsed by the `events` of the definition. */
   readonly schemas?: {
     readonly context?: StandardSchemaV1
     readonly events?: StandardSchemaMap
@@ -61,7 +73,9 @@ export interface StoreConfig<
   readonly on: {
     readonly [Type in keyof Events & string]: (
       context: Context,
-      event: { type: Type } & Events[Type],
+      event: Type extends keyof EventSchemas
+        ? SchemaEvent<Type, EventSchemas[Type], 'output'>
+        : { type: Type } & Events[Type],
       enqueue: EnqueueObject<Context, EmittedBy<EmittedSchemas>, Events>,
       // biome-ignore lint/suspicious/noConfusingVoidType: as in @xstate/store, a transition may return nothing
     ) => Context | void
@@ -72,7 +86,7 @@ export interface StoreConfig<
 const standalone: StepContext = { self: 'store/alone', parent: undefined, seq: 1, at: 0, seed: 0 }
 
 /** The XState form of a store's logic. */
-export function storeActorLogic(logic: ActorLogic): AnyActorLogic {
+export function storeActorLogic(logic: ActorLogic, parser?: Parser): AnyActorLogic {
   const xstateLogic = {
     getInitialSnapshot: (_scope: unknown, input: unknown) =>
       logic.snapshot(logic.initial(input, standalone).state),
@@ -87,5 +101,9 @@ export function storeActorLogic(logic: ActorLogic): AnyActorLogic {
     getPersistedSnapshot: (snapshot: unknown) => snapshot,
     restoreSnapshot: (snapshot: unknown) => snapshot,
   }
-  return tagged(xstateLogic as unknown as AnyActorLogic, { kind: 'child', logic }, storeChildStructure(logic))
+  return tagged(
+    xstateLogic as unknown as AnyActorLogic,
+    { kind: 'child', logic, parser },
+    storeChildStructure(logic),
+  )
 }

@@ -280,7 +280,7 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
       layout,
       clock,
       limits,
-      admit: (command, until) => checkCommand(command, until, bindings),
+      admit: (command, until) => checkCommand(command, until, bindings, parts.logger),
       reply: (subject, bytes) => client.requests.sendReply(subject, bytes),
       failed,
     })

@@ -1,110 +1,273 @@
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { createStore } from '@xstate/store'
+import { asks, defineActor, each, ref, starts, workflow } from 'perdure'
+import { createTestRuntime } from 'perdure/testing'
+import { assign, sendTo, setup } from 'xstate'
 import { z } from 'zod'
-import { behavior } from '../../actors/model/definition.js'
-import { defineActor } from '../../runtime/index.js'
-import { createTestRuntime } from '../../runtime/testing/index.js'
 
-const context = { items: [] as string[] }
-const item = z.object({ item: z.string() })
+/** Compiles only if the two types are the same. */
+function same<One, Other>(
+  _: (<T>() => T extends One ? 1 : 2) extends <T>() => T extends Other ? 1 : 2 ? true : false,
+) {}
 
-const inDefinition = defineActor({
-  type: 'inDefinition',
-  schemas: { events: { add: item } },
+const quiet = { warn() {}, error() {} }
+
+/** Parsing its result again would fail. */
+const cents = z.string().transform(euros => Math.round(Number(euros) * 100))
+
+let items = 0
+
+const cart = workflow({
+  type: 'cart',
+  input: z.object({ limit: cents, plan: z.string().default('free') }),
+  events: {
+    ADD: z.strictObject({ price: cents, id: z.string().default(() => `item-${++items}`) }),
+    CHECKOUT: z.object({}),
+  },
+  context: { total: 0, ids: [] as string[] },
+  selectors: { total: ({ context }) => context.total },
+  *run({ receive, context }, input) {
+    same<typeof input, { limit: number; plan: string }>(true)
+    for (;;) {
+      const event = yield* receive(['ADD', 'CHECKOUT'])
+      if (event.type === 'CHECKOUT') return { ...input, total: context.total }
+      same<typeof event, { type: 'ADD'; price: number; id: string }>(true)
+      context.total += event.price
+      context.ids.push(event.id)
+    }
+  },
+})
+
+const till = defineActor({
+  type: 'till',
+  input: z.object({ float: cents }),
+  events: { PAY: z.object({ price: cents }) },
+  create: () => ({ float: '1' }),
+  selectors: { total: ({ context }) => context.total },
   store: {
-    context,
+    context: input => ({ total: input.float }),
     on: {
-      add: (context, event: { item: string }) => ({ items: [...context.items, event.item] }),
-      drop: (context, event: { count: number }) => ({ items: context.items.slice(event.count) }),
+      PAY: (context, event) => ({ total: context.total + event.price }),
+      REFUND: (context, event: { cents: number }) => ({ total: context.total - event.cents }),
     },
   },
 })
 
-const inConfig = defineActor({
-  type: 'inConfig',
-  store: {
-    context,
-    schemas: { events: { add: item } },
-    on: {
-      add: (context, event: { item: string }) => ({ items: [...context.items, event.item] }),
-      drop: (context, event: { count: number }) => ({ items: context.items.slice(event.count) }),
+const meter = defineActor({
+  type: 'meter',
+  input: z.object({ start: cents }),
+  events: { ADD: z.object({ type: z.literal('ADD'), price: cents }) },
+  machine: setup({
+    types: {
+      context: {} as { total: number },
+      input: {} as { start: number },
+      events: {} as { type: 'ADD'; price: number } | { type: 'TIP' } | { type: 'END' },
+      output: {} as number,
     },
-  },
-})
-
-// The types of @xstate/store allow this store only the events that have a schema; JavaScript allows all.
-const created = defineActor({
-  type: 'created',
-  store: createStore({
-    context,
-    schemas: { events: { add: item } },
-    on: {
-      add: (context, event) => ({ items: [...context.items, event.item] }),
-      ...{
-        drop: ({ items }: typeof context, event: { count: number }) => ({ items: items.slice(event.count) }),
+  }).createMachine({
+    context: ({ input }) => ({ total: input.start }),
+    initial: 'open',
+    states: {
+      open: {
+        on: {
+          ADD: { actions: assign({ total: ({ context, event }) => context.total + event.price }) },
+          TIP: { actions: sendTo(({ self }) => self, { type: 'ADD', price: 5 }) },
+          END: 'ended',
+        },
       },
+      ended: { type: 'final' },
     },
+    output: ({ context }) => context.total,
   }),
-}) as unknown as typeof inConfig
-
-for (const definition of [inDefinition, inConfig, created])
-  test(`a store with schemas for some events keeps its other handlers: ${definition.type}`, async () => {
-    await using runtime = await createTestRuntime({ actors: [definition] })
-    const cart = runtime.actor(definition, 'c')
-    await cart.start(undefined)
-    await cart.send({ type: 'add', item: 'a' })
-    await cart.send({ type: 'add', item: 'b' })
-    const { handled, snapshot } = await cart.ask({ type: 'drop', count: 1 })
-    assert.deepEqual([handled, snapshot.context.items], [true, ['b']])
-    for (const type of ['other', 'constructor'])
-      assert.equal((await cart.ask({ type } as never)).handled, false)
-    await runtime.crash()
-    assert.deepEqual((await cart.getSnapshot({ atSeq: snapshot.seq }))?.context.items, ['b'])
-  })
-
-test('an event without a schema keeps the type that its handler gives it', async () => {
-  await using runtime = await createTestRuntime({ actors: [inDefinition] })
-  const cart = runtime.actor(inDefinition, 'c')
-  await cart.send({ type: 'drop', count: 1 }, { start: undefined })
-  // @ts-expect-error `count` is a number
-  await cart.send({ type: 'drop', count: '1' })
-  // @ts-expect-error `item` is a string
-  await assert.rejects(cart.send({ type: 'add', item: 1 }), { code: 'InvalidEvent' })
 })
 
-test('an entry from before format 5, whose event had no schema, is folded as unhandled', () => {
-  const { logic } = inConfig[behavior]
-  const formats = { mayUse: (format: number) => format < 5, adoptsChange: () => false }
-  const step = { self: 'inConfig/c', parent: undefined, seq: 1, at: 0, seed: 0, formats }
-  const { state } = logic.initial(undefined, step)
-  const folded = logic.step(state, { type: 'event', event: { type: 'drop', count: 1 } }, step)
-  assert.deepEqual(folded, { state, effects: [], handled: false })
+test('a workflow gets what its schemas return, also after a crash', async () => {
+  await using runtime = await createTestRuntime({ actors: [cart] })
+  const handle = runtime.actor(cart, 'a')
+  await handle.send({ type: 'ADD', price: '9' }, { start: { limit: '20' } })
+  await handle.send({ type: 'ADD', price: '0.5' }, { delayMs: '1h' })
+  const before = await handle.getSnapshot()
+  await runtime.crash()
+  await runtime.advance('1h')
+  await handle.send({ type: 'CHECKOUT' })
+  assert.deepEqual(await handle.output(), { limit: 2_000, plan: 'free', total: 950 })
+  assert.deepEqual((await handle.getSnapshot({ atSeq: before!.seq }))!.context, before!.context)
+  assert.equal(new Set((await handle.getSnapshot())!.context.ids).size, 2)
 })
 
-test('a schema that throws is answered with 400 over HTTP', async t => {
-  const url = z.string().refine(text => new URL(text))
-  const links = defineActor({
-    type: 'links',
+test('a store and a machine get what their schemas return', async () => {
+  const counter = defineActor({
+    type: 'counter',
     create: () => undefined,
-    schemas: { events: { add: z.object({ url }) } },
-    store: { context, on: { add: (_context, event: { url: string }) => ({ items: [event.url] }) } },
+    events: { add: z.object({ by: cents }) },
+    store: createStore({
+      context: { n: 0 },
+      on: { add: ({ n }, event: { by: number }) => ({ n: n + event.by }) },
+    }),
   })
-  await using runtime = await createTestRuntime({ actors: [links] })
-  const server = createServer(runtime.handler).listen(0, '127.0.0.1')
-  t.after(() => server.close())
-  await once(server, 'listening')
-  const response = await fetch(
-    `http://127.0.0.1:${(server.address() as AddressInfo).port}/actors/links/l/tell`,
-    {
-      method: 'POST',
-      headers: { 'content-type': 'application/json' },
-      body: JSON.stringify({ type: 'add', url: 'no URL' }),
-    },
+  await using runtime = await createTestRuntime({ actors: [till, meter, counter] })
+  await runtime.actor(till, 'a').send({ type: 'PAY', price: '2' })
+  assert.equal((await runtime.actor(till, 'a').ask({ type: 'REFUND', cents: 1 })).snapshot.context.total, 299)
+  assert.equal((await runtime.actor(counter, 'a').ask({ type: 'add', by: '2' })).snapshot.context.n, 200)
+  const handle = runtime.actor(meter, 'a')
+  await handle.start({ start: '1' })
+  await handle.send({ type: 'ADD', price: '2' })
+  await handle.send({ type: 'TIP' })
+  await handle.send({ type: 'END' })
+  assert.equal(await handle.output(), 305)
+})
+
+test('a value that does not match is refused, by the compiler too, and nothing is stored', async () => {
+  await using runtime = await createTestRuntime({ actors: [cart, till, meter] })
+  const handle = runtime.actor(cart, 'a')
+  const refused = (message: RegExp) => ({ code: 'InvalidEvent', message })
+  // @ts-expect-error senders pass the schema's input type
+  await assert.rejects(handle.start({ limit: 1 }), refused(/the input to match its schema, found limit: /))
+  await handle.start({ limit: '1' })
+  // @ts-expect-error likewise
+  await assert.rejects(handle.send({ type: 'ADD', price: 1 }), refused(/'ADD' to match.*price: /))
+  // @ts-expect-error not among its events
+  await assert.rejects(handle.send({ type: 'CHECKOUTT' }), refused(/did you mean 'CHECKOUT'/))
+  // @ts-expect-error likewise for a store
+  await assert.rejects(runtime.actor(till, 'a').send({ type: 'PAY', price: 1 }), refused(/price/))
+  // @ts-expect-error and for a machine
+  await assert.rejects(runtime.actor(meter, 'a').send({ type: 'ADD', price: 1 }), refused(/price/))
+  assert.equal((await handle.getSnapshot())!.seq, 1)
+})
+
+test('a definition with wrong schemas is refused', () => {
+  const machine = setup({ types: { events: {} as { type: 'CANCEL'; fee: number } } }).createMachine({
+    id: 'm',
+    on: { CANCEL: { actions: () => {} } },
+  })
+  // @ts-expect-error the machine expects a number
+  defineActor({ machine, events: { CANCEL: z.object({ fee: z.string() }) } })
+  // @ts-expect-error not an event of the machine
+  assert.throws(() => defineActor({ machine, events: { CANCLE: z.object({}) } }), /did you mean 'CANCEL'/)
+  const define = (options: object) => () => workflow({ type: 'w', ...options, *run() {} })
+  assert.throws(
+    define({ events: z.object({}) }),
+    /events: expected an object with a schema for each event type/,
   )
-  assert.match(await response.text(), /InvalidEvent.*Invalid URL/)
-  assert.equal(response.status, 400)
+  assert.throws(define({ input: { name: z.string() } }), /input: expected a Standard Schema/)
+})
+
+test('a repeated command is recognized by what was sent, whatever the schema returns each time', async () => {
+  let calls = 0
+  const stamped = z.object({ note: z.string() }).transform(fields => ({ ...fields, stamp: ++calls }))
+  const log = workflow({
+    type: 'log',
+    input: stamped,
+    events: { NOTE: stamped },
+    *run({ receive }) {
+      for (;;) yield* receive('NOTE')
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [log] })
+  const handle = runtime.actor(log, 'a')
+  await handle.start({ note: 'a' }, { id: 'start' })
+  await handle.send({ type: 'NOTE', note: 'b' }, { id: 'note' })
+  await runtime.crash()
+  await handle.reset({ toSeq: 2, reason: 'folds the entries' })
+  assert.equal((await handle.start({ note: 'a' }, { id: 'start' })).duplicate, true)
+  assert.equal((await handle.send({ type: 'NOTE', note: 'b' }, { id: 'note' })).duplicate, true)
+  await assert.rejects(handle.send({ type: 'NOTE', note: 'c' }, { id: 'note' }), { code: 'IdConflict' })
+})
+
+test('values from other actors and for children are parsed once', async () => {
+  const price = workflow({
+    type: 'price',
+    input: cents,
+    *run({ sleep }, input) {
+      yield* sleep(0)
+      return input
+    },
+  })
+  const boss = workflow({
+    type: 'boss',
+    actors: { price, prices: each(price), run: starts(price), pay: asks(till, 'total'), meters: each(meter) },
+    *run({ price, prices, run, pay, meters, sendTo, allSettled }) {
+      sendTo(ref('till', 't'), { type: 'PAY', price: '1' })
+      const paid = yield* pay({ key: 't', event: { type: 'PAY', price: '2' } })
+      const refused = yield* allSettled([
+        price(1 as never),
+        run({ key: 'bad', input: 1 as never }),
+        pay({ key: 't', event: { type: 'PAY', price: 1 as never } }),
+      ])
+      const [item] = yield* meters([{ start: 1 as never }])
+      const codes = [...refused, item!].map(one => one.status === 'rejected' && one.reason.code)
+      return [paid, yield* price('3'), yield* prices(['4']), yield* run({ key: 'p', input: '5' }), codes]
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [boss, price, till], logger: quiet })
+  await runtime.actor(boss, 'a').start()
+  assert.deepEqual(await runtime.actor(boss, 'a').output(), [
+    400,
+    300,
+    [{ status: 'fulfilled', value: 400 }],
+    500,
+    Array(4).fill('InvalidEvent'),
+  ])
+})
+
+test('values from a schedule and a batch are parsed once, at the time of the step', async () => {
+  const job = workflow({
+    type: 'job',
+    input: z.object({ fee: cents, at: z.number(), parsedAt: z.date().default(() => new Date()) }),
+    *run({ sleep }, { fee, parsedAt }) {
+      yield* sleep(0)
+      return [fee, parsedAt.toISOString()]
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [job, till] })
+  await runtime.schedule('hourly', { cron: '0 * * * *', start: job, input: { fee: '1' } })
+  await runtime.advance('1h')
+  const output = await runtime.actor(job, 'hourly-2026-01-01T01:00:00Z').output()
+  assert.deepEqual(output, [100, '2026-01-01T01:00:00.000Z'])
+  await runtime.actor(till, 'a').start({ float: '0' })
+  await (await runtime.batch('fees', till, {}, { send: { type: 'PAY', price: '3' } })).output()
+  assert.equal(await runtime.actor(till, 'a').select('total'), 300)
+})
+
+test('an asynchronous or throwing schema parses what a client sends', async () => {
+  const link = workflow({
+    type: 'link',
+    input: z.string().transform(async text => text.toUpperCase()),
+    events: { OPEN: z.object({ url: z.string().transform(url => new URL(url).host) }) },
+    *run({ receive }, name) {
+      return [name, (yield* receive('OPEN')).url]
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [link] })
+  const handle = runtime.actor(link, 'a')
+  await handle.start('docs')
+  await assert.rejects(handle.send({ type: 'OPEN', url: 'x' }), {
+    code: 'InvalidEvent',
+    message: /Invalid URL/,
+  })
+  await handle.send({ type: 'OPEN', url: 'https://example.com/a' })
+  assert.deepEqual(await handle.output(), ['DOCS', 'example.com'])
+})
+
+test("'schemas' only checks, and warns once that it drops a changed value", async () => {
+  const warnings: string[] = []
+  const sum = defineActor({
+    type: 'sum',
+    create: () => undefined,
+    schemas: { events: { add: z.object({ by: z.coerce.number() }) } },
+    store: {
+      context: { last: undefined as unknown },
+      on: { add: (_, event: { by: unknown }) => ({ last: event.by }) },
+    },
+  })
+  const logger = { ...quiet, warn: (_: object, message: string) => void warnings.push(message) }
+  await using runtime = await createTestRuntime({ actors: [sum], logger })
+  const handle = runtime.actor(sum, 'a')
+  await handle.send({ type: 'add', by: 1 })
+  assert.equal(warnings.length, 0)
+  await handle.send({ type: 'add', by: '1' })
+  assert.equal((await handle.ask({ type: 'add', by: '2' })).snapshot.context.last, '2')
+  assert.equal(warnings.length, 1)
+  assert.match(warnings[0]!, /schemas\.events\.add of 'sum' returned a changed value.*'events'/)
 })

@@ -16,6 +16,7 @@ import type { ActorEvent } from '../../../actors/model/command.js'
 import { COMMAND_ID_CHARS_MAX } from '../../../actors/model/command.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import { A_DURATION, type Duration, toMs } from '../../../actors/options/duration.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
 import { isReservedType } from '../../../machines/index.js'
 
 /** @throws InvalidEventError, TooLargeError */
@@ -24,6 +25,7 @@ export function admitEvent(
   event: unknown,
   of: Behavior,
   limits: Limits,
+  logger?: WarningLogger,
 ): ActorEvent | Promise<ActorEvent> {
   if (typeof event !== 'object' || event === null || Array.isArray(event))
     throw new InvalidEventError(
@@ -37,13 +39,19 @@ export function admitEvent(
   if (isReservedType(type))
     throw new InvalidEventError(actor, 'an application event type', `'${type}', which is reserved`)
   const stored = admitPayload(actor, 'the event', event, limits) as ActorEvent
-  return checked(actor, stored, `'${type}' to match its schema`, of.checkEvent(stored))
+  return checked(actor, stored, `'${type}' to match its schema`, of.checkEvent(stored, logger))
 }
 
 /** @throws InvalidEventError, TooLargeError */
-export function admitInput(actor: Address, input: unknown, of: Behavior, limits: Limits): unknown {
+export function admitInput(
+  actor: Address,
+  input: unknown,
+  of: Behavior,
+  limits: Limits,
+  logger?: WarningLogger,
+): unknown {
   const stored = admitPayload(actor, 'the input', input, limits)
-  return checked(actor, stored, 'the input to match its schema', of.checkInput(stored))
+  return checked(actor, stored, 'the input to match its schema', of.checkInput(stored, logger))
 }
 
 /** The value, once its schema has accepted it. Synchronous unless the schema is asynchronous. */

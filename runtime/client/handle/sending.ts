@@ -41,7 +41,7 @@ export function startCommand(
 ): StartCommand | Promise<StartCommand> {
   const { address, behavior, service } = to
   const id = commandIdOf(to, options.id)
-  return mapMaybePromise(admitInput(address, input, behavior, service.limits), input =>
+  return mapMaybePromise(admitInput(address, input, behavior, service.limits, service.logger), input =>
     toStartCommand({ address, id, input, trace: options.trace }),
   )
 }
@@ -64,10 +64,10 @@ export function messageCommand(
   const { start, trace } = options
   const id = commandIdOf(to, options.id)
   const delayMs = options.delayMs === undefined ? undefined : admitDelay(address, options.delayMs)
-  return mapMaybePromise(admitEvent(address, event, behavior, limits), event =>
+  return mapMaybePromise(admitEvent(address, event, behavior, limits, service.logger), event =>
     start === undefined
       ? toMessageCommand({ address, id, event, delayMs, trace })
-      : mapMaybePromise(admitInput(address, start.input, behavior, limits), input =>
+      : mapMaybePromise(admitInput(address, start.input, behavior, limits, service.logger), input =>
           toMessageCommand({ address, id, event, delayMs, trace, start: { input } }),
         ),
   )

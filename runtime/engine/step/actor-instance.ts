@@ -8,7 +8,7 @@
 import { encode } from '../../../actors/codec/codec.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Behavior } from '../../../actors/model/definition.js'
-import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
+import type { ActorLogic, ActorSnapshot, Parser } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 
 export interface ActorInstance {
@@ -28,6 +28,7 @@ export interface Binding {
   readonly logic: ActorLogic
   /** The event by which this actor is cancelled. */
   readonly cancelEvent?: ActorEvent | undefined
+  readonly parser?: Parser | undefined
 }
 
 /** Makes an instance from its record. Runs no user code. */

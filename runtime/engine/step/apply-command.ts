@@ -14,6 +14,7 @@ import {
   NotHandledError,
   NotStartedError,
   OverloadedError,
+  type PerdureError,
   type TracedErrorValue,
 } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
@@ -35,7 +36,8 @@ import { childCreation, mayReopen, rootCreation } from './create-actor.js'
 import { type Creation, Draft, type Writable } from './draft.js'
 import { failed } from './failed-step.js'
 import { duringQuarantine, hold, isForSuccessor } from './held-commands.js'
-import { remember, repetition, withoutId } from './recent-commands.js'
+import { parseCommand } from './parse-command.js'
+import { remember, repetition, withoutId, withSentHash } from './recent-commands.js'
 import { isOwnTimer } from './timer-command.js'
 
 export function applyCommand(
@@ -55,8 +57,17 @@ export function applyCommand(
   const draft = new Draft(of, { position, at, limits, format, trace: command.trace, patches })
   // The ids of an ended actor's commands stay known, so that a repeated start does not begin yet another one.
   if (command.kind === 'start' && before !== undefined && draft.mayUse(4)) draft.recent = before.record.recent
+  let parsed = command
   try {
-    perform(draft, command)
+    if (deps.isReplay !== true && draft.status === 'active')
+      parsed = withSentHash(parseCommand(command, of.binding, draft), command, draft)
+  } catch (error) {
+    // A parent waits for its child, and gets the error of a failed start.
+    if (command.kind === 'operator') return failed(of, command, at, deps, toTracedError(error))
+    return { kind: 'refused', error: error as PerdureError }
+  }
+  try {
+    perform(draft, parsed)
     complete(draft, deps)
   } catch (error) {
     return failed(of, command, at, deps, toTracedError(error))
@@ -71,7 +82,7 @@ export function applyCommand(
         stateValueOf('record' in of ? of : undefined),
       ),
     }
-  return applied('record' in of ? of : undefined, draft, command, deps.digest ?? needsDigest(draft))
+  return applied('record' in of ? of : undefined, draft, parsed, deps.digest ?? needsDigest(draft))
 }
 
 /** Computes the attributes and checks the limits. @throws what fails the step */

@@ -73,7 +73,12 @@ export class Bindings {
   #bindRoot(type: string, version: string): Binding | undefined {
     const one = this.#versions.get(`${type}@${version}`)
     if (one?.type !== type) return undefined
-    const binding = { behavior: one, logic: this.#guarded(one.logic), cancelEvent: one.cancelEvent }
+    const binding = {
+      behavior: one,
+      logic: this.#guarded(one.logic),
+      cancelEvent: one.cancelEvent,
+      parser: one.parser,
+    }
     this.#roots.set(type, (this.#roots.get(type) ?? new Map<string, Binding>()).set(version, binding))
     return binding
   }
@@ -116,8 +121,8 @@ export class Bindings {
     const path = `${name}/${srcs.join('/')}`
     const known = this.#children.get(path)
     if (known !== undefined) return known
-    const { logic, cancelEvent } = childSource(root, srcs, address)
-    const found = { behavior: root, logic: this.#guarded(logic), cancelEvent }
+    const { logic, cancelEvent, parser } = childSource(root, srcs, address)
+    const found = { behavior: root, logic: this.#guarded(logic), cancelEvent, parser }
     this.#children.set(path, found)
     return found
   }

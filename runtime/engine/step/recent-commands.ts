@@ -6,6 +6,7 @@
 
 import { payloadHash } from '../../../actors/codec/digest.js'
 import { type ErrorValue, IdConflictError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
 import type { ActorEvent, Command, MessageCommand } from '../../../actors/model/command.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
 import { requestOf } from '../../../actors/model/revision.js'
@@ -14,6 +15,7 @@ import type { ActorInstance } from './actor-instance.js'
 import type { Application } from './application.js'
 import { isExternalOperation } from './apply-operation.js'
 import type { Draft } from './draft.js'
+import { parseCommand } from './parse-command.js'
 
 /** Cached hashes of events that have only a type, and the length of such a type. */
 const CACHED_HASHES_MAX = 1_024
@@ -52,6 +54,7 @@ function isFromOutside(command: Command): boolean {
 
 /** Hash of the command's content, to detect that an id is reused for another command. */
 export function commandHash(command: Command): string {
+  if ('sentHash' in command && command.sentHash !== undefined) return command.sentHash
   if (command.kind === 'start') return payloadHash(['start', command.input])
   if (command.kind === 'message') return messageHash(command)
   if (command.kind === 'result') return payloadHash(['result', command.outcome])
@@ -73,6 +76,27 @@ function isOnlyType(event: ActorEvent): boolean {
   return true
 }
 
+/** The parsed command for the entry. A repetition is compared with the command as it was sent, since schemas may add ids and times. */
+export function withSentHash(parsed: Command, sent: Command, draft: Draft): Command {
+  if (parsed === sent || sent.sender !== undefined || (parsed.kind !== 'start' && parsed.kind !== 'message'))
+    return parsed
+  const sentHash = commandHash(sent)
+  return sentHash !== commandHash(parsed) && draft.mayUse(5) ? { ...parsed, sentHash } : parsed
+}
+
+/** Before format 5, only the hash of the parsed command is known. */
+function isParsedAs(
+  { payload, position, at }: RecentCommand,
+  command: Command,
+  { binding }: ActorInstance,
+): boolean {
+  try {
+    return payload === commandHash(parseCommand(command, binding, { position, at, limits }))
+  } catch {
+    return false
+  }
+}
+
 /** For replay: the entry shows that the actor had forgotten this id by then, even if today's limits would keep it. */
 export function withoutId(before: ActorInstance, { commandId, sender }: Command): ActorInstance {
   const { record } = before
@@ -89,7 +113,8 @@ export function repetition(before: ActorInstance, command: Command): Application
     return undefined
   const recent = before.record.recent.find(one => one.commandId === command.commandId)
   if (recent === undefined) return undefined
-  if (recent.payload === commandHash(command)) return { kind: 'repeated', recent }
+  if (recent.payload === commandHash(command) || isParsedAs(recent, command, before))
+    return { kind: 'repeated', recent }
   // Another result for that attempt: its token decides whether it still counts.
   if (command.kind === 'result') return undefined
   return { kind: 'refused', error: new IdConflictError(before.record.address, command.commandId) }

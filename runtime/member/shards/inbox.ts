@@ -7,6 +7,7 @@ import { InvalidEventError, PerdureError } from '../../../actors/errors/errors.j
 import { parentOf, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import type { Behavior } from '../../../actors/model/definition.js'
+import type { WarningLogger } from '../../../actors/options/option-names.js'
 import type { Delivery, Inbox } from '../../../actors/ports/inbox.js'
 import { isReservedType } from '../../../machines/index.js'
 import type { MemoryInbox } from '../../engine/inbox/memory-inbox.js'
@@ -61,14 +62,15 @@ export function checkCommand(
   command: Command,
   until: string | undefined,
   bindings: Bindings,
+  logger?: WarningLogger,
 ): Verdict | Promise<Verdict> {
   try {
     const of = bindings.current(typeOf(command.target))
     // The states of a child are known only to its parent's machine.
     if (until !== undefined && parentOf(command.target) === undefined)
       assertKnownState(command.target, until, of)
-    if (command.kind === 'start') return verdictOf(command, 'an input', of.checkInput(command.input))
-    return command.kind === 'message' ? checkMessage(command, of) : undefined
+    if (command.kind === 'start') return verdictOf(command, 'an input', of.checkInput(command.input, logger))
+    return command.kind === 'message' ? checkMessage(command, of, logger) : undefined
   } catch (error) {
     if (error instanceof PerdureError) return error
     throw error
@@ -78,6 +80,7 @@ export function checkCommand(
 function checkMessage(
   command: Extract<Command, { kind: 'message' }>,
   of: Behavior,
+  logger: WarningLogger | undefined,
 ): Verdict | Promise<Verdict> {
   const { event, start, target } = command
   if (isReservedType(event.type))
@@ -86,18 +89,23 @@ function checkMessage(
       "an event type of the machine's own",
       `'${event.type}', which is reserved`,
     )
-  const onEvent = checkEvent(command, event, of)
+  const onEvent = checkEvent(command, event, of, logger)
   if (start === undefined) return onEvent
-  const onStart = verdictOf(command, 'an input', of.checkInput(start.input))
+  const onStart = verdictOf(command, 'an input', of.checkInput(start.input, logger))
   if (onEvent instanceof Promise || onStart instanceof Promise)
     return Promise.all([onEvent, onStart]).then(([event, input]) => event ?? input)
   return onEvent ?? onStart
 }
 
 /** Events to children are checked by the child's own machine. */
-function checkEvent(command: Command, event: ActorEvent, of: Behavior): Verdict | Promise<Verdict> {
+function checkEvent(
+  command: Command,
+  event: ActorEvent,
+  of: Behavior,
+  logger: WarningLogger | undefined,
+): Verdict | Promise<Verdict> {
   if (parentOf(command.target) !== undefined) return undefined
-  return verdictOf(command, `'${event.type}'`, of.checkEvent(event))
+  return verdictOf(command, `'${event.type}'`, of.checkEvent(event, logger))
 }
 
 function verdictOf(

@@ -1,0 +1,207 @@
+/**
+ * Runs the Standard Schemas of a definition. `input` and `events` parse: the actor gets what they return. `schemas` only
+ * checks.
+ *
+ * Both run before a command is accepted, so that the sender is refused at once. The value that an actor gets is parsed in its
+ * step, by the schemas of its own version (runtime/engine/step/parse-command.ts). A step cannot wait, so the result of an
+ * asynchronous schema is kept from the check until then.
+ */
+
+import { isDeepStrictEqual, types } from 'node:util'
+import type { StandardSchemaV1 } from '@standard-schema/spec'
+import { copyKnown, toErrorValue } from '../../actors/codec/codec.js'
+import { limits } from '../../actors/limits/limits.js'
+import type { ActorEvent } from '../../actors/model/command.js'
+import type { Behavior } from '../../actors/model/definition.js'
+import type { Parsed, Parser } from '../../actors/model/logic.js'
+import { suggestion, type WarningLogger } from '../../actors/options/option-names.js'
+import { BoundedMap } from '../../actors/util/bounded-map.js'
+import { prototypeHere } from '../../actors/util/realm.js'
+
+type MaybePromise<Value> = Value | Promise<Value>
+
+export interface Schemas {
+  readonly input?: StandardSchemaV1 | undefined
+  readonly events?: Readonly<Record<string, StandardSchemaV1 | undefined>> | undefined
+}
+
+const ASYNCHRONOUS: Parsed = {
+  problem:
+    'a value on which the schema threw or returned a promise. Only a value from a client can be parsed asynchronously, ' +
+    "so make the schema synchronous, and move asynchronous checks to 'schemas'",
+}
+
+/**
+ * Undefined if there are no schemas.
+ * @param otherTypes the event types without a schema that are accepted. Undefined: all.
+ */
+export function parserOf(schemas: Schemas, otherTypes?: readonly string[]): Parser | undefined {
+  const { input, events } = schemas
+  if (input === undefined && events === undefined) return undefined
+  const known = events && otherTypes && [...Object.keys(events), ...otherTypes]
+  const inputs = new AwaitedResults((value: unknown) =>
+    input === undefined ? { value } : then(validate(input, copyKnown(value)), toParsed),
+  )
+  const messages = new AwaitedResults((event: ActorEvent) => {
+    const schema = schemaFor(events, event.type)
+    if (schema !== undefined) return parseEvent(schema, event)
+    if (known === undefined || known.includes(event.type)) return { value: event }
+    const listed = known.join(', ') || 'none'
+    return {
+      problem: `an event type that is not among its events (${listed})${suggestion(event.type, known)}`,
+    }
+  })
+  return {
+    input: value => inputs.parse(value),
+    event: event => messages.parse(event),
+    checkInput: value => inputs.check(value),
+    checkEvent: event => messages.check(event),
+  }
+}
+
+/** Keeps the asynchronous results of `check` for `parse`, for as long as the checked object lives. */
+class AwaitedResults<Value> {
+  readonly #run: (value: Value) => MaybePromise<Parsed>
+  readonly #ofObjects = new WeakMap<object, Parsed>()
+  readonly #ofPrimitives = new BoundedMap<unknown, Parsed>(limits.inboxCommandsMax)
+
+  constructor(run: (value: Value) => MaybePromise<Parsed>) {
+    this.#run = run
+  }
+
+  check(value: Value): MaybePromise<string | undefined> {
+    const result = this.#run(value)
+    if (!(result instanceof Promise)) return result.problem
+    return result.then(parsed => {
+      if (isObject(value)) this.#ofObjects.set(value, parsed)
+      else this.#ofPrimitives.keep(value, parsed)
+      return parsed.problem
+    })
+  }
+
+  parse(value: Value): Parsed {
+    const awaited = isObject(value) ? this.#ofObjects.get(value) : this.#ofPrimitives.get(value)
+    const result = awaited ?? this.#run(value)
+    return result instanceof Promise ? ASYNCHRONOUS : result
+  }
+}
+
+/** Parses a value within a step. */
+export function parseNow(schema: StandardSchemaV1, value: unknown): Parsed {
+  const result = validate(schema, value)
+  return result instanceof Promise
+    ? { problem: 'a value on which the schema threw or returned a promise; it must be synchronous' }
+    : toParsed(result)
+}
+
+/** A schema describes the fields besides `type`, so that it may be strict. One that asks for `type` gets it too. */
+function parseEvent(schema: StandardSchemaV1, event: ActorEvent): MaybePromise<Parsed> {
+  const { type, ...fields } = copyKnown(event)
+  const result = then(validate(schema, fields), first =>
+    first.issues?.some(issue => pathOf(issue) === 'type') ? validate(schema, copyKnown(event)) : first,
+  )
+  return then(result, (last): Parsed => {
+    if (last.issues !== undefined) return toParsed(last)
+    const { value } = last
+    if (!isObject(value) || ![Object.prototype, null].includes(prototypeHere(value)))
+      return { problem: "a schema that does not return a plain object: return the event's fields" }
+    return { value: Object.assign({ type }, value, { type }) }
+  })
+}
+
+/**
+ * The checks of a definition before a command is accepted.
+ * @param parsers of this version, and then of the older ones. An event is refused here only if all of them refuse it, since
+ * the version of its actor is not known yet.
+ */
+export function checksOf(
+  type: string,
+  schemas: Schemas | undefined,
+  parsers: readonly (Parser | undefined)[],
+): Pick<Behavior, 'checkInput' | 'checkEvent'> {
+  const warned = new WeakSet<WarningLogger>()
+  const check = (
+    name: string,
+    schema: StandardSchemaV1 | undefined,
+    value: unknown,
+    logger?: WarningLogger,
+  ) =>
+    schema &&
+    then(validate(schema, value), result => {
+      if (result.issues !== undefined) return toParsed(result).problem
+      if (logger === undefined || warned.has(logger) || isUnchanged(value, result.value)) return undefined
+      warned.add(logger)
+      logger.warn(
+        { type, schema: `schemas.${name}` },
+        `schemas.${name} of '${type}' returned a changed value, which is dropped because 'schemas' only checks: ` +
+          `move the schema to the definition's '${name.split('.')[0]}' to give the actor what it returns`,
+      )
+      return undefined
+    })
+  const [current] = parsers
+  const checkByVersions = (event: ActorEvent) => {
+    const checks = parsers.map(parser => parser?.checkEvent(event))
+    const problems = checks.some(one => one instanceof Promise) ? Promise.all(checks) : checks
+    return then(problems, all => (all.includes(undefined) ? undefined : all[0]))
+  }
+  const hasParser = parsers.some(parser => parser !== undefined)
+  return {
+    checkInput: (input, logger) =>
+      then(check('input', schemas?.input, input, logger), problem => problem ?? current?.checkInput(input)),
+    checkEvent: (event, logger) => {
+      const checked = check(`events.${event.type}`, schemaFor(schemas?.events, event.type), event, logger)
+      return hasParser ? then(checked, problem => problem ?? checkByVersions(event)) : checked
+    },
+  }
+}
+
+/** A schema of an event's fields may leave out its `type`. */
+function isUnchanged(given: unknown, returned: unknown): boolean {
+  if (given === returned || isDeepStrictEqual(given, returned)) return true
+  if (!isObject(given) || !isObject(returned)) return false
+  return 'type' in given && isDeepStrictEqual({ ...given }, { type: given.type, ...returned })
+}
+
+function schemaFor(schemas: Schemas['events'], type: string): StandardSchemaV1 | undefined {
+  return schemas !== undefined && Object.hasOwn(schemas, type) ? schemas[type] : undefined
+}
+
+type Result = StandardSchemaV1.Result<unknown>
+
+/** Never throws or rejects: a refinement such as `url => new URL(url)` throws on a bad value, which is a refusal. */
+function validate(schema: StandardSchemaV1, value: unknown): MaybePromise<Result> {
+  try {
+    const result = schema['~standard'].validate(value)
+    return types.isPromise(result) ? Promise.resolve(result).catch(thrownResult) : result
+  } catch (error) {
+    return thrownResult(error)
+  }
+}
+
+function thrownResult(error: unknown): Result {
+  const { name, message } = toErrorValue(error)
+  return { issues: [{ message: `a value on which the schema threw ${name}: ${message}` }] }
+}
+
+function toParsed(result: Result): Parsed {
+  if (result.issues === undefined) return { value: result.value }
+  const problems = result.issues.map(issue =>
+    [pathOf(issue), issue.message].filter(part => part !== '').join(': '),
+  )
+  return { problem: problems.join('; ') }
+}
+
+function pathOf({ path = [] }: StandardSchemaV1.Issue): string {
+  return Array.from(path, part => String(typeof part === 'object' ? part.key : part)).join('.')
+}
+
+function then<Value, Next>(
+  value: MaybePromise<Value>,
+  next: (value: Value) => MaybePromise<Next>,
+): MaybePromise<Next> {
+  return value instanceof Promise ? value.then(next) : next(value)
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
+}

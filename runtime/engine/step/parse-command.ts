@@ -1,0 +1,58 @@
+/**
+ * Parses the input or event of a command with the schemas of the actor that gets it.
+ *
+ * Invariant: a value is parsed once. Commands travel and wait as they were sent: in inboxes, in records that hold them and
+ * in dead letters. Only the entry of an applied step has the parsed value, and a replay runs no schema.
+ */
+
+import { takePayload } from '../../../actors/codec/codec.js'
+import { InvalidEventError, TooLargeError, UnserialisableError } from '../../../actors/errors/errors.js'
+import type { Limits } from '../../../actors/limits/limits.js'
+import type { ActorEvent, Command } from '../../../actors/model/command.js'
+import type { Parsed } from '../../../actors/model/logic.js'
+import { runDeterministically, seedWithActor } from '../../../machines/index.js'
+import type { Binding } from './actor-instance.js'
+
+/** Gives the schemas other random numbers than the step. */
+const SEED_MASK = 0x7f4a7c15
+
+/**
+ * The command with the value that its schema returns. Schemas see the time of the step.
+ * @throws InvalidEventError, TooLargeError
+ */
+export function parseCommand(
+  command: Command,
+  { parser }: Binding,
+  { position, at, limits }: { readonly position: number; readonly at: number; readonly limits: Limits },
+): Command {
+  if (parser === undefined) return command
+  const { target } = command
+  const parsed = (what: string, parse: () => Parsed): unknown => {
+    const seed = seedWithActor(position ^ SEED_MASK, target)
+    const { value, problem } = runDeterministically({ at, seed }, parse)
+    if (problem !== undefined) throw new InvalidEventError(target, `${what} to match its schema`, problem)
+    return storable(target, `what the schema returns for ${what}`, value, limits)
+  }
+  if (command.kind === 'start')
+    return { ...command, input: parsed('the input', () => parser.input(command.input)) }
+  if (command.kind === 'operator' && command.order.type === 'spawn') {
+    const { order } = command
+    return { ...command, order: { ...order, input: parsed('the input', () => parser.input(order.input)) } }
+  }
+  if (command.kind !== 'message') return command
+  // What a machine sends to `self` has the machine's own types, like what it raises.
+  if (command.sender === target && command.ask === undefined && parser.isOfMachine) return command
+  const { event } = command
+  return { ...command, event: parsed(`'${event.type}'`, () => parser.event(event)) as ActorEvent }
+}
+
+function storable(target: string, what: string, value: unknown, { payloadBytesMax }: Limits): unknown {
+  try {
+    const copy = takePayload(value)
+    if (copy.bytes > payloadBytesMax) throw new TooLargeError(target, what, copy.bytes, payloadBytesMax)
+    return copy.value
+  } catch (error) {
+    if (!(error instanceof UnserialisableError)) throw error
+    throw new InvalidEventError(target, `${what} to be storable`, error.message)
+  }
+}
