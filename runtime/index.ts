@@ -1,5 +1,6 @@
 /** The public exports of `perdure`. */
 
+export { type ClassOptions, defineClass } from '../actors/codec/classes.js'
 export type { QueueOptions } from '../actors/contract/queues.js'
 export {
   PerdureError,

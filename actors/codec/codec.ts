@@ -9,6 +9,7 @@ import { Packr } from 'msgpackr'
 import { type ErrorValue, type TracedErrorValue, UnserialisableError } from '../errors/errors.js'
 import { limits } from '../limits/limits.js'
 import { prototypeHere } from '../util/realm.js'
+import { hasOpaqueKeys } from './classes.js'
 import { describe, errorValueOf, stackOf } from './error-value.js'
 import { PlainWriter } from './plain-writer.js'
 import {
@@ -265,6 +266,7 @@ const displayed: Form = {
   missing: { $undefined: true },
   special: ({ kind, parts }) => {
     if (kind === 'date') return { $date: formatDate(parts) }
+    if (kind === 'bare' && hasOpaqueKeys(parts)) return { $class: parts[0][1], value: parts[1][1] }
     if (kind === 'utf16') return assemble(kind, parts)
     if (kind === 'ref' && Array.isArray(parts)) return { $ref: parts[0], instance: parts[1] }
     return { [`$${kind}`]: Buffer.isBuffer(parts) ? parts.toString('base64') : parts }

@@ -64,12 +64,15 @@ function putValue(value: unknown): void {
 }
 
 function putObject(value: object): void {
-  if (Array.isArray(value)) return putItems(value)
   const prototype = prototypeHere(value)
+  if (prototype === Array.prototype) return putItems(value as unknown[])
   if (prototype === Object.prototype || prototype === null) return putFields(value)
   const special = dismantle(value)
+  if (special === undefined && Array.isArray(value)) return putItems(value)
   if (special === undefined) throw new UnserialisableError('', 'an instance of a class')
   const { kind, parts } = special
+  // An instance of a defined class has the digest of its opaque form.
+  if (kind === 'bare') return putFields(Object.fromEntries(parts as [string, unknown][]))
   put(`${kind}(`)
   if (Buffer.isBuffer(parts)) put(parts.toString('base64'))
   else putValue(parts)

@@ -6,6 +6,7 @@
 import { UnserialisableError } from '../errors/errors.js'
 import { Reference } from '../model/reference.js'
 import { isError, prototypeHere } from '../util/realm.js'
+import { decodeInstance, encodeInstance } from './classes.js'
 
 /** Converting a bigint to or from decimal takes time quadratic in its length. */
 export const BIGINT_DIGITS_MAX = 4_096
@@ -55,6 +56,8 @@ export function dismantle(value: object): Parts | undefined {
   if (how !== undefined) return how(value)
   // Subclasses of Reference (for a machine itself, or a child) are stored as plain references.
   if (value instanceof Reference) return dismantleReference(value)
+  const entries = encodeInstance(value)
+  if (entries !== undefined) return { kind: 'bare', parts: entries }
   // The class of an error is not kept, only its contents.
   if (isError(value)) return { kind: 'error', parts: errorParts(value) }
   return undefined
@@ -68,7 +71,7 @@ function dismantleReference({ address, instance }: Reference): Parts {
 export function assemble(kind: string, parts: unknown): unknown {
   switch (kind) {
     case 'bare':
-      return Object.assign(Object.create(null), ownEntries(parts))
+      return decodeInstance(parts) ?? Object.assign(Object.create(null), ownEntries(parts))
     case 'object':
       return ownEntries(parts)
     case 'date':

@@ -445,7 +445,10 @@ export class UnserialisableError extends Error {
   readonly path: string
 
   constructor(path: string, found: string) {
-    super(`${path === '' ? 'the value' : path} is ${found}, which cannot be stored and restored`)
+    const advice = found.startsWith('an instance of')
+      ? ': use plain data, or register the class with defineClass()'
+      : ''
+    super(`${path === '' ? 'the value' : path} is ${found}, which cannot be stored and restored${advice}`)
     this.name = new.target.name
     this.path = path
   }

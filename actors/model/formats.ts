@@ -33,6 +33,7 @@
  *    `Command.onlyIf`, the operation `retry`, the request `applyIf` between members, and `skipped` in the state of a batch.
  *    Events of a commit in several batches of the log (cluster/log/commit-log.ts).
  *    Seeds of more than 32 bits in the rows of a workflow's state (machines/common/random.ts); values of the global `crypto` that depend on the actor.
+ *    Instances of users' classes (actors/codec/classes.ts). Older members keep them as they are, so they are written at once.
  *    `sentHash` of a start or message whose value a schema has changed (runtime/engine/step/parse-command.ts).
  *    `MemberAbout.directory`, and the keys `cluster`, `recovery` and `empty.N` of the bucket of shards. Older members ignore them, so they are
  *    written at once.

@@ -74,6 +74,12 @@ const exported: Cases<typeof perdure & typeof testing & typeof agents> = {
   asks: [[o => asks('idle', 'value', o), { timeout: 'timeoutMs' }]],
   each: [[o => each(work, o), { concurency: 'concurrency', limit: 'concurrency' }]],
   starts: [[o => Reflect.apply(starts, undefined, [job, o]), { parentClosePolicy: 'cancel' }]],
+  defineClass: [
+    [
+      o => perdure.defineClass('Never', { is: () => false, encode: String, decode: String, ...o }),
+      { encoder: 'encode' },
+    ],
+  ],
   defineActor: [
     [o => defineActor({ machine, ...o }), { verison: 'version', retention: 'retainMs', schema: 'schemas' }],
     [o => defineActor({ machine, keep: o }), { entry: 'entries' }, 'refused'],

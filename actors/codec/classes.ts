@@ -1,0 +1,120 @@
+/**
+ * Users' own classes, registered by `defineClass`.
+ *
+ * An instance is stored in its opaque form: an object without a prototype that has the class's name and the encoded value.
+ * Every release can store such an object, so a thread, process or older member that lacks the class keeps the value unchanged.
+ *
+ * Invariant: an instance and its opaque form have the same bytes, digest and JSON.
+ */
+import { SetupError, UnserialisableError } from '../errors/errors.js'
+import { OptionNames, warnOnce } from '../options/option-names.js'
+import { read } from './error-value.js'
+
+/** How the instances of a class are stored. All three functions must be synchronous and deterministic. */
+export interface ClassOptions<Instance, Encoded> {
+  /** Whether an object is an instance. It is not asked about plain objects, arrays, or built-in types that can be stored. */
+  readonly is: (value: unknown) => boolean
+  /** Returns a value that can be stored. It may contain instances of other defined classes. */
+  readonly encode: (instance: Instance) => Encoded
+  /** Restores an instance from what `encode` returned, also in earlier versions of the program. */
+  readonly decode: (encoded: Encoded) => Instance
+}
+
+type AnyClass = ClassOptions<unknown, unknown>
+
+/** The entries of an opaque form. The last one has the value undefined, which no parser of untrusted text produces. */
+export type OpaqueEntries = readonly [['class', string], ['value', unknown], [typeof MARKER, undefined]]
+
+const MARKER = '\u0000'
+
+const CLASS_OPTIONS = new OptionNames<AnyClass>('defineClass', { is: true, encode: true, decode: true })
+
+/** After a hot reload, instances of the classes that earlier loads defined may still be in memory. */
+const DEFINITIONS_PER_NAME_MAX = 16
+
+/** The definitions of each name, newest first. Global, because the command line and a program may each load a copy of Perdure. */
+const REGISTRY = Symbol.for('perdure.classes')
+const classes: Map<string, readonly AnyClass[]> = Reflect.get(globalThis, REGISTRY) ?? new Map()
+Reflect.defineProperty(globalThis, REGISTRY, { value: classes })
+
+/**
+ * Lets instances of a class be stored and sent: in inputs, events, results and states. Call it at module level, before the
+ * definitions that use the class. The name is stored with each value, so it must not change. A later call with the same name
+ * replaces the earlier one.
+ * @throws SetupError `InvalidDefinition`
+ */
+export function defineClass<Instance, Encoded>(name: string, options: ClassOptions<Instance, Encoded>): void {
+  if (typeof name !== 'string' || name === '')
+    throw new SetupError(
+      'InvalidDefinition',
+      "defineClass: expected a name such as 'Decimal' as the first argument",
+    )
+  CLASS_OPTIONS.assertForSetup(options)
+  for (const option of CLASS_OPTIONS.names) {
+    const found = typeof read(options, option)
+    if (found !== 'function')
+      throw new SetupError(
+        'InvalidDefinition',
+        `defineClass('${name}'): expected a function as '${option}', found ${found}`,
+      )
+  }
+  const earlier = classes.get(name) ?? []
+  classes.set(name, [options as AnyClass, ...earlier.slice(0, DEFINITIONS_PER_NAME_MAX - 1)])
+}
+
+/** Undefined if the value is not an instance of a defined class. @throws UnserialisableError if its `encode` fails */
+export function encodeInstance(value: object): OpaqueEntries | undefined {
+  for (const [name, definitions] of classes) {
+    const found = definitions.find(one => isInstance(one, value))
+    if (found === undefined) continue
+    return [
+      ['class', name],
+      ['value', encoded(name, found, value)],
+      [MARKER, undefined],
+    ]
+  }
+  return undefined
+}
+
+/** A predicate may throw on the objects of other classes. */
+function isInstance(definition: AnyClass, value: object): boolean {
+  try {
+    return definition.is(value)
+  } catch {
+    return false
+  }
+}
+
+function encoded(name: string, definition: AnyClass, instance: object): unknown {
+  let value: unknown
+  try {
+    value = definition.encode(instance)
+  } catch (error) {
+    throw new UnserialisableError('', `a ${name} on which encode threw ${String(error)}`)
+  }
+  if (typeof value === 'object' && value !== null && isInstance(definition, value))
+    throw new UnserialisableError('', `a ${name} for which encode returned a ${name} again`)
+  return value
+}
+
+/** Whether these entries of an object without a prototype have the keys of an opaque form. */
+export function hasOpaqueKeys(entries: unknown): entries is OpaqueEntries {
+  const [name, value, marker, more] = entries as readonly (readonly [string, unknown])[]
+  return marker?.[0] === MARKER && name?.[0] === 'class' && value?.[0] === 'value' && more === undefined
+}
+
+/**
+ * The instance for the entries of an object without a prototype; undefined if the object stays as it is. A `decode` that throws
+ * leaves the value opaque, since stored data must remain readable.
+ */
+export function decodeInstance(entries: unknown): unknown {
+  if (!hasOpaqueKeys(entries) || entries[2][1] !== undefined) return undefined
+  const [[, name], [, value]] = entries
+  try {
+    return classes.get(name)?.[0]?.decode(value)
+  } catch (error) {
+    const message = `decode of the class '${name}' threw ${String(error)}: the value stays in its stored form { class, value }`
+    warnOnce(`class ${name}`, message, { class: name })
+    return undefined
+  }
+}
