@@ -41,6 +41,7 @@ export type { AttemptHandle, DeadLetter, DeadLetters } from './client/operations
 export type { Client, EventTimeRuntime, Runtime } from './client/types.js'
 export { createRuntime, type RuntimeOptions } from './compose.js'
 export { type ConnectOptions, connect } from './connect.js'
+export type { StopOptions } from './engine/shared/grace.js'
 export type { ActivityInterceptor, ActorErrorReport } from './engine/shared/hooks.js'
 export type { BatchHandle } from './features/batches/client.js'
 export type {

@@ -116,6 +116,8 @@ export const documentedLimits = {
 
   // Start and stop
 
+  /** How long a stop without `graceMs` lets activities with `once` finish before it aborts them. */
+  onceGraceMs: 5_000,
   /** How long a stop waits for work in progress, after it has aborted the activities. */
   stopMsMax: 10_000,
   /** How long a client waits for a runtime that is unreachable. */

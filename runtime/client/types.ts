@@ -4,6 +4,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AnyActorLogic, EmittedFrom, EventFromLogic } from 'xstate'
 import type { BackupReply, CompactReply, Stats } from '../../actors/contract/views.js'
 import type { ActorDefinition, AnyDefinition, Searchable } from '../../machines/index.js'
+import type { StopOptions } from '../engine/shared/grace.js'
 import type { BatchHandle, BatchOperationFor } from '../features/batches/client.js'
 import type { ConsumerGroup, ConsumerGroupOptions } from '../features/consumer-groups/types.js'
 import type { ListedSchedule, Schedule, ScheduleOptions } from '../features/schedules/client.js'
@@ -92,8 +93,10 @@ export interface Runtime extends Client {
    * @throws PerdureError `Unavailable` when it was created without `metrics: true`, or has ended
    */
   metrics(): Promise<string>
-  /** Finishes accepted commands, gives running activities some time, and closes the journal. */
+  /** Lets activities with `once` finish for 5 s and aborts the others, finishes accepted commands, and closes the journal. */
   stop(): Promise<void>
+  /** Lets all running activities finish for `graceMs` first. No further attempts begin meanwhile. */
+  stop(options: StopOptions): Promise<void>
 }
 
 /**

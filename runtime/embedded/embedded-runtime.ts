@@ -18,6 +18,7 @@ import type { Runtime } from '../client/types.js'
 import { MemoryInbox } from '../engine/inbox/memory-inbox.js'
 import { ShardHost } from '../engine/shard-host.js'
 import { Followers } from '../engine/shared/followers.js'
+import { type Grace, graceOf, type StopOptions } from '../engine/shared/grace.js'
 import type { Hooks } from '../engine/shared/hooks.js'
 import type { VerifyOptions } from '../engine/shared/shard-host-options.js'
 import { StorageHealth } from '../engine/shared/storage-health.js'
@@ -33,6 +34,7 @@ import type { Tracing } from '../observe/tracing.js'
 import { type Shard, ShardService } from '../shard/shard-service.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { packageVersion } from '../util/package-version.js'
+import { within } from '../util/within.js'
 
 export interface EmbeddedOptions {
   readonly actors: readonly Definition[]
@@ -200,14 +202,18 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     this.#endpoints.push(endpoint)
   }
 
-  stop(): Promise<void> {
-    this.#stopped ??= this.#stop()
+  async stop(options?: StopOptions): Promise<void> {
+    this.#stopped ??= this.#stop(graceOf(options, this.#options.limits, this.#options.logger))
     return this.#stopped
   }
 
-  async #stop(): Promise<void> {
+  async #stop(grace: Grace): Promise<void> {
     const consumers = this.groups.stop()
     if (consumers !== undefined) await consumers
+    const { runner } = this.#shard.host
+    // Commands are still accepted during the grace period: activities may send them, and workers renew their leases.
+    if (runner.stop('the runtime is stopping', grace))
+      await within(this.#options.clock, grace.ms, () => runner.drain())
     for (const endpoint of this.#endpoints) endpoint.retire()
     await this.#shard.host.stop(this.#options.limits.stopMsMax)
     try {

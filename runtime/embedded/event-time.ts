@@ -22,6 +22,7 @@ import { messageCommand, receipt } from '../client/handle/sending.js'
 import type { Receipt } from '../client/handle/types.js'
 import type { EventTimeRuntime } from '../client/types.js'
 import { dueRetries, dueTimers } from '../engine/inbox/due-actors.js'
+import { graceMsOf, type StopOptions } from '../engine/shared/grace.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import { overdue } from '../engine/step/external-attempts.js'
 import { linkedOf } from '../engine/step/linked-actors.js'
@@ -138,9 +139,10 @@ export class EventTimeEmbedded extends EmbeddedRuntime implements EventTimeRunti
     }
   }
 
-  override async stop(): Promise<void> {
+  override async stop(options?: StopOptions): Promise<void> {
+    const graceMs = graceMsOf(options, this.service.logger)
     this.#waits.stop()
-    await super.stop()
+    await super.stop({ graceMs })
   }
 
   #whenQuiet(): Promise<void> {

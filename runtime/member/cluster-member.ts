@@ -23,6 +23,7 @@ import type { RemoteService } from '../client/remote/remote-service.js'
 import type { Runtime } from '../client/types.js'
 import type { Endpoint } from '../embedded/embedded-runtime.js'
 import { CommitScheduler } from '../engine/shared/commit-scheduler.js'
+import { type Grace, graceOf, NO_GRACE, type StopOptions } from '../engine/shared/grace.js'
 import { PoisonLock } from '../engine/shared/poison-lock.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import type { MemberActors } from './api/member-actors.js'
@@ -369,15 +370,15 @@ export class ClusterMember extends RemoteClient implements Runtime {
     })
   }
 
-  stop(): Promise<void> {
-    this.#stopped ??= this.#stop()
+  async stop(options?: StopOptions): Promise<void> {
+    this.#stopped ??= this.#stop(graceOf(options, this.#deps.limits, this.#deps.logger))
     return this.#stopped
   }
 
-  async #stop(): Promise<void> {
+  async #stop(grace: Grace): Promise<void> {
     const consumers = this.groups.stop()
     if (consumers !== undefined) await consumers
-    const { service, logger, disconnect, close } = this.#deps
+    const { service, clock, logger, disconnect, close } = this.#deps
     const outage = this.#deps.watchDisconnect(STOP_DISCONNECTED_MS_MAX)
     // After this, nothing waits for the servers any more.
     void outage.lasted.then(() => {
@@ -387,9 +388,14 @@ export class ClusterMember extends RemoteClient implements Runtime {
       )
       return disconnect()
     })
+    // Attempts are signaled first, so they have all the time until the end.
+    this.#interrupt(grace)
+    const graceEndsAt = clock.elapsed() + grace.ms
+    const cancelGrace = clock.after(grace.ms, () => this.#interrupt(NO_GRACE))
     try {
-      await this.#leave(outage)
+      await this.#leave(outage, () => ({ ...grace, ms: graceEndsAt - clock.elapsed() }))
     } finally {
+      cancelGrace()
       outage.cancel()
     }
     service.end(new UnavailableError('the runtime has stopped'))
@@ -399,12 +405,14 @@ export class ClusterMember extends RemoteClient implements Runtime {
     await close()
   }
 
+  #interrupt(grace: Grace): void {
+    this.#detachedAttempts.interrupt(grace)
+    for (const shard of this.#shards.values()) shard.interrupt(grace)
+  }
+
   /** Hands over all shards, ends what is running, and leaves the cluster. */
-  async #leave(outage: LongDisconnect): Promise<void> {
+  async #leave(outage: LongDisconnect, graceLeft: () => Grace): Promise<void> {
     const { membership, limits, keeper } = this.#deps
-    // Attempts are signaled first, so they have all the time until the end.
-    this.#detachedAttempts.interrupt()
-    for (const shard of this.#shards.values()) shard.interrupt()
     await Promise.race([keeper.stop(), outage.lasted])
     for (const endpoint of this.#endpoints) endpoint.retire()
     await Promise.race([membership.drain(limits.leaveMsMax), outage.lasted])
@@ -418,7 +426,7 @@ export class ClusterMember extends RemoteClient implements Runtime {
       }),
     )
     // Attempts that outlived their shards run here until now.
-    await Promise.race([this.#detachedAttempts.end(limits.stopMsMax), outage.lasted])
+    await Promise.race([this.#detachedAttempts.end(limits.stopMsMax, graceLeft()), outage.lasted])
     this.#detachedAttempts.close()
     await (outage.hasLasted ? membership.abandon() : membership.leave(0))
   }

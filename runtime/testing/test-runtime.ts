@@ -21,6 +21,7 @@ import type { AnyDefinition } from '../../machines/index.js'
 import type { Runtime } from '../client/types.js'
 import { sequentialIds, thisProcess } from '../compose.js'
 import { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
+import { graceMsOf, type StopOptions } from '../engine/shared/grace.js'
 import { HOOK_NAMES, type Hooks, hooksOf } from '../engine/shared/hooks.js'
 import { expectedOneOf, warnOfUnusedQueues } from '../engine/step/activity-names.js'
 import { type AttemptRequest, idempotencyKeyOf } from '../engine/step/attempt-commands.js'
@@ -29,6 +30,7 @@ import { SCHEDULE_TYPE } from '../features/schedules/schedule-actor.js'
 import { openDataDirectory } from '../shard/data-directory.js'
 import { type HostLogger, quietLogger } from '../util/default-logger.js'
 import { SystemClock } from '../util/system-clock.js'
+import { within } from '../util/within.js'
 import {
   type ActivityReplacements,
   activityNames,
@@ -197,7 +199,10 @@ export class VirtualTimeRuntime implements TestRuntime {
     return this.engine.metrics()
   }
 
-  async stop(): Promise<void> {
+  async stop(options?: StopOptions): Promise<void> {
+    const graceMs = graceMsOf(options, this.#logger)
+    // In real time, which is what activities wait for.
+    if (graceMs !== undefined) await within(this.#real, graceMs, () => this.engine.shard.host.runner.drain())
     await this.engine.groups.stop(0)
     this.engine.shard.host.runner.abort('the test ends')
     await this.engine.stop()

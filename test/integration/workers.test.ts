@@ -217,3 +217,24 @@ test('the Python worker of the manual reports results and errors', {
     "'to'",
   ])
 })
+
+test('`stop` takes another grace period than the worker was created with', async t => {
+  const { job, runtime, worker } = await world(t)
+  const began = gate()
+  const finish = gate()
+  const one = await worker(
+    async ({ signal }) => {
+      began.open()
+      await finish.opened
+      return signal.aborted
+    },
+    { graceMs: 0 },
+  )
+  const outputs = await startJobs(runtime, job, 1)
+  await began.opened
+  const stopped = one.stop({ graceMs: '1h' })
+  await startJobs(runtime, job, 1, 1)
+  finish.open()
+  await stopped
+  assert.deepEqual(await outputs(), [false])
+})

@@ -15,8 +15,8 @@ import { withRuntimeOptions } from './run.js'
 
 /** A process that ran for less than this many milliseconds is restarted with a delay. */
 const SHORT_RUN_MS = 1_000
-/** Longer than the time limit for stopping a runtime (`stopMsMax`). After this, its code is considered to hang. */
-const STOP_MS_MAX = 15_000
+/** Longer than the time limit for stopping a runtime (`onceGraceMs` and `stopMsMax`). After this, its code is considered to hang. */
+const STOP_MS_MAX = 20_000
 
 export function devCommand(): Command {
   return withHelp(

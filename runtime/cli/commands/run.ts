@@ -19,7 +19,7 @@ import type { Runtime } from '../../client/types.js'
 import type { InspectOptions } from '../../inspector/options.js'
 import { http } from '../../util/node-http.js'
 import { packageVersion } from '../../util/package-version.js'
-import { each, inspectedActors, json, nonEmpty, parseInteger, port } from '../input/arguments.js'
+import { duration, each, inspectedActors, json, nonEmpty, parseInteger, port } from '../input/arguments.js'
 import { type ClusterFlags, clusterNameOption, formatServers, natsOption } from '../input/cluster-flags.js'
 import { definitionsOf, exportedHooks } from '../input/definitions.js'
 import { withHelp } from '../input/with-help.js'
@@ -36,6 +36,7 @@ interface Flags extends ClusterFlags {
   readonly acceptShardLoss?: boolean
   readonly http?: number
   readonly metrics?: boolean
+  readonly grace?: number
   readonly queues?: QueueSettings
   /** A port, or true for the default port of Stately's tools. */
   readonly stately?: number | true
@@ -54,6 +55,11 @@ export function runCommand(): Command {
             'With --nats it is one member of a cluster: run the same on other machines, and they share the actors.',
         ),
     )
+      .option(
+        '--grace <duration>',
+        'after a signal, time for running activities to finish (5s for those with once, else 0s)',
+        duration,
+      )
       .addOption(natsOption('join the cluster on these NATS servers, comma-separated'))
       .addOption(clusterNameOption())
       .option('--member <id>', "the member's name; default: made from host and process", nonEmpty)
@@ -155,8 +161,9 @@ async function run(module: string, flags: Flags): Promise<void> {
     }
   } finally {
     clearInterval(held)
+    // The server stays open meanwhile: workers renew their leases during the grace period.
+    await runtime.stop({ graceMs: flags.grace })
     server?.stopAccepting()
-    await runtime.stop()
     await server?.close()
   }
 }

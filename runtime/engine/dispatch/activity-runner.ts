@@ -19,6 +19,7 @@ import type {
 import type { ActivitySource } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { NO_GRACE } from '../shared/grace.js'
 import type { Observer } from '../shared/observer.js'
 import type { PoisonLock } from '../shared/poison-lock.js'
 import type { Queues } from '../shared/queues.js'
@@ -358,16 +359,23 @@ export class ActivityRunner {
     return [...running].map(([target, tokens]) => detachCommand(target, at, tokens))
   }
 
-  /** Aborts the signals of running attempts because the process stops. They still have time to end. */
-  interrupt(reason: string): void {
-    for (const attempt of this.#unended()) attempt.interrupt(reason)
+  /**
+   * Aborts the signals of running attempts because the process stops. They still have time to end. Returns whether any
+   * attempt was spared because the grace period covers it.
+   */
+  interrupt(reason: string, grace = NO_GRACE): boolean {
+    let isAnySpared = false
+    for (const attempt of this.#unended())
+      if (grace.covers(attempt.request)) isAnySpared = true
+      else attempt.interrupt(reason)
+    return isAnySpared
   }
 
-  /** Interrupts what runs and starts nothing more, not even attempts committed as started. */
-  stop(reason: string): void {
+  /** As `interrupt`, and starts nothing more, not even attempts committed as started. */
+  stop(reason: string, grace = NO_GRACE): boolean {
     this.close()
     this.#isStopped = true
-    this.interrupt(reason)
+    return this.interrupt(reason, grace)
   }
 
   /**

@@ -16,6 +16,7 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command, MemberSession } from '../../../actors/model/command.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { ActivityRunner } from '../../engine/dispatch/activity-runner.js'
+import { NO_GRACE } from '../../engine/shared/grace.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { within } from '../../util/within.js'
 
@@ -84,22 +85,23 @@ export class DetachedAttempts {
     }
   }
 
-  /** Aborts the signals of all attempts because the member is stopping. */
-  interrupt(): void {
+  /** Aborts the signals of attempts because the member is stopping. Returns whether the grace period spared any. */
+  interrupt(grace = NO_GRACE): boolean {
     this.#isStopping = true
-    for (const { runner } of this.#runners) runner.interrupt('the member stops')
+    return [...this.#runners].map(({ runner }) => runner.interrupt('the member stops', grace)).includes(true)
   }
 
   /**
-   * Waits for their results up to that long, then gives back the attempts without one: the new owners repeat them as the same attempts.
+   * Waits for their results during the grace period and up to `withinMs` after it, then
+   * gives back the attempts without one: the new owners repeat them as the same attempts.
    * Nothing runs when this resolves.
    */
-  async end(withinMs: number): Promise<void> {
+  async end(withinMs: number, grace = NO_GRACE): Promise<void> {
     const { clock, limits } = this.#deps
+    const allEnded = async () => void (await Promise.all([...this.#runners].map(({ ended }) => ended)))
+    if (grace.ms > 0 && this.interrupt(grace)) await within(clock, grace.ms, allEnded)
     this.interrupt()
-    await within(clock, withinMs, async () => {
-      await Promise.all([...this.#runners].map(({ ended }) => ended))
-    })
+    await within(clock, withinMs, allEnded)
     for (const { runner } of this.#runners) runner.abandon()
     await within(clock, limits.clusterAckMs, async () => {
       // First the results, so that no attempt is repeated whose result is on its way.

@@ -16,6 +16,7 @@ import type { LastRelease } from '../../../cluster/index.js'
 import { MemoryInbox } from '../../engine/inbox/memory-inbox.js'
 import { ShardHost } from '../../engine/shard-host.js'
 import { Followers } from '../../engine/shared/followers.js'
+import type { Grace } from '../../engine/shared/grace.js'
 import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
 import { assertFingerprints } from '../../engine/verify/versions.js'
 import { shardFeatures } from '../../features/built-in.js'
@@ -381,8 +382,8 @@ export class MemberShard {
   }
 
   /** Tells running attempts that the member is stopping. */
-  interrupt(): void {
-    this.#owned?.shard.host.runner.interrupt('the member stops')
+  interrupt(grace?: Grace): void {
+    this.#owned?.shard.host.runner.interrupt('the member stops', grace)
   }
 
   /** Checks again for attempts that were left running on a member that is gone. */

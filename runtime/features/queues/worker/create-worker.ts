@@ -15,6 +15,7 @@ import { integer } from '../../../../machines/invoke/activity-policy.js'
 import { sourceTag } from '../../../../machines/invoke/source-tag.js'
 import { CONNECTION_NAMES } from '../../../client/connection-options.js'
 import { Reconnecting } from '../../../client/remote/reconnecting.js'
+import { graceMsOf, type StopOptions } from '../../../engine/shared/grace.js'
 import { type ActivityHooks, hooksOf } from '../../../engine/shared/hooks.js'
 import { checkServedNames } from '../../../engine/step/activity-names.js'
 import { taskSource } from '../../../engine/step/apply-effects.js'
@@ -67,6 +68,8 @@ const WORKER_OPTIONS = new OptionNames<WorkerOptions>(
 export interface Worker extends AsyncDisposable {
   /** Takes no more work, lets running attempts end, and returns the others to the queue without counting them. */
   stop(): Promise<void>
+  /** The same, with another `graceMs` than the worker's. */
+  stop(options: StopOptions): Promise<void>
 }
 
 /**
@@ -115,8 +118,8 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
   }
   worker.start()
   let stopped: Promise<void> | undefined
-  const stop = () => {
-    stopped ??= worker.stop().then(close)
+  const stop = async (how?: StopOptions) => {
+    stopped ??= worker.stop(graceMsOf(how, logger)).then(close)
     return stopped
   }
   return { stop, [Symbol.asyncDispose]: stop }

@@ -51,8 +51,8 @@ export class QueueWorker {
   }
 
   /** Attempts have `graceMs` to end, then `stopMsMax` with their signal aborted. The rest are returned to the queue. */
-  async stop(): Promise<void> {
-    const { clock, limits, graceMs } = this.#options
+  async stop(graceMs = this.#options.graceMs): Promise<void> {
+    const { clock, limits } = this.#options
     this.#isStopping = true
     this.#wake()
     await within(clock, graceMs, () => this.#running)
