@@ -1,4 +1,6 @@
 /** Copies of an actor's values for code that may keep or change them, and deeply frozen values. */
+
+import { NativeDate } from '../util/realm.js'
 import { normalize } from './codec.js'
 
 const frozen = new WeakSet<object>()
@@ -7,7 +9,10 @@ const frozen = new WeakSet<object>()
 const changing = new Map<object, readonly string[]>([
   [Map.prototype, ['set', 'delete', 'clear']],
   [Set.prototype, ['add', 'delete', 'clear']],
-  [Date.prototype, Object.getOwnPropertyNames(Date.prototype).filter(name => name.startsWith('set'))],
+  [
+    NativeDate.prototype,
+    Object.getOwnPropertyNames(NativeDate.prototype).filter(name => name.startsWith('set')),
+  ],
 ])
 
 /**

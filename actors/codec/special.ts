@@ -5,7 +5,7 @@
  */
 import { UnserialisableError } from '../errors/errors.js'
 import { Reference } from '../model/reference.js'
-import { isError, prototypeHere } from '../util/realm.js'
+import { isError, NativeDate, prototypeHere } from '../util/realm.js'
 import { decodeInstance, encodeInstance } from './classes.js'
 
 /** Converting a bigint to or from decimal takes time quadratic in its length. */
@@ -33,7 +33,7 @@ const arrays = {
 
 const dismantlers = new Map<unknown, (value: never) => Parts>([
   [null, (value: object) => ({ kind: 'bare', parts: Object.entries(value) })],
-  [Date.prototype, (value: Date) => ({ kind: 'date', parts: value.getTime() })],
+  [NativeDate.prototype, (value: Date) => ({ kind: 'date', parts: value.getTime() })],
   [Map.prototype, (value: Map<unknown, unknown>) => ({ kind: 'map', parts: [...value] })],
   [Set.prototype, (value: Set<unknown>) => ({ kind: 'set', parts: [...value] })],
   [RegExp.prototype, (value: RegExp) => ({ kind: 'regexp', parts: [value.source, value.flags] })],
@@ -75,7 +75,7 @@ export function assemble(kind: string, parts: unknown): unknown {
     case 'object':
       return ownEntries(parts)
     case 'date':
-      return new Date(parts as number)
+      return new NativeDate(parts as number)
     case 'map':
       return new Map(parts as [unknown, unknown][])
     case 'set':

@@ -235,9 +235,10 @@ export class OverloadedError extends PerdureError {
 
 /** The reply did not arrive in time. The command may still be applied: retry with the same id. */
 export class TimeoutError extends PerdureError {
-  constructor(actorId: string, what: string, timeoutMs: number, commandId?: string) {
+  constructor(actorId: string, what: string, timeoutMs: number, commandId?: string, reason?: string) {
+    const how = reason === undefined ? `took longer than ${timeoutMs} ms` : `timed out: ${reason}`
     const again = commandId === undefined ? '' : `; retry with id '${commandId}' to get the outcome`
-    super('Timeout', `${actorId}: ${what} took longer than ${timeoutMs} ms${again}`, {
+    super('Timeout', `${actorId}: ${what} ${how}${again}`, {
       actorId,
       retryable: true,
       details: commandId === undefined ? { timeoutMs } : { timeoutMs, commandId },

@@ -10,6 +10,11 @@ export interface Clock {
   after(delayMs: number, task: () => void): () => void
   /** As `after`, for maintenance: the process may end meanwhile, and a long delay may end early. Absent: use `after`. */
   inBackground?(delayMs: number, task: () => void): () => void
+  /**
+   * As `after`, for the timeout of a caller that waits for a state; a test's clock advances meanwhile. Absent: use `after`.
+   * @param fail may get a reason other than that the time has passed
+   */
+  timeout?(delayMs: number, fail: (reason?: string) => void, isDefault: boolean): () => void
   /** Runs `task` once the current turn and its microtasks are done. */
   soon(task: () => void): void
 }

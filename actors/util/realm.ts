@@ -1,7 +1,11 @@
 /**
  * Values from other realms. Jest and `vitest --pool=vmThreads` run each test file in a realm with its own built-in classes, while Node's own functions
- * (`response.json()`, `structuredClone()`) return objects of another realm. Such objects are treated like local ones.
+ * (`response.json()`, `structuredClone()`) return objects of another realm. Such objects are treated like local ones,
+ * and so are the dates of these runners' fake timers, which are instances of a subclass.
  */
+
+/** The built-in class, also if fake timers have replaced the global. */
+export const NativeDate = new Date(0).constructor as DateConstructor
 
 /** For each prototype of another realm, the one of the same name here. */
 const counterparts = new WeakMap<object, object>()
@@ -28,8 +32,10 @@ export function isError(value: object): value is Error {
 
 function counterpartOf(prototype: object): object {
   const type: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value
+  if (typeof type === 'function' && Reflect.get(type, 'isFake') === true && 'getTime' in prototype)
+    return NativeDate.prototype
   if (typeof type !== 'function' || type.prototype !== prototype) return prototype
   if (!/\{\s*\[native code\]\s*\}$/.test(Function.prototype.toString.call(type))) return prototype
-  const here: unknown = Reflect.get(globalThis, type.name)
+  const here: unknown = type.name === 'Date' ? NativeDate : Reflect.get(globalThis, type.name)
   return typeof here === 'function' ? here.prototype : prototype
 }

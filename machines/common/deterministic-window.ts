@@ -9,6 +9,7 @@
  * differences are meaningful.
  */
 import type { FormatGate } from '../../actors/model/formats.js'
+import { NativeDate } from '../../actors/util/realm.js'
 import { wrapPlatformSources } from './platform-sources.js'
 import {
   fillRandom,
@@ -31,7 +32,6 @@ export interface WindowContext {
   readonly formats?: FormatGate
 }
 
-const RealDate = Date
 const realRandom = Math.random
 const realUuid = crypto.randomUUID
 const realValues = crypto.getRandomValues
@@ -115,7 +115,7 @@ export function closeWindow(frame: WindowFrame): void {
 }
 
 function now(): number {
-  return current === undefined ? RealDate.now() : current.at
+  return current === undefined ? NativeDate.now() : current.at
 }
 
 function elapsed(): number {
@@ -182,16 +182,16 @@ function values<View extends ArrayBufferView | null>(view: View): View {
 
 /** `Date` with the time of the window. Its instances are normal dates, with the same prototype and `instanceof`. */
 const WindowDate = function WindowDate(this: unknown, ...parts: unknown[]): Date | string {
-  if (new.target === undefined) return new RealDate(now()).toString()
-  const target = new.target === WindowDate ? RealDate : new.target
-  return Reflect.construct(RealDate, parts.length === 0 ? [now()] : parts, target) as Date
+  if (new.target === undefined) return new NativeDate(now()).toString()
+  const target = new.target === WindowDate ? NativeDate : new.target
+  return Reflect.construct(NativeDate, parts.length === 0 ? [now()] : parts, target) as Date
 } as unknown as DateConstructor
 
 Object.defineProperties(WindowDate, {
   name: { value: 'Date' },
   length: { value: 7 },
-  prototype: { value: RealDate.prototype, writable: false },
+  prototype: { value: NativeDate.prototype, writable: false },
   now: { value: now, writable: true, configurable: true },
-  parse: { value: RealDate.parse, writable: true, configurable: true },
-  UTC: { value: RealDate.UTC, writable: true, configurable: true },
+  parse: { value: NativeDate.parse, writable: true, configurable: true },
+  UTC: { value: NativeDate.UTC, writable: true, configurable: true },
 })

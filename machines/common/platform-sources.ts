@@ -118,7 +118,9 @@ function wrapTemporal(at: StepSources['at']): void {
 
 /** Without a date, `format` and `formatToParts` read the system's clock. `format` is a getter of a bound function. */
 function wrapDateTimeFormat(at: StepSources['at']): void {
-  const { prototype } = Intl.DateTimeFormat
+  // Fake timers replace the class with one whose prototype inherits from the built-in one.
+  const { prototype: given } = Intl.DateTimeFormat
+  const prototype: Intl.DateTimeFormat = Object.hasOwn(given, 'format') ? given : Object.getPrototypeOf(given)
   const { formatToParts } = prototype
   const { get } = Object.getOwnPropertyDescriptor(prototype, 'format')!
   const wrappers = new WeakMap<object, AnyFunction>()

@@ -1,5 +1,5 @@
 /**
- * A runtime for tests. Time moves only with `advance`, `crash` discards all memory and recovers from the journal on
+ * A runtime for tests. Time moves only with `advance` or `skipTime`, `crash` discards all memory and recovers from the journal on
  * disk, and `calls` returns the arguments of activity calls.
  */
 
@@ -8,14 +8,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import { decode, encode } from '../../actors/codec/codec.js'
-import { assertQueueSettings, type QueueSettings } from '../../actors/contract/queues.js'
+import { assertQueueSettings, type QueueSettings, refuseOption } from '../../actors/contract/queues.js'
 import { InvalidEventError } from '../../actors/errors/errors.js'
 import { type LimitOptions, limitsWith } from '../../actors/limits/limits.js'
 import { typeOf } from '../../actors/model/address.js'
 import type { Services } from '../../actors/model/logic.js'
 import { A_DURATION, type Duration, toMs } from '../../actors/options/duration.js'
 import { OptionNames, warnOnce } from '../../actors/options/option-names.js'
-import type { Clock } from '../../actors/ports/clock.js'
 import { nearMiss } from '../../actors/util/similar-names.js'
 import type { AnyDefinition } from '../../machines/index.js'
 import type { Runtime } from '../client/types.js'
@@ -29,7 +28,6 @@ import { BATCH_TYPE } from '../features/batches/batch-workflow.js'
 import { SCHEDULE_TYPE } from '../features/schedules/schedule-actor.js'
 import { openDataDirectory } from '../shard/data-directory.js'
 import { type HostLogger, quietLogger } from '../util/default-logger.js'
-import { SystemClock } from '../util/system-clock.js'
 import { within } from '../util/within.js'
 import {
   type ActivityReplacements,
@@ -37,6 +35,7 @@ import {
   assertReplaceable,
   withActivities,
 } from './replaced-activities.js'
+import { realTime, SkippingClock, VirtualClock } from './virtual-clock.js'
 
 /** A recorded call of an activity. */
 export interface TestCall<Input = unknown> {
@@ -49,6 +48,8 @@ export interface TestRuntimeOptions extends Omit<Hooks, 'services'> {
   readonly actors: readonly AnyDefinition[]
   /** The start time in ISO 8601. Default: 2026-01-01T00:00:00Z. */
   readonly now?: string
+  /** Advance the clock over timers and retry waits whenever the test waits in `output`, `waitFor`, `call` or for an `until`. Default: false. */
+  readonly skipTime?: boolean
   readonly limits?: LimitOptions
   /**
    * Replacement functions by activity name. Retries and deadlines still apply. A name that no definition has is
@@ -65,7 +66,16 @@ export interface TestRuntimeOptions extends Omit<Hooks, 'services'> {
 
 const TEST_RUNTIME_OPTIONS = new OptionNames<TestRuntimeOptions>(
   'createTestRuntime',
-  { actors: true, activities: true, now: true, limits: true, queues: true, logger: true, ...HOOK_NAMES },
+  {
+    actors: true,
+    activities: true,
+    now: true,
+    skipTime: true,
+    limits: true,
+    queues: true,
+    logger: true,
+    ...HOOK_NAMES,
+  },
   { unlisted: ['patienceMs', 'isFrozen'] },
 )
 
@@ -79,11 +89,15 @@ export interface TestRuntime extends Runtime {
 }
 
 const ACTIVITY_WAIT_MS = 1_000
+/** Longer, because skipping time makes a running attempt time out, although the test did not ask for that. */
+const SKIP_ACTIVITY_WAIT_MS = 3_000
 
 export async function createTestRuntime(options: TestRuntimeOptions): Promise<TestRuntime> {
   const logger = options.logger ?? quietLogger()
   TEST_RUNTIME_OPTIONS.assertForSetup(options, logger)
   assertQueueSettings(options.queues)
+  if (typeof (options.skipTime ?? false) !== 'boolean')
+    refuseOption('skipTime', 'true or false', options.skipTime)
   warnOfUnusedQueues(options.actors, options.queues, logger)
   assertReplaceable(options.activities ?? {}, activityNames(options.actors))
   return new VirtualTimeRuntime(options)
@@ -99,7 +113,6 @@ export interface VirtualTimeOptions extends TestRuntimeOptions {
 
 /** Exposes its engine and clock for the engine's own tests. */
 export class VirtualTimeRuntime implements TestRuntime {
-  readonly #real = new SystemClock()
   readonly clock: VirtualClock
   readonly engine: EmbeddedRuntime
   readonly directory = mkdtempSync(join(tmpdir(), 'perdure-test-'))
@@ -125,7 +138,10 @@ export class VirtualTimeRuntime implements TestRuntime {
     const startMs = Date.parse(options.now ?? '2026-01-01T00:00:00Z')
     if (Number.isNaN(startMs))
       throw new InvalidEventError('createTestRuntime', "'now' as an ISO 8601 time", `'${options.now}'`)
-    this.clock = new VirtualClock(startMs, this.#real)
+    this.clock =
+      options.skipTime === true
+        ? new SkippingClock(startMs, () => this.#untilIdle(options.patienceMs ?? SKIP_ACTIVITY_WAIT_MS))
+        : new VirtualClock(startMs, realTime)
     this.#activityWaitMs = options.patienceMs ?? ACTIVITY_WAIT_MS
     const { logger = quietLogger() } = options
     const limits = limitsWith(options.limits, logger)
@@ -201,8 +217,9 @@ export class VirtualTimeRuntime implements TestRuntime {
 
   async stop(options?: StopOptions): Promise<void> {
     const graceMs = graceMsOf(options, this.#logger)
+    if (this.clock instanceof SkippingClock) this.clock.stop()
     // In real time, which is what activities wait for.
-    if (graceMs !== undefined) await within(this.#real, graceMs, () => this.engine.shard.host.runner.drain())
+    if (graceMs !== undefined) await within(realTime, graceMs, () => this.engine.shard.host.runner.drain())
     await this.engine.groups.stop(0)
     this.engine.shard.host.runner.abort('the test ends')
     await this.engine.stop()
@@ -243,78 +260,24 @@ export class VirtualTimeRuntime implements TestRuntime {
   }
 
   /** Waits until nothing is left to step, and running activities have ended or exceeded `patienceMs`. */
-  async #untilIdle(): Promise<void> {
-    const { host } = this.engine.shard
-    const since = this.#real.elapsed()
+  async #untilIdle(activityWaitMs = this.#activityWaitMs): Promise<void> {
+    const since = realTime.elapsed()
     for (;;) {
+      const { host } = this.engine.shard
       await host.whenIdle()
-      await new Promise<void>(resolve => this.#real.soon(resolve))
+      await realTime.turn()
+      if (host !== this.engine.shard.host) continue
+      if (host.isOver) return
       if (!host.isIdle || host.queues.isScanning || !this.engine.groups.isIdle) continue
       const running = host.runner.runningKeys().filter(key => !this.#givenUp.has(key))
       if (running.length === 0) return
-      if (this.#real.elapsed() - since < this.#activityWaitMs) {
-        await new Promise<void>(resolve => this.#real.after(1, resolve))
+      if (realTime.elapsed() - since < activityWaitMs) {
+        await realTime.pause()
         continue
       }
       // The activities of a schedule wait for nothing but the runtime, so its ticks do not depend on the machine's speed.
       for (const key of running) if (typeOf(key) !== SCHEDULE_TYPE) this.#givenUp.add(key)
-      await new Promise<void>(resolve => this.#real.after(1, resolve))
+      await realTime.pause()
     }
-  }
-}
-
-interface Alarm {
-  readonly at: number
-  readonly order: number
-  readonly task: () => void
-}
-
-/** A manually advanced clock. Only delays are virtual: `soon` uses the real event loop. */
-export class VirtualClock implements Clock {
-  #now: number
-  #order = 0
-  readonly #alarms = new Set<Alarm>()
-  readonly #real: Clock
-
-  constructor(startMs: number, real: Clock) {
-    this.#now = startMs
-    this.#real = real
-  }
-
-  now(): number {
-    return this.#now
-  }
-
-  elapsed(): number {
-    return this.#now
-  }
-
-  after(delayMs: number, task: () => void): () => void {
-    const alarm = { at: this.#now + Math.max(0, delayMs), order: this.#order++, task }
-    this.#alarms.add(alarm)
-    return () => {
-      this.#alarms.delete(alarm)
-    }
-  }
-
-  soon(task: () => void): void {
-    this.#real.soon(task)
-  }
-
-  /** Advances to the next alarm at or before `until` and fires it. Returns false if there is none. */
-  ring(until: number): boolean {
-    let next: Alarm | undefined
-    for (const alarm of this.#alarms)
-      if (next === undefined || alarm.at < next.at || (alarm.at === next.at && alarm.order < next.order))
-        next = alarm
-    if (next === undefined || next.at > until) return false
-    this.#alarms.delete(next)
-    this.#now = Math.max(this.#now, next.at)
-    next.task()
-    return true
-  }
-
-  moveTo(atMs: number): void {
-    this.#now = Math.max(this.#now, atMs)
   }
 }

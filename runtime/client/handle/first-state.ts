@@ -204,6 +204,8 @@ export interface WaitOptions {
   readonly commandId: string | undefined
   /** Whether the wait is for the reply to that command. If the runtime ends first, the command may have been applied. */
   readonly isReply?: boolean
+  /** Whether the caller has given no timeout. */
+  readonly isDefault?: boolean
 }
 
 /** `begin` gets functions that end the wait, and returns one that stops whatever it started. */
@@ -235,12 +237,17 @@ class Wait<Result> {
   }
 
   begin(begin: (resolve: (result: Result) => void, reject: (error: unknown) => void) => () => void): void {
-    const { service, leftMs, signal } = this.#options
+    const { service, leftMs, signal, isReply, isDefault } = this.#options
     const fail = (error: unknown) => {
       if (this.#end()) this.#reject(error)
     }
     if (signal !== undefined) this.#removeAbortListener = onAbort(signal, () => fail(signal.reason))
-    this.#cancelAlarm = service.clock.after(leftMs, () => fail(this.#timedOut()))
+    const { clock } = service
+    const timedOut = (reason?: string) => fail(this.#timedOut(reason))
+    this.#cancelAlarm =
+      clock.timeout === undefined || isReply === true
+        ? clock.after(leftMs, timedOut)
+        : clock.timeout(leftMs, timedOut, isDefault === true)
     this.#stopListening = service.onEnd(error => this.#ended(error, fail))
     try {
       this.#stop = begin(result => {
@@ -271,9 +278,9 @@ class Wait<Result> {
     service.clock.soon(() => fail(new OutcomeUnknownError(address, error.message, commandId)))
   }
 
-  #timedOut(): TimeoutError {
+  #timedOut(reason: string | undefined): TimeoutError {
     const { address, what, timeoutMs, commandId } = this.#options
-    return new TimeoutError(address, what, timeoutMs, commandId)
+    return new TimeoutError(address, what, timeoutMs, commandId, reason)
   }
 }
 

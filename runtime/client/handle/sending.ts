@@ -4,6 +4,7 @@ import {
   toStartCommand,
   toTerminateCommand,
 } from '../../../actors/contract/command-verbs.js'
+import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type {
   MessageCommand,
@@ -153,12 +154,13 @@ const nothing = () => {}
 
 function waitOptions(
   { address, service }: Recipient,
-  { signal }: WaitLimits,
+  { signal, timeoutMs: given }: WaitLimits,
   what: string,
   timeoutMs: number,
   commandId?: string,
 ): WaitOptions {
-  return { service, leftMs: timeoutMs, signal, address, what, timeoutMs, commandId }
+  const isDefault = given === undefined || given === TIMEOUT_MS_MAX
+  return { service, leftMs: timeoutMs, signal, address, what, timeoutMs, commandId, isDefault }
 }
 
 function timeoutOf({ address, service }: Recipient, { timeoutMs }: WaitLimits): number {

@@ -10,7 +10,7 @@ import type { OrderOutput } from '../../../../examples/orders/actors/order-conte
 import { sequentialIds } from '../../../../runtime/compose.js'
 import { EmbeddedRuntime } from '../../../../runtime/embedded/embedded-runtime.js'
 import { snapshotOf } from '../../../../runtime/engine/step/actor-instance.js'
-import { VirtualClock } from '../../../../runtime/testing/test-runtime.js'
+import { VirtualClock } from '../../../../runtime/testing/virtual-clock.js'
 import { quietLogger } from '../../../../runtime/util/default-logger.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
 import { withOverrides } from '../../../simulation/with-overrides.js'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HeartbeatStore } from '../../../../runtime/engine/dispatch/attempt.js'
-import { VirtualClock } from '../../../../runtime/testing/test-runtime.js'
+import { VirtualClock } from '../../../../runtime/testing/virtual-clock.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
 
 const limits = { heartbeatStoreMs: 5_000, heartbeatStoreBytes: 1_000 }

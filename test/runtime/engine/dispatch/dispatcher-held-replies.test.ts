@@ -7,7 +7,7 @@ import type { AppliedCommand, CommandOutcome } from '../../../../actors/ports/in
 import { HeldReplies } from '../../../../runtime/engine/dispatch/dispatcher.js'
 import { Followers } from '../../../../runtime/engine/shared/followers.js'
 import type { ActorInstance } from '../../../../runtime/engine/step/actor-instance.js'
-import { VirtualClock } from '../../../../runtime/testing/test-runtime.js'
+import { VirtualClock } from '../../../../runtime/testing/virtual-clock.js'
 import { SystemClock } from '../../../../runtime/util/system-clock.js'
 
 /** Held replies for commands to `job/j`, which by default wait until the state `late`. */
