@@ -28,8 +28,8 @@ const LAYERS = {
     'sqlite/writer', 'compaction', 'backup', 'checkpoint', 'sqlite', '.',
   ],
   cluster: [
-    'connection', 'streams', 'wire', 'requests', 'members', 'log', 'inbox', 'checkpoints', 'client',
-    'service', 'status', '.',
+    'connection', 'streams', 'wire', 'requests', 'members', 'log', 'inbox', 'checkpoints', 'blobs',
+    'client', 'service', 'status', '.',
   ],
   runtime: [
     'util',

@@ -1,5 +1,6 @@
 /** Everything that `runtime/` may import from `cluster/`. */
 
+export { BLOBS_VERB, type BlobBucket, type BlobObject } from './blobs/blob-bucket.js'
 export type { StoredCheckpoint } from './checkpoints/checkpoint-store.js'
 export { CheckpointStore, ImageDamagedError } from './checkpoints/checkpoint-store.js'
 export { type LogFloor, LogFloors } from './checkpoints/log-floor.js'

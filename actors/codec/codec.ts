@@ -5,10 +5,12 @@
  * Invariants: bytes are self-contained; `decode(encode(x))` equals `x`, or `encode` throws. Values are trees: an object that is referenced
  * twice is decoded as two; holes in arrays become undefined; class and stack of an error are not kept.
  */
+
 import { Packr } from 'msgpackr'
 import { type ErrorValue, type TracedErrorValue, UnserialisableError } from '../errors/errors.js'
 import { limits } from '../limits/limits.js'
 import { prototypeHere } from '../util/realm.js'
+import { blobJson, UNSTORED_BLOB, withBlobs } from './blob.js'
 import { hasOpaqueKeys } from './classes.js'
 import { describe, errorValueOf, stackOf } from './error-value.js'
 import { PlainWriter } from './plain-writer.js'
@@ -205,6 +207,13 @@ export function takePayload(value: unknown, isFresh = false): PayloadCopy {
   return { value: decode(bytes), bytes: bytes.length }
 }
 
+/** `takePayload` for a value that enters the engine. Its blobs stay as they are, until they are stored. */
+export function takeIncoming(value: unknown): PayloadCopy {
+  const plain = plainLength(value, limits.payloadDepthMax)
+  if (plain !== undefined) return { value: copy(value), bytes: plain }
+  return withBlobs(() => takePayload(value)).result
+}
+
 /**
  * The number of bytes that `encode` makes of a value.
  * @throws UnserialisableError as `encode` does.
@@ -267,6 +276,7 @@ const displayed: Form = {
   special: ({ kind, parts }) => {
     if (kind === 'date') return { $date: formatDate(parts) }
     if (kind === 'bare' && hasOpaqueKeys(parts)) return { $class: parts[0][1], value: parts[1][1] }
+    if (kind === 'blob') return blobJson(parts as unknown[])
     if (kind === 'utf16') return assemble(kind, parts)
     if (kind === 'ref' && Array.isArray(parts)) return { $ref: parts[0], instance: parts[1] }
     return { [`$${kind}`]: Buffer.isBuffer(parts) ? parts.toString('base64') : parts }
@@ -324,7 +334,7 @@ function rewriteObject(value: object, form: Form, depth: number): unknown {
   if (prototype === Array.prototype) return rewriteArray(value as unknown[], form, depth)
   if (prototype === Object.prototype) return rewritePlain(value as Record<string, unknown>, form, depth)
   const special = dismantle(value)
-  if (special === undefined) return refuse(describe(value))
+  if (special === undefined) return refuse(value instanceof Blob ? UNSTORED_BLOB : describe(value))
   if (Buffer.isBuffer(special.parts)) return form.special(special)
   return form.special({ kind: special.kind, parts: rewrite(special.parts, form, depth + 1) })
 }

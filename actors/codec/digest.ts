@@ -75,7 +75,8 @@ function putObject(value: object): void {
   if (kind === 'bare') return putFields(Object.fromEntries(parts as [string, unknown][]))
   put(`${kind}(`)
   if (Buffer.isBuffer(parts)) put(parts.toString('base64'))
-  else putValue(parts)
+  // Without `lastModified`, which differs when a caller creates the same File again to repeat a command.
+  else putValue(kind === 'blob' ? (parts as unknown[]).slice(0, 4) : parts)
   put(')')
 }
 

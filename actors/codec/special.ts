@@ -3,9 +3,11 @@
  *
  * Invariant: `assemble` of the parts from `dismantle(x)` equals `x`. Unknown types are refused, never approximated.
  */
+
 import { UnserialisableError } from '../errors/errors.js'
 import { Reference } from '../model/reference.js'
 import { isError, NativeDate, prototypeHere } from '../util/realm.js'
+import { assembleBlob, dismantleBlob } from './blob.js'
 import { decodeInstance, encodeInstance } from './classes.js'
 
 /** Converting a bigint to or from decimal takes time quadratic in its length. */
@@ -58,6 +60,10 @@ export function dismantle(value: object): Parts | undefined {
   if (value instanceof Reference) return dismantleReference(value)
   const entries = encodeInstance(value)
   if (entries !== undefined) return { kind: 'bare', parts: entries }
+  if (value instanceof Blob) {
+    const parts = dismantleBlob(value)
+    return parts && { kind: 'blob', parts }
+  }
   // The class of an error is not kept, only its contents.
   if (isError(value)) return { kind: 'error', parts: errorParts(value) }
   return undefined
@@ -84,6 +90,8 @@ export function assemble(kind: string, parts: unknown): unknown {
       return new RegExp(...(parts as [string, string]))
     case 'ref':
       return typeof parts === 'string' ? new Reference(parts) : new Reference(...(parts as [string, string]))
+    case 'blob':
+      return assembleBlob(parts)
     case 'bigint':
       return assembleBigint(parts as string)
     case 'utf16':

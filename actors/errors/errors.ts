@@ -190,11 +190,35 @@ export class InvalidOptionError extends PerdureError {
 
 /** A payload, state or result above its limit. */
 export class TooLargeError extends PerdureError {
-  constructor(actorId: string, what: string, bytes: number, bytesMax: number) {
-    super('InvalidEvent', `${actorId}: ${what} has ${bytes} bytes, at most ${bytesMax} are allowed`, {
+  constructor(actorId: string, what: string, bytes: number, bytesMax: number, advice?: string) {
+    const message = `${actorId}: ${what} has ${bytes} bytes, at most ${bytesMax} are allowed`
+    super('InvalidEvent', advice === undefined ? message : `${message}: ${advice}`, {
       actorId,
       details: { what, bytes, bytesMax },
     })
+  }
+}
+
+export const USE_A_BLOB = 'pass large data as a Blob or File, which is stored separately'
+
+/** A value of the user above its limit. */
+export class ValueTooLargeError extends TooLargeError {
+  constructor(actorId: string, what: string, bytes: number, bytesMax: number) {
+    super(actorId, what, bytes, bytesMax, USE_A_BLOB)
+    this.name = TooLargeError.name
+  }
+}
+
+/** The bytes of a blob are not stored. */
+export class BlobNotFoundError extends PerdureError {
+  constructor(hash: string) {
+    super(
+      'NotFound',
+      `blob ${hash} does not exist: it was never stored, or was deleted with the last actor that held it`,
+      {
+        details: { blob: hash },
+      },
+    )
   }
 }
 
@@ -334,6 +358,13 @@ export class QuarantinedError extends PerdureError {
 export class UnavailableError extends PerdureError {
   constructor(reason: string, actorId?: string, retryable = true) {
     super('Unavailable', actorId === undefined ? reason : `${actorId}: ${reason}`, { actorId, retryable })
+  }
+}
+
+/** A member of the cluster could not read a reference to a blob. */
+export class BlobsUnsupportedError extends UnavailableError {
+  constructor() {
+    super('a Blob cannot be stored until all members of the cluster are upgraded', undefined, false)
   }
 }
 

@@ -109,6 +109,8 @@ export const internalLimits = {
   /** Timeout for a message or request to the log, and the pause before it is retried. */
   clusterAckMs: 1_000,
   clusterRetryMs: 50,
+  /** How often the object store is searched for blobs that no actor holds. */
+  blobSweepMs: 900_000,
   /** Messages in one atomic batch. A member lowers it to what its servers accept. */
   clusterBatchMessagesMax: 1_000,
   /** Busy shards of a member in one group commit; further ones take turns and gather commands meanwhile. */

@@ -13,6 +13,10 @@ export const documentedLimits = {
 
   /** Encoded bytes of an event, an input or an activity's result. */
   payloadBytesMax: 512 * 1024,
+  /** Bytes of a `Blob` or `File`. They count toward no other limit. */
+  blobBytesMax: 64 * 1024 * 1024,
+  /** How long an uploaded blob is kept if no command names it. */
+  blobUnusedMs: 900_000,
   /** Encoded bytes of an actor's state. */
   stateBytesMax: 1024 * 1024,
   /** Encoded bytes of an actor's record: its state with everything in its timers and invocations. */

@@ -35,6 +35,7 @@
  *    Seeds of more than 32 bits in the rows of a workflow's state (machines/common/random.ts); values of the global `crypto` that depend on the actor.
  *    Instances of users' classes (actors/codec/classes.ts). Older members keep them as they are, so they are written at once.
  *    `sentHash` of a start or message whose value a schema has changed (runtime/engine/step/parse-command.ts).
+ *    References to blobs in values (actors/codec/blob.ts), the object store of blobs, and the request `blobs` between members.
  *    `MemberAbout.directory`, and the keys `cluster`, `recovery` and `empty.N` of the bucket of shards. Older members ignore them, so they are
  *    written at once.
  */
@@ -43,7 +44,7 @@ export const CURRENT_FORMAT = 5
 export const FIRST_FORMAT = 1
 
 /** The format that each schema of journals belongs to. Checkpoints with it are made once all members read that format. */
-export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT, 10: 3, 11: 4 }
+export const schemaFormats: Readonly<Record<number, number>> = { 9: FIRST_FORMAT, 10: 3, 11: 4, 12: 5 }
 
 /** Decides during a step what may be written. */
 export interface FormatGate {

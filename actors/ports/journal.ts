@@ -4,6 +4,7 @@
  * Invariants: a commit is visible completely or not at all; only the holder appends; what was appended is there after any crash, or opening the journal
  * fails.
  */
+
 import type { Address } from '../model/address.js'
 import type { Attributes } from '../model/attributes.js'
 import type { Command } from '../model/command.js'
@@ -19,6 +20,7 @@ import type {
 import type { ListFilter } from '../model/list.js'
 import type { ActorStatus } from '../model/logic.js'
 import type { ActorRecord } from '../model/record.js'
+import type { BlobHolds, BlobStore } from './blobs.js'
 
 /** Makes commits durable. */
 export interface CommitLog {
@@ -48,6 +50,8 @@ export interface Journal extends CommitLog {
   readonly position: number
   /** Whether the last holder ended without closing the journal: a command may have killed its process. */
   readonly wasKilled: boolean
+  /** In a cluster only the holds are used: the bytes are in an object store. */
+  readonly blobs: BlobStore & BlobHolds
   /** Commands that the last commit has left to be stepped. */
   pending(): readonly Command[]
   /** How far the commits have read the stream of each inbox. */

@@ -7,16 +7,18 @@
  */
 
 import { type ConsumerMessages, DeliverPolicy, type StreamInfo } from '@nats-io/jetstream'
-import { toErrorValue } from '../../actors/codec/codec.js'
+import { decode, encode, toErrorValue } from '../../actors/codec/codec.js'
 import type { Input } from '../../actors/contract/contract.js'
 import {
+  BlobsUnsupportedError,
   JournalFullError,
   OverloadedError,
   PerdureError,
   TimeoutError,
-  TooLargeError,
   UnavailableError,
+  ValueTooLargeError,
 } from '../../actors/errors/errors.js'
+import { fromWireError } from '../../actors/errors/wire-error.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../actors/model/command.js'
@@ -24,6 +26,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { onAbort } from '../../actors/util/on-abort.js'
+import { BLOBS_VERB, BlobBucket } from '../blobs/blob-bucket.js'
 import { type ClusterConnection, messagesAtOnce, StalledServer } from '../connection/connection.js'
 import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
 import { messageOf } from '../connection/message-of.js'
@@ -72,6 +75,7 @@ export class ClusterClient {
   readonly ownershipNotices: OwnershipNotices
   readonly liveEvents: LiveEvents
   readonly owners: Owners
+  readonly blobs: BlobBucket
   readonly #deps: ClusterClientDeps
   readonly #outgoing: OutgoingCommands
   readonly #replyDeps: CommandReplyDeps
@@ -98,9 +102,18 @@ export class ClusterClient {
     this.liveEvents = new LiveEvents(connection.nc, layout.names)
     this.#replyDeps = { requests: this.requests, ownershipNotices: this.ownershipNotices, clock }
     this.owners = new Owners({ ...deps, requests: this.requests, ownershipNotices: this.ownershipNotices })
+    this.blobs = new BlobBucket({ ...deps, requestBucket: () => this.#requestBlobBucket() })
     connection.onChange(state => {
       if (state === 'disconnected') this.requests.lose()
     })
+  }
+
+  async #requestBlobBucket(): Promise<void> {
+    const how = { timeoutMs: this.#deps.limits.remoteReplyMsMax, isRead: true }
+    const reply = await this.owners.ask(0, BLOBS_VERB, encode({ step: 'create' }), how)
+    const error = fromWireError((decode(reply) as { error?: unknown }).error)
+    // A member of an earlier release does not know the verb.
+    if (error !== undefined) throw error.code === 'InvalidEvent' ? new BlobsUnsupportedError() : error
   }
 
   get clock(): Clock {
@@ -184,7 +197,7 @@ export class ClusterClient {
         target,
       )
     const bytesMax = connection.maxPayload - HEADER_RESERVE_BYTES
-    if (bytes > bytesMax) throw new TooLargeError(target, 'the command', bytes, bytesMax)
+    if (bytes > bytesMax) throw new ValueTooLargeError(target, 'the command', bytes, bytesMax)
     assertConnected(connection)
     this.#pendingBytes += bytes
     return bytes
@@ -265,7 +278,7 @@ export class ClusterClient {
       if (typeof info === 'object')
         return isWaiting
           ? new OverloadedError(`stream ${stream} (bytes)`, info.config.max_bytes, actor)
-          : new TooLargeError(actor, 'the command', bytes, info.config.max_msg_size)
+          : new ValueTooLargeError(actor, 'the command', bytes, info.config.max_msg_size)
     }
     if (isFull({ err_code: code, description }))
       return new JournalFullError(actor, `NATS has no space left in stream ${stream}: ${description}`)

@@ -17,6 +17,8 @@ export interface Names {
   readonly checkpointsStream: string
   readonly membersBucket: string
   readonly shardsBucket: string
+  /** The object store of blobs. */
+  readonly blobsBucket: string
   /** Subject for commands to an actor, by the type and key of its root. */
   command(address: Address): string
   /** The commands of one shard, as the stream stores them. */
@@ -85,6 +87,7 @@ export function namesOf(name = 'perdure'): Names {
     checkpointsStream: `${stream}_IMAGES`,
     membersBucket: `${name}_members`,
     shardsBucket: `${name}_shards`,
+    blobsBucket: `${name}_blobs`,
     command: address => `${name}.cmd.${rootTokens(address)}`,
     shardCommands: shard => `${name}.shard.${shard}.>`,
     commit: (incarnation, shard) => `${name}.j.${incarnation}.${shard}.commit`,

@@ -81,6 +81,11 @@ export function bucketSize(capacity: AccountCapacity): Pick<StreamShape, 'bucket
   return capacity.mustBound ? { bucketBytesMax: shareOf(capacity, 1 / 32, BUCKET_BYTES_MAX) } : {}
 }
 
+/** The bound of the object store, which is created after the streams; -1: none. */
+export function blobBucketBytes(capacity: AccountCapacity): number {
+  return capacity.mustBound ? shareOf(capacity, 3 / 4, JOURNAL_BYTES) : -1
+}
+
 function shareOf({ bytes, streamBytesMax }: AccountCapacity, part: number, most: number): number {
   return Math.min(most, Math.max(STREAM_BYTES_MIN, Math.floor(Math.min(bytes * part, streamBytesMax))))
 }

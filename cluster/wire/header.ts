@@ -7,6 +7,7 @@
  */
 
 import { MsgHdrsImpl } from '@nats-io/transport-node'
+import { parseJsonWithBlobs } from '../../actors/codec/blob.js'
 import { decode, takePayload, toErrorValue } from '../../actors/codec/codec.js'
 import { nearMiss } from '../../actors/util/similar-names.js'
 
@@ -141,5 +142,5 @@ export function readBody(bytes: Uint8Array, type: string = JSON_TYPE): Read {
 
 function fromJson(bytes: Uint8Array): unknown {
   if (bytes.length === 0) throw new Error('an empty body')
-  return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
+  return parseJsonWithBlobs(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
 }

@@ -9,7 +9,7 @@ import {
   InvalidEventError,
   InvalidKeyError,
   PerdureError,
-  TooLargeError,
+  ValueTooLargeError,
 } from '../../actors/errors/errors.js'
 import { DELAY_MS_MAX, type Limits } from '../../actors/limits/limits.js'
 import {
@@ -220,7 +220,7 @@ function commandOf(
   const read = readBody(body, fields.contentType)
   if ('expected' in read) return new InvalidEventError(target, read.expected, read.found)
   if (read.bytes > deps.limits.payloadBytesMax)
-    return new TooLargeError(target, 'the body', read.bytes, deps.limits.payloadBytesMax)
+    return new ValueTooLargeError(target, 'the body', read.bytes, deps.limits.payloadBytesMax)
   const { value } = read
   if (!isEvent(value))
     return new InvalidEventError(
@@ -303,7 +303,7 @@ function startOf(
   if ('expected' in read)
     return new InvalidEventError(target, `a Perdure-Start that is ${read.expected}`, read.found)
   if (read.bytes <= limits.payloadBytesMax) return { start: { input: read.value } }
-  return new TooLargeError(target, 'Perdure-Start', read.bytes, limits.payloadBytesMax)
+  return new ValueTooLargeError(target, 'Perdure-Start', read.bytes, limits.payloadBytesMax)
 }
 
 /** What was sent, for whoever inspects the dead letter. */

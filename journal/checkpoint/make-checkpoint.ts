@@ -37,6 +37,9 @@ const COPIED = [
   'actor_by_kind',
   'actor_by_attribute',
   'dead_letter',
+  'blob',
+  'blob_chunk',
+  'blob_hold',
 ]
 /** Row filters by table. `@materialized` is the number of the last materialized commit. */
 const COPIED_FILTERED: Readonly<Record<string, string>> = {

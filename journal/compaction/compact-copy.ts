@@ -4,6 +4,7 @@
  *
  * Invariant: the journal's own file is complete until the rename, and the copy is complete and synced before it.
  */
+
 import { chmodSync, closeSync, existsSync, fsyncSync, openSync, renameSync, statSync } from 'node:fs'
 import { SetupError } from '../../actors/errors/errors.js'
 import { type Connection, checkpoint, connect, openDatabase } from '../files/database.js'
@@ -15,6 +16,7 @@ import { MetadataRow } from '../sqlite/tables/facts.js'
 import { SegmentTable } from '../sqlite/tables/segment-table.js'
 import type { JournalLimits } from '../sqlite/writer/backlog.js'
 import { BACKLOG_BYTES_MAX } from '../sqlite/writer/backlog.js'
+import { copyNewBlobs } from '../sqlite/writer/blob-rows.js'
 import { Writer } from '../sqlite/writer/writer.js'
 import { flushInSteps, type SyncedBytes } from './paced-io.js'
 
@@ -65,6 +67,7 @@ export async function makeCopy({ from, to, descriptor, synced, upTo, limits }: C
           segmentsWithRecords(original, endOf(copied.newest()).number),
           limits,
         )
+        source.transaction(db.transaction(copyNewBlobs))(source, db)
         if (round.length > 0) writer.commitAsRows(round, undefined)
         if (!isLast || ++passes > PASSES_WITH_CHECKPOINT) continue
         // Otherwise closing would do this, while commits accumulate.
@@ -162,6 +165,7 @@ function completeCopy(source: Connection, file: string): void {
       })
     db.transaction(() => {
       for (const segment of segmentsWithRecords(original, end.number)) copied.insert(segment)
+      copyNewBlobs(source, db)
       new MetadataRow(db).write(new MetadataRow(source).read())
       const insert = db.prepare('INSERT OR IGNORE INTO fingerprint VALUES (?, ?, ?)')
       for (const row of source.prepare('SELECT * FROM fingerprint').raw().all()) insert.run(row)

@@ -2,7 +2,7 @@
  * Compacts a journal while it is in use, by rewriting its file with only the live rows. That returns free pages to the
  * file system, and leaves nothing of deleted rows, which SQLite keeps in free pages and in the unused parts of others.
  *
- * 1. The writer applies all removals committed so far to rows and segments.
+ * 1. The writer applies all removals committed so far to rows and segments, and the blobs that nobody holds are deleted.
  * 2. A small file is vacuumed in place. A large one is copied in another thread (compact-copy.ts), while commits
  *    continue.
  * 3. The copy replaces the file. Only this step makes commits wait, and it does not depend on the size of the file.
@@ -29,6 +29,8 @@ export interface CompactionDeps {
   readonly files: JournalFiles
   readonly limits: JournalLimits
   readonly writing: JournalWriter
+  /** No blob may be deleted while the copy is made, which only receives new ones. */
+  readonly blobs: { collectAndPause(): Promise<void>; resume(): void }
   /** Number of the last commit. */
   end(): number
   space(): FileSpace
@@ -153,6 +155,7 @@ export class Compaction {
     } finally {
       this.#attributes = undefined
       this.#assertRunning()
+      this.#deps.blobs.resume()
       writing.endCompaction()
     }
     return { bytesBefore, bytesAfter: this.#deps.space().bytes }
@@ -174,6 +177,8 @@ export class Compaction {
       this.#deps.writing.beginCompaction(upTo)
       this.#deps.materialize()
     })
+    this.#assertRunning()
+    await this.#deps.blobs.collectAndPause()
     this.#assertRunning()
   }
 

@@ -2,9 +2,11 @@
  * Opens a journal: locks the directory, migrates the schema, checks for lost commits and starts the writer. A failure
  * leaves nothing open, and nothing changed except for a completed migration.
  */
+
 import { existsSync } from 'node:fs'
 import { isJournalFull, SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
 import type { JournalMetadata } from '../common/journal-metadata.js'
 import { checkpoint, connect, type Durability, translating } from '../files/database.js'
 import { type JournalFiles, journalFiles, syncFile } from '../files/directory.js'
@@ -29,6 +31,8 @@ interface CommonOptions {
   readonly onDamage?: (damage: Damage) => void
   /** Operator override: open the journal even if commits are, or may be, lost. */
   readonly acceptLoss?: boolean
+  /** Decides when blobs that no commit names expire. */
+  readonly clock?: Clock
   readonly limits?: Partial<JournalLimits>
 }
 
@@ -142,6 +146,7 @@ function openFiles(
     wasKilled: lock?.wasKilled ?? false,
     isCopy: hasThread && durability === 'normal',
     limits: bounds,
+    clock: options.clock,
     begin,
     onDamage: options.onDamage ?? (() => {}),
     close: () => cleanup.close(),
@@ -174,6 +179,10 @@ class DirectWriter implements JournalWriter {
 
   run(maintenanceTask: MaintenanceTask): number {
     return this.#do(() => this.#writer.run(maintenanceTask))
+  }
+
+  async runAsync(maintenanceTask: MaintenanceTask): Promise<void> {
+    this.run(maintenanceTask)
   }
 
   runLater(maintenanceTask: MaintenanceTask): void {

@@ -9,12 +9,13 @@
  * it began.
  */
 
-import { SetupError } from '../../actors/errors/errors.js'
+import { isJournalFull, JournalFullError, SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Command } from '../../actors/model/command.js'
 import type { Commit, InboxPosition, Loss } from '../../actors/model/commit.js'
 import type { ActorRecord } from '../../actors/model/record.js'
+import type { Clock } from '../../actors/ports/clock.js'
 import type {
   ActorCount,
   AttributeIndexBatch,
@@ -53,6 +54,7 @@ import {
   tailOf,
   unpackPending,
 } from '../segment/segment.js'
+import { BlobTable } from './blob-table.js'
 import { CopyLag } from './copy-lag.js'
 import { endOf, readMaterialized } from './memtable/load.js'
 import type { DueKind } from './memtable/memtables.js'
@@ -60,6 +62,7 @@ import { ActorsWithWork } from './query/actors-with-work.js'
 import { Readers, storedCommits } from './query/readers.js'
 import type { Damage } from './tables/actor-table.js'
 import type { JournalLimits } from './writer/backlog.js'
+import type { BlobTask } from './writer/blob-rows.js'
 import type { JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
 
 /** The resources of an open journal. */
@@ -72,6 +75,7 @@ export interface OpenedFiles {
   /** Whether commits are already durable in a log, and a thread writes them here later. */
   readonly isCopy: boolean
   readonly limits: JournalLimits
+  readonly clock: Clock | undefined
   readonly onDamage: (damage: Damage) => void
   /**
    * Checks the high-water mark and starts the writer; returns undefined for a read-only journal. Call it after the last
@@ -109,6 +113,7 @@ export class SqliteJournal implements Journal {
   #metadata: JournalMetadata = emptyMetadata
   #isOpen = true
   readonly historyFrom: number
+  readonly blobs: BlobTable
 
   /** Use `openJournal`, which checks first. */
   constructor(opened: OpenedFiles) {
@@ -120,12 +125,21 @@ export class SqliteJournal implements Journal {
     // One transaction, because a writer may be committing while a reader opens the file.
     db.transaction(() => this.#load())()
     this.#writing = opened.begin(report => this.#handle(report))
+    this.blobs = new BlobTable({
+      read: query => this.#read(() => query(this.#readers)),
+      write: this.#writing && (task => this.#writeBlob(task)),
+      pending: () => this.#pendingBytes(),
+      clock: opened.clock,
+      unusedMs: limits.blobUnusedMs,
+      onDeleted: () => this.#compaction?.runIfDue(),
+    })
     this.#compaction =
       this.#writing &&
       new Compaction({
         files,
         limits,
         writing: this.#writing,
+        blobs: this.blobs,
         end: () => this.#end.number,
         space: () => fileSpace(this.#readers.db),
         hasErasure: () => this.hasErasure,
@@ -134,6 +148,7 @@ export class SqliteJournal implements Journal {
         onFailed: error => onDamage({ what: 'compaction', reason: (error as Error).message }),
       })
     if (this.hasErasure) this.#compaction?.runIfDue()
+    this.blobs.collectSoon()
   }
 
   get position(): number {
@@ -193,11 +208,14 @@ export class SqliteJournal implements Journal {
   }
 
   pending(): readonly Command[] {
+    const bytes = this.#pendingBytes()
+    return bytes === undefined ? [] : unpackPending(bytes)
+  }
+
+  #pendingBytes(): Uint8Array | undefined {
     return this.#read(() => {
       const newest = this.#readers.memTables.newestSegment()
-      const bytes =
-        newest === undefined ? readMaterialized(this.#readers.db).pending : pendingBytes(newest.records)
-      return bytes === undefined ? [] : unpackPending(bytes)
+      return newest === undefined ? readMaterialized(this.#readers.db).pending : pendingBytes(newest.records)
     })
   }
 
@@ -404,6 +422,7 @@ export class SqliteJournal implements Journal {
   close(): void {
     if (!this.#isOpen) return
     this.#compaction?.stop()
+    this.blobs.stop()
     try {
       if (this.#writing === undefined) this.#opened.close()
       else
@@ -430,6 +449,7 @@ export class SqliteJournal implements Journal {
         return this.#readers.memTables.close()
       case 'materialized':
         this.#readers.memTables.drop(report.number)
+        this.blobs.collectSoon()
         return this.#readers.due.reset()
       case 'freed':
         return this.#compaction?.runIfDue()
@@ -480,6 +500,14 @@ export class SqliteJournal implements Journal {
       return writing.run(maintenanceTask)
     } finally {
       this.#readers.due.reset()
+    }
+  }
+
+  async #writeBlob(task: BlobTask): Promise<void> {
+    try {
+      await this.#writer().runAsync({ kind: 'blob', task })
+    } catch (error) {
+      throw isJournalFull(error) ? new JournalFullError(`blob ${task.hash}`, error.message) : error
     }
   }
 

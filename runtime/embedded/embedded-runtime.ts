@@ -3,6 +3,7 @@
  * again on the same journal.
  */
 
+import { addBlobSource } from '../../actors/codec/blob.js'
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { Api } from '../../actors/contract/contract.js'
 import type { QueueSettings } from '../../actors/contract/queues.js'
@@ -113,6 +114,11 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     this.#startedAt = clock.now()
     this.#storage = new StorageHealth(options.logger)
     this.#shard = this.#begin()
+    const blobs = {
+      size: async (hash: string) => service.blobs.size(hash),
+      read: (hash: string) => service.blobs.read(hash),
+    }
+    this.#followers.onEnd(addBlobSource(blobs))
   }
 
   override get api(): Api {
@@ -129,6 +135,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   override get handlerDeps(): HandlerDeps {
     return {
       ...super.handlerDeps,
+      blobs: () => this.service.blobs,
       metrics: () => this.metrics(),
       health: () => this.#health(),
       admit: request => admitBuiltIn(request, this.service, this.bindings),

@@ -173,7 +173,12 @@ export class ClusterMember extends RemoteClient implements Runtime {
 
   override get handlerDeps(): HandlerDeps {
     const { reach: _, ...deps } = super.handlerDeps
-    return { ...deps, metrics: () => this.metrics(), health: () => memberHealth(this, this.#deps.storage) }
+    return {
+      ...deps,
+      blobs: () => this.#deps.service.blobs,
+      metrics: () => this.metrics(),
+      health: () => memberHealth(this, this.#deps.storage),
+    }
   }
 
   async metrics(): Promise<string> {

@@ -58,6 +58,7 @@ import { ColdStart } from './repair/cold-start.js'
 import { EmptyShards } from './repair/empty-shards.js'
 import { RecreatedLog, ShardRepair } from './repair/shard-repair.js'
 import { CheckpointKeeper } from './shards/checkpoint-keeper.js'
+import { BlobCollector, checkBlobs } from './shards/cluster-blobs.js'
 import { checkCommand } from './shards/inbox.js'
 import type { ShardStreams } from './shards/member-shard.js'
 import { openShard, setAside } from './shards/shard-directory.js'
@@ -222,6 +223,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
   await member.join()
   const stopWatching = watchStreams({ connection, layout, clock, limits, storage, membership })
   member.addEndpoint({ retire: stopWatching, close: async () => {} })
+  member.addEndpoint({ retire: checkpointing.blobCollector.start(), close: async () => {} })
   member.addEndpoint(parts.directory.follow(member, parts))
   return member
 }
@@ -280,7 +282,8 @@ function streamsOf(shard: number, parts: StreamParts): ShardStreams {
       layout,
       clock,
       limits,
-      admit: (command, until) => checkCommand(command, until, bindings, parts.logger),
+      admit: (command, until) =>
+        checkBlobs(command, client.blobs, checkCommand(command, until, bindings, parts.logger)),
       reply: (subject, bytes) => client.requests.sendReply(subject, bytes),
       failed,
     })
@@ -319,7 +322,9 @@ function checkpointingOf(
     layout: ClusterLayout
     membership: Membership
   } & Pick<ClusterErasureDeps, 'client' | 'shards'>,
-): Pick<ClusterMemberDeps, 'coldStart' | 'keeper' | 'eraseCopies'> & { readonly erasure: ClusterErasure } {
+): Pick<ClusterMemberDeps, 'coldStart' | 'keeper' | 'eraseCopies' | 'blobCollector'> & {
+  readonly erasure: ClusterErasure
+} {
   const { connection, layout, clock, limits, logger, path, membership } = parts
   const checkpoints = new CheckpointStore({ connection, layout, clock, limits })
   const deps = {
@@ -340,8 +345,10 @@ function checkpointingOf(
     membership,
     clock,
   })
+  const blobCollector = new BlobCollector(parts)
   const erasure = new ClusterErasure({
     ...parts,
+    blobCollector,
     floors: new LogFloors(connection.slow, layout),
     keeper,
     streams: new StreamErasure(connection, layout),
@@ -350,6 +357,7 @@ function checkpointingOf(
   return {
     coldStart: new ColdStart({ ...deps, stream: layout.names.journalStream }),
     keeper,
+    blobCollector,
     erasure,
     eraseCopies: (root, position) => erasure.complete(root, position),
   }

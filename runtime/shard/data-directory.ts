@@ -43,6 +43,7 @@ export function openDataDirectory(options: DataDirectory): Journal {
   return openJournal({
     path,
     limits,
+    clock,
     ownThread,
     holder: { ...holder, since: clock.now() },
     onDamage: damage =>

@@ -3,11 +3,12 @@
 import { encodedLength } from '../../actors/codec/codec.js'
 import type { Api, Input } from '../../actors/contract/contract.js'
 import type { CompactReply, EraseReply, PublishedPage } from '../../actors/contract/views.js'
-import { DeadLetterNotFoundError, LaterEntryError, type PerdureError } from '../../actors/errors/errors.js'
+import { DeadLetterNotFoundError, LaterEntryError, PerdureError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent, Command, DeadLetterOperation } from '../../actors/model/command.js'
 import type { JournalEntry } from '../../actors/model/commit.js'
+import type { BlobStore } from '../../actors/ports/blobs.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand, CommandOutcome, Delivery, LetterReceipt } from '../../actors/ports/inbox.js'
@@ -25,6 +26,7 @@ import {
 import { resumedEvents } from '../client/handle/resumed-events.js'
 import type { ActorService, CommittedState, Watch } from '../client/handle/service.js'
 import type { ShardHost } from '../engine/shard-host.js'
+import { BlobGate } from '../engine/shared/blobs.js'
 import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-instance.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { isHeartbeat } from '../engine/step/external-attempts.js'
@@ -52,6 +54,8 @@ export interface Shard {
   readonly host: ShardHost
   readonly inbox: OpenInbox
   readonly journal: Journal
+  /** Default: the journal's. */
+  readonly blobs?: BlobStore
 }
 
 export interface ShardServiceDeps {
@@ -69,11 +73,13 @@ export interface ShardServiceDeps {
 export class ShardService implements ActorService {
   readonly revisions: OwnerRevisions
   readonly #deps: ShardServiceDeps
+  readonly #blobGate: BlobGate
   /** Resolves when all readers that wait for a turn have had it. */
   #turns = Promise.resolve()
 
   constructor(deps: ShardServiceDeps) {
     this.#deps = deps
+    this.#blobGate = new BlobGate(deps.limits)
     this.revisions = new OwnerRevisions({
       service: this,
       bindings: deps.bindings,
@@ -116,6 +122,27 @@ export class ShardService implements ActorService {
   }
 
   #submit(command: Command): Promise<AppliedCommand> {
+    return this.#blobGate.delays(command) ? this.#submitAfterBlobs(command) : this.#submitNow(command)
+  }
+
+  async #submitAfterBlobs(command: Command): Promise<AppliedCommand> {
+    const { host } = this.#open()
+    // After a restart the blobs would no longer be pinned.
+    const submit = (stored: Command) => (host.isOver ? Promise.reject(host.refusal) : this.#submitNow(stored))
+    try {
+      return await this.#blobGate.send(command, this.blobs, submit)
+    } catch (error) {
+      throw host.isOver && !(error instanceof PerdureError) ? host.refusal : error
+    }
+  }
+
+  /** @throws UnavailableError once the shard has ended */
+  get blobs(): BlobStore {
+    const { blobs, journal } = this.#open()
+    return blobs ?? journal.blobs
+  }
+
+  #submitNow(command: Command): Promise<AppliedCommand> {
     return this.#offer(command, outcome => 'applied' in outcome && outcome.applied)
   }
 
@@ -159,7 +186,11 @@ export class ShardService implements ActorService {
   }
 
   async erase({ address }: { readonly address: Address }): Promise<EraseReply> {
-    return eraseActor(address, this.#open(), this)
+    const { blobs } = this
+    const reply = await eraseActor(address, this.#open(), this)
+    // Other shards may not respond. The collector logs that and retries.
+    await blobs.collected?.().catch(() => {})
+    return reply
   }
 
   async compact(): Promise<CompactReply> {

@@ -18,6 +18,7 @@ import type { ActorService } from '../../runtime/client/handle/service.js'
 import { COORDINATOR_SHARD } from '../../runtime/engine/shared/queues.js'
 import { QueueWorker, type WorkerApi } from '../../runtime/features/queues/worker/queue-worker.js'
 import { refusedReport } from '../../runtime/features/queues/worker-verbs.js'
+import { noBlobs } from '../support/no-blobs.js'
 import type { DurableModel } from './durable-model.js'
 import { MAILING_LIMITS, mailingActivities } from './machines/mailing.js'
 import type { Random } from './random.js'
@@ -146,6 +147,7 @@ export class QueueLoad {
     )
     const log = (_: object, message: string) => trace(`worker of ${queue}: ${message}`)
     const worker = new QueueWorker({
+      blobs: noBlobs,
       api: this.#apiFor(process),
       clock: new ProcessClock(scheduler, random, process, 0),
       limits: { ...plan.limits, stopMsMax: 50 },

@@ -20,7 +20,12 @@ async function remove({ servers, name }: { servers: string; name: string }): Pro
   const connection = await natsConnect({ servers })
   const manager = await managerOf(connection)
   for await (const { config } of manager.streams.list())
-    if (config.name.replace(/^KV_/, '').toLowerCase().startsWith(`${name}_`))
+    if (
+      config.name
+        .replace(/^(KV|OBJ)_/, '')
+        .toLowerCase()
+        .startsWith(`${name}_`)
+    )
       await manager.streams.delete(config.name)
   await connection.close()
 }

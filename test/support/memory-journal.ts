@@ -45,6 +45,7 @@ import { checkCommit } from '../../journal/common/commit-check.js'
 import { emptyMetadata, type JournalMetadata, metadataAfter } from '../../journal/common/journal-metadata.js'
 import { byAddress, byKind, EntryPage, letterId, listedActor, matches } from '../../journal/common/query.js'
 import { keptSnapshots } from '../../journal/common/snapshots.js'
+import { noBlobs } from './no-blobs.js'
 
 interface StoredActor {
   readonly change: RecordChange
@@ -63,6 +64,7 @@ export class MemoryJournal implements Journal {
   #position = 0
   #metadata: JournalMetadata = emptyMetadata
 
+  readonly blobs = noBlobs
   readonly wasKilled = false
   readonly historyFrom = 1
   readonly hasErasure = false

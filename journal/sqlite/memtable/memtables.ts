@@ -11,6 +11,7 @@ import type { DueActor, JournalBacklog, StoredDeadLetter } from '../../../actors
 import { keptSnapshots } from '../../common/snapshots.js'
 import type { PackedSegment, SegmentContents } from '../../segment/segment.js'
 import type { ActorTable, MaterializedStates } from '../tables/actor-table.js'
+import { type BlobHold, blobHoldsIn } from './blob-holds.js'
 import {
   DueHeap,
   type EntryLocation,
@@ -179,6 +180,15 @@ export class MemTables {
   /** Ids of the letters that commits here have redriven or dropped. */
   settledLetters(): ReadonlySet<string> {
     return new Set(this.#memTables.flatMap(memTable => [...memTable.settledLetters]))
+  }
+
+  /** The holds that commits here have added and not released. */
+  blobHolds(): BlobHold[] {
+    const isReleased = ({ address, position, letter }: BlobHold) =>
+      this.isLetterRemoved(letter) || this.#memTables.some(memTable => memTable.removes(address, position))
+    return this.#memTables
+      .flatMap(({ segments }) => segments.flatMap(blobHoldsIn))
+      .filter(hold => !isReleased(hold))
   }
 
   newestSegment(): PackedSegment | undefined {

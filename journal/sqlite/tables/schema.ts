@@ -309,6 +309,44 @@ const removals = `
   ) STRICT;
 `
 
+/** The bytes of blobs, and the actors that hold them (writer/blob-rows.ts). */
+const blobs = `
+  CREATE TABLE blob (
+    no INTEGER PRIMARY KEY AUTOINCREMENT,
+    hash TEXT NOT NULL UNIQUE, -- SHA-256 in hex
+    size INTEGER, -- NULL until all chunks are written
+    expires_at REAL -- from then on it is deleted unless it is held; NULL: it is held
+  ) STRICT;
+  CREATE INDEX blob_by_expiry ON blob (expires_at, hash) WHERE expires_at IS NOT NULL;
+  CREATE TABLE blob_chunk (
+    no INTEGER PRIMARY KEY AUTOINCREMENT,
+    hash TEXT NOT NULL,
+    number INTEGER NOT NULL,
+    bytes BLOB NOT NULL,
+    UNIQUE (hash, number)
+  ) STRICT;
+  CREATE TABLE blob_hold (
+    address TEXT NOT NULL,
+    letter TEXT NOT NULL, -- the id of the dead letter that names it, or ''
+    hash TEXT NOT NULL,
+    seq INTEGER NOT NULL, -- the last entry that names it
+    PRIMARY KEY (address, letter, hash)
+  ) STRICT, WITHOUT ROWID;
+  CREATE INDEX blob_hold_by_hash ON blob_hold (hash);
+  CREATE TRIGGER blob_released AFTER DELETE ON blob_hold BEGIN
+    UPDATE blob SET expires_at = 0 WHERE hash = old.hash;
+  END;
+  CREATE TRIGGER dead_letter_blobs_released AFTER DELETE ON dead_letter BEGIN
+    DELETE FROM blob_hold WHERE address = old.address AND letter = printf('%012d-%04d', old.segment, old.ordinal);
+  END;
+`
+
+/** Lets a read-only connection use the schemas before `blobs`. */
+const withoutBlobs = `
+  CREATE TEMP TABLE blob (no, hash, size, expires_at);
+  CREATE TEMP TABLE blob_hold (address, letter, hash, seq);
+`
+
 /** Lets a read-only connection use the schemas before `removals`. */
 const withoutRemovals = 'CREATE TEMP TABLE history_base (actor, seq, checksum, record);'
 
@@ -340,6 +378,7 @@ const migrations: readonly string[] = [
   losses,
   lists,
   removals,
+  blobs,
 ]
 
 /** The schema this code reads and writes. */
@@ -367,7 +406,9 @@ export function migrate(db: Connection, file: string, readOnly: boolean): void {
     )
   if (found === schemaVersion) return
   if (readOnly && found >= SCHEMA_WITHOUT_LISTS)
-    return void db.exec([withoutLists, withoutRemovals].slice(found - SCHEMA_WITHOUT_LISTS).join(''))
+    return void db.exec(
+      [withoutLists, withoutRemovals, withoutBlobs].slice(found - SCHEMA_WITHOUT_LISTS).join(''),
+    )
   if (readOnly)
     throw new SetupError(
       'JournalTooOld',

@@ -28,6 +28,7 @@ export type JournalLimits = Pick<
   | 'copyHeldMs'
   | 'compactFreeBytesMin'
   | 'compactInPlaceBytesMax'
+  | 'blobUnusedMs'
 >
 
 export type BacklogLimits = Pick<

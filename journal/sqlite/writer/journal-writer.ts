@@ -2,10 +2,12 @@
  * The interface between a journal and its writer, whether that runs in the same thread or another. Reports arrive in
  * the order of the writer's actions.
  */
+
 import type { AttributeIndexBatch } from '../../../actors/ports/journal.js'
 import type { JournalMetadata } from '../../common/journal-metadata.js'
 import type { PackedSegment } from '../../segment/segment.js'
 import type { Damage } from '../tables/actor-table.js'
+import type { BlobTask } from './blob-rows.js'
 
 export type Report =
   /** This commit and all earlier ones are durable. */
@@ -31,6 +33,7 @@ export type MaintenanceTask =
   /** Only writes the buffered commits, as happens before every task. */
   | { readonly kind: 'catch-up' }
   | { readonly kind: 'attributes'; readonly entry: AttributeIndexBatch }
+  | { readonly kind: 'blob'; readonly task: BlobTask }
   /** Compacts the file in place. The result is 0 when a reader kept the write-ahead log from being emptied. */
   | { readonly kind: 'vacuum'; readonly upTo: number }
   | {
@@ -56,6 +59,8 @@ export interface JournalWriter {
   materialize(): void
   /** Runs a task synchronously and returns the number of affected items. */
   run(maintenanceTask: MaintenanceTask): number
+  /** Runs a task after all earlier requests, without blocking. */
+  runAsync(maintenanceTask: MaintenanceTask): Promise<void>
   /** Runs a task soon, without reporting its result. */
   runLater(maintenanceTask: MaintenanceTask): void
   /**

@@ -17,6 +17,7 @@ import { materializedFact } from '../memtable/load.js'
 import type { MemTable, MemTableActor } from '../memtable/memtable.js'
 import { writeAttributes } from '../tables/attribute-text.js'
 import { AttributeProgress } from '../tables/facts.js'
+import { BlobRows } from './blob-rows.js'
 import { HistoryJson } from './history-json.js'
 import type { KindRows } from './kind-rows.js'
 import { type LetterRows, RowRemoval } from './row-removal.js'
@@ -29,6 +30,7 @@ export const ACTORS_AT_ONCE = 25
 
 export class Materializer {
   readonly removal: RowRemoval
+  readonly blobs: BlobRows
   /** Whether materialized segments keep their records, because a compaction has to copy them. */
   keepsRecords = false
   readonly #upsertActor: Statement
@@ -46,6 +48,7 @@ export class Materializer {
 
   constructor(db: Connection, letters: LetterRows, kinds: KindRows) {
     this.removal = new RowRemoval(db, letters)
+    this.blobs = new BlobRows(db)
     this.#letters = letters
     this.#kinds = kinds
     this.#upsertActor = db.prepare(upsertOf(1)).raw()
@@ -144,6 +147,7 @@ export class Materializer {
   finish(memTable: MemTable): void {
     const last = memTable.segments.at(-1)
     if (last === undefined) return
+    this.blobs.materialize(memTable)
     for (const letter of memTable.deadLetters.values()) this.#letters.insert(letter)
     for (const id of memTable.settledLetters) this.#letters.delete(id)
     const pending = pendingBytes(last.records)

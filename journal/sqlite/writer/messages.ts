@@ -40,13 +40,15 @@ export interface CommitRequest {
 export type WriterRequest =
   | CommitRequest
   | { readonly kind: 'write' | 'materialize' }
-  | { readonly kind: 'run' | 'run-later'; readonly maintenanceTask: MaintenanceTask }
+  | { readonly kind: 'run' | 'run-later' | 'run-async'; readonly maintenanceTask: MaintenanceTask }
   | { readonly kind: 'begin-compaction'; readonly upTo: number }
   | { readonly kind: 'end-compaction' | 'disconnect' | 'connect' | 'close' }
 
 export type Message =
   | Exclude<Report, { error: unknown }>
   | { readonly kind: 'refused' | 'failed' | 'stalled'; readonly failure: Failure }
+  /** The end of the oldest `run-async`. */
+  | { readonly kind: 'done'; readonly failure?: Failure }
   | { readonly kind: 'reply'; readonly value: number }
   | { readonly kind: 'reply'; readonly failure: Failure }
 

@@ -1,7 +1,7 @@
 /**
  * Sends writes to the writer thread and forwards its reports. Only calls that return a result block, with a timeout.
  *
- * Invariants: the thread keeps the process alive exactly while a commit is pending. If the thread exits, `failed` is
+ * Invariants: the thread keeps the process alive exactly while a commit or task is pending. If the thread exits, `failed` is
  * reported and nothing more is written.
  */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
@@ -36,6 +36,8 @@ export class ThreadWriter implements JournalWriter {
   readonly #notify: (report: Report) => void
   #reply: Extract<Message, { kind: 'reply' }> | undefined
   #failure: Error | undefined
+  /** Callers of `runAsync`, oldest first. */
+  readonly #tasks: { resolve(): void; reject(error: Error): void }[] = []
   /** Number of the last commit that was sent. */
   #sent = 0
   readonly #buffer: CommitBuffer
@@ -93,6 +95,15 @@ export class ThreadWriter implements JournalWriter {
 
   run(maintenanceTask: MaintenanceTask): number {
     return this.#request({ kind: 'run', maintenanceTask })
+  }
+
+  runAsync(maintenanceTask: MaintenanceTask): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (this.#failure !== undefined) throw this.#failure
+      this.#send({ kind: 'run-async', maintenanceTask })
+      this.#tasks.push({ resolve, reject })
+      this.#channel.keepAlive(true)
+    })
   }
 
   runLater(maintenanceTask: MaintenanceTask): void {
@@ -178,6 +189,11 @@ export class ThreadWriter implements JournalWriter {
       case 'reply':
         this.#reply = message
         return
+      case 'done': {
+        const task = this.#tasks.shift()
+        if (this.#lastCompleted === this.#sent) this.#allowExit()
+        return message.failure === undefined ? task?.resolve() : task?.reject(errorOf(message.failure))
+      }
       case 'failed':
         return this.#fail(errorOf(message.failure))
       case 'refused':
@@ -198,6 +214,7 @@ export class ThreadWriter implements JournalWriter {
     // Reports sent before the failure are still valid.
     this.#drain()
     this.#failure = error
+    for (const { reject } of this.#tasks.splice(0)) reject(error)
     this.#allowExit()
     this.#notify({ kind: 'failed', error })
   }
@@ -205,7 +222,7 @@ export class ThreadWriter implements JournalWriter {
   /** No write is pending, so the process may exit. */
   #allowExit(): void {
     this.#lastCompleted = this.#sent
-    this.#channel.keepAlive(this.#isCompacting)
+    this.#channel.keepAlive(this.#isCompacting || this.#tasks.length > 0)
   }
 
   #lost(reason: string): SetupError {

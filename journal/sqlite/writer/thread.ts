@@ -8,7 +8,7 @@ import { isJournalFull } from '../../../actors/errors/errors.js'
 import type { JournalMetadata } from '../../common/journal-metadata.js'
 import { type Connection, connect, translated } from '../../files/database.js'
 import type { PackedSegment } from '../../segment/segment.js'
-import type { Report } from './journal-writer.js'
+import type { MaintenanceTask, Report } from './journal-writer.js'
 import {
   type CommitRequest,
   failureOf,
@@ -94,6 +94,8 @@ class WrittenJournal {
         return this.#reply(() => this.#writer.run(request.maintenanceTask))
       case 'run-later':
         return this.#ignoringDiskFull(() => this.#writer.run(request.maintenanceTask))
+      case 'run-async':
+        return this.#runAsync(request.maintenanceTask)
       case 'begin-compaction':
         return this.#writer.beginCompaction(request.upTo)
       case 'end-compaction':
@@ -123,6 +125,18 @@ class WrittenJournal {
     } catch (error) {
       if (!mayWait || !isJournalFull(translated(error, this.#setup.files.journal))) this.#forgetWaiting()
       this.#notify({ kind: 'refused', error })
+    }
+  }
+
+  #runAsync(maintenanceTask: MaintenanceTask): void {
+    try {
+      this.#writer.run(maintenanceTask)
+      this.#port.postMessage({ kind: 'done' } satisfies Message)
+    } catch (error) {
+      this.#port.postMessage({
+        kind: 'done',
+        failure: failureOf(error, this.#setup.files.journal),
+      } satisfies Message)
     }
   }
 

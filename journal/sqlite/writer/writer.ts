@@ -255,9 +255,12 @@ export class Writer {
   /** @throws SetupError */
   run(maintenanceTask: MaintenanceTask): number {
     if (maintenanceTask.kind === 'vacuum') return this.#vacuum(maintenanceTask.upTo)
-    // Attributes can be recomputed, so they need no fsync.
-    this.#setSynchronous(maintenanceTask.kind === 'attributes' ? 'normal' : this.#deps.durability)
-    return this.#deps.db.transaction(() => this.#do(maintenanceTask)).immediate()
+    // Attributes can be recomputed, and a blob is synced with the commit that names it.
+    const needsSync = maintenanceTask.kind !== 'attributes' && maintenanceTask.kind !== 'blob'
+    this.#setSynchronous(needsSync ? this.#deps.durability : 'normal')
+    const count = this.#deps.db.transaction(() => this.#do(maintenanceTask)).immediate()
+    if (maintenanceTask.kind === 'blob') this.#checkpointIfDue()
+    return count
   }
 
   beginCompaction(upTo: number): void {
@@ -292,6 +295,8 @@ export class Writer {
         return 0
       case 'attributes':
         return this.#attributes.enter(maintenanceTask.entry)
+      case 'blob':
+        return this.#materializer.blobs.run(maintenanceTask.task)
       case 'fingerprint':
         return this.#fingerprints.record(
           maintenanceTask.type,

@@ -19,6 +19,8 @@ export interface WireRequest {
   readonly body?: Uint8Array
   /** Limit for the complete response. */
   readonly replyMsMax?: number
+  /** Default: `limits.remoteReplyBytesMax`. */
+  readonly replyBytesMax?: number
   readonly signal?: AbortSignal
 }
 
@@ -26,6 +28,8 @@ export interface WireReply {
   readonly status: number
   readonly type: string
   readonly body: Uint8Array
+  /** The header `Content-Length`, for `HEAD`. */
+  readonly length?: number
 }
 
 export interface WireStream {
@@ -74,8 +78,14 @@ export class ControlConnection {
         cancel()
       })
       outgoing.once('response', incoming => {
-        this.readAll(this.#chunks(incoming)).then(
-          body => resolve({ status: incoming.statusCode ?? 0, type: typeOf(incoming), body }),
+        this.readAll(this.#chunks(incoming), wire.replyBytesMax).then(
+          body =>
+            resolve({
+              status: incoming.statusCode ?? 0,
+              type: typeOf(incoming),
+              body,
+              length: Number(incoming.headers['content-length']),
+            }),
           error => reject(wire.signal?.aborted === true ? wire.signal.reason : error),
         )
       })
@@ -146,14 +156,16 @@ export class ControlConnection {
   }
 
   /** The complete response. @throws TooLargeError */
-  async readAll(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-    const { remoteReplyBytesMax } = this.#limits
+  async readAll(
+    chunks: AsyncIterable<Uint8Array>,
+    bytesMax = this.#limits.remoteReplyBytesMax,
+  ): Promise<Uint8Array> {
     const read: Uint8Array[] = []
     let bytes = 0
     for await (const chunk of chunks) {
       bytes += chunk.length
-      if (bytes > remoteReplyBytesMax)
-        throw new TooLargeError(this.#directory, 'the response of its runtime', bytes, remoteReplyBytesMax)
+      if (bytes > bytesMax)
+        throw new TooLargeError(this.#directory, 'the response of its runtime', bytes, bytesMax)
       read.push(chunk)
     }
     return Buffer.concat(read)

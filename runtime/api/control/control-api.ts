@@ -13,10 +13,11 @@ import type { Verb } from '../../../actors/contract/schema.js'
 import { PerdureError, TooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { RemoteApi } from '../../client/remote/watching.js'
 import { forwardingApi } from '../common/forwarding-api.js'
-import { METRICS_PATH, MSGPACK } from '../http/paths.js'
+import { BLOB_PATH, METRICS_PATH, MSGPACK, OCTET_STREAM } from '../http/paths.js'
 import { writeRequest } from '../http/write-request.js'
 import { ControlConnection, mayHaveArrived, type WireStream } from './connection.js'
 import { decodeReply, errorIn } from './wire-reply.js'
@@ -46,6 +47,7 @@ export function controlApi({ path, clock, limits }: ControlApiOptions): ControlA
       : stream(connection, limits, name, input)
   return {
     ...(forwardingApi(forward) as RemoteApi),
+    blobs: blobsOver(connection, limits),
     close: () => connection.close(),
     mayHaveArrived,
     metrics: () => metrics(connection),
@@ -56,6 +58,43 @@ async function metrics(connection: ControlConnection): Promise<string> {
   const reply = await connection.request({ method: 'GET', path: METRICS_PATH, headers: {} })
   if (reply.status !== 200) decodeReply(reply)
   return Buffer.from(reply.body).toString()
+}
+
+/** A transfer of a blob times out if it is slower than this. */
+const BLOB_BYTES_PER_MS_MIN = 500
+
+/** The blobs of a runtime, through its HTTP route. */
+export function blobsOver(connection: Pick<ControlConnection, 'request'>, limits: Limits): BlobStore {
+  const request = (method: string, hash: string, body?: Uint8Array) =>
+    connection.request({
+      method,
+      path: BLOB_PATH.replace(':hash', hash),
+      headers: { accept: MSGPACK, ...(body !== undefined && { 'content-type': OCTET_STREAM }) },
+      body,
+      replyMsMax:
+        limits.remoteReplyMsMax + (method === 'HEAD' ? 0 : limits.blobBytesMax / BLOB_BYTES_PER_MS_MIN),
+      replyBytesMax: Number.POSITIVE_INFINITY,
+    })
+  const get = async (hash: string) => {
+    const reply = await request('GET', hash)
+    if (reply.status !== 200) decodeReply(reply)
+    return reply.body
+  }
+  return {
+    async size(hash) {
+      const { status, length } = await request('HEAD', hash)
+      if (status === 404) return undefined
+      // The error is in the body, which the response to `HEAD` lacks.
+      return status === 200 && Number.isSafeInteger(length) ? length : (await get(hash)).length
+    },
+    async *read(hash) {
+      const bytes = await get(hash)
+      if (bytes.length > 0) yield bytes
+    },
+    async write(hash, content) {
+      decodeReply(await request('PUT', hash, new Uint8Array(await content.arrayBuffer())))
+    },
+  }
 }
 
 export async function requestVerb(

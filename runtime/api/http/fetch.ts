@@ -65,13 +65,14 @@ function requestOf(request: Request, { host, search }: URL, path: string): HttpR
   })
 }
 
-/** Becomes a `Response` when its head is written. Its body is a stream, unless the head states a length. */
+/** Becomes a `Response` when its head is written. Its body is a stream, unless it is written at once with its length. */
 class WebResponse extends Writable implements HttpResponse {
   /** Also keeps the request from being collected, after which its signal would no longer abort. */
   readonly #request: Request
   readonly #resolve: (response: Response) => void
   readonly #removeAbortListener: () => void
   #head: ResponseInit | undefined
+  #length = 0
   #stream: ReadableStreamDefaultController<Uint8Array> | undefined
   /** Completes the write that filled the stream's buffer. */
   #resume: (() => void) | undefined
@@ -94,7 +95,9 @@ class WebResponse extends Writable implements HttpResponse {
   /** The connection is the server's to manage. */
   writeHead(status: number, { connection: _, ...headers }: OutgoingHttpHeaders): this {
     this.#head = { status, headers: Object.entries(headers).map(([name, value]) => [name, String(value)]) }
-    if (status === 204 || this.#request.method === 'HEAD') this.#resolve(new Response(null, this.#head))
+    this.#length = Number(headers['content-length'] ?? 0)
+    if (status === 204 || headers['content-length'] === 0 || this.#request.method === 'HEAD')
+      this.#resolve(new Response(null, this.#head))
     else if (headers['content-length'] === undefined)
       this.#resolve(new Response(this.#openStream(), this.#head))
     return this
@@ -121,6 +124,8 @@ class WebResponse extends Writable implements HttpResponse {
   }
 
   override _write(chunk: Uint8Array<ArrayBuffer>, _encoding: string, done: () => void): void {
+    const isPart = this.#stream === undefined && chunk.length < this.#length
+    if (isPart) this.#resolve(new Response(this.#openStream(), this.#head))
     const stream = this.#stream
     if (stream === undefined) this.#resolve(new Response(chunk, this.#head))
     else stream.enqueue(chunk)
@@ -130,8 +135,10 @@ class WebResponse extends Writable implements HttpResponse {
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.#removeAbortListener()
-    this.#stream?.close()
-    if (!this.headersSent) this.#resolve(new Response(null, { status: CLIENT_CLOSED }))
+    if (error === null) this.#stream?.close()
+    else this.#stream?.error(error)
+    // Has no effect after the response has begun.
+    this.#resolve(new Response(null, { status: error === null ? CLIENT_CLOSED : 500 }))
     done(error)
   }
 }

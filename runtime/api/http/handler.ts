@@ -14,12 +14,14 @@ import {
   UnavailableError,
 } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { parseEventId } from '../../client/handle/resumed-events.js'
+import { serveBlob } from './blobs.js'
 import { assertNotForged } from './cross-origin.js'
 import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
 import { openApiDocument } from './openapi.js'
-import { decoded, HEALTH_PATH, METRICS_PATH, OPENAPI_PATH, READY_PATH } from './paths.js'
+import { BLOB_PATH, decoded, HEALTH_PATH, METRICS_PATH, OPENAPI_PATH, READY_PATH } from './paths.js'
 import { bodyOf, one, oneOf, readInput, unexpectedBodyOf } from './read-input.js'
 import { HttpRefusal, reply, replyDocument, replyError, replyMetrics, SAFE_HEADERS } from './replies.js'
 import { type StreamDeps, stream } from './stream.js'
@@ -30,6 +32,8 @@ export interface HandlerDeps {
   /** Calls the listener once when the runtime has ended. Returns a function that stops it. */
   onEnd(listener: (error: PerdureError) => void): () => void
   readonly logger: { error(fields: object, message: string): void }
+  /** Where `/blobs` reads and stores. */
+  blobs?(): BlobStore
   /** Metrics in Prometheus' text format. @throws UnavailableError when there are none */
   metrics?(): Promise<string>
   /** The current health; healthy when absent. */
@@ -97,6 +101,10 @@ async function serve(
   if (what === 'metrics') return replyMetrics(response, await metricsOf(deps))
   if (what === 'healthz' || what === 'readyz')
     return reply(request, response, 200, { ok: true, status: await healthStatus(what, deps) })
+  if (what === 'blob') {
+    if (deps.blobs === undefined) throw new UnavailableError('no blobs are stored here', undefined, false)
+    return serveBlob(params.hash!, request, response, { store: deps.blobs(), limits: deps.limits })
+  }
   const verb = verbOf(what)
   if (verb.http.method !== 'GET') assertNotForged(request, response)
   const query = new URLSearchParams(search)
@@ -174,7 +182,7 @@ function targetIn(url: string): { path: string; search: string } {
 export type Document = 'openapi' | 'metrics' | 'healthz' | 'readyz'
 
 export interface Matched {
-  readonly what: VerbName | Document
+  readonly what: VerbName | Document | 'blob'
   /** Parameters in the path, decoded. */
   readonly params: Readonly<Record<string, string>>
 }
@@ -186,7 +194,13 @@ const DOCUMENTS: ReadonlyMap<string, Document> = new Map([
   [READY_PATH, 'readyz'],
 ])
 
-const routes = verbNames.map(name => ({ name, ...verbOf(name).http }))
+const routes: readonly (Pick<Verb['http'], 'path' | 'alias' | 'open'> & {
+  name: VerbName | 'blob'
+  method: string
+})[] = [
+  ...verbNames.map(name => ({ name, ...verbOf(name).http })),
+  ...['GET', 'PUT'].map(method => ({ name: 'blob' as const, method, path: BLOB_PATH })),
+]
 
 /** The first segments of all routes. */
 export const ROUTE_ROOTS: ReadonlySet<string> = new Set(

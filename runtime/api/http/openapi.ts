@@ -1,9 +1,10 @@
 /** The OpenAPI 3.1 document of the HTTP handler, made from the contract and the definitions of the runtime. */
+
 import { type contract, publicName, verbNames, verbOf } from '../../../actors/contract/contract.js'
 import type { Schema, Verb } from '../../../actors/contract/schema.js'
 import { components, type Description, STATE_FIELD } from '../../../actors/contract/views.js'
 import { queryFields } from '../common/parameters.js'
-import { MSGPACK } from './paths.js'
+import { BLOB_PATH, MSGPACK, OCTET_STREAM } from './paths.js'
 
 type Types = Description['types']
 type Json = Readonly<Record<string, unknown>>
@@ -28,6 +29,7 @@ export function openApiDocument({ perdure, types }: Description): object {
     if (body !== undefined) schemas[body.name] = bodySchema(verb)
     if (verb.stream === undefined) schemas[`${name}Reply`] = replySchema(verb)
   }
+  paths[BLOB_PATH.replace(':hash', '{hash}')] = blobOperations()
   return {
     openapi: '3.1.0',
     info: {
@@ -196,5 +198,33 @@ function failure(): Json {
       '409 AlreadyExists, IdConflict, NotHandled · 422 StepFailed · 503 Overloaded, Unavailable · 504 Timeout · ' +
       '500, 507 Journal…: the journal is damaged or full',
     content: contentOf('Failure'),
+  }
+}
+
+function blobOperations(): Record<string, object> {
+  const parameters = [
+    { name: 'hash', in: 'path', required: true, schema: { type: 'string', pattern: '^[0-9a-f]{64}$' } },
+  ]
+  const bytes = { [OCTET_STREAM]: {} }
+  const responses = (description: string, content: object) => ({
+    200: { description, content },
+    default: { $ref: '#/components/responses/failure' },
+  })
+  return {
+    get: {
+      operationId: 'getBlob',
+      summary: 'The bytes of the blob with that SHA-256.',
+      parameters,
+      responses: responses('The bytes.', bytes),
+    },
+    put: {
+      operationId: 'putBlob',
+      summary: 'Stores a blob under its SHA-256.',
+      parameters,
+      requestBody: { required: true, content: bytes },
+      responses: responses('`blob` is the reference to use in an event, input or result.', {
+        'application/json': { schema: { type: 'object' } },
+      }),
+    },
   }
 }

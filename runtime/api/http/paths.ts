@@ -10,6 +10,10 @@ export const METRICS_PATH = '/metrics'
 export const HEALTH_PATH = '/healthz'
 export const READY_PATH = '/readyz'
 
+/** The bytes of a blob. */
+export const BLOB_PATH = '/blobs/:hash'
+
+export const OCTET_STREAM = 'application/octet-stream'
 export const MSGPACK = 'application/msgpack'
 
 /**

@@ -1,8 +1,11 @@
 /** Reads the input of a verb from the path, query, headers and body of an HTTP request, as the contract describes them. */
+
 import type { IncomingHttpHeaders } from 'node:http'
+import { parseJsonWithBlobs, reviveJsonBlobs } from '../../../actors/codec/blob.js'
 import { decode, toErrorValue } from '../../../actors/codec/codec.js'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Schema, Verb } from '../../../actors/contract/schema.js'
+import { USE_A_BLOB } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { isDurationName, toMs } from '../../../actors/options/duration.js'
 import { nearMiss } from '../../../actors/util/similar-names.js'
@@ -158,13 +161,13 @@ const DRAIN_FACTOR = 8
  * @throws HttpRefusal 400, 413, 415
  */
 export async function bodyOf(request: HttpRequest, limits: Limits): Promise<unknown> {
-  const bytes = await contentOf(request, limits)
-  if (!(bytes instanceof Uint8Array)) return bytes
+  const bytes = await contentOf(request, limits.requestBytesMax, USE_A_BLOB)
+  if (!(bytes instanceof Uint8Array)) return reviveJsonBlobs(bytes)
   if (bytes.length === 0) return undefined
   const type = mediaType(request.headers['content-type'])
   try {
     if (type === MSGPACK) return decode(bytes)
-    if (isJson(type)) return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
+    if (isJson(type)) return parseJsonWithBlobs(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch (error) {
     throw badRequest('body', `valid ${type}`, toErrorValue(error).message)
   }
@@ -184,7 +187,7 @@ export async function bodyOf(request: HttpRequest, limits: Limits): Promise<unkn
 export async function unexpectedBodyOf(request: HttpRequest, limits: Limits): Promise<unknown> {
   const { method, headers } = request
   if (method !== 'POST' && !(Number(headers['content-length']) > 0)) return undefined
-  const content = await contentOf(request, limits)
+  const content = await contentOf(request, limits.requestBytesMax, USE_A_BLOB)
   if (!(content instanceof Uint8Array) && typeof content !== 'string') return content
   if (content.length === 0) return undefined
   const bytes = Buffer.from(content)
@@ -197,13 +200,13 @@ export async function unexpectedBodyOf(request: HttpRequest, limits: Limits): Pr
 }
 
 /** The bytes, or what a framework has parsed them to already. */
-function contentOf(request: HttpRequest, limits: Limits): unknown {
+export function contentOf(request: HttpRequest, bytesMax: number, advice: string): unknown {
   const { body } = request as { body?: unknown }
   const isRead = body instanceof Uint8Array || (body !== undefined && request.readableEnded)
-  return isRead ? body : bytesOf(request, limits.requestBytesMax)
+  return isRead ? body : bytesOf(request, bytesMax, advice)
 }
 
-async function bytesOf(request: HttpRequest, bytesMax: number): Promise<Uint8Array> {
+async function bytesOf(request: HttpRequest, bytesMax: number, advice: string): Promise<Uint8Array> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   for await (const chunk of request as AsyncIterable<Uint8Array>) {
@@ -214,7 +217,7 @@ async function bytesOf(request: HttpRequest, bytesMax: number): Promise<Uint8Arr
   if (bytes > bytesMax)
     throw new HttpRefusal(
       413,
-      `the body has ${bytes > bytesMax * DRAIN_FACTOR ? `more than ${bytes - 1}` : bytes} bytes, at most ${bytesMax} are allowed`,
+      `the body has ${bytes > bytesMax * DRAIN_FACTOR ? `more than ${bytes - 1}` : bytes} bytes, at most ${bytesMax} are allowed: ${advice}`,
       { bytesMax },
       { connection: 'close' },
     )

@@ -2,7 +2,9 @@
  * Parsers for single arguments. Each returns the value or throws an error that says what was expected, before the command
  * does anything.
  */
+
 import { InvalidArgumentError } from 'commander'
+import { parseJsonWithBlobs } from '../../../actors/codec/blob.js'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Address, addressOf, encodeToken, parentOf } from '../../../actors/model/address.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
@@ -53,7 +55,7 @@ export function port(text: string): number {
 
 export function json(text: string): unknown {
   try {
-    return JSON.parse(text)
+    return parseJsonWithBlobs(text)
   } catch (error) {
     const shell = shellOf(process.env, process.platform)
     throw new InvalidArgumentError(jsonHelp(text, toErrorValue(error).message, shell))

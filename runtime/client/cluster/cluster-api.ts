@@ -66,6 +66,7 @@ export interface ClusterWire extends ShardWire {
     onLost: (error: Error) => void,
   ): Promise<void>
   readonly eventLog: Api['eventLog']
+  readonly blobs: RemoteApi['blobs']
   mintId(): string
 }
 
@@ -89,6 +90,7 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
     events: request => events(wire, limits, request, ofOwner.published),
     isCluster: true,
     eventLog: wire.eventLog,
+    blobs: wire.blobs,
     watch: (request, listener) =>
       readFeed({ ...request, isBare: true }, feedsOf(wire, limits, request.address), listener),
   }
@@ -406,6 +408,7 @@ export function apiOf(
       events: (...args) => client.events(...args),
       eventLog: request => client.eventLog(request),
       mintId,
+      blobs: client.blobs,
       clock: client.clock,
     },
     limits,

@@ -3,12 +3,12 @@
  * replay will read from the journal.
  */
 
-import { type PayloadCopy, takePayload } from '../../../actors/codec/codec.js'
+import { type PayloadCopy, takeIncoming } from '../../../actors/codec/codec.js'
 import {
   InvalidEventError,
   InvalidKeyError,
-  TooLargeError,
   UnserialisableError,
+  ValueTooLargeError,
 } from '../../../actors/errors/errors.js'
 import { DELAY_MS_MAX, type Limits, TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
@@ -106,17 +106,24 @@ function admitDuration(actor: Address, what: string, given: Duration, maxMs: num
     : new InvalidEventError(actor, expected, describe(ms))
 }
 
-export function admitPayload(actor: Address, what: string, value: unknown, limits: Limits): unknown {
+/** @param take `takePayload` for a value that is not part of a command, so that its blobs would not be stored. */
+export function admitPayload(
+  actor: Address,
+  what: string,
+  value: unknown,
+  limits: Limits,
+  take: (value: unknown) => PayloadCopy = takeIncoming,
+): unknown {
   const { payloadBytesMax } = limits
   let taken: PayloadCopy
   try {
-    taken = takePayload(value)
+    taken = take(value)
   } catch (error) {
     if (error instanceof UnserialisableError)
       throw new InvalidEventError(actor, `${what} to be storable`, error.message)
     throw error
   }
-  if (taken.bytes > payloadBytesMax) throw new TooLargeError(actor, what, taken.bytes, payloadBytesMax)
+  if (taken.bytes > payloadBytesMax) throw new ValueTooLargeError(actor, what, taken.bytes, payloadBytesMax)
   return taken.value
 }
 

@@ -8,6 +8,7 @@
  * Invariant: a subscription that is begun before a read or a command shows everything that these do not show yet.
  */
 
+import { addBlobSource } from '../../../actors/codec/blob.js'
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { callVerb } from '../../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
@@ -26,10 +27,12 @@ import type { Address } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { positionOf } from '../../../actors/model/list.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { EventPage } from '../../../actors/ports/event-log.js'
 import type { ListedActor, ListFilter, ListQuery } from '../../../actors/ports/journal.js'
 import { ListenerList } from '../../../actors/util/listener-list.js'
+import { BlobGate } from '../../engine/shared/blobs.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import type { ActorService, CommittedState, OnLost, Revisions, Watch } from '../handle/service.js'
@@ -57,6 +60,8 @@ export interface RemoteDeps {
   mintId(): string
 }
 
+const UPLOADS_MAX = 3
+
 export class RemoteService implements ActorService {
   readonly clock: Clock
   readonly limits: Limits
@@ -69,6 +74,14 @@ export class RemoteService implements ActorService {
     fork: request => this.#revise(request, id => this.#deps.api.fork({ ...request, id })),
     upgrade: request => this.#revise(request, id => this.#deps.api.upgrade({ ...request, id })),
   }
+  /** Waits while the runtime is away, as other requests do. */
+  readonly blobs: BlobStore = {
+    size: hash => this.#reconnecting.retry(() => this.#deps.api.blobs.size(hash)),
+    write: (hash, content) => this.#reconnecting.retry(() => this.#deps.api.blobs.write(hash, content)),
+    read: hash => this.#readBlob(hash),
+  }
+  readonly #blobGate: BlobGate
+  readonly #removeBlobSource = addBlobSource(this.blobs)
   readonly #deps: RemoteDeps
   readonly #reconnecting: Reconnecting
   /** Subscriptions and reads that have begun. The former delay reads and commands, the latter only commands. */
@@ -83,6 +96,7 @@ export class RemoteService implements ActorService {
 
   constructor(deps: RemoteDeps) {
     this.#deps = deps
+    this.#blobGate = new BlobGate(deps.limits)
     this.clock = deps.clock
     this.limits = deps.limits
     this.logger = deps.logger
@@ -103,6 +117,29 @@ export class RemoteService implements ActorService {
   }
 
   submit(command: Command, until?: string): Promise<RemoteApplied> {
+    return this.#blobGate.delays(command)
+      ? this.#submitAfterBlobs(command, until)
+      : this.#submitNow(command, until)
+  }
+
+  /** A blob that was stored already may be deleted with its last holder before the command arrives. Then it is uploaded again. */
+  async #submitAfterBlobs(command: Command, until: string | undefined): Promise<RemoteApplied> {
+    for (let uploads = 1; ; uploads++) {
+      try {
+        return await this.#blobGate.send(command, this.blobs, stored => this.#submitNow(stored, until))
+      } catch (error) {
+        const isMissing = error instanceof PerdureError && error.details?.blob !== undefined
+        if (!isMissing || uploads === UPLOADS_MAX) throw error
+      }
+    }
+  }
+
+  async *#readBlob(hash: string): AsyncGenerator<Uint8Array> {
+    await this.blobs.size(hash)
+    yield* this.#deps.api.blobs.read(hash)
+  }
+
+  #submitNow(command: Command, until: string | undefined): Promise<RemoteApplied> {
     const { target } = command
     if (!this.#subscriptionBarrier.isHeld(target) && !this.#readBarrier.isHeld(target))
       return this.#entered(command, until)
@@ -196,6 +233,7 @@ export class RemoteService implements ActorService {
     { address, id = this.mintId() }: Input<'upgrade'>,
     ask: (id: string) => Promise<AskReply>,
   ): Promise<RemoteApplied> {
+    await this.#blobGate.passed(address)
     await this.#passed(address)
     const request = () =>
       ask(id).catch((error: unknown) => {
@@ -207,6 +245,7 @@ export class RemoteService implements ActorService {
 
   /** Not repeated if it may have arrived: by then the address may be another actor's. */
   async erase(request: Input<'erase'>): Promise<EraseReply> {
+    await this.#blobGate.passed(request.address)
     await this.#passed(request.address)
     return this.api.erase(request)
   }
@@ -420,6 +459,7 @@ export class RemoteService implements ActorService {
 
   /** Ends all waits and subscriptions. Nothing is requested after it. */
   end(error: PerdureError): void {
+    this.#removeBlobSource()
     this.#reconnecting.end(error)
     for (const subscription of [...this.#subscriptions.values(), ...this.#eventSubscriptions])
       subscription.end()

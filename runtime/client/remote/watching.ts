@@ -4,6 +4,7 @@ import type { Api } from '../../../actors/contract/contract.js'
 import { PerdureError } from '../../../actors/errors/errors.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { type Outage, streamEnded } from './reconnecting.js'
 import type { StateView } from './remote-snapshots.js'
@@ -20,6 +21,7 @@ export interface StatesListener {
 
 /** An `Api` whose streams report when they are established. */
 export interface RemoteApi extends Api {
+  readonly blobs: BlobStore
   /**
    * Whether commands are stored before they are applied. Then a command that timed out will still be applied, and the caller may ask again
    * under its id. Absent: after a timeout the command has not been stepped yet.

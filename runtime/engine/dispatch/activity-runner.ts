@@ -44,6 +44,7 @@ import { Suspects } from './suspects.js'
 export interface RunnerDeps extends Pick<AttemptDeps, 'logger' | 'hooks'> {
   readonly clock: Clock
   readonly limits: Limits
+  readonly blobs: AttemptDeps['blobs']
   /** Puts a command into the inbox. Space for it was reserved when the attempt began. */
   submit(command: Command): void
   /** The actor as last committed. */
@@ -106,6 +107,7 @@ export class ActivityRunner {
       limits: deps.limits,
       logger: deps.logger,
       hooks: deps.hooks,
+      blobs: deps.blobs,
       emit: (attempt, event) => deps.live(attempt.request.token.actor, event),
       storedState: address => deps.read(address)?.record.state,
       ended: (attempt, outcome) => this.#ended(attempt, outcome),
@@ -173,6 +175,7 @@ export class ActivityRunner {
       // Usually it is the last one, and `pop` moves no items.
       if (at === attempts.length - 1) attempts.pop()
       else attempts.splice(at, 1)
+      attempt.unpinBlobs()
       if (isElsewhere(instance, attempt.request.token)) this.#leave(attempt)
       else this.#cancel(attempt)
     }

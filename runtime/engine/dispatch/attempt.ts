@@ -4,18 +4,26 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import { copyKnown, takePayload, toErrorValue } from '../../../actors/codec/codec.js'
+import {
+  copyKnown,
+  type PayloadCopy,
+  takeIncoming,
+  takePayload,
+  toErrorValue,
+} from '../../../actors/codec/codec.js'
 import { stackOf } from '../../../actors/codec/error-value.js'
-import { type ErrorValue, TooLargeError } from '../../../actors/errors/errors.js'
-import type { Limits } from '../../../actors/limits/limits.js'
+import { type ErrorValue, PerdureError, ValueTooLargeError } from '../../../actors/errors/errors.js'
+import { type Limits, RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../actors/limits/limits.js'
 import { type Address, identityOf, isBuiltIn } from '../../../actors/model/address.js'
 import { attemptToken } from '../../../actors/model/attempt-token.js'
 import type { ActorEvent, Outcome } from '../../../actors/model/command.js'
 import type { ActivityCall, Services } from '../../../actors/model/logic.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { childLogger, type Logger } from '../../../actors/util/logger.js'
 import { NO_SERVICES } from '../../../machines/index.js'
 import type { HostLogger } from '../../util/default-logger.js'
+import { BlobUpload, blobsIn, withLoadedBlobs } from '../shared/blobs.js'
 import type { ActivityHooks, ActivityInterceptor } from '../shared/hooks.js'
 import type { AttemptObserver } from '../shared/observer.js'
 import { type AttemptRequest, idempotencyKeyOf } from '../step/attempt-commands.js'
@@ -26,6 +34,7 @@ import { failureOf, isAbortError } from './thrown-failure.js'
 export interface AttemptDeps {
   readonly clock: Clock
   readonly limits: Limits
+  readonly blobs: BlobStore
   readonly logger: HostLogger
   readonly hooks?: ActivityHooks | undefined
   /** Sends an event to the current subscribers of the actor. */
@@ -55,6 +64,7 @@ export class Attempt {
   /** Created at the first heartbeat with details: most attempts have none. */
   #heartbeat: HeartbeatStore | undefined
   #cancelHeartbeat: () => void = nothing
+  #upload: BlobUpload | undefined
   #ended = false
   #isInterrupted = false
 
@@ -79,7 +89,7 @@ export class Attempt {
     )
     this.#watchHeartbeat()
     this.#running().then(
-      output => this.#end(this.#outcomeOf(output)),
+      output => this.#returned(output),
       thrown => this.#threw(thrown),
     )
   }
@@ -87,10 +97,42 @@ export class Attempt {
   /** Returns the function's own promise. An async method would add a promise and three microtasks. */
   #running(): Promise<unknown> {
     try {
-      return Promise.resolve(this.#run())
+      const { token, task } = this.request
+      // Built-in actors only pass blobs on.
+      if (blobsIn(task.input).length > 0 && !isBuiltIn(token.actor)) return this.#runWithBlobs()
+      return Promise.resolve(this.#run(copyKnown(task.input)))
     } catch (thrown) {
       return Promise.reject(thrown)
     }
+  }
+
+  async #runWithBlobs(): Promise<unknown> {
+    const input = await this.#retried(() => withLoadedBlobs(this.request.task.input, this.#deps.blobs))
+    return this.#ended ? undefined : this.#run(input)
+  }
+
+  /** Waits while the store of blobs is full or cannot be reached. That is no failure of the activity, which must not run again for it. */
+  async #retried<Result>(transfer: () => Promise<Result>): Promise<Result> {
+    for (let waitMs = RECONNECT_INITIAL_MS; ; waitMs = Math.min(2 * waitMs, RECONNECT_MS_MAX)) {
+      try {
+        return await transfer()
+      } catch (error) {
+        if (!(error instanceof PerdureError && error.retryable) || this.#ended) throw error
+        const fields = {
+          actor: this.request.token.actor,
+          activity: this.request.src,
+          error: toErrorValue(error),
+        }
+        if (waitMs === RECONNECT_INITIAL_MS)
+          this.#deps.logger.warn(fields, 'a blob could not be read or stored: retrying')
+      }
+      await new Promise<void>(resolve => this.#deps.clock.after(waitMs, resolve))
+    }
+  }
+
+  /** Call once the outcome is committed, or never will be. */
+  unpinBlobs(): void {
+    this.#upload?.release()
   }
 
   #threw(thrown: unknown): void {
@@ -125,10 +167,10 @@ export class Attempt {
     if (!this.#ended) this.#end(this.request.source.policy.once ? UNKNOWN : undefined)
   }
 
-  #run(): Promise<unknown> {
+  #run(input: unknown): Promise<unknown> {
     const { source, token } = this.request
     const { services = NO_SERVICES, aroundActivity } = this.#deps.hooks ?? {}
-    const call = new Call(this, services)
+    const call = new Call(this, services, input)
     const run =
       aroundActivity === undefined || isBuiltIn(token.actor)
         ? () => source.run(call)
@@ -187,7 +229,7 @@ export class Attempt {
   beat(details: unknown): void {
     if (this.#ended) return
     if (details !== undefined) {
-      const { value, bytes } = this.#storable('the details of a heartbeat', details)
+      const { value, bytes } = this.#within('the details of a heartbeat', takePayload(details))
       this.#heartbeat ??= this.#heartbeatStore()
       this.#heartbeat.record(value, bytes)
     }
@@ -219,26 +261,38 @@ export class Attempt {
     this.#end({ status: 'error', error, retry, ...(heartbeat === undefined ? {} : { heartbeat }) })
   }
 
-  /**
-   * The result, encoded and decoded. A result that cannot be stored or is too large is a final error, since a retry would
-   * not help.
-   */
-  #outcomeOf(output: unknown): Outcome {
+  /** Ends with the result, encoded and decoded, once its blobs are stored. */
+  #returned(given: unknown): void {
+    if (this.#ended) return
+    let output: unknown
     try {
-      return { status: 'done', output: this.#storable('a result', output).value }
+      output = this.#within('a result', takeIncoming(given)).value
     } catch (cause) {
-      const refused = new Error(`activity '${this.request.src}' succeeded, but its result cannot be stored`, {
-        cause,
-      })
-      return { status: 'error', error: toErrorValue(cause), retry: false, stack: stackOf(refused) }
+      return this.#refuseResult(cause)
     }
+    if (blobsIn(output).length === 0) return this.#end({ status: 'done', output })
+    this.#cancelDeadline()
+    this.#cancelHeartbeat()
+    const upload = new BlobUpload(this.request.token.actor, this.#deps.blobs, this.#deps.limits)
+    this.#upload = upload
+    this.#retried(() => upload.store(output)).then(
+      stored => this.#end({ status: 'done', output: stored }),
+      cause => this.#refuseResult(cause),
+    )
   }
 
-  #storable(what: string, value: unknown): ReturnType<typeof takePayload> {
+  /** A result that cannot be stored or is too large is a final error, since a retry would not help. */
+  #refuseResult(cause: unknown): void {
+    const refused = new Error(`activity '${this.request.src}' succeeded, but its result cannot be stored`, {
+      cause,
+    })
+    this.#end({ status: 'error', error: toErrorValue(cause), retry: false, stack: stackOf(refused) })
+  }
+
+  #within(what: string, taken: PayloadCopy): PayloadCopy {
     const { payloadBytesMax } = this.#deps.limits
-    const taken = takePayload(value)
     if (taken.bytes > payloadBytesMax)
-      throw new TooLargeError(this.request.token.actor, what, taken.bytes, payloadBytesMax)
+      throw new ValueTooLargeError(this.request.token.actor, what, taken.bytes, payloadBytesMax)
     return taken
   }
 
@@ -282,9 +336,9 @@ class Call implements ActivityCall {
   readonly #of: Attempt
   #log: Logger | undefined
 
-  constructor(of: Attempt, services: Services) {
+  constructor(of: Attempt, services: Services, input: unknown) {
     const { token, task, src } = of.request
-    this.input = copyKnown(task.input)
+    this.input = input
     this.actor = identityOf(token.actor)
     this.activity = src
     Object.defineProperty(this, 'log', Call.#logProperty)

@@ -208,27 +208,14 @@ export function createDispatch(
   sources: Pick<CommandSources, 'internalSize'>,
   host: Pick<RunnerDeps, 'submit' | 'read' | 'queues'>,
 ): Dispatch {
-  const {
-    journal,
-    bindings,
-    limits,
-    clock,
-    followers,
-    logger,
-    time,
-    isStillOwned,
-    isGone,
-    onGone,
-    onAttempt,
-    observer,
-    hooks,
-    suspectsLock = new PoisonLock(),
-  } = options
+  const { journal, bindings, limits, clock, followers, logger, time, hooks, observer } = options
+  const { isStillOwned, isGone, onGone, onAttempt, suspectsLock = new PoisonLock() } = options
   const submit = (command: Command) => host.submit(command)
   const read = (address: Address) => host.read(address)
   const warn = (fields: object, message: string) => logger.warn(fields, message)
   const runner = new ActivityRunner({
     queues: host.queues,
+    blobs: options.blobs ?? journal.blobs,
     submit,
     read,
     counted: committed => lostAttempts.counted(committed),

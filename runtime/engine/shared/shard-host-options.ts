@@ -4,6 +4,7 @@ import type { QueueSettings } from '../../../actors/contract/queues.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command, MemberSession } from '../../../actors/model/command.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { Inbox } from '../../../actors/ports/inbox.js'
 import type { CommitLog, Journal } from '../../../actors/ports/journal.js'
@@ -23,6 +24,8 @@ export interface ShardHostOptions {
   readonly journal: Journal
   /** Makes commits durable and also appends them to the journal. Default: the journal itself. */
   readonly log?: CommitLog
+  /** Default: the journal's. */
+  readonly blobs?: BlobStore
   readonly inbox: Inbox
   readonly bindings: Bindings
   readonly features: ShardFeatures

@@ -6,8 +6,8 @@ import {
   NotStartedError,
   PerdureError,
   QuarantinedError,
-  TooLargeError,
   UnavailableError,
+  ValueTooLargeError,
 } from '../../../actors/errors/errors.js'
 import { type Address, typeOf } from '../../../actors/model/address.js'
 import type { UpgradeOperation } from '../../../actors/model/command.js'
@@ -138,7 +138,8 @@ function upgrade(
   const migrated = 'migrated' in order ? order.migrated : runDeterministically(context, run)
   const { state, invocations, timers, effects } = migration.resume(copyKnown(migrated), old, context)
   const { stateBytesMax } = step.limits
-  if (state.length > stateBytesMax) throw new TooLargeError(actorId, 'its state', state.length, stateBytesMax)
+  if (state.length > stateBytesMax)
+    throw new ValueTooLargeError(actorId, 'its state', state.length, stateBytesMax)
   draft.addSize(state)
   draft.bytes = state
   draft.state = binding.logic.decode(state)

@@ -5,7 +5,7 @@
 
 import { copyKnown, encodedLength, takePayload } from '../../../actors/codec/codec.js'
 import { ERROR_BYTES_MAX } from '../../../actors/codec/error-value.js'
-import { TooLargeError } from '../../../actors/errors/errors.js'
+import { ValueTooLargeError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, parentOf } from '../../../actors/model/address.js'
 import { type Attributes, storedAttributes } from '../../../actors/model/attributes.js'
@@ -227,7 +227,7 @@ export class Draft implements FormatGate {
       this.#weight += this.bytes.length
       this.status = logic.status(state)
       if (this.bytes.length > this.#stateBytesMax)
-        throw new TooLargeError(this.address, 'its state', this.bytes.length, this.limits.stateBytesMax)
+        throw new ValueTooLargeError(this.address, 'its state', this.bytes.length, this.limits.stateBytesMax)
     } else if (isUntouched !== true && before !== undefined && before.state === state)
       this.state = keptState(before)
     // There is one set of effects in each step, so the lists are rarely joined.
@@ -248,7 +248,7 @@ export class Draft implements FormatGate {
     const { payloadBytesMax } = this.limits
     const taken = takePayload(value)
     if (taken.bytes > payloadBytesMax)
-      throw new TooLargeError(this.address, what, taken.bytes, payloadBytesMax)
+      throw new ValueTooLargeError(this.address, what, taken.bytes, payloadBytesMax)
     this.#weight += taken.bytes
     return taken.value
   }
@@ -263,7 +263,7 @@ export class Draft implements FormatGate {
     const stored = this.stored(what, value)
     this.outgoingBytes += this.#weight - before
     if (this.outgoingBytes > stepSendsBytesMax)
-      throw new TooLargeError(
+      throw new ValueTooLargeError(
         this.address,
         'all that one step sends and emits',
         this.outgoingBytes,
@@ -289,7 +289,7 @@ export class Draft implements FormatGate {
       ...defined({ quarantine, successor }),
     })
     if (this.#weight > recordBytesMax)
-      throw new TooLargeError(this.address, 'its record', this.#weight, recordBytesMax)
+      throw new ValueTooLargeError(this.address, 'its record', this.#weight, recordBytesMax)
   }
 
   send(command: Command): void {

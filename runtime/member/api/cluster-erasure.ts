@@ -8,6 +8,7 @@
  *
  * Invariant: nothing is purged before every shard has its checkpoint. It keeps no state; after a failure it is repeated from the start.
  */
+
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
@@ -28,6 +29,7 @@ import type {
 import { openDataDirectory } from '../../shard/data-directory.js'
 import { eraseOffline } from '../../shard/offline-operations.js'
 import type { CheckpointKeeper } from '../shards/checkpoint-keeper.js'
+import type { BlobCollector } from '../shards/cluster-blobs.js'
 import type { MemberShard } from '../shards/member-shard.js'
 import { hasJournal, type ShardDirectoryDeps, setAside } from '../shards/shard-directory.js'
 
@@ -47,6 +49,7 @@ export interface ClusterErasureDeps extends ShardDirectoryDeps {
   readonly streams: StreamErasure
   readonly floors: LogFloors
   readonly keeper: CheckpointKeeper
+  readonly blobCollector: BlobCollector
   shards(): readonly MemberShard[]
   /** Sends a command through a shard's inbox for other shards. */
   send(shard: number, command: Command): Promise<void>
@@ -73,6 +76,7 @@ export class ClusterErasure {
   async complete(root: Address, position: number): Promise<void> {
     const { streams, floors, clock, membership } = this.#deps
     try {
+      await this.#deps.blobCollector.flush()
       await this.#askAll({ step: 'clean', root })
       const marks = await streams.pad(bytes => this.#sendMarker(0, bytes))
       await this.#until('published events to be copied', () => streams.hasCopiedEvents(marks))

@@ -14,7 +14,7 @@ import {
 import type { Limits } from '../../../actors/limits/limits.js'
 import { idOf } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
-import type { ClusterClient } from '../../../cluster/index.js'
+import { BLOBS_VERB, type ClusterClient } from '../../../cluster/index.js'
 import { type About, LiveApi, type LiveDeps } from '../../api/live-api.js'
 import { QUEUE_VERB } from '../../client/cluster/cluster-queues.js'
 import { END_MESSAGE, errorMessage, type FeedRequest } from '../../client/cluster/feed-messages.js'
@@ -22,6 +22,7 @@ import type { QueueMessage } from '../../engine/shared/queues.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { ShardQueues } from '../../features/queues/shard-queues.js'
 import type { HostLogger } from '../../util/default-logger.js'
+import type { BlobRequest, ShardBlobs } from '../shards/cluster-blobs.js'
 import type { MemberShard } from '../shards/member-shard.js'
 import { Feed, type FeedDeps } from './feed.js'
 import { MemberActors } from './member-actors.js'
@@ -73,6 +74,7 @@ export class ShardEndpoints {
       service,
       isStillOwned,
       queues: host.queues,
+      blobs: shard.blobs,
       bindings,
       clock,
       limits,
@@ -113,6 +115,7 @@ interface Requester {
 export interface ShardVerbsDeps {
   readonly service: FeedDeps['service']
   readonly isStillOwned: FeedDeps['isStillOwned']
+  readonly blobs: Pick<ShardBlobs, 'handle'>
   readonly queues: Pick<ShardQueues, 'receive'>
   readonly bindings: Bindings
   readonly clock: Clock
@@ -149,6 +152,7 @@ class ShardVerbs {
 
   #result(verb: string, request: unknown): Promise<unknown> {
     if (verb === QUEUE_VERB) return this.#deps.queues.receive(request as QueueMessage)
+    if (verb === BLOBS_VERB) return this.#deps.blobs.handle(request as BlobRequest)
     if (!isShardVerb(verb))
       throw new PerdureError(
         'InvalidEvent',

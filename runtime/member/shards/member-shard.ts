@@ -22,6 +22,7 @@ import { assertFingerprints } from '../../engine/verify/versions.js'
 import { shardFeatures } from '../../features/built-in.js'
 import { type Shard, ShardService } from '../../shard/shard-service.js'
 import { within } from '../../util/within.js'
+import { type BlobCollector, ShardBlobs } from './cluster-blobs.js'
 import type { DetachedAttempts } from './detached-attempts.js'
 import { MemberInbox } from './inbox.js'
 import {
@@ -117,6 +118,7 @@ type HostParts = Pick<
 
 export interface MemberShardDeps extends HostParts, CopyDeps {
   readonly streams: ShardStreams
+  readonly blobCollector: BlobCollector
   openJournal(): Journal
   mintId(): string
   /** Whether this member owns the shard now, in that epoch. */
@@ -130,7 +132,7 @@ export interface MemberShardDeps extends HostParts, CopyDeps {
 }
 
 interface Owned {
-  readonly shard: Shard
+  readonly shard: Shard & { readonly blobs: ShardBlobs }
   readonly inboxes: ShardInboxes
   readonly log: SharedLog & { release(): void }
   readonly copied: ReplicatedLog
@@ -165,7 +167,7 @@ export class MemberShard {
     return this.#service
   }
 
-  get shard(): Shard | undefined {
+  get shard(): Owned['shard'] | undefined {
     return this.#owned?.shard
   }
 
@@ -331,10 +333,12 @@ export class MemberShard {
     )
     const inbox = new MemberInbox(new MemoryInbox(limits), inboxes.streams)
     const copied = new ReplicatedLog(this.number, log, journal, this.#deps)
+    const blobs = new ShardBlobs({ shard: this.number, collector: this.#deps.blobCollector, journal, format })
     const host = new ShardHost({
       features: shardFeatures,
       journal,
-      log: copied,
+      log: blobs.observing(copied),
+      blobs,
       inbox,
       bindings,
       clock,
@@ -363,7 +367,7 @@ export class MemberShard {
         this.#lose(error)
       },
     })
-    const shard: Shard = { host, inbox, journal }
+    const shard = { host, inbox, journal, blobs }
     const stopListening = this.#deps.storage.onShard(this.number, reason => {
       if (reason !== undefined) host.delayed(reason)
       inboxes.delayed(reason)

@@ -13,7 +13,7 @@ true satisfies Same<SetupError['code'], SetupErrorCode>
 
 test('the code of every class of errors is in the public type', () => {
   const classes = Object.values(errors).filter(
-    one => 'prototype' in one && one.prototype instanceof errors.PerdureError,
+    one => typeof one === 'function' && one.prototype instanceof errors.PerdureError,
   )
   const codes = classes
     .map(one => Reflect.construct(one as never, ['a', [], 'b', {}]) as PerdureError)

@@ -151,7 +151,7 @@ test('an oversized command is refused with its size and the limit, and never rea
   // The client's own limit applies first: a payload must fit through every stage on its way.
   const tooLarge = await sending(client, 'large', 'large', 650 * 1024)
   assert.ok(tooLarge.error instanceof TooLargeError, String(tooLarge.error))
-  assert.match(tooLarge.error.message, /^counter\/large: .* has \d{6} bytes, at most \d{6} are allowed$/)
+  assert.match(tooLarge.error.message, /^counter\/large: .* has \d{6} bytes, at most \d{6} are allowed/)
   // The event and the input each fit, but together they exceed the message size.
   const { api } = await members.reach()
   const together = { pad: 'x'.repeat(350 * 1024) }

@@ -15,6 +15,7 @@ import type { Queues } from '../../../runtime/engine/shared/queues.js'
 import { StorageHealth } from '../../../runtime/engine/shared/storage-health.js'
 import type { AttemptRequest } from '../../../runtime/engine/step/attempt-commands.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
+import { BlobCollector } from '../../../runtime/member/shards/cluster-blobs.js'
 import { DetachedAttempts } from '../../../runtime/member/shards/detached-attempts.js'
 import { MemberShard } from '../../../runtime/member/shards/member-shard.js'
 import { definitionsFor } from '../definitions.js'
@@ -110,6 +111,8 @@ export class Member implements Owner {
     if (known !== undefined) return known
     const { plan, table } = this.#deps
     const shard = new MemberShard(number, {
+      // The simulated actors have no blobs, so it never uses a client.
+      blobCollector: new BlobCollector({ client: {} } as never),
       bindings: this.bindings,
       clock: this.#clock,
       limits: plan.limits,

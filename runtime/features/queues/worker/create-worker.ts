@@ -2,12 +2,14 @@
 
 import { resolve } from 'node:path'
 import type { AnyActorLogic } from 'xstate'
+import { addBlobSource } from '../../../../actors/codec/blob.js'
 import type { Api } from '../../../../actors/contract/contract.js'
 import { assertThrottle, refuseOption } from '../../../../actors/contract/queues.js'
 import { type LimitOptions, type Limits, limitsWith } from '../../../../actors/limits/limits.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
 import type { Duration } from '../../../../actors/options/duration.js'
 import { OptionNames } from '../../../../actors/options/option-names.js'
+import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import type { ClusterOptions } from '../../../../cluster/index.js'
 import { promiseSource } from '../../../../machines/invoke/activity.js'
@@ -90,6 +92,7 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
   const { api, close, isCluster } = await connectionTo(options, clock, limits)
   const worker = new QueueWorker({
     api,
+    blobs: api.blobs,
     clock,
     limits,
     logger,
@@ -116,10 +119,11 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
     await close?.()
     throw error
   }
+  const removeSource = addBlobSource(api.blobs)
   worker.start()
   let stopped: Promise<void> | undefined
   const stop = async (how?: StopOptions) => {
-    stopped ??= worker.stop(graceMsOf(how, logger)).then(close)
+    stopped ??= worker.stop(graceMsOf(how, logger)).finally(removeSource).then(close)
     return stopped
   }
   return { stop, [Symbol.asyncDispose]: stop }
@@ -141,7 +145,7 @@ function sourcesOf({ activities }: WorkerOptions): Map<string, ActivitySource> {
 }
 
 interface Connection {
-  readonly api: WorkerApi & Pick<Api, 'describe'>
+  readonly api: WorkerApi & Pick<Api, 'describe'> & { readonly blobs: BlobStore }
   readonly isCluster?: true
   close?(): void | Promise<void>
 }

@@ -4,7 +4,7 @@
  * all attempts of a worker.
  */
 
-import { encodedLength, toErrorValue } from '../../../../actors/codec/codec.js'
+import { encodedLength, takePayload, toErrorValue } from '../../../../actors/codec/codec.js'
 import type { Api } from '../../../../actors/contract/contract.js'
 import type { LeasedTask, ReportResult, WorkerReport } from '../../../../actors/contract/queues.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
@@ -12,6 +12,7 @@ import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limit
 import { readAttemptToken } from '../../../../actors/model/attempt-token.js'
 import type { ActorEvent, Outcome } from '../../../../actors/model/command.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
+import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { admitPayload } from '../../../client/handle/admission.js'
 import { Attempt } from '../../../engine/dispatch/attempt.js'
@@ -27,6 +28,7 @@ export interface LeaseDeps {
   readonly logger: HostLogger
   readonly hooks?: ActivityHooks
   readonly reporter: Reporter
+  readonly blobs: BlobStore
   /** Called once, when there is nothing more to report. */
   closed(attempt: LeasedAttempt): void
 }
@@ -49,6 +51,7 @@ export class LeasedAttempt {
       {
         clock: deps.clock,
         limits: deps.limits,
+        blobs: deps.blobs,
         logger: deps.logger,
         hooks: deps.hooks,
         emit: (_, event) => this.#emit(event),
@@ -98,7 +101,10 @@ export class LeasedAttempt {
   #emit(event: ActorEvent): void {
     const { limits } = this.#deps
     if (this.#unsent.length < limits.eventsWaitingMax)
-      this.#report({ type: 'emit', event: admitPayload(this.#task.actor, 'an event', event, limits) })
+      this.#report({
+        type: 'emit',
+        event: admitPayload(this.#task.actor, 'an event', event, limits, takePayload),
+      })
   }
 
   #ended(outcome: Outcome | undefined): void {

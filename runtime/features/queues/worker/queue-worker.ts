@@ -16,6 +16,7 @@ export type WorkerApi = Pick<Api, 'poll' | 'report'>
 
 export interface QueueWorkerOptions extends Omit<LeaseDeps, 'reporter' | 'closed'> {
   readonly api: WorkerApi
+  readonly blobs: LeaseDeps['blobs']
   readonly queue: string
   readonly activities: ReadonlyMap<string, ActivitySource>
   readonly concurrency: number

@@ -5,11 +5,12 @@ import type { Api } from '../../../../actors/contract/contract.js'
 import { refuseOption } from '../../../../actors/contract/queues.js'
 import { UnavailableError } from '../../../../actors/errors/errors.js'
 import type { Limits } from '../../../../actors/limits/limits.js'
+import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { forwardingApi } from '../../../api/common/forwarding-api.js'
 import type { WireReply, WireRequest } from '../../../api/control/connection.js'
-import { requestVerb } from '../../../api/control/control-api.js'
-import { MSGPACK } from '../../../api/http/paths.js'
+import { blobsOver, requestVerb } from '../../../api/control/control-api.js'
+import { MSGPACK, OCTET_STREAM } from '../../../api/http/paths.js'
 
 export interface WorkerUrl {
   /** Where `runtime.handler` is mounted. */
@@ -19,7 +20,11 @@ export interface WorkerUrl {
 }
 
 /** @throws SetupError `InvalidDefinition` for anything but an HTTP URL. */
-export function urlApi({ url, headers }: WorkerUrl, clock: Clock, limits: Limits): Api {
+export function urlApi(
+  { url, headers }: WorkerUrl,
+  clock: Clock,
+  limits: Limits,
+): Api & { readonly blobs: BlobStore } {
   if (!URL.canParse(url) || !/^https?:/i.test(url)) refuseOption('url', 'an http or https URL', url)
   const { origin, pathname, username, search } = new URL(url)
   if (username !== '' || search !== '')
@@ -45,8 +50,10 @@ export function urlApi({ url, headers }: WorkerUrl, clock: Clock, limits: Limits
         signal: timeout.signal,
       })
       const { status } = response
-      if (response.headers.get('content-type')?.startsWith(MSGPACK) === true)
-        return { status, type: MSGPACK, body: new Uint8Array(await response.arrayBuffer()) }
+      const type = [MSGPACK, OCTET_STREAM].find(one => response.headers.get('content-type')?.startsWith(one))
+      const length = Number(response.headers.get('content-length') ?? Number.NaN)
+      if (type !== undefined)
+        return { status, type, length, body: new Uint8Array(await response.arrayBuffer()) }
       await response.body?.cancel()
       throw new Error(
         `the response (status ${status}) is not from a Perdure runtime: check 'url' and 'headers'`,
@@ -58,5 +65,6 @@ export function urlApi({ url, headers }: WorkerUrl, clock: Clock, limits: Limits
       cancel()
     }
   }
-  return forwardingApi((name, input) => requestVerb({ request }, limits, name, input))
+  const api = forwardingApi((name, input) => requestVerb({ request }, limits, name, input))
+  return { ...api, blobs: blobsOver({ request }, limits) }
 }

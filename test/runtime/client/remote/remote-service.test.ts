@@ -1,4 +1,5 @@
 /** A remote client whose requests overtake each other, as they may on separate connections. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { forwardingApi } from '../../../../runtime/api/common/forwarding-api.js'
@@ -6,6 +7,7 @@ import { RemoteService } from '../../../../runtime/client/remote/remote-service.
 import { defineActor } from '../../../../runtime/index.js'
 import { counterMachine } from '../../../support/engine-counter.js'
 import { engineWorld, gate } from '../../../support/engine-world.js'
+import { noBlobs } from '../../../support/no-blobs.js'
 
 const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
 
@@ -19,6 +21,7 @@ test('the history shows a state that was committed before a slow subscription wa
   const remote = new RemoteService({
     api: {
       ...forwardingApi(verb => assert.fail(`unexpected request: ${verb}`)),
+      blobs: noBlobs,
       changes: request => api.changes(request),
       get: async request => {
         if (requests++ === 0) await firstRequest.opened

@@ -1,0 +1,310 @@
+/**
+ * Large values. The bytes of a `Blob` or `File` are stored apart, under their SHA-256; what is encoded is a reference with hash, size and type.
+ * It is decoded as a `StoredBlob`, which reads its bytes on demand from any runtime, client or worker of this process that has them.
+ *
+ * Hashing is asynchronous, so a blob that is not stored yet cannot be encoded. `withBlobs` carries it to where it is stored.
+ */
+
+import { createHash } from 'node:crypto'
+import { BlobNotFoundError, UnavailableError } from '../errors/errors.js'
+import { limits } from '../limits/limits.js'
+
+/** Where stored blobs are read. */
+export interface BlobSource {
+  /** Undefined if the blob is not stored. */
+  size(hash: string): Promise<number | undefined>
+  /** @throws BlobNotFoundError */
+  read(hash: string): AsyncIterable<Uint8Array>
+}
+
+/** The encoded form. The last two are those of a `File`. */
+type BlobParts = readonly [hash: string, size: number, type: string, name?: string, lastModified?: number]
+
+const HASH_CHARS = 64
+const HASH = /^[0-9a-f]{64}$/
+
+export function isBlobHash(value: unknown): value is string {
+  return typeof value === 'string' && HASH.test(value)
+}
+
+interface Registry {
+  readonly sources: Set<BlobSource>
+  /** For each blob that is stored: its hash, and the native blob whose memory it shares. */
+  readonly stored: WeakMap<Blob, { readonly hash: string; readonly content?: Blob }>
+  readonly lazy: WeakSet<Blob>
+  areUsed: boolean
+}
+
+/** Global, because the command line and a program may each load a copy of Perdure. */
+const REGISTRY = Symbol.for('perdure.blobs')
+const registry: Registry = Reflect.get(globalThis, REGISTRY) ?? {
+  sources: new Set(),
+  stored: new WeakMap(),
+  lazy: new WeakSet(),
+  areUsed: false,
+}
+Reflect.defineProperty(globalThis, REGISTRY, { value: registry })
+const { sources, stored, lazy } = registry
+
+/** Lets stored blobs read from a source, until the returned function is called. */
+export function addBlobSource(source: BlobSource): () => void {
+  sources.add(source)
+  return () => void sources.delete(source)
+}
+
+/** Equal hashes mean equal bytes, so any source that has the blob will do. */
+async function sourceOf(hash: string): Promise<BlobSource> {
+  const all = [...sources]
+  if (all.length === 1) return all[0]!
+  if (all.length === 0)
+    throw new UnavailableError(
+      `cannot read blob ${hash}: read it before its runtime or client is closed`,
+      undefined,
+      false,
+    )
+  const has = async (source: BlobSource) => {
+    if ((await source.size(hash)) === undefined) throw new BlobNotFoundError(hash)
+    return source
+  }
+  return Promise.any(all.map(has)).catch(({ errors }: AggregateError) => {
+    throw errors.find(error => !(error instanceof BlobNotFoundError)) ?? errors[0]
+  })
+}
+
+/** The bytes of a stored blob, verified against its hash at the end. */
+export async function* readBlob(hash: string, source?: BlobSource): AsyncGenerator<Uint8Array> {
+  const found = createHash('sha256')
+  for await (const chunk of (source ?? (await sourceOf(hash))).read(hash)) {
+    found.update(chunk)
+    yield chunk
+  }
+  if (found.digest('hex') !== hash)
+    throw new UnavailableError(`blob ${hash} is damaged: its bytes do not match its hash`, undefined, false)
+}
+
+/**
+ * The parent is a stand-in that has the prototype of `Blob` or `File` but not its internal bytes, which would be empty. Functions that would
+ * copy those, such as `new Blob([part])`, then convert the object to a string, which throws.
+ */
+function lazyClassOf(Native: typeof Blob | typeof File) {
+  class Parent {}
+  Object.setPrototypeOf(Parent.prototype, Native.prototype)
+  return class StoredBlob extends Parent {
+    readonly size: number = 0
+    readonly type: string = ''
+    readonly #read: () => AsyncIterable<Uint8Array>
+
+    constructor(fields: object, read: () => AsyncIterable<Uint8Array>) {
+      super()
+      this.#read = read
+      Object.freeze(Object.defineProperties(this, Object.getOwnPropertyDescriptors(fields)))
+    }
+
+    async bytes(): Promise<Uint8Array<ArrayBuffer>> {
+      const bytes = new Uint8Array(this.size)
+      let at = 0
+      for await (const chunk of this.#read()) {
+        bytes.set(chunk, at)
+        at += chunk.length
+      }
+      return bytes
+    }
+
+    async arrayBuffer(): Promise<ArrayBuffer> {
+      return (await this.bytes()).buffer
+    }
+
+    async text(): Promise<string> {
+      return new TextDecoder().decode(await this.bytes())
+    }
+
+    stream(): ReadableStream<Uint8Array> {
+      const chunks = this.#read()[Symbol.asyncIterator]()
+      return new ReadableStream({
+        type: 'bytes',
+        async pull(controller) {
+          const { done, value } = await chunks.next()
+          // A copy, because the stream takes over the buffer.
+          if (done !== true) return controller.enqueue(new Uint8Array(value))
+          controller.close()
+          controller.byobRequest?.respond(0)
+        },
+        cancel: async () => void (await chunks.return?.()),
+      })
+    }
+
+    slice(start = 0, end = this.size, type = ''): Blob {
+      const within = (at: number) =>
+        Math.max(0, Math.min(this.size, Math.trunc(at < 0 ? this.size + at : at) || 0))
+      const [from, size] = [within(start), Math.max(0, within(end) - within(start))]
+      return lazyBlob({ size, type: type.toLowerCase() }, () => range(this.#read(), from, size))
+    }
+
+    override toString(): never {
+      throw new TypeError(
+        'a stored Blob cannot be part of another Blob, a FormData or a string until it is read: use new Blob([await blob.arrayBuffer()])',
+      )
+    }
+  }
+}
+
+const StoredBlob = lazyClassOf(Blob)
+const StoredFile = lazyClassOf(File)
+
+function lazyBlob(fields: object, read: () => AsyncIterable<Uint8Array>): Blob {
+  const blob = new ('name' in fields ? StoredFile : StoredBlob)(fields, read) as unknown as Blob
+  lazy.add(blob)
+  return blob
+}
+
+/** Whether its bytes are not in this process. */
+export function isLazy(blob: Blob): boolean {
+  return lazy.has(blob)
+}
+
+async function* range(
+  chunks: AsyncIterable<Uint8Array>,
+  from: number,
+  size: number,
+): AsyncGenerator<Uint8Array> {
+  let at = 0
+  for await (const chunk of chunks) {
+    const part = chunk.subarray(Math.max(0, from - at), from + size - at)
+    if (part.length > 0) yield part
+    at += chunk.length
+    if (at >= from + size) return
+  }
+}
+
+/** The bytes of a blob in chunks of `bytes`; those of a stored one in the chunks of its source. */
+export async function* chunksOf(blob: Blob, bytes: number): AsyncGenerator<Uint8Array> {
+  if (isLazy(blob)) return yield* blob.stream()
+  for (let at = 0; at < blob.size; at += bytes)
+    yield new Uint8Array(await blob.slice(at, at + bytes).arrayBuffer())
+}
+
+/** Undefined for a blob that did not come from a store. */
+export function storedHashOf(blob: Blob): string | undefined {
+  return stored.get(blob)?.hash
+}
+
+function partsOf(blob: Blob, hash: string): BlobParts {
+  const { size, type } = blob
+  return blob instanceof File ? [hash, size, type, blob.name, blob.lastModified] : [hash, size, type]
+}
+
+function blobOf([hash, size, type, name, lastModified]: BlobParts): Blob {
+  const file = name === undefined ? undefined : { name, lastModified }
+  const blob = lazyBlob({ size, type, ...file, hash }, () => readBlob(hash))
+  stored.set(blob, { hash })
+  return blob
+}
+
+/** The `StoredBlob` for a blob whose bytes were stored under a hash. */
+export function asStored(blob: Blob, hash: string): Blob {
+  return blobOf(partsOf(blob, hash))
+}
+
+/** A native blob for a stored one, with its bytes. It is encoded as the same reference. */
+export function asLoaded(blob: Blob, content: Blob): Blob {
+  const { type } = blob
+  const loaded =
+    blob instanceof File
+      ? new File([content], blob.name, { type, lastModified: blob.lastModified })
+      : new Blob([content], { type })
+  stored.set(loaded, { hash: storedHashOf(blob)!, content })
+  return loaded
+}
+
+/** Set within `withBlobs`. */
+let carried: { readonly blobs: Blob[]; readonly replace: (blob: Blob) => Blob } | undefined
+const PLACEHOLDER = '?'.repeat(HASH_CHARS)
+
+/** False until this process has encoded or decoded a blob. Until then no value needs to be searched for them. */
+export function areBlobsUsed(): boolean {
+  return registry.areUsed
+}
+
+/**
+ * Runs a function that encodes, decodes or copies. Each blob, stored or not, passes through as it is, or as `replace` returns it. The encoded
+ * bytes have their final size, but are valid only within the call.
+ */
+export function withBlobs<Result>(
+  work: () => Result,
+  replace = (blob: Blob) => blob,
+): { readonly result: Result; readonly blobs: readonly Blob[] } {
+  const outer = carried
+  const blobs: Blob[] = []
+  carried = { blobs, replace }
+  try {
+    return { result: work(), blobs }
+  } finally {
+    carried = outer
+  }
+}
+
+export const UNSTORED_BLOB = 'a new Blob (only one that is sent, or returned by an activity, is stored)'
+
+/** Undefined for a blob that is not stored. */
+export function dismantleBlob(blob: Blob): BlobParts | undefined {
+  registry.areUsed = true
+  if (carried !== undefined)
+    return partsOf(blob, String(carried.blobs.push(blob) - 1).padStart(HASH_CHARS, PLACEHOLDER))
+  const hash = storedHashOf(blob)
+  return hash === undefined ? undefined : partsOf(blob, hash)
+}
+
+/** @throws Error for an invalid reference, which may come from outside. */
+export function assembleBlob(parts: unknown): Blob {
+  registry.areUsed = true
+  const [hash, size, type, name, lastModified] = parts as unknown[]
+  if (carried !== undefined && String(hash).startsWith('?'))
+    return carried.replace(carried.blobs[Number(String(hash).replaceAll('?', ''))]!)
+  const isFile = typeof name === 'string' && typeof lastModified === 'number'
+  const isSize = Number.isSafeInteger(size) && (size as number) >= 0
+  if (!isBlobHash(hash) || !isSize || typeof type !== 'string' || !(isFile || name === undefined))
+    throw new Error('an invalid reference to a blob: expected its SHA-256 in hex, its size and its type')
+  return blobOf(parts as BlobParts)
+}
+
+/** A reference as JSON. */
+export function blobJson([$blob, size, type, name, lastModified]: readonly unknown[]): object {
+  return name === undefined ? { $blob, size, type } : { $blob, size, type, name, lastModified }
+}
+
+/** Restores the references in parsed JSON, in place. Objects with the key `$blob` that lack a hash or size stay plain data. */
+export function reviveJsonBlobs(value: unknown, depth = 0): unknown {
+  if (typeof value !== 'object' || value === null || depth > limits.payloadDepthMax) return value
+  const fields = value as Record<string, unknown>
+  const { $blob, size, type = '', name, lastModified = 0 } = fields
+  if (isBlobHash($blob) && typeof size === 'number')
+    return assembleBlob(name === undefined ? [$blob, size, type] : [$blob, size, type, name, lastModified])
+  for (const key of Object.keys(fields)) {
+    const revived = reviveJsonBlobs(fields[key], depth + 1)
+    if (revived !== fields[key]) Object.defineProperty(fields, key, { value: revived })
+  }
+  return value
+}
+
+/** `JSON.parse`, which also restores references. */
+export function parseJsonWithBlobs(json: string): unknown {
+  return json.includes('"$blob"') ? reviveJsonBlobs(JSON.parse(json)) : JSON.parse(json)
+}
+
+/** An encoded reference begins with its kind, followed by the headers of its list and of its hash. */
+const MARK = Buffer.from('\xa4blob', 'latin1')
+const HASH_AT = MARK.length + 3
+
+/**
+ * The hashes of the blobs that encoded bytes refer to, also within nested encodings, without decoding them. Bytes that only look like a
+ * reference can keep a blob for longer, but never lose one.
+ */
+export function blobHashesIn(encoded: Uint8Array): string[] {
+  const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length)
+  const hashes = new Set<string>()
+  for (let at = bytes.indexOf(MARK); at !== -1; at = bytes.indexOf(MARK, at + MARK.length)) {
+    const hash = bytes[at - 2] === 0 && bytes.toString('latin1', at + HASH_AT, at + HASH_AT + HASH_CHARS)
+    if (isBlobHash(hash)) hashes.add(hash)
+  }
+  return [...hashes]
+}

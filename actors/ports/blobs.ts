@@ -1,0 +1,50 @@
+/**
+ * The interfaces of storage for the bytes of blobs (actors/codec/blob.ts): a table of the journal, an object store in a cluster, or another
+ * process. A blob is written before the commit that first names it, and is held by each actor whose history, record or dead letters name it.
+ */
+import type { BlobSource } from '../codec/blob.js'
+import type { Address } from '../model/address.js'
+
+export interface BlobStore extends BlobSource {
+  /**
+   * Stores the bytes, unless they are stored already. If no commit names them, they are collected when they are unpinned, or without a pin
+   * after `blobUnusedMs`.
+   * @param hash the SHA-256 of the content, in hex.
+   */
+  write(hash: string, content: Blob): Promise<void>
+  /** Keeps a blob from being collected until the returned function is called. Absent: the store is not that of a shard in this process. */
+  pin?(hash: string): () => void
+  /** Resolves once the blobs that removed actors held are deleted. Absent: a compaction of the journal waits for that. */
+  collected?(): Promise<void>
+}
+
+/** Which blobs the actors of a journal hold, as last committed. */
+export interface BlobHolds {
+  /** The hashes that these roots and their children hold. */
+  heldBy(...roots: readonly Address[]): string[]
+  /** Those of the hashes that no actor holds and no pending command names. */
+  unheld(hashes: readonly string[]): string[]
+}
+
+/** Counts the pins of a store. */
+export class BlobPins {
+  readonly #counts = new Map<string, number>()
+
+  has(hash: string): boolean {
+    return this.#counts.has(hash)
+  }
+
+  /** @returns a function that removes the pin, and calls `onLast` if it was the last. Calling it twice does no harm. */
+  add(hash: string, onLast?: () => void): () => void {
+    this.#counts.set(hash, (this.#counts.get(hash) ?? 0) + 1)
+    let isRemoved = false
+    return () => {
+      if (isRemoved) return
+      isRemoved = true
+      const left = this.#counts.get(hash)! - 1
+      if (left > 0) return void this.#counts.set(hash, left)
+      this.#counts.delete(hash)
+      onLast?.()
+    }
+  }
+}

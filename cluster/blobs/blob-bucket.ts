@@ -1,0 +1,305 @@
+/**
+ * The bytes of blobs in a cluster: a NATS object store, in which the name of an object is its hash. It is created for the first blob.
+ *
+ * Invariant: the description of an object is only written on the condition of its revision. So an object that was touched after the collector
+ * read it is not deleted, and one that was deleted cannot be touched.
+ */
+
+import {
+  JetStreamApiCodes,
+  JetStreamApiError,
+  type JetStreamClient,
+  type StoredMsg,
+} from '@nats-io/jetstream'
+import { headers } from '@nats-io/transport-node'
+import { chunksOf } from '../../actors/codec/blob.js'
+import {
+  BlobNotFoundError,
+  JournalFullError,
+  PerdureError,
+  UnavailableError,
+} from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { InboxPosition } from '../../actors/model/commit.js'
+import type { BlobStore } from '../../actors/ports/blobs.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
+import { messageOf } from '../connection/message-of.js'
+import { isRevisionConflict } from '../members/buckets.js'
+import { accountCapacity, blobBucketBytes } from '../streams/account-limits.js'
+import { isFull } from '../streams/check-streams.js'
+import type { ClusterLayout } from '../streams/stream-plans.js'
+
+/** The verb of requests about blobs to the owner of a shard. */
+export const BLOBS_VERB = 'blobs'
+
+const CHUNK_BYTES_MAX = 512 * 1024
+
+export interface BlobBucketDeps {
+  readonly connection: ClusterConnection
+  readonly layout: Pick<ClusterLayout, 'names' | 'maxPayload' | 'durability'>
+  readonly clock: Clock
+  readonly limits: Limits
+  /** Has a member call `create`, which it does once all members can read blobs. */
+  requestBucket(): Promise<void>
+}
+
+/** The description of an object, as all NATS clients write it. */
+interface ObjectInfo {
+  readonly name: string
+  /** Names the subject of its chunks. */
+  readonly nuid: string
+  readonly size: number
+  readonly deleted?: boolean
+}
+
+export interface BlobObject {
+  readonly info: ObjectInfo
+  readonly subject: string
+  readonly revision: number
+  /** When it was written or touched, in ms since 1970 by the servers' clock. */
+  readonly at: number
+}
+
+export class BlobBucket implements BlobStore {
+  readonly #deps: BlobBucketDeps
+  readonly #bucket: string
+  readonly #stream: string
+
+  constructor(deps: BlobBucketDeps) {
+    this.#deps = deps
+    this.#bucket = deps.layout.names.blobsBucket
+    this.#stream = `OBJ_${this.#bucket}`
+  }
+
+  /** Several members may do this at once. */
+  create(): Promise<void> {
+    const { connection, layout } = this.#deps
+    const { replicas } = layout.durability
+    return this.#request(async () => {
+      const max_bytes = blobBucketBytes(await accountCapacity(connection.slow.jsm, replicas))
+      await (await this.#objectStores()).create(this.#bucket, { replicas, max_bytes })
+    })
+  }
+
+  /** The sequence of the last message in each inbox of a shard, up to which a collection waits; 0 if there is none. */
+  inboxEnds(shard: number): Promise<Record<InboxPosition['inbox'], number>> {
+    const {
+      connection,
+      layout: { names },
+    } = this.#deps
+    const last = async (stream: string, last_by_subj: string) =>
+      (await connection.jsm.streams.getMessage(stream, { last_by_subj }))?.seq ?? 0
+    return this.#retried(async () => ({
+      commands: await last(names.commandsStream, names.shardCommands(shard)),
+      sends: await last(names.journalStream, names.sentTo(shard)),
+    }))
+  }
+
+  async size(hash: string): Promise<number | undefined> {
+    return (await this.find(hash))?.info.size
+  }
+
+  /** Like `size`, but a collection that has begun will not delete the blob. */
+  touch(hash: string): Promise<number | undefined> {
+    return this.#retried(async () => {
+      const object = await this.find(hash)
+      if (object === undefined) return undefined
+      // After a conflict it was touched or deleted by another.
+      return (await this.#describe(object, object.info, this.#deps.connection.js)) === undefined
+        ? this.size(hash)
+        : object.info.size
+    })
+  }
+
+  async find(hash: string): Promise<BlobObject | undefined> {
+    const object = await this.#findAny(hash)
+    return object?.info.deleted === true ? undefined : object
+  }
+
+  /** Chunk by chunk from any replica, since a consumer for each read would cost more than a small blob. */
+  async *read(hash: string): AsyncGenerator<Uint8Array> {
+    const { connection, clock, limits } = this.#deps
+    const info = (await this.find(hash))?.info
+    if (info === undefined) throw new BlobNotFoundError(hash)
+    const next_by_subj = this.#chunks(info.nuid)
+    for (let at = 0, seq = 1, waitedMs = 0; at < info.size; ) {
+      const chunk = await this.#retried(() =>
+        connection.jsm.direct.getMessage(this.#stream, { seq, next_by_subj }),
+      )
+      if (chunk !== null) {
+        at += chunk.data.length
+        seq = chunk.seq + 1
+        yield chunk.data
+        continue
+      }
+      if ((await this.find(hash))?.info.nuid !== info.nuid) throw new BlobNotFoundError(hash)
+      if (waitedMs >= limits.remoteReplyMsMax)
+        throw new UnavailableError(
+          `stream ${this.#stream} has only ${at} of the ${info.size} bytes of blob ${hash}`,
+        )
+      // The replica is behind.
+      await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+      waitedMs += limits.clusterRetryMs
+    }
+  }
+
+  write(hash: string, content: Blob): Promise<void> {
+    const { connection, layout } = this.#deps
+    const max_chunk_size = Math.min(CHUNK_BYTES_MAX, layout.maxPayload - HEADER_RESERVE_BYTES)
+    return this.#request(async () => {
+      if ((await orNoStream(connection.slow.jsm.streams.info(this.#stream))) === undefined)
+        await this.#deps.requestBucket()
+      const store = await (await this.#objectStores()).open(this.#bucket, false)
+      while ((await this.touch(hash)) === undefined) {
+        const before = await this.#findAny(hash)
+        if (before !== undefined && before.info.deleted !== true) continue
+        const bytes = ReadableStream.from(chunksOf(content, max_chunk_size))
+        try {
+          await store.put({ name: hash, options: { max_chunk_size } }, bytes, {
+            previousRevision: before?.revision ?? 0,
+          })
+          return
+        } catch (error) {
+          if (!isRevisionConflict(error)) throw error
+        }
+      }
+    })
+  }
+
+  /**
+   * Deletes the object, unless it was touched since it was found.
+   * @param erases whether the servers overwrite its bytes in their files.
+   */
+  delete(object: BlobObject, erases: boolean): Promise<void> {
+    const {
+      js,
+      jsm: { streams },
+    } = this.#deps.connection.slow
+    const filter = this.#chunks(object.info.nuid)
+    return this.#request(async () => {
+      const revision = await this.#describe(object, { ...object.info, size: 0, deleted: true }, js)
+      if (revision === undefined) return
+      if (erases)
+        for await (const { seq } of this.#messages(filter))
+          await streams.deleteMessage(this.#stream, seq, true)
+      await streams.purge(this.#stream, { filter })
+      await streams.purge(this.#stream, { filter: object.subject, seq: revision + 1 })
+    })
+  }
+
+  /** The objects that were last touched before a time. At the end it deletes older chunks without an object, which a killed writer has left. */
+  async *untouchedSince(time: number): AsyncGenerator<BlobObject> {
+    const { streams } = this.#deps.connection.slow.jsm
+    const stream = await orNoStream(streams.info(this.#stream, { subjects_filter: this.#chunks('*') }))
+    if (stream === undefined) return
+    const orphans = new Set(Object.keys(stream.state.subjects ?? {}))
+    for await (const message of this.#messages(`$O.${this.#bucket}.M.*`)) {
+      const object = objectOf(message)
+      if (object.info.deleted !== true) orphans.delete(this.#chunks(object.info.nuid))
+      if (object.at < time) yield object
+    }
+    for (const filter of orphans) {
+      const last = await streams.getMessage(this.#stream, { last_by_subj: filter })
+      if (last !== null && last.time.getTime() < time) await streams.purge(this.#stream, { filter })
+    }
+  }
+
+  async *#messages(next_by_subj: string): AsyncGenerator<StoredMsg> {
+    const { streams } = this.#deps.connection.slow.jsm
+    for (let seq = 1; ; ) {
+      const query = { seq, next_by_subj }
+      const message = await streams.getMessage(this.#stream, query)
+      if (message === null) return
+      yield message
+      seq = message.seq + 1
+    }
+  }
+
+  #findAny(hash: string): Promise<BlobObject | undefined> {
+    const { streams } = this.#deps.connection.jsm
+    const name = Buffer.from(hash).toString('base64').replaceAll('+', '-').replaceAll('/', '_')
+    return this.#retried(async () => {
+      const message = await orNoStream(
+        streams.getMessage(this.#stream, { last_by_subj: `$O.${this.#bucket}.M.${name}` }),
+      )
+      return message ? objectOf(message) : undefined
+    })
+  }
+
+  /** Replaces the description. Returns its new revision; undefined if it has changed since it was read. */
+  async #describe(
+    { subject, revision }: BlobObject,
+    info: ObjectInfo,
+    js: JetStreamClient,
+  ): Promise<number | undefined> {
+    const rollup = headers()
+    rollup.set('Nats-Rollup', 'sub')
+    const options = { headers: rollup, expect: { lastSubjectSequence: revision } }
+    try {
+      return (await js.publish(subject, JSON.stringify(info), options)).seq
+    } catch (error) {
+      if (isRevisionConflict(error)) return undefined
+      throw error
+    }
+  }
+
+  #chunks(nuid: string): string {
+    return `$O.${this.#bucket}.C.${nuid}`
+  }
+
+  /** Imported lazily, for clusters without blobs. */
+  async #objectStores() {
+    const { Objm, setSha256Backend } = await import('@nats-io/obj')
+    setSha256Backend('native')
+    return new Objm(this.#deps.connection.slow.js)
+  }
+
+  /** For short requests, which commands wait behind: one that is lost while the servers elect a leader is sent again soon. */
+  #retried<Result>(request: () => Promise<Result>): Promise<Result> {
+    const { connection, clock, limits } = this.#deps
+    const deadline = clock.elapsed() + limits.remoteReplyMsMax
+    return this.#request(async () => {
+      for (;;) {
+        try {
+          return await request()
+        } catch (error) {
+          if (error instanceof PerdureError || connection.nc.isClosed() || clock.elapsed() > deadline)
+            throw error
+        }
+        await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+      }
+    })
+  }
+
+  async #request<Result>(request: () => Promise<Result>): Promise<Result> {
+    try {
+      return await request()
+    } catch (error) {
+      if (error instanceof PerdureError) throw error
+      if (error instanceof JetStreamApiError && isFull(error.apiError()))
+        throw new JournalFullError(`object store ${this.#bucket}`, messageOf(error))
+      throw new UnavailableError(`a request to the object store ${this.#bucket} failed: ${messageOf(error)}`)
+    }
+  }
+}
+
+function objectOf(message: StoredMsg): BlobObject {
+  return {
+    info: message.json<ObjectInfo>(),
+    subject: message.subject,
+    revision: message.seq,
+    at: message.time.getTime(),
+  }
+}
+
+async function orNoStream<Result>(request: Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await request
+  } catch (error) {
+    if (error instanceof JetStreamApiError && error.code === JetStreamApiCodes.StreamNotFound)
+      return undefined
+    throw error
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * The blobs of a journal: stores and reads their bytes in chunks, between which commits continue, and deletes those that nobody holds. In a
+ * cluster the bytes are elsewhere, and only the holds are used.
+ *
+ * Invariant: a blob is deleted only if no row, no commit in a memtable and no pending command names it, and it is not pinned. That is decided
+ * on this thread, where a blob counts as absent from then on.
+ */
+import { blobHashesIn, chunksOf } from '../../actors/codec/blob.js'
+import { BlobNotFoundError } from '../../actors/errors/errors.js'
+import { type Address, rootOf } from '../../actors/model/address.js'
+import { type BlobHolds, BlobPins, type BlobStore } from '../../actors/ports/blobs.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { Connection, Statement } from '../files/database.js'
+import type { MemTables } from './memtable/memtables.js'
+import { type BlobTask, IN_FAMILY } from './writer/blob-rows.js'
+
+const CHUNK_BYTES = 1024 * 1024
+const CANDIDATES_AT_ONCE = 256
+
+type Readers = { readonly db: Connection; readonly memTables: MemTables }
+
+export interface BlobTableDeps {
+  /** Runs a query on the journal's current file. */
+  read<Result>(query: (readers: Readers) => Result): Result
+  /** Absent: the journal is read-only. */
+  readonly write: ((task: BlobTask) => Promise<unknown>) | undefined
+  /** The encoded pending commands. */
+  pending(): Uint8Array | undefined
+  /** Absent: blobs that are written without a pin do not expire while the journal is open. */
+  readonly clock: Clock | undefined
+  readonly unusedMs: number
+  onDeleted(): void
+}
+
+interface HoldRow {
+  readonly address: Address
+  readonly letter: string
+  readonly hash: string
+}
+
+export class BlobTable implements BlobStore, BlobHolds {
+  readonly #deps: BlobTableDeps
+  readonly #pins = new BlobPins()
+  readonly #writing = new Map<string, Promise<void>>()
+  readonly #statements = new WeakMap<Connection, Map<string, Statement>>()
+  #deleting: string | undefined
+  /** The last collection that was requested, and whether it has yet to begin. */
+  #collection: Promise<void> = Promise.resolve()
+  #isCollectionQueued = false
+  #isPaused = false
+  #cancelTimer: (() => void) | undefined
+
+  constructor(deps: BlobTableDeps) {
+    this.#deps = deps
+  }
+
+  async size(hash: string): Promise<number | undefined> {
+    return this.#size(hash)
+  }
+
+  #size(hash: string): number | undefined {
+    const [row] = this.#rows<{ size: number | null }>('SELECT size FROM blob WHERE hash = ?', hash)
+    return hash === this.#deleting ? undefined : (row?.size ?? undefined)
+  }
+
+  async *read(hash: string): AsyncGenerator<Uint8Array> {
+    const { clock } = this.#deps
+    const size = this.#size(hash)
+    if (size === undefined) throw new BlobNotFoundError(hash)
+    for (let number = 0, at = 0; at < size; number++) {
+      if (number > 0 && clock !== undefined) await new Promise<void>(resolve => clock.soon(resolve))
+      const [row] = this.#rows<{ bytes: Buffer }>(
+        'SELECT bytes FROM blob_chunk WHERE hash = ? AND number = ?',
+        hash,
+        number,
+      )
+      if (row === undefined) throw new BlobNotFoundError(hash)
+      at += row.bytes.length
+      yield row.bytes
+    }
+  }
+
+  /** Not synced: the commit that names the blob follows it in the write-ahead log, and syncs that. */
+  async write(hash: string, content: Blob): Promise<void> {
+    const expiresAt = this.#pins.has(hash) ? 0 : this.#now + this.#deps.unusedMs
+    const unpin = this.pin(hash)
+    try {
+      while (this.#writing.has(hash)) await this.#writing.get(hash)!.catch(() => {})
+      const written = this.#write(hash, content, expiresAt).finally(() => this.#writing.delete(hash))
+      this.#writing.set(hash, written)
+      await written
+    } finally {
+      unpin()
+    }
+  }
+
+  async #write(hash: string, content: Blob, expiresAt: number): Promise<void> {
+    const { write } = this.#deps
+    if (write === undefined) throw new Error('cannot store a blob in a journal that is open read-only')
+    if (this.#size(hash) === undefined) {
+      await write({ op: 'put', hash, size: null, expiresAt: 0 })
+      let number = 0
+      for await (const bytes of chunksOf(content, CHUNK_BYTES))
+        await write({ op: 'chunk', hash, number: number++, bytes })
+    }
+    await write({ op: 'put', hash, size: content.size, expiresAt })
+  }
+
+  pin(hash: string): () => void {
+    return this.#pins.add(hash, () => this.collectSoon())
+  }
+
+  heldBy(...roots: readonly Address[]): string[] {
+    const families = new Set(roots)
+    const rows = roots.flatMap(root => this.#holdRows(IN_FAMILY, { root }))
+    const recent = this.#recentHolds().filter(({ address }) => families.has(rootOf(address)))
+    return [...new Set([...rows, ...recent].map(({ hash }) => hash))]
+  }
+
+  unheld(hashes: readonly string[]): string[] {
+    const pending = this.#deps.pending()
+    const named = new Set([
+      ...this.#recentHolds().map(({ hash }) => hash),
+      ...(pending ? blobHashesIn(pending) : []),
+    ])
+    return hashes.filter(hash => !named.has(hash) && !this.#isHeldByRow(hash))
+  }
+
+  #recentHolds(): readonly HoldRow[] {
+    return this.#deps.read(({ memTables }) => memTables.blobHolds())
+  }
+
+  #holdRows(condition: string, values: object, limit = Number.POSITIVE_INFINITY): HoldRow[] {
+    return this.#deps.read(({ db, memTables }) => {
+      const rows: HoldRow[] = []
+      const all = this.#statement(db, `SELECT address, letter, hash FROM blob_hold WHERE ${condition}`)
+      for (const row of all.iterate(values) as Iterable<HoldRow>) {
+        const isReleased = memTables.isRemoved(row.address) || memTables.isLetterRemoved(row.letter)
+        if (!isReleased && rows.push(row) >= limit) break
+      }
+      return rows
+    })
+  }
+
+  #isHeldByRow(hash: string): boolean {
+    return this.#holdRows('hash = @hash', { hash }, 1).length > 0
+  }
+
+  /** After a failure the candidates remain, for the next collection. */
+  collectSoon(): void {
+    this.#collect().catch(() => {})
+  }
+
+  /** Deletes what nobody holds now, and nothing more until `resume`. */
+  async collectAndPause(): Promise<void> {
+    await this.#collect()
+    this.#isPaused = true
+    await this.#collection
+  }
+
+  resume(): void {
+    this.#isPaused = false
+    this.collectSoon()
+  }
+
+  stop(): void {
+    this.#isPaused = true
+    this.#cancelTimer?.()
+  }
+
+  #collect(): Promise<void> {
+    if (this.#isCollectionQueued) return this.#collection
+    this.#isCollectionQueued = true
+    const next = () => {
+      this.#isCollectionQueued = false
+      return this.#collectAll()
+    }
+    this.#collection = this.#collection.then(next, next)
+    return this.#collection
+  }
+
+  async #collectAll(): Promise<void> {
+    const { write, clock } = this.#deps
+    if (write === undefined || this.#isPaused) return
+    const candidates = `SELECT expires_at AS at, hash FROM blob WHERE expires_at <= ? AND (expires_at, hash) > (?, ?)
+      ORDER BY expires_at, hash LIMIT ${CANDIDATES_AT_ONCE}`
+    const now = this.#now
+    for (let after = { at: -1, hash: '' }; !this.#isPaused; ) {
+      const page = this.#rows<typeof after>(candidates, now, after.at, after.hash)
+      if (page.length === 0) break
+      after = page.at(-1)!
+      const hashes = page.map(({ hash }) => hash)
+      for (const hash of hashes.filter(one => this.#isHeldByRow(one))) await write({ op: 'keep', hash })
+      for (const hash of this.unheld(hashes)) await this.#delete(hash, write)
+    }
+    const [next] = this.#rows<{ at: number | null }>(
+      'SELECT min(expires_at) AS at FROM blob WHERE expires_at > ?',
+      now,
+    )
+    this.#cancelTimer?.()
+    if (clock === undefined || typeof next?.at !== 'number' || this.#isPaused) return
+    this.#cancelTimer = (clock.inBackground ?? clock.after).call(clock, next.at - now, () =>
+      this.collectSoon(),
+    )
+  }
+
+  /** Checks again, since commits and writes have continued. */
+  async #delete(hash: string, write: NonNullable<BlobTableDeps['write']>): Promise<void> {
+    const isDue =
+      this.#rows('SELECT 1 FROM blob WHERE hash = ? AND expires_at <= ?', hash, this.#now).length > 0
+    if (!isDue || this.#isPaused || this.#pins.has(hash) || this.unheld([hash]).length === 0) return
+    this.#deleting = hash
+    try {
+      await write({ op: 'delete', hash })
+    } finally {
+      this.#deleting = undefined
+    }
+    this.#deps.onDeleted()
+  }
+
+  get #now(): number {
+    return this.#deps.clock?.now() ?? 0
+  }
+
+  #rows<Row>(sql: string, ...values: unknown[]): Row[] {
+    return this.#deps.read(({ db }) => this.#statement(db, sql).all(...values) as Row[])
+  }
+
+  /** Prepared at first use, and again after a compaction has replaced the file. */
+  #statement(db: Connection, sql: string): Statement {
+    if (!this.#statements.has(db)) this.#statements.set(db, new Map())
+    const prepared = this.#statements.get(db)!
+    if (!prepared.has(sql)) prepared.set(sql, db.prepare(sql))
+    return prepared.get(sql)!
+  }
+}

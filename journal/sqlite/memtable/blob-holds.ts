@@ -1,0 +1,51 @@
+/** Finds which actors a commit names blobs for, from its bytes: in entries, records and dead letters. */
+import { blobHashesIn } from '../../../actors/codec/blob.js'
+import { encode } from '../../../actors/codec/codec.js'
+import type { Address } from '../../../actors/model/address.js'
+import { letterId } from '../../common/query.js'
+import { entryHead, recordHead } from '../../segment/rows.js'
+import { entryBytesAt, entryCount, type PackedSegment, recordsIn, tailOf } from '../../segment/segment.js'
+
+export interface BlobHold {
+  readonly address: Address
+  readonly hash: string
+  /** Id of the dead letter that names the blob; empty for an entry or record. */
+  readonly letter: string
+  /** The entry with which the actor names it, and its position. A dead letter has none, and holds the blob until it is removed itself. */
+  readonly seq: number
+  readonly position: number
+}
+
+const found = new WeakMap<PackedSegment, readonly BlobHold[]>()
+
+export function blobHoldsIn(segment: PackedSegment): readonly BlobHold[] {
+  let holds = found.get(segment)
+  if (holds === undefined) {
+    holds = [...inEntries(segment), ...inRecords(segment)]
+    found.set(segment, holds)
+  }
+  return holds
+}
+
+function* inEntries({ entries, first, number }: PackedSegment): Generator<BlobHold> {
+  if (blobHashesIn(entries).length === 0) return
+  for (let index = 0; index < entryCount(entries); index++) {
+    const bytes = entryBytesAt(entries, index)
+    const { address, seq } = entryHead(bytes)
+    for (const hash of blobHashesIn(bytes)) yield { address, hash, letter: '', seq, position: first + index }
+  }
+  for (const [ordinal, { command, error }] of tailOf(entries).deadLetters.entries()) {
+    const letter = letterId({ commit: number, ordinal })
+    for (const hash of blobHashesIn(encode([command, error])))
+      yield { address: command.target, hash, letter, seq: 0, position: Number.POSITIVE_INFINITY }
+  }
+}
+
+/** For records that are committed without their history, as by a restore. */
+function* inRecords({ records }: PackedSegment): Generator<BlobHold> {
+  if (blobHashesIn(records).length === 0) return
+  for (const { bytes } of recordsIn(records)) {
+    const { address, seq, position } = recordHead(bytes)
+    for (const hash of blobHashesIn(bytes)) yield { address, hash, letter: '', seq, position }
+  }
+}

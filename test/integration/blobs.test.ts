@@ -1,0 +1,232 @@
+/** Blobs in the journal's files: stored once, in backups and compactions, and gone with their last holder. Also on workers and over HTTP. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { statSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import Database from 'better-sqlite3'
+import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
+import { verifyJournal } from '../../runtime/engine/verify/verify.js'
+import { activity, createRuntime, createWorker, type Runtime, workflow } from '../../runtime/index.js'
+import { createTestRuntime } from '../../runtime/testing/index.js'
+import { bytesOf, gone, report, sha256, shelf, shelfWith } from '../support/blob-actors.js'
+import { isFull } from '../support/effort.js'
+import { temporaryDirectory } from '../support/journal-files.js'
+import { filesWith } from '../support/note-taker.js'
+import { until } from '../support/until.js'
+
+const MB = 1_000_000
+
+function directory(t: TestContext): string {
+  const { path, remove } = temporaryDirectory()
+  t.after(remove)
+  return path
+}
+
+function query(path: string, sql: string): unknown {
+  const db = new Database(join(path, 'journal.db'), { readonly: true })
+  try {
+    return db.prepare(sql).pluck().get()
+  } finally {
+    db.close()
+  }
+}
+
+const storedBytes = (path: string) => query(path, 'SELECT coalesce(sum(length(bytes)), 0) FROM blob_chunk')
+
+async function urlOf(t: TestContext, runtime: Runtime): Promise<string> {
+  const server = createServer(runtime.handler).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  t.after(() => server.close().closeAllConnections())
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+test('a 50 MB file passes three steps, a crash and a backup, is stored once, and is erased', async t => {
+  const size = isFull ? 50 * MB : 5 * MB
+  const expected = await sha256(bytesOf('secret-', size))
+  const [path, copy] = [directory(t), join(directory(t), 'backup')]
+  {
+    await using runtime = await createRuntime({ actors: [report], path })
+    await runtime
+      .actor(report, 'r')
+      .start({ text: 'secret-', size }, { until: state => state.context.file !== undefined })
+    ;(runtime as EmbeddedRuntime).restart()
+    await runtime.backup(copy)
+  }
+  for (const from of [path, copy]) {
+    await using runtime = (await createRuntime({ actors: [report], path: from })) as EmbeddedRuntime
+    const actor = runtime.actor(report, 'r')
+    await actor.send({ type: 'GO' })
+    const { hash, copy } = (await actor.output())!
+    assert.deepEqual([hash, await sha256(copy)], [expected, expected])
+    await runtime.compact()
+    assert.equal(storedBytes(from), size)
+    assert.ok(statSync(join(from, 'journal.db')).size < size + MB)
+    assert.ok((query(from, 'SELECT length(record) FROM actor') as number) < 2_000)
+    assert.deepEqual(
+      verifyJournal(runtime.shard.journal, runtime.bindings, runtime.service.limits).differences,
+      [],
+    )
+    assert.notDeepEqual(filesWith(from, 'secret-secret-'), [])
+    await actor.erase()
+    assert.deepEqual(filesWith(from, 'secret-secret-'), [])
+  }
+})
+
+test('blobs that are stored and released during compactions are kept and deleted as without them', async t => {
+  const path = directory(t)
+  await using runtime = await createRuntime({ actors: [shelf], path, limits: { compactInPlaceBytesMax: 1 } })
+  const texts: string[] = []
+  await runtime.actor(shelf, 'erased').start({ item: new Blob(['released']) })
+  let isDone = false
+  const compacted = Promise.all([runtime.compact(), runtime.actor(shelf, 'erased').erase()]).finally(() => {
+    isDone = true
+  })
+  while (!isDone) {
+    texts.push(`text ${texts.length}`)
+    await runtime.actor(shelf, texts.at(-1)!).start({ item: new Blob([texts.at(-1)!]) })
+  }
+  await compacted
+  for (const text of texts)
+    assert.equal(await (await runtime.actor(shelf, text).getSnapshot())!.context.item!.text(), text)
+  assert.equal(storedBytes(path), texts.join('').length)
+})
+
+test('retention and a pruned history release blobs; the state still holds its own', async () => {
+  const brief = shelfWith({ type: 'brief', retainMs: 60_000, keep: { entries: 2 } })
+  await using runtime = await createTestRuntime({ actors: [brief] })
+  const actor = runtime.actor(brief, 'b')
+  const put = async (text: string) =>
+    (await actor.ask({ type: 'PUT', item: new Blob([text]) })).snapshot.context.item!
+  const [replaced, current] = [await put('replaced'), await put('current')]
+  for (let n = 0; n < 6; n++) await actor.send({ type: 'NOTE', text: '' })
+  const advanceUntilGone = (blob: Blob) =>
+    until(async () => {
+      await runtime.advance(60_000)
+      return blob.text().then(
+        () => undefined,
+        error => error.code as string,
+      )
+    })
+  assert.equal(await advanceUntilGone(replaced), 'NotFound')
+  await runtime.crash()
+  await runtime.compact()
+  assert.equal(await current.text(), 'current')
+  await actor.send({ type: 'END' })
+  assert.equal(await advanceUntilGone(current), 'NotFound')
+})
+
+test('a blob that no commit names is collected', async t => {
+  const path = directory(t)
+  await using runtime = await createRuntime({ actors: [report], path, limits: { blobUnusedMs: 50 } })
+  const refused = runtime.actor(report, 'never started').send({ type: 'GO', item: new Blob(['refused']) })
+  await assert.rejects(refused, { code: 'NotFound' })
+  const body = Buffer.from('never sent')
+  const { status } = await fetch(`${await urlOf(t, runtime)}/blobs/${await sha256(body)}`, {
+    method: 'PUT',
+    body,
+  })
+  assert.equal(status, 200)
+  await until(() => query(path, 'SELECT count(*) FROM blob') === 0 || undefined)
+  assert.equal(storedBytes(path), 0)
+})
+
+test('a blob of another runtime is copied, and a stored one behaves as a Blob', async t => {
+  await using first = await createRuntime({ actors: [shelf], path: directory(t) })
+  await using second = await createRuntime({ actors: [shelf], path: directory(t) })
+  const bytes = bytesOf('slices', 3 * MB)
+  const item = (await first.actor(shelf, 'a').start({ item: new Blob([bytes]) })).snapshot.context.item!
+  await second.actor(shelf, 'a').start({ item })
+  await first.stop()
+  for (const range of [[], [5], [-7], [MB, 2.5 * MB], [9, 3], [0, 9 * MB], [-9 * MB, -2]] as [
+    number?,
+    number?,
+  ][])
+    assert.ok(bytes.subarray(...range).equals(await item.slice(...range).bytes()), `slice(${range})`)
+  const { snapshot } = await second.actor(shelf, 'b').start({ item: item.slice(4, 10, 'text/plain') })
+  assert.equal(await snapshot.context.item!.text(), 'esslic')
+  assert.throws(() => new Blob([item]), /use new Blob\(\[await blob.arrayBuffer\(\)\]\)/)
+  await second.stop()
+  await assert.rejects(item.text(), {
+    code: 'Unavailable',
+    message: /before its runtime or client is closed/,
+  })
+})
+
+test('damaged bytes are an error, never a result', async t => {
+  const path = directory(t)
+  await using runtime = await createRuntime({ actors: [shelf], path })
+  const item = (await runtime.actor(shelf, 'a').start({ item: new Blob(['intact']) })).snapshot.context.item!
+  new Database(join(path, 'journal.db')).exec("UPDATE blob_chunk SET bytes = CAST('broken' AS BLOB)").close()
+  await assert.rejects(item.text(), /is damaged/)
+  const url = `${await urlOf(t, runtime)}/blobs/${await sha256(Buffer.from('intact'))}`
+  await assert.rejects(fetch(url).then(response => response.text()))
+})
+
+test('an HTTP client uploads a blob, names it in JSON, and downloads it', async t => {
+  await using runtime = await createRuntime({
+    actors: [shelf],
+    path: directory(t),
+    limits: { blobBytesMax: 2 * MB },
+  })
+  const url = await urlOf(t, runtime)
+  const bytes = bytesOf('http', 2 * MB)
+  const hash = await sha256(bytes)
+  const put = (body: Buffer<ArrayBuffer>, to = hash) =>
+    fetch(`${url}/blobs/${to}`, { method: 'PUT', body, headers: { 'content-type': 'text/html' } })
+  const ask = (item: object) =>
+    fetch(`${url}/actors/shelf/a/ask`, {
+      method: 'POST',
+      body: JSON.stringify({ type: 'PUT', item }),
+      headers: { 'content-type': 'application/json' },
+    })
+  const blob = { $blob: hash, size: bytes.length, type: 'text/html' }
+  assert.equal((await ask(blob)).status, 404)
+  const refused = [
+    await put(Buffer.from('other')),
+    await put(bytes, 'short'),
+    await put(bytesOf('http', 2 * MB + 1)),
+  ]
+  assert.deepEqual(
+    refused.map(({ status }) => status),
+    [400, 400, 413],
+  )
+  assert.deepEqual(await (await put(bytes)).json(), { ok: true, blob })
+  assert.equal((await ask({ ...blob, size: 1 })).status, 400)
+  const { snapshot } = (await (await ask(blob)).json()) as { snapshot: { context: object } }
+  assert.deepEqual(snapshot.context, { item: blob, log: [`${bytes.length} text/html`] })
+  for (const response of [
+    await fetch(`${url}/blobs/${hash}`),
+    await runtime.fetch(new Request(`${url}/blobs/${hash}`)),
+  ]) {
+    assert.equal(response.headers.get('content-type'), 'application/octet-stream')
+    assert.ok(bytes.equals(new Uint8Array(await response.arrayBuffer())))
+  }
+})
+
+for (const transport of ['path', 'url'] as const)
+  test(`a worker reads and returns blobs by its ${transport}`, async t => {
+    const double = activity(async ({ input }: { input: Blob }) => new Blob([input, input]), {
+      queue: 'files',
+    })
+    const doubling = workflow({
+      type: 'doubling',
+      version: '1',
+      actors: { double },
+      *run({ double }, item: Blob) {
+        return yield* double(yield* double(item))
+      },
+    })
+    const path = directory(t)
+    await using runtime = await createRuntime({ actors: [doubling], path, queues: 'elsewhere' })
+    const where = transport === 'path' ? { path } : { url: await urlOf(t, runtime) }
+    await using _ = await createWorker({ ...where, queue: 'files', activities: { double } })
+    const bytes = bytesOf(transport, MB)
+    await runtime.actor(doubling, 'd').start(new Blob([bytes]))
+    const output = await runtime.actor(doubling, 'd').output()
+    assert.equal(await sha256(output), await sha256(Buffer.concat([bytes, bytes, bytes, bytes])))
+    await runtime.actor(doubling, 'd').erase()
+    await gone(output)
+  })

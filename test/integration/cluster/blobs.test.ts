@@ -1,0 +1,110 @@
+/** Blobs in a cluster: one object store for all shards, through a failover, on workers, and until their last holder is gone. */
+
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { after, before, type TestContext, test } from 'node:test'
+import { activity, connect, createWorker, workflow } from '../../../runtime/index.js'
+import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
+import { clientBlobsContract } from '../../contracts/client-blobs.contract.js'
+import { bytesOf, gone, report, sha256, shelf } from '../../support/blob-actors.js'
+import { ChildMembers } from '../../support/child-members.js'
+import { clusterWorld } from '../../support/cluster-world.js'
+import { isFull } from '../../support/effort.js'
+import { connectionTo, jetstreamOf, managerOf } from '../../support/nats/nats-world.js'
+import { filesWith } from '../../support/note-taker.js'
+import { RepairWorld } from '../../support/repair-world.js'
+import { testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+let server: NatsServer
+before(async () => {
+  server = await startNatsServer()
+})
+after(() => server.stop())
+
+clientBlobsContract(
+  'through a cluster',
+  clusterWorld(() => server.url),
+)
+
+async function storeOf(t: TestContext, world: RepairWorld) {
+  const connection = await connectionTo(t, world.server.url)
+  const { streams } = await managerOf(connection)
+  return { js: jetstreamOf(connection), state: async () => (await streams.info('OBJ_perdure_blobs')).state }
+}
+
+test('a 50 MB file passes three steps and a failover, is stored once, and is erased from all files', async t => {
+  const size = isFull ? 50_000_000 : 5_000_000
+  const world = await RepairWorld.open(t, [report])
+  const children = new ChildMembers(t, new URL('../../support/blob-member.js', import.meta.url))
+  const servers = world.server.url
+  await children.start('a', {
+    path: join(children.directory, 'a'),
+    cluster: { servers, shards: 2, member: 'a' },
+  })
+  await using client = await connect({ actors: [report], servers, limits: testLimits })
+  const actor = client.actor(report, 'r')
+  await actor.start({ text: 'secret-', size }, { until: state => state.context.file !== undefined })
+  await children.end('a', 'SIGKILL')
+  await world.start('b', { shards: 2 }, { leaseMs: 10_000 })
+  await actor.send({ type: 'GO' })
+  const { hash, copy } = (await actor.output())!
+  const expected = await sha256(bytesOf('secret-', size))
+  assert.deepEqual([hash, await sha256(copy)], [expected, expected])
+
+  const store = await storeOf(t, world)
+  const { bytes } = await store.state()
+  assert.ok(bytes > size && bytes < 1.01 * size, `${bytes} bytes are stored`)
+  assert.deepEqual(filesWith(world.path('b'), 'secret-secret-'), [])
+  assert.notDeepEqual(filesWith(world.server.storeDir, 'secret-secret-'), [])
+  // Another object, so that the server keeps the last file of the stream.
+  const other = client.actor(report, 'other')
+  await other.start({ text: 'other', size: 10 }, { until: state => state.context.file !== undefined })
+  await actor.erase({ wait: true })
+  assert.equal((await store.state()).messages, 2)
+  assert.deepEqual(filesWith(world.server.storeDir, 'secret-secret-'), [])
+})
+
+test('the sweep deletes objects and chunks that no commit named, and nothing that is held', async t => {
+  const world = await RepairWorld.open(t, [shelf])
+  const limits = { leaseMs: 10_000, blobUnusedMs: 0, blobSweepMs: 20 }
+  const member = await world.start('a', { shards: 2 }, { leaseMs: 10_000 })
+  const store = await storeOf(t, world)
+  const held = (await member.actor(shelf, 'a').start({ item: new Blob(['held']) })).snapshot.context.item!
+  await member.handlerDeps.blobs!().write(await sha256(Buffer.from('unused')), new Blob(['unused']))
+  await store.js.publish('$O.perdure_blobs.C.left-by-a-killed-client', 'chunk')
+  await world.stop('a')
+  const sweeping = await world.start('a', { shards: 2 }, limits)
+  // The description and the chunk of one object.
+  await until(async () => (await store.state()).messages === 2 || undefined)
+  assert.equal(await held.text(), 'held')
+  assert.deepEqual(
+    world.warnings.filter(({ message }) => /blob/.test(message)),
+    [],
+  )
+  await sweeping.actor(shelf, 'a').erase()
+  assert.equal((await store.state()).messages, 0)
+})
+
+test('a worker reads and returns blobs', async t => {
+  const double = activity(async ({ input }: { input: Blob }) => new Blob([input, input]), { queue: 'files' })
+  const doubling = workflow({
+    type: 'doubling',
+    version: '1',
+    actors: {
+      double: activity<Blob, Blob>(async () => assert.fail('only the worker runs it'), { queue: 'files' }),
+    },
+    *run({ double }, item: Blob) {
+      return yield* double(item)
+    },
+  })
+  const world = await RepairWorld.open(t, [doubling])
+  const member = await world.start('a', {}, { leaseMs: 10_000 })
+  await using _ = await createWorker({ servers: world.server.url, queue: 'files', activities: { double } })
+  const bytes = bytesOf('worker', 1_000_000)
+  await member.actor(doubling, 'd').start(new Blob([bytes]))
+  const output = await member.actor(doubling, 'd').output()
+  assert.equal(await sha256(output), await sha256(Buffer.concat([bytes, bytes])))
+  await member.actor(doubling, 'd').erase()
+  await gone(output)
+})

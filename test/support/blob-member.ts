@@ -1,0 +1,14 @@
+/** A member that runs `report` (blob-actors.ts). Argument: its `path` and `cluster` as JSON. */
+import { createRuntime } from '../../runtime/index.js'
+import { report } from './blob-actors.js'
+import { testLimits } from './timeouts.js'
+
+const { path, cluster } = JSON.parse(process.argv[2] ?? '{}')
+await createRuntime({
+  actors: [report],
+  path,
+  cluster,
+  control: false,
+  limits: { ...testLimits, leaseMs: 3_000 },
+})
+process.stdout.write('ready\n')
