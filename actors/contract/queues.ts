@@ -37,12 +37,19 @@ const QUEUE_OPTIONS = Object.keys({
 /** `'elsewhere'` leaves all queues to workers. */
 export type QueueSettings = 'elsewhere' | Readonly<Record<string, QueueOptions>>
 
+/** Stands for the queues that a function of the input names, in fingerprints, descriptions and metrics. */
+export const COMPUTED_QUEUE = '*'
+
+export function queueName({ queue }: { readonly queue: string | object | undefined }): string | undefined {
+  return typeof queue === 'string' || queue === undefined ? queue : COMPUTED_QUEUE
+}
+
 /** Whether attempts of the activity must be claimed before they begin. */
 export function isQueued({
   queue,
   throttle,
 }: {
-  readonly queue?: string
+  readonly queue?: unknown
   readonly throttle?: Throttle
 }): boolean {
   return queue !== undefined || throttle !== undefined

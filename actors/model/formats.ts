@@ -38,6 +38,8 @@
  *    References to blobs in values (actors/codec/blob.ts), the object store of blobs, and the request `blobs` between members.
  *    `MemberAbout.directory`, and the keys `cluster`, `recovery` and `empty.N` of the bucket of shards. Older members ignore them, so they are
  *    written at once.
+ *    Keys and priorities in the messages between shards and the queue coordinator. An older coordinator ignores them and applies
+ *    the limits of a key to its whole activity, so they are sent at once.
  */
 export const CURRENT_FORMAT = 5
 

@@ -191,6 +191,9 @@ export interface ActivityCall {
   storedState?(address: Address): Uint8Array | undefined
 }
 
+/** Computes an option from an activity's input. What it returns is checked where it is used. */
+export type InputFunction = (input: unknown) => unknown
+
 /** Any class, also one with a private constructor. */
 export interface ErrorClass {
   readonly name: string
@@ -215,9 +218,15 @@ export interface ActivityPolicy {
   /** Never repeat an attempt that may have begun: if its process dies, the result is the error `OutcomeUnknown`. */
   readonly once: boolean
   /** The work queue it belongs to, for external workers. */
-  readonly queue: string | undefined
+  readonly queue: string | InputFunction | undefined
+  /** Among waiting attempts, lower ones begin first. Absent: 0. */
+  readonly priority?: number | InputFunction
   /** Limits over all processes, shared by the activities with the same key; without a key, by those with the same name. */
-  readonly throttle?: { readonly concurrency?: number; readonly perSecond?: number; readonly key?: string }
+  readonly throttle?: {
+    readonly concurrency?: number
+    readonly perSecond?: number
+    readonly key?: string | InputFunction
+  }
 }
 
 /**

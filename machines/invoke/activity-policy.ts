@@ -21,7 +21,13 @@ export interface RetryOptions {
   readonly nonRetryable?: readonly (string | ErrorClass)[]
 }
 
-export interface ActivityOptions {
+/** A value, or a function that computes it from the activity's input. */
+type OrComputed<Value, Input, Result = Value> =
+  | Value
+  | ([Input] extends [never] ? never : (input: Input) => Result)
+
+/** `queue`, `limitKey` and `priority` may be functions of `Input`. They must be synchronous, and are not stored. */
+export interface ActivityOptions<Input = never> {
   readonly retry?: RetryOptions
   /** How long one attempt may run. Default: 60 s. */
   readonly attemptMs?: Duration
@@ -32,14 +38,18 @@ export interface ActivityOptions {
   /** Run at most once. If the process ends during the attempt, the outcome is the error `OutcomeUnknown`. */
   readonly once?: boolean
   /** The queue from which workers take it. The runtime runs it itself while there is no worker, unless its option `queues` forbids that. */
-  readonly queue?: string
+  readonly queue?: OrComputed<string, Input>
   /** Maximum number of concurrent attempts, across all processes. */
   readonly concurrency?: number
   /** Maximum number of attempts that start per second, across all processes. */
   readonly perSecond?: number
-  /** Activities with the same key are counted together for `concurrency` and `perSecond`. Default: the activity's name in `actors`. */
-  readonly limitKey?: string
+  /** Activities with the same key are counted together for `concurrency` and `perSecond`. Default: the activity's name in `actors`. With a function, each key that it returns has these limits to itself, and the keys take turns. */
+  readonly limitKey?: OrComputed<string, Input, string | number | bigint>
+  /** Among attempts that wait in a queue or for a limit, lower numbers begin first. Default: 0. */
+  readonly priority?: OrComputed<number, Input>
 }
+
+export type AnyActivityOptions = ActivityOptions | ActivityOptions<unknown>
 
 /** Defaults for options that are left out. */
 export type PolicyDefaults = Pick<
@@ -67,6 +77,7 @@ const ACTIVITY_OPTIONS = new OptionNames<ActivityOptions>(
     concurrency: true,
     perSecond: true,
     limitKey: true,
+    priority: true,
   },
   { others: 'refuse' },
 )
@@ -76,7 +87,7 @@ const ACTIVITY_OPTIONS = new OptionNames<ActivityOptions>(
  * @throws SetupError `InvalidDefinition` naming the first invalid option.
  */
 export function activityPolicy(
-  options: ActivityOptions = {},
+  options: AnyActivityOptions = {},
   defaults: PolicyDefaults = limits,
 ): ActivityPolicy {
   ACTIVITY_OPTIONS.assertForSetup(options)
@@ -108,16 +119,38 @@ export function activityPolicy(
     once,
     queue: optionalName('queue', options.queue),
     ...throttleOf(options),
+    ...priorityOf(options),
   }
 }
 
-function throttleOf({ concurrency, perSecond, limitKey }: ActivityOptions): Pick<ActivityPolicy, 'throttle'> {
+function throttleOf({
+  concurrency,
+  perSecond,
+  limitKey,
+  queue,
+}: AnyActivityOptions): Pick<ActivityPolicy, 'throttle'> {
   assertThrottle({ concurrency, perSecond })
   const key = optionalName('limitKey', limitKey)
-  if (concurrency !== undefined || perSecond !== undefined)
+  // In a queue, computed keys take turns even without limits of their own.
+  const takesTurns = typeof key === 'function' && queue !== undefined
+  if (concurrency !== undefined || perSecond !== undefined || takesTurns)
     return { throttle: { concurrency, perSecond, key } }
   if (key !== undefined) refuseOption('limitKey', 'concurrency or perSecond with it', 'neither')
   return {}
+}
+
+function priorityOf({
+  priority,
+  queue,
+  concurrency,
+  perSecond,
+}: AnyActivityOptions): Pick<ActivityPolicy, 'priority'> {
+  if (priority === undefined) return {}
+  if (typeof priority !== 'function' && !Number.isFinite(priority))
+    refuseOption('priority', 'a number or a function of the input', priority)
+  if ((queue ?? concurrency ?? perSecond) === undefined)
+    refuseOption('priority', 'queue, concurrency or perSecond with it, since nothing waits otherwise', 'none')
+  return { priority }
 }
 
 /** @throws SetupError unless `given` is an integer of at least `min`; undefined stands for `fallback`. */
@@ -166,7 +199,8 @@ function nonRetryableOf(
   return { nonRetryable: names, ...(classes.length > 0 && { nonRetryableClasses: classes }) }
 }
 
-function optionalName(option: string, found: string | undefined): string | undefined {
+function optionalName(option: string, found: ActivityPolicy['queue']): ActivityPolicy['queue'] {
+  if (typeof found === 'function') return found
   if (found !== undefined && (typeof found !== 'string' || found === ''))
     refuseOption(option, 'a name', found)
   return found

@@ -111,19 +111,20 @@ export function callOutsideRuntime(
  */
 export function activity<Output, Input = NonReducibleUnknown, Live extends EventObject = EventObject>(
   run: (call: ActivityArguments<Input, Live>) => Promise<Output>,
-  options?: ActivityOptions,
+  options?: ActivityOptions | ActivityOptions<NoInfer<Input>>,
 ): PromiseActorLogic<Output, Input, Live> {
   if (typeof run !== 'function')
     throw new SetupError('InvalidDefinition', `activity expects a function, found ${typeof run}`)
   const logic = fromPromise<Output, Input, Live>(({ input, signal, emit, self }) =>
     run({ ...callOutsideRuntime(self, signal), input, emit }),
   )
+  const given = options as ActivityOptions<unknown> | undefined
   const source: ActivitySource = {
     kind: 'activity',
     run: call => run(call as ActivityCall & ActivityArguments<Input, Live>),
-    policy: activityPolicy(options),
+    policy: activityPolicy(given),
   }
-  return tagged(logic, source, activityStructure(options))
+  return tagged(logic, source, activityStructure(given))
 }
 
 /** The function of XState's promise logic, with the arguments that are available here. */

@@ -6,9 +6,10 @@
  * hashed only where it is set.
  */
 
+import { queueName } from '../../actors/contract/queues.js'
 import type { ActorLogic, AskSource, TaskSource } from '../../actors/model/logic.js'
 import { defined } from '../../actors/util/defined.js'
-import { type ActivityOptions, activityPolicy } from './activity-policy.js'
+import { type AnyActivityOptions, activityPolicy } from './activity-policy.js'
 import { sourceStructure } from './source-tag.js'
 
 const ASK_TIMEOUT_MS = 30_000
@@ -23,7 +24,7 @@ const POLICY = {
 }
 
 /** @param options already checked */
-export function activityStructure(options: ActivityOptions = {}): object {
+export function activityStructure(options: AnyActivityOptions = {}): object {
   return { kind: 'activity', run: callOf(Object), policy: policyStructure(options) }
 }
 
@@ -32,9 +33,9 @@ function callOf(run: (call: unknown) => unknown): (call: unknown) => unknown {
   return call => run(call)
 }
 
-function policyStructure(options: ActivityOptions): object {
+function policyStructure(options: AnyActivityOptions): object {
   const { retry = {}, attemptMs, overallMs, heartbeatMs, once, queue, ...later } = options
-  const { concurrency, perSecond, limitKey: _, ...newer } = later
+  const { concurrency, perSecond, limitKey: _, priority: __, ...newer } = later
   const { attempts, initialMs, factor, maxMs, nonRetryable, ...newerOfRetry } = retry
   const known = { attemptMs, overallMs, heartbeatMs, once, queue }
   const policy = activityPolicy(
@@ -51,7 +52,7 @@ function policyStructure(options: ActivityOptions): object {
     overallMs: policy.overallMs,
     heartbeatMs: policy.heartbeatMs,
     once: policy.once,
-    queue: policy.queue,
+    queue: queueName(policy),
     // Steps depend on whether there is a limit, but not on its value, which may change without a new version.
     ...((concurrency ?? perSecond) !== undefined && { isLimited: true }),
     ...defined(newer),

@@ -9,6 +9,7 @@
  */
 
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client'
+import { COMPUTED_QUEUE } from '../../actors/contract/queues.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Outcome } from '../../actors/model/command.js'
 import type { Commit } from '../../actors/model/commit.js'
@@ -301,6 +302,7 @@ class QueueMetrics {
   }
 }
 
-function labelsOf({ queue = '', src }: QueuedActivity): Record<string, string> {
-  return { queue, src }
+/** A function of the input may name any number of queues. */
+function labelsOf({ queue = '', src, isQueueComputed }: QueuedActivity): Record<string, string> {
+  return { queue: isQueueComputed === true ? COMPUTED_QUEUE : queue, src }
 }

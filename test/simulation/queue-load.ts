@@ -20,7 +20,7 @@ import { QueueWorker, type WorkerApi } from '../../runtime/features/queues/worke
 import { refusedReport } from '../../runtime/features/queues/worker-verbs.js'
 import { noBlobs } from '../support/no-blobs.js'
 import type { DurableModel } from './durable-model.js'
-import { MAILING_LIMITS, mailingActivities } from './machines/mailing.js'
+import { foldKey, MAILING_LIMITS, mailingActivities } from './machines/mailing.js'
 import type { Random } from './random.js'
 import type { RunRecord } from './run-record.js'
 import { type Owner, ProcessClock, type Scheduler } from './scheduler.js'
@@ -94,11 +94,15 @@ export class QueueLoad {
   check(): void {
     if (!this.#load.alive) return
     const records = this.#mailings.map(address => this.#recordOf(address))
-    for (const { srcs, concurrency } of MAILING_LIMITS) {
-      const running = records
+    const runningOf = (srcs: readonly string[]) =>
+      records
         .flatMap(record => record?.invocations ?? [])
-        .flatMap(({ src, tasks }) => (srcs.some(one => one === src) ? tasks : []))
-        .filter(({ state }) => state === 'ready' || state === 'started' || state === 'elsewhere').length
+        .flatMap(({ src, tasks }) => (srcs.includes(src) ? tasks : []))
+        .filter(({ state }) => state === 'ready' || state === 'started' || state === 'elsewhere')
+    const keys = runningOf(['fold']).map(({ input }) => foldKey(input as number))
+    if (new Set(keys).size < keys.length) this.#deps.record.fail(`attempts of fold run with the keys ${keys}`)
+    for (const { srcs, concurrency } of MAILING_LIMITS) {
+      const running = runningOf(srcs).length
       if (running > concurrency)
         this.#deps.record.fail(`${running} attempts of ${srcs} run, and ${concurrency} are allowed`)
     }

@@ -9,11 +9,15 @@ import {
 
 export type Work = (call: ActivityArguments<unknown>) => Promise<unknown>
 
-export function queuedJob(options: ActivityOptions, run: Work = async () => 'runtime', type = 'job') {
+export function queuedJob(
+  options: ActivityOptions | ActivityOptions<number>,
+  run: Work = async () => 'runtime',
+  type = 'job',
+) {
   return workflow({
     type,
     version: '1',
-    actors: { mail: activity(run, options) },
+    actors: { mail: activity(run, options as ActivityOptions<unknown>) },
     *run({ mail }, input: unknown) {
       try {
         return yield* mail(input)

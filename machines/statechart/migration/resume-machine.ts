@@ -6,7 +6,7 @@
  */
 
 import { copyKnown, encode } from '../../../actors/codec/codec.js'
-import { isQueued } from '../../../actors/contract/queues.js'
+import { isQueued, queueName } from '../../../actors/contract/queues.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { OldActor, Resumed } from '../../../actors/model/definition.js'
 import type { ActorLogic, Effect, Source, StepContext } from '../../../actors/model/logic.js'
@@ -196,7 +196,7 @@ function pairWork({ from, to, record, step, resolve }: Change, stored: readonly 
 function kindOf(source: Source | undefined): string | undefined {
   if (source?.kind === 'each') return `each ${kindOf(source.of)}`
   if (source?.kind !== 'activity') return source?.kind
-  return `activity ${source.policy.once} ${source.policy.queue} ${isQueued(source.policy)}`
+  return `activity ${source.policy.once} ${queueName(source.policy)} ${isQueued(source.policy)}`
 }
 
 function pairDelays(

@@ -196,7 +196,7 @@ export class ActivityRunner {
       }
       const token: InvocationToken = { actor, incarnation, id, epoch, task: index, attempt: task.attempt }
       if (attempts?.some(({ request }) => isSame(request.token, token)) === true) continue
-      const type = task.state === 'ready' ? this.#operationBefore(source) : undefined
+      const type = task.state === 'ready' ? this.#operationBefore(source, task) : undefined
       if (type !== undefined) this.#submitOperation({ type, token }, trace)
       else if (!isSuspect(task) || !this.#suspects.holdsBack({ token, src: invocation.src, task, trace }))
         this.#enqueue(invocation, task, source, token, now)
@@ -204,8 +204,8 @@ export class ActivityRunner {
   }
 
   /** The operation that a ready attempt needs instead of being run. An earlier process may have claimed what is now for workers only. */
-  #operationBefore({ policy }: ActivitySource): 'unclaim' | 'attempt' | undefined {
-    if (this.#deps.queues.isElsewhere(policy)) return 'unclaim'
+  #operationBefore({ policy }: ActivitySource, { input }: Task): 'unclaim' | 'attempt' | undefined {
+    if (this.#deps.queues.isElsewhere(policy, input)) return 'unclaim'
     return policy.once ? 'attempt' : undefined
   }
 

@@ -18,7 +18,23 @@ export interface QueuedActivity {
   readonly src: string
   readonly queue: string | undefined
   readonly queueOptions: QueueOptions
-  readonly throttle: (Throttle & { readonly key: string }) | undefined
+  /** `isPerKey`: the limits hold for each key that `limitKey` computes. */
+  readonly throttle: (Throttle & { readonly key: string; readonly isPerKey?: true }) | undefined
+  /** Absent: 0, or a function of the input. */
+  readonly priority?: number
+  /** Whether its attempts are reported and granted by key, because `limitKey` or `priority` is a function. */
+  readonly takesTurns?: true
+  readonly isQueueComputed?: true
+}
+
+/** The attempts of one key of an activity in one shard. Without any, the key is gone. */
+export interface KeyBacklog {
+  readonly key: string
+  readonly waiting: number
+  readonly waitedMs: number
+  readonly running: number
+  /** Those of the first waiting attempts, in order, if `priority` is a function. */
+  readonly priorities?: readonly number[]
 }
 
 /** The attempts of one activity in one shard. */
@@ -31,12 +47,16 @@ export interface Backlog {
   readonly running: number
   /** Those of `running` that workers hold. */
   readonly leased: number
+  /** In the reply to a sync: keys that were granted by it or have changed since they were last reported. */
+  readonly keys?: readonly KeyBacklog[]
 }
 
 /** Permission to begin up to `count` attempts. */
 export interface Grant {
   readonly activity: string
   readonly count: number
+  /** Absent: the oldest attempts of any key. */
+  readonly key?: string
   /** Set for a worker, 0 if it promises no heartbeats. Absent: the shard's owner runs the attempts. */
   readonly leaseMs?: number
 }
@@ -53,6 +73,8 @@ export interface SyncReply {
   /** For each grant, what was leased to its worker. */
   readonly tasks: readonly (readonly LeasedTask[])[]
   readonly backlogs: readonly Backlog[]
+  /** Whether the keys of earlier replies no longer count: this and the next replies report all of them again. */
+  readonly isReset?: boolean
   /** Whether all running attempts of the shard are counted. */
   readonly isComplete: boolean
   /** Free slots: how many more attempts the owner can run itself. */
@@ -84,6 +106,7 @@ export interface QueueHost {
   readonly refusal: PerdureError | undefined
   readonly waiting: { readonly pending: readonly Command[] }
   read(address: Address): ActorWork | undefined
+  submit(command: Command): void
   deliver(delivery: Delivery): void
 }
 
@@ -92,8 +115,8 @@ export interface Queues {
   /** Whether records are being read, after which attempts may begin. */
   readonly isScanning: boolean
   backlogs(): readonly Backlog[]
-  /** Whether only workers may run the activity. */
-  isElsewhere(policy: ActivityPolicy): boolean
+  /** Whether only workers may run the activity with that input. */
+  isElsewhere(policy: ActivityPolicy, input: unknown): boolean
   /** Called when an attempt is offered. */
   activate(): void
   /** Called after an actor was committed. */

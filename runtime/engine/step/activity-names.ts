@@ -1,6 +1,6 @@
 /** The activities of definitions by name, and checks of the names by which tests, workers and `queues` refer to them. */
 
-import type { QueueSettings } from '../../../actors/contract/queues.js'
+import { COMPUTED_QUEUE, type QueueSettings, queueName } from '../../../actors/contract/queues.js'
 import { SetupError } from '../../../actors/errors/errors.js'
 import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
 import type { ActivitySource, ActorLogic } from '../../../actors/model/logic.js'
@@ -36,9 +36,10 @@ function logicsOf({ logic, previous }: Behavior): ActorLogic[] {
 /** The names of a type's activities by their queues. */
 export function queuesOf(type: Behavior): Record<string, string[]> {
   const queues = new Map<string, Set<string>>()
-  for (const [name, { policy }] of activitiesOf([type]))
-    if (policy.queue !== undefined)
-      queues.set(policy.queue, (queues.get(policy.queue) ?? new Set()).add(name))
+  for (const [name, { policy }] of activitiesOf([type])) {
+    const queue = queueName(policy)
+    if (queue !== undefined) queues.set(queue, (queues.get(queue) ?? new Set()).add(name))
+  }
   return Object.fromEntries([...queues].map(([queue, names]) => [queue, [...names]]))
 }
 
@@ -56,6 +57,7 @@ export function warnOfUnusedQueues(
 ): void {
   if (typeof settings !== 'object') return
   const used = behaviorsOf(actors).flatMap(type => Object.keys(queuesOf(type)))
+  if (used.includes(COMPUTED_QUEUE)) return
   for (const queue of Object.keys(settings).filter(name => !used.includes(name)))
     logger.warn(
       { queue },
@@ -78,7 +80,9 @@ export function checkServedNames(
   const all = queues.flatMap(Object.entries<readonly string[]>)
   // An older runtime does not report its queues.
   if (all.length === 0) return
-  const known = new Set(all.flatMap(([name, activities]) => (name === queue ? activities : [])))
+  const known = new Set(
+    all.flatMap(([name, activities]) => (name === queue || name === COMPUTED_QUEUE ? activities : [])),
+  )
   if (known.size === 0) {
     const expected = expectedOneOf(queue, new Set(all.map(([name]) => name)))
     return logger.warn(

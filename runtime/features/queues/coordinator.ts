@@ -1,12 +1,14 @@
 /**
  * Decides which waiting attempts begin, and where: it matches the backlogs of all shards with the polls of workers, within
- * the limits of queues and activities. There is one in a cluster. It stores nothing: a new one asks the shards, whose records
+ * the limits of queues, activities and keys (key-turns.ts).
+ * There is one in a cluster. It stores nothing: a new one asks the shards, whose records
  * hold every offer and lease.
  *
  * Invariants: a shard has one sync in flight; grants count as running until their shard has replied again; nothing under a
  * concurrency limit is granted before every shard has reported all that runs there.
  */
 
+import TinyQueue from 'tinyqueue'
 import type { LeasedTask } from '../../../actors/contract/queues.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
@@ -19,6 +21,8 @@ import type {
   SyncRequest,
 } from '../../engine/shared/queues.js'
 import type { HostLogger } from '../../util/default-logger.js'
+import { type Candidate, comparePrecedence, KeyTurns, type Precedence } from './key-turns.js'
+import { RateLimiter } from './rate-limiter.js'
 import { type Poll, WORKER_IDLE_MS, Workers } from './workers.js'
 
 export interface CoordinatorDeps {
@@ -34,9 +38,25 @@ interface ShardView {
   reply: Omit<SyncReply, 'tasks'> | undefined
   repliedAt: number
   /** Made since that reply. */
-  grants: { readonly activity: QueuedActivity; readonly count: number; readonly poll: Poll | undefined }[]
+  grants: (Demand & { readonly poll: Poll | undefined })[]
+  /** Their sums by poll; undefined stands for the shard's owner. */
+  readonly granted: Map<Poll | undefined, number>
   state: 'idle' | 'syncing' | 'failed'
   isStale: boolean
+}
+
+/** Attempts of one activity, and of one key if its keys take turns. */
+interface Demand {
+  readonly activity: QueuedActivity
+  readonly count: number
+  readonly key?: string
+}
+
+/** A backlog during a round. */
+interface Contender {
+  readonly view: ShardView
+  readonly backlog: Backlog
+  readonly precedence: Precedence
 }
 
 interface Limit {
@@ -56,14 +76,17 @@ interface Round {
 }
 
 const NONE = Number.POSITIVE_INFINITY
+/** Bounds the size of a sync and of its reply. */
+const KEY_GRANTS_MAX = 500
 
 export class Coordinator {
   readonly #deps: CoordinatorDeps
   readonly #shards: readonly ShardView[]
   readonly #workers: Workers
+  readonly #turns: KeyTurns
   readonly #rates = new Map<string, RateLimiter>()
   /** Ids of the activities whose missing worker was logged. */
-  readonly #logged = new Set<string>()
+  #logged = new Set<string>()
   readonly #startedAt: number
   #cancelTimer: (() => void) | undefined
   #isScheduled = false
@@ -73,14 +96,21 @@ export class Coordinator {
     this.#deps = deps
     this.#startedAt = deps.clock.elapsed()
     this.#workers = new Workers(deps.clock, deps.limits)
+    this.#turns = new KeyTurns(deps.shards)
     this.#shards = Array.from({ length: deps.shards }, (_, number) => ({
       number,
       reply: undefined,
       repliedAt: this.#startedAt,
       grants: [],
+      granted: new Map(),
       state: 'idle',
       isStale: true,
     }))
+  }
+
+  /** Number of keys in memory. */
+  get keys(): number {
+    return this.#turns.size
   }
 
   poll(request: PollRequest): Promise<readonly LeasedTask[]> {
@@ -114,14 +144,10 @@ export class Coordinator {
 
   #match(): void {
     const round = this.#newRound()
-    const candidates = this.#shards
-      .filter(view => view.state === 'idle' && view.reply?.isComplete)
-      .flatMap(view =>
-        view.reply!.backlogs.map(backlog => ({ view, backlog, since: view.repliedAt - backlog.waitedMs })),
-      )
-      .filter(({ backlog }) => backlog.waiting > 0)
-      .sort((a, b) => a.since - b.since)
-    for (const { view, backlog } of candidates) this.#serve(view, backlog, round)
+    this.#turns.wake(round.now)
+    this.#serveAll(round)
+    round.wakeAt = Math.min(round.wakeAt, this.#turns.wakeAt)
+    this.#forgetIdle(round)
     for (const view of this.#shards) {
       const hasGrants = view.state === 'idle' && view.grants.length > 0
       if (hasGrants || (view.isStale && view.state !== 'syncing')) void this.#sync(view)
@@ -131,6 +157,58 @@ export class Coordinator {
       round.wakeAt === NONE
         ? undefined
         : this.#deps.clock.after(Math.ceil(round.wakeAt - round.now), () => this.#schedule())
+  }
+
+  /** Serves the backlogs by precedence: a whole backlog at a time, or one attempt where keys take turns. */
+  #serveAll(round: Round): void {
+    const contenders = new TinyQueue<Contender>([], (a, b) => comparePrecedence(a.precedence, b.precedence))
+    const enter = (view: ShardView, backlog: Backlog) => {
+      const precedence = this.#precedenceOf(view, backlog, round)
+      if (precedence !== undefined) contenders.push({ view, backlog, precedence })
+    }
+    for (const view of this.#shards)
+      if (view.state === 'idle' && view.reply?.isComplete)
+        for (const backlog of view.reply.backlogs) enter(view, backlog)
+    for (let next = contenders.pop(); next !== undefined; next = contenders.pop()) {
+      const { view, backlog, precedence } = next
+      const { activity, waiting } = backlog
+      if (activity.takesTurns !== true) this.#serve(view, { activity, count: waiting }, round)
+      else {
+        const first = this.#turns.first(view.number, activity.id, round.now)
+        // Its key may have been served in another shard meanwhile.
+        if (first !== precedence || this.#serveKey(view, activity, first, round)) enter(view, backlog)
+      }
+    }
+  }
+
+  /** Undefined if none of its attempts can begin. */
+  #precedenceOf(
+    view: ShardView,
+    { activity, waiting, waitedMs }: Backlog,
+    round: Round,
+  ): Precedence | undefined {
+    if (waiting === 0) return undefined
+    const since = view.repliedAt - waitedMs
+    if (activity.takesTurns !== true)
+      return { priority: activity.priority ?? 0, joinedAt: since, turn: 0, since }
+    if (!round.isComplete && activity.throttle?.concurrency !== undefined) return undefined
+    return view.grants.length < KEY_GRANTS_MAX
+      ? this.#turns.first(view.number, activity.id, round.now)
+      : undefined
+  }
+
+  #serveKey(view: ShardView, activity: QueuedActivity, candidate: Candidate, round: Round): boolean {
+    if (this.#serve(view, { activity, count: 1, key: candidate.of.name }, round) === 0) return false
+    this.#turns.granted(candidate, round.now)
+    return true
+  }
+
+  /** Functions of the input may name ever new queues. */
+  #forgetIdle({ now }: Round): void {
+    for (const [key, { idleAt }] of this.#rates) if (idleAt + WORKER_IDLE_MS <= now) this.#rates.delete(key)
+    if (this.#logged.size === 0) return
+    const ids = this.#shards.flatMap(({ reply }) => reply?.backlogs.map(({ activity }) => activity.id) ?? [])
+    this.#logged = new Set(ids.filter(id => this.#logged.has(id)))
   }
 
   #newRound(): Round {
@@ -161,41 +239,49 @@ export class Coordinator {
       const perSecond = Math.min(queueOptions.perSecond ?? NONE, this.#workers.perSecond(queue) ?? NONE)
       limits.push({ key: `queue ${queue}`, concurrency: queueOptions.concurrency ?? NONE, perSecond })
     }
-    if (throttle !== undefined) {
+    if (throttle !== undefined && throttle.isPerKey !== true) {
       const { key, concurrency = NONE, perSecond = NONE } = throttle
       limits.push({ key: `activity ${key}`, concurrency, perSecond })
     }
     return limits
   }
 
-  /** Workers come first. The shard's owner runs an activity only while it has none. */
-  #serve(view: ShardView, backlog: Backlog, round: Round): void {
-    const { activity, waiting } = backlog
+  /** Workers come first. The shard's owner runs an activity only while it has none. Returns the number granted. */
+  #serve(view: ShardView, demand: Demand, round: Round): number {
+    const { activity, count } = demand
     const { queue, src, id, queueOptions } = activity
     const connectedUntil = queue === undefined ? round.now : this.#workers.connectedUntil(queue, src)
     if (connectedUntil > round.now) {
       this.#logged.delete(id)
       round.wakeAt = Math.min(round.wakeAt, connectedUntil)
-      this.#serveWorkers(view, backlog, round)
-    } else if (queueOptions.elsewhere === true) this.#logNoWorker(activity, round)
-    else this.#grant(view, activity, Math.min(waiting, view.reply!.room - grantedTo(view, undefined)), round)
+      return this.#serveWorkers(view, demand, round)
+    }
+    if (queueOptions.elsewhere === true) {
+      this.#logNoWorker(activity, round)
+      return 0
+    }
+    const freeSlots = view.reply!.room - (view.granted.get(undefined) ?? 0)
+    return this.#grant(view, demand, Math.min(count, freeSlots), round)
   }
 
   /** A poll is served by one shard, so it waits for one commit. */
-  #serveWorkers(view: ShardView, { activity, waiting }: Backlog, round: Round): void {
-    let left = waiting
-    for (const poll of this.#workers.pollsFor(activity.queue!, activity.src)) {
-      const granted = poll.isClaiming ? grantedTo(view, poll) : 0
+  #serveWorkers(view: ShardView, demand: Demand, round: Round): number {
+    const { queue, src } = demand.activity
+    let left = demand.count
+    for (const poll of this.#workers.pollsFor(queue!, src)) {
+      const granted = poll.isClaiming ? (view.granted.get(poll) ?? 0) : 0
       if (poll.isClaiming && granted === 0) continue
       const wanted = Math.min(left, poll.request.max - granted)
-      const count = this.#grant(view, activity, wanted, round, poll)
+      const count = this.#grant(view, demand, wanted, round, poll)
       left -= count
-      if (left === 0 || count < wanted) return
+      if (left === 0 || count < wanted) break
     }
+    return demand.count - left
   }
 
   /** Grants as many of the wanted attempts as the limits allow, and returns their number. */
-  #grant(view: ShardView, activity: QueuedActivity, wanted: number, round: Round, poll?: Poll): number {
+  #grant(view: ShardView, demand: Demand, wanted: number, round: Round, poll?: Poll): number {
+    const { activity } = demand
     const limits = this.#limitsOf(activity)
     let free = wanted
     for (const { key, concurrency } of limits)
@@ -206,7 +292,8 @@ export class Coordinator {
     while (count < free && this.#takeStart(rates, round)) count++
     if (count === 0) return 0
     this.#count(activity, count, round)
-    view.grants.push({ activity, count, poll })
+    view.grants.push({ ...demand, count, poll })
+    view.granted.set(poll, (view.granted.get(poll) ?? 0) + count)
     if (poll !== undefined) poll.isClaiming = true
     return count
   }
@@ -236,25 +323,30 @@ export class Coordinator {
     // The grants of a failed sync may have been used: they still count, and are not sent again.
     const sent = view.state === 'idle' ? view.grants : []
     const grants = sent.map(
-      ({ activity, count, poll }): Grant => ({
+      ({ activity, count, key, poll }): Grant => ({
         activity: activity.id,
         count,
+        ...(key !== undefined && { key }),
         ...(poll && { leaseMs: poll.request.leaseMs }),
       }),
     )
+    // After a failure, the missing ticket makes the shard report all its keys again.
+    const ticket = view.state === 'idle' ? view.reply?.ticket : undefined
     view.state = 'syncing'
     view.isStale = false
     let leased: SyncReply['tasks'] = []
     try {
       const { tasks, ...reply } = await this.#deps.sync(view.number, {
         type: 'sync',
-        ticket: view.reply?.ticket,
+        ticket,
         grants,
       })
       leased = tasks
       this.#noteLeases(view)
       view.reply = reply
+      this.#turns.update(view.number, reply, this.#deps.clock.elapsed())
       view.grants = []
+      view.granted.clear()
       view.state = 'idle'
     } catch {
       view.state = 'failed'
@@ -272,48 +364,8 @@ export class Coordinator {
   }
 }
 
-/** @param to undefined stands for the shard's owner. */
-function grantedTo({ grants }: ShardView, to: Poll | undefined): number {
-  return grants.reduce((sum, { poll, count }) => (poll === to ? sum + count : sum), 0)
-}
-
 function isEmpty({ state, reply }: ShardView): boolean {
   return (
     state !== 'failed' && reply?.isComplete === true && reply.backlogs.every(({ running }) => running === 0)
   )
-}
-
-/** How far back missed starts are made up for. */
-const CATCH_UP_MS = 100
-/** After a pause this long nothing is made up for. */
-const IDLE_MS = 1_000
-
-/**
- * Spaces starts evenly. Starts that were missed during a commit or a late timer are made up for, but a sliding window keeps
- * the number in any second at `perSecond`, rounded up. The rate is an argument because workers may change it.
- */
-class RateLimiter {
-  /** When the last start was due. */
-  #dueAt = Number.NEGATIVE_INFINITY
-  /** Times of recent starts, oldest first; at most two windows. */
-  readonly #starts: number[] = []
-
-  /** The earliest time of the next start. */
-  nextAt(perSecond: number): number {
-    const intervalMs = 1_000 / perSecond
-    const window = Math.ceil(perSecond)
-    const first = this.#starts.at(-window) ?? Number.NEGATIVE_INFINITY
-    return Math.max(this.#dueAt + intervalMs, first + window * intervalMs)
-  }
-
-  take(perSecond: number, now: number): void {
-    const dueAt = this.#dueAt + 1_000 / perSecond
-    this.#dueAt = now - dueAt > IDLE_MS ? now : Math.max(dueAt, now - CATCH_UP_MS)
-    const window = Math.ceil(perSecond)
-    const isLong = this.#starts.push(now) > 2 * window
-    if (isLong) this.#starts.splice(0, this.#starts.length - window)
-    // A rate that is never reached would otherwise keep a whole window.
-    else if (now - this.#starts[this.#starts.length >> 1]! > 2 * IDLE_MS)
-      this.#starts.splice(0, this.#starts.length >> 1)
-  }
 }

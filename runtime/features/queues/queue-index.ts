@@ -3,7 +3,8 @@
  * filled by a scan of the actors with pending work and updated after each commit.
  *
  * At most `queueOffersMax` waiting attempts of an activity are kept. The others are read by further scans, which pause while
- * that limit is reached, so a long backlog is read about once.
+ * that limit is reached, so a long backlog is read about once. Where keys take turns, a scan reads all records instead, and
+ * keeps the first attempts of every key (keyed-offers.ts).
  */
 
 import { isQueued, queueOptions } from '../../../actors/contract/queues.js'
@@ -12,31 +13,38 @@ import type { InvocationToken } from '../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { StoredRecord, WorkCursor } from '../../../actors/ports/journal.js'
-import type { Backlog, QueuedActivity } from '../../engine/shared/queues.js'
+import type { Backlog, Grant, QueuedActivity, QueueHost } from '../../engine/shared/queues.js'
 import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
+import { idempotencyKeyOf, resultOf } from '../../engine/step/attempt-commands.js'
 import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
 import { Queue } from '../../util/queue.js'
+import { KeyedOffers, type Offer } from './keyed-offers.js'
+import { type Route, routeOf } from './route.js'
 
 /** Records read in one turn of the event loop. */
 const SCAN_PAGE = 250
+/** Changed keys in one reply to the coordinator. */
+const REPORTED_KEYS_MAX = 400
 
 type State = 'waiting' | 'claiming' | 'local' | 'leased' | 'handedOff'
 
-export interface IndexedAttempt {
+export interface IndexedAttempt extends Offer, Route {
   readonly token: InvocationToken
   readonly group: Group
-  /** Since when it waits, in ms since 1970. */
-  readonly since: number
+  /** Of the definition that its route comes from. */
+  readonly version: string
   readonly trace: string | undefined
   /** Undefined once it is removed. */
   state: State | undefined
 }
 
-/** The attempts of one activity. */
+/** The attempts of one activity in one queue. */
 interface Group {
   readonly activity: QueuedActivity
   /** Oldest first. Also holds removed attempts until they are skipped. */
   readonly offers: Queue<IndexedAttempt>
+  /** The same attempts by key, if keys take turns. */
+  readonly keyed: KeyedOffers<IndexedAttempt> | undefined
   readonly counts: Record<State, number>
   /** Whether an attempt was left out since the last scan began. */
   hasOverflowed: boolean
@@ -47,16 +55,19 @@ type IndexOptions = Pick<ShardHostOptions, 'journal' | 'bindings' | 'clock' | 'l
 
 export class QueueIndex {
   readonly #options: IndexOptions
-  readonly #read: (address: Address) => ActorWork | undefined
+  readonly #host: Pick<QueueHost, 'read' | 'submit'>
   readonly #groups = new Map<string, Group>()
+  /** Groups with attempts that are only in the journal, or with a scan in progress. */
+  readonly #partial = new Set<Group>()
+  readonly #counts = noAttempts()
   readonly #actors = new Map<Address, readonly IndexedAttempt[]>()
   #firstScan: WorkCursor | undefined
   /** Grows with every change. */
   revision = 0
 
-  constructor(options: IndexOptions, read: (address: Address) => ActorWork | undefined) {
+  constructor(options: IndexOptions, host: Pick<QueueHost, 'read' | 'submit'>) {
     this.#options = options
-    this.#read = read
+    this.#host = host
     this.#firstScan = options.journal.pendingWork()
   }
 
@@ -65,33 +76,58 @@ export class QueueIndex {
   }
 
   count(state: State): number {
+    return this.#counts[state]
+  }
+
+  /** Number of keys in memory. */
+  get keys(): number {
     let count = 0
-    for (const { counts } of this.#groups.values()) count += counts[state]
+    for (const { keyed } of this.#groups.values())
+      if (keyed !== undefined) count += keyed.size + keyed.unreported
     return count
+  }
+
+  get hasUnreported(): boolean {
+    for (const { keyed } of this.#groups.values())
+      if (keyed !== undefined && keyed.unreported > 0) return true
+    return false
   }
 
   backlogs(): Backlog[] {
     const now = this.#options.clock.now()
-    return Array.from(this.#groups.values(), group => {
-      const { waiting, claiming, local, leased, handedOff } = group.counts
-      const waitedMs = Math.max(0, now - (firstOffer(group)?.since ?? now))
-      return {
-        activity: group.activity,
-        waiting,
-        waitedMs,
-        leased,
-        running: claiming + local + leased + handedOff,
-      }
-    })
+    return Array.from(this.#groups.values(), group => backlogOf(group, now))
   }
 
-  /** The next waiting attempt of an activity. It counts as running from now on. */
-  take(activity: string): IndexedAttempt | undefined {
+  /**
+   * The backlogs for the reply to a sync, with the keys of its grants and some of those that have changed.
+   * @param isReset whether to begin again with all keys.
+   */
+  report(grants: readonly Grant[], isReset: boolean): Backlog[] {
+    const now = this.#options.clock.now()
+    let left = REPORTED_KEYS_MAX
+    const groups = [...this.#groups.values()]
+    const backlogs = groups.map(group => {
+      const { keyed, activity } = group
+      if (keyed === undefined) return backlogOf(group, now)
+      if (isReset) keyed.reportAllAgain()
+      const granted = grants.flatMap(grant => (grant.activity === activity.id ? (grant.key ?? []) : []))
+      const keys = keyed.report(now, granted, left)
+      left = Math.max(0, left - Math.max(0, keys.length - granted.length))
+      return { ...backlogOf(group, now), keys }
+    })
+    for (const group of groups)
+      if (group.activity.isQueueComputed === true && isEmpty(group) && !this.#partial.has(group))
+        this.#groups.delete(group.activity.id)
+    return backlogs
+  }
+
+  /** The next waiting attempt of an activity, or of one of its keys. It counts as running from now on. */
+  take(activity: string, key: string | undefined): IndexedAttempt | undefined {
     const group = this.#groups.get(activity)
-    const attempt = group && firstOffer(group)
+    const attempt = key === undefined ? group && firstOffer(group) : group?.keyed?.first(key)
     if (attempt === undefined) return undefined
-    attempt.group.offers.shift()
     this.#set(attempt, 'claiming')
+    firstOffer(attempt.group)
     return attempt
   }
 
@@ -102,7 +138,7 @@ export class QueueIndex {
 
   /** Updates the index to a committed record. @param scanned the group for which a scan has found it. */
   note(actor: ActorWork, scanned?: Group): void {
-    const { address, invocations } = actor.record
+    const { address, incarnation, version, invocations } = actor.record
     const before = this.#actors.get(address)
     if (before === undefined && invocations.length === 0) return
     const known = before && new Map(before.map(one => [`${one.token.epoch}.${one.token.task}`, one]))
@@ -110,67 +146,138 @@ export class QueueIndex {
     for (const invocation of invocations) {
       const policy = policyOf(actor, invocation)
       if (policy === undefined || !(isQueued(policy) || invocation.tasks.some(isOffered))) continue
-      const group = this.#groupOf(invocation.src, policy)
       for (const [index, task] of invocation.tasks.entries()) {
         const state = stateOf(task, actor)
         if (state === undefined) continue
-        const key = `${invocation.epoch}.${index}`
-        const old = known?.get(key)
-        if (old?.group === group && isUnchanged(old, state, task, actor)) {
-          known!.delete(key)
+        const name = `${invocation.epoch}.${index}`
+        const found = known?.get(name)
+        const isSame =
+          found?.token.incarnation === incarnation &&
+          found.version === version &&
+          found.group.activity.src === invocation.src
+        const old = isSame ? found : undefined
+        if (old !== undefined && isUnchanged(old, state, task)) {
+          known!.delete(name)
           attempts.push(old)
-        } else if (state === 'waiting' && !this.#admits(group, scanned)) group.hasOverflowed = true
-        else attempts.push(this.#add(actor, invocation, index, group, state))
+          continue
+        }
+        const added = this.#create(actor, invocation, index, policy, old)
+        if (added === undefined || (state === 'waiting' && !this.#admits(added, scanned))) continue
+        this.#set(added, state)
+        attempts.push(added)
       }
     }
     for (const old of known?.values() ?? []) this.#set(old, undefined)
     if (attempts.length > 0) this.#actors.set(address, attempts)
     else if (before !== undefined) this.#actors.delete(address)
+    for (const { group } of attempts) this.#cutIfFull(group)
   }
 
   /** While attempts are left out, new ones do not pass them. */
-  #admits(group: Group, scanned: Group | undefined): boolean {
-    if (group.counts.waiting >= this.#options.limits.queueOffersMax) return false
-    return group === scanned || !(group.hasOverflowed || group.cursor !== undefined)
+  #admits(attempt: IndexedAttempt, scanned: Group | undefined): boolean {
+    const { group } = attempt
+    if (group.keyed !== undefined) return group.keyed.admits(attempt.key, attempt)
+    const hasSpace = group.counts.waiting < this.#options.limits.queueOffersMax
+    if (hasSpace && (group === scanned || !this.#partial.has(group))) return true
+    group.hasOverflowed = true
+    this.#partial.add(group)
+    return false
   }
 
-  #add(
+  /** Frees a quarter of the space at once, since choosing what to remove sorts all attempts. */
+  #cutIfFull(group: Group): void {
+    const { queueOffersMax } = this.#options.limits
+    if (group.keyed === undefined || group.counts.waiting <= queueOffersMax) return
+    const removed = group.keyed.cutTo(Math.ceil(0.75 * queueOffersMax))
+    for (const attempt of removed) this.#set(attempt, undefined)
+    for (const address of new Set(removed.map(({ token }) => token.actor))) {
+      const left = this.#actors.get(address)!.filter(({ state }) => state !== undefined)
+      if (left.length > 0) this.#actors.set(address, left)
+      else this.#actors.delete(address)
+    }
+    group.hasOverflowed = true
+    this.#partial.add(group)
+  }
+
+  /**
+   * Undefined if the route cannot be computed; a waiting attempt then fails.
+   * @param old the same task in its previous state, whose route it keeps.
+   */
+  #create(
     { record }: ActorWork,
-    invocation: Invocation,
+    { id, src, epoch, startedAt, trace, tasks }: Invocation,
     task: number,
-    group: Group,
-    state: State,
-  ): IndexedAttempt {
-    const { id, epoch, startedAt, trace, tasks } = invocation
-    const { attempt, dueAt = startedAt } = tasks[task]!
+    policy: ActivityPolicy,
+    old: Route | undefined,
+  ): IndexedAttempt | undefined {
+    const { input, attempt, state, dueAt = startedAt } = tasks[task]!
     const token = { actor: record.address, incarnation: record.incarnation, id, epoch, task, attempt }
+    const route = old ?? routeOf(src, policy, input)
+    if ('status' in route) {
+      if (state === 'offered') this.#host.submit(resultOf(token, idempotencyKeyOf(token), route, trace))
+      return undefined
+    }
+    const { queue, key, priority } = route
+    const group = this.#groupOf(src, policy, queue)
     const since = this.#options.time === 'event' ? this.#options.clock.now() : dueAt
-    const added: IndexedAttempt = { token, group, since, trace, state: undefined }
-    this.#set(added, state)
-    return added
+    return {
+      token,
+      group,
+      version: record.version,
+      queue,
+      key,
+      priority,
+      since,
+      number: this.revision,
+      trace,
+      state: undefined,
+    }
   }
 
   #set(attempt: IndexedAttempt, state: State | undefined): void {
-    const { counts, offers } = attempt.group
-    if (attempt.state !== undefined) counts[attempt.state]--
-    if (state !== undefined) counts[state]++
+    const { counts, offers, keyed } = attempt.group
+    const before = attempt.state
+    for (const one of [counts, this.#counts]) {
+      if (before !== undefined) one[before]--
+      if (state !== undefined) one[state]++
+    }
     attempt.state = state
     this.revision++
-    if (state !== 'waiting') return
-    offers.push(attempt)
+    keyed?.update(attempt, before)
+    if (state === 'waiting') offers.push(attempt)
     if (offers.size > 2 * counts.waiting + SCAN_PAGE)
       offers.replace(offers.toArray().filter(one => one.state === 'waiting'))
   }
 
-  #groupOf(src: string, { queue, throttle: own }: ActivityPolicy): Group {
-    const id = JSON.stringify([src, queue, own])
+  #groupOf(src: string, policy: ActivityPolicy, queue: string | undefined): Group {
+    const { throttle: own, priority } = policy
+    const isPerKey = typeof own?.key === 'function'
+    const hasPriorities = typeof priority === 'function'
+    const order = {
+      ...(typeof priority === 'number' && { priority }),
+      ...((isPerKey || hasPriorities) && { takesTurns: true as const }),
+      ...(typeof policy.queue === 'function' && { isQueueComputed: true as const }),
+    }
+    const id = JSON.stringify([src, queue, own, order, isPerKey, hasPriorities])
     let group = this.#groups.get(id)
     if (group === undefined) {
-      const throttle = own && { ...own, key: own.key ?? src }
+      const throttle = own && {
+        ...own,
+        key: typeof own.key === 'string' ? own.key : src,
+        ...(isPerKey && { isPerKey }),
+      }
       group = {
-        activity: { id, src, queue, queueOptions: queueOptions(this.#options.queues, queue), throttle },
+        activity: {
+          id,
+          src,
+          queue,
+          queueOptions: queueOptions(this.#options.queues, queue),
+          throttle,
+          ...order,
+        },
         offers: new Queue(),
-        counts: { waiting: 0, claiming: 0, local: 0, leased: 0, handedOff: 0 },
+        keyed: order.takesTurns && new KeyedOffers(hasPriorities),
+        counts: noAttempts(),
         hasOverflowed: false,
         cursor: undefined,
       }
@@ -185,8 +292,11 @@ export class QueueIndex {
 
   #toRefill(): Group | undefined {
     const half = this.#options.limits.queueOffersMax / 2
-    for (const group of this.#groups.values())
-      if ((group.hasOverflowed || group.cursor !== undefined) && group.counts.waiting <= half) return group
+    for (const group of this.#partial) {
+      const { keyed, cursor, counts } = group
+      if (counts.waiting <= half || (keyed !== undefined && (keyed.wantsRefill || cursor !== undefined)))
+        return group
+    }
     return undefined
   }
 
@@ -203,10 +313,18 @@ export class QueueIndex {
     }
     const group = this.#toRefill()
     if (group === undefined) return
-    if (group.cursor === undefined) group.hasOverflowed = false
-    group.cursor ??= this.#options.journal.pendingWork()
+    if (group.cursor === undefined) {
+      group.hasOverflowed = false
+      group.keyed?.refill()
+      group.cursor = this.#options.journal.pendingWork()
+    }
     const space = this.#options.limits.queueOffersMax - group.counts.waiting
-    if (!this.#readPage(group.cursor, Math.min(SCAN_PAGE, space), group)) group.cursor = undefined
+    if (
+      this.#readPage(group.cursor, group.keyed === undefined ? Math.min(SCAN_PAGE, space) : SCAN_PAGE, group)
+    )
+      return
+    group.cursor = undefined
+    if (!group.hasOverflowed) this.#partial.delete(group)
   }
 
   /** False at the end. */
@@ -223,11 +341,31 @@ export class QueueIndex {
     try {
       return stale === undefined
         ? { record, binding: this.#options.bindings.of(record) }
-        : this.#read(record.address)
+        : this.#host.read(record.address)
     } catch {
       // Its version is not registered, which the scan for pending work logs.
       return undefined
     }
+  }
+}
+
+function noAttempts(): Record<State, number> {
+  return { waiting: 0, claiming: 0, local: 0, leased: 0, handedOff: 0 }
+}
+
+function isEmpty({ counts, keyed }: Group): boolean {
+  return Object.values(counts).every(count => count === 0) && (keyed?.unreported ?? 0) === 0
+}
+
+function backlogOf(group: Group, now: number): Backlog {
+  const { waiting, claiming, local, leased, handedOff } = group.counts
+  const waitedMs = Math.max(0, now - (firstOffer(group)?.since ?? now))
+  return {
+    activity: group.activity,
+    waiting,
+    waitedMs,
+    leased,
+    running: claiming + local + leased + handedOff,
   }
 }
 
@@ -246,7 +384,7 @@ function stateOf({ state, lease }: Task, { record }: ActorWork): State | undefin
   return state === 'ready' || state === 'started' ? 'local' : undefined
 }
 
-function isUnchanged(old: IndexedAttempt, state: State, task: Task, { record }: ActorWork): boolean {
-  if (old.token.attempt !== task.attempt || old.token.incarnation !== record.incarnation) return false
+function isUnchanged(old: IndexedAttempt, state: State, task: Task): boolean {
+  if (old.token.attempt !== task.attempt) return false
   return old.state === state || (old.state === 'claiming' && state === 'waiting')
 }

@@ -29,6 +29,7 @@ import { heartbeatDueMs } from '../../engine/step/external-attempts.js'
 import { type ActorWork, policyOf } from '../../engine/step/lost-attempts.js'
 import { Coordinator } from './coordinator.js'
 import { type IndexedAttempt, QueueIndex } from './queue-index.js'
+import { routeOf } from './route.js'
 
 export class ShardQueues implements Queues {
   readonly #options: ShardHostOptions
@@ -41,6 +42,8 @@ export class ShardQueues implements Queues {
   #reported = -1
   /** Whether the coordinator was asked for a sync, or one is in progress. */
   #isSyncExpected = false
+  /** Whether the coordinator may lack running attempts of this shard. */
+  #isReportPartial = true
   #isScanning = false
   #cancelReminder: (() => void) | undefined
 
@@ -58,11 +61,17 @@ export class ShardQueues implements Queues {
     return this.#index?.backlogs() ?? []
   }
 
-  /** Whether only workers may run the activity. */
-  isElsewhere({ queue }: ActivityPolicy): boolean {
-    return (
-      queue !== undefined && queueOptions(this.#options.queues, queue).elsewhere === true && this.#isSupported
-    )
+  /** Number of keys in the memory of this shard and of its coordinator. */
+  get keysInMemory(): number {
+    return (this.#index?.keys ?? 0) + (this.#coordinator?.keys ?? 0)
+  }
+
+  isElsewhere(policy: ActivityPolicy, input: unknown): boolean {
+    const { queues } = this.#options
+    if (policy.queue === undefined || queues === undefined || !this.#isSupported) return false
+    const route = typeof policy.queue === 'string' ? { queue: policy.queue } : routeOf('', policy, input)
+    // A function that fails is reported once the attempt is back in its queue.
+    return 'status' in route || queueOptions(queues, route.queue).elsewhere === true
   }
 
   get #isSupported(): boolean {
@@ -71,7 +80,7 @@ export class ShardQueues implements Queues {
 
   activate(): void {
     if (this.#index !== undefined || this.#host.refusal !== undefined) return
-    this.#index = new QueueIndex(this.#options, address => this.#host.read(address))
+    this.#index = new QueueIndex(this.#options, this.#host)
     this.#update()
   }
 
@@ -176,23 +185,32 @@ export class ShardQueues implements Queues {
     const index = this.#index!
     const isCurrent = ticket !== undefined && ticket === this.#ticket
     this.#ticket = undefined
+    const replies = this.#replies
     const budget = { bytes: limits.pageBytesMax }
     const tasks = await Promise.all(grants.map(grant => (isCurrent ? this.#claimAll(grant, budget) : [])))
+    // The coordinator may have missed a reply, and with it changes of keys.
+    const isReset = !isCurrent || replies !== this.#replies
     this.#ticket = `${clock.now()}.${journal.position}.${++this.#replies}`
-    this.#reported = index.revision
+    const backlogs = index.report(grants, isReset)
+    const { hasUnreported } = index
+    // After a crash the journal may hold claims that were granted to the previous process.
+    const isIndexed = index.isComplete && !this.#host.waiting.pending.some(isClaim)
+    this.#isReportPartial = !isIndexed || (hasUnreported && (isReset || this.#isReportPartial))
+    this.#reported = hasUnreported ? -1 : index.revision
     this.#isSyncExpected = false
     this.#update()
-    // After a crash the journal may hold claims that were granted to the previous process.
-    const isComplete = index.isComplete && !this.#host.waiting.pending.some(isClaim)
-    if (!isComplete) this.#reported = -1
+    if (!isIndexed) this.#reported = -1
     const room = limits.activitiesRunningMax - index.count('local')
-    return { ticket: this.#ticket, tasks, backlogs: index.backlogs(), isComplete, room }
+    return { ticket: this.#ticket, tasks, backlogs, isReset, isComplete: !this.#isReportPartial, room }
   }
 
-  async #claimAll({ activity, count, leaseMs }: Grant, budget: { bytes: number }): Promise<LeasedTask[]> {
+  async #claimAll(
+    { activity, count, key, leaseMs }: Grant,
+    budget: { bytes: number },
+  ): Promise<LeasedTask[]> {
     const claims: Promise<LeasedTask | undefined>[] = []
     while (claims.length < count && budget.bytes > 0) {
-      const attempt = this.#index!.take(activity)
+      const attempt = this.#index!.take(activity, key)
       if (attempt === undefined) break
       const actor = leaseMs === undefined ? undefined : this.#host.read(attempt.token.actor)
       if (actor !== undefined)

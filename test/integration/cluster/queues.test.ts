@@ -106,3 +106,37 @@ test('a worker with a plain NATS connection gets answers that fit a message', as
   }
   assert.deepEqual(await Promise.all(handles.map(handle => handle.output())), [1, 1, 1])
 })
+
+test('keys keep their limits and take turns over all shards, also when the coordinating member leaves', async t => {
+  const { open, opened } = gate()
+  const running = [0, 0]
+  const begun: number[] = []
+  const tenant = (n: number) => (n < 1_000 ? 0 : 1)
+  const job = queuedJob({ queue: 'mail', concurrency: 2, limitKey: tenant })
+  const { cluster, members, client } = await world(t, 'keyed', job, 4, ['a', 'b'])
+  const many = await startJobs(client, job, 40)
+  const few = await startJobs(client, job, 2, 1_000)
+  let most = 0
+  const run: Work = async ({ input }) => {
+    const key = tenant(input as number)
+    begun.push(key)
+    most = Math.max(most, ++running[key]!)
+    await opened
+    running[key]!--
+    return input
+  }
+  await using _worker = await createWorker({
+    ...cluster,
+    queue: 'mail',
+    activities: { mail: activity(run) },
+    leaseMs: TIMEOUT_MS,
+    limits: { ...testLimits, queueRefreshMs: 100 },
+    logger: listeningLogger(),
+  })
+  await until(() => begun.length >= 4 || undefined)
+  await members.find(member => member.owned.includes(0))!.stop()
+  await until(() => members.some(member => member.owned.length === 4) || undefined)
+  assert.deepEqual(begun.toSorted(), [0, 0, 1, 1])
+  open()
+  assert.deepEqual([(await many()).length, await few(), most, begun.length], [40, [1_000, 1_001], 2, 42])
+})

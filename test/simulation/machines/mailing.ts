@@ -1,4 +1,4 @@
-/** A workflow with queued activities: for workers only, for workers or the runtime, and under a limit without a queue. */
+/** A workflow with queued activities: for workers only, for workers or the runtime, and under limits without a queue. */
 import type { QueueSettings } from '../../../actors/contract/queues.js'
 import { activity, each, workflow } from '../../../runtime/index.js'
 import type { World } from '../world.js'
@@ -13,6 +13,9 @@ export const MAILING_LIMITS = [
   { srcs: ['post', 'stamp'], concurrency: 3 },
   { srcs: ['sort', 'weigh'], concurrency: 2 },
 ] as const
+
+/** The key of the activity `fold`, of which one attempt runs at a time. */
+export const foldKey = (input: number): number => input % 2
 
 export const MAILING_QUEUES: QueueSettings = {
   post: { elsewhere: true, concurrency: MAILING_LIMITS[0].concurrency, perSecond: 20 },
@@ -33,6 +36,12 @@ export function mailingActivities(world: World) {
     }),
     sort: activity<Receipt, number>(call => world.charge(call), { ...limited, queue: 'sort' }),
     weigh: activity<Receipt, number>(call => world.charge(call), limited),
+    fold: activity<Receipt, number>(call => world.charge(call), {
+      ...retried,
+      concurrency: 1,
+      limitKey: foldKey,
+      priority: input => -input,
+    }),
   }
 }
 
@@ -45,11 +54,14 @@ export function mailingDefinition(world: World, snapshotEvery: number) {
     actors: { ...activities, post: each(activities.post, { concurrency: 2 }) },
     types: { context: {} as MailingContext },
     context: { receipts: [] },
-    *run({ post, stamp, sort, weigh, allSettled, race, sleep, context }, patienceMs: number) {
+    *run({ post, stamp, sort, weigh, fold, allSettled, race, sleep, context }, patienceMs: number) {
       const [sorted, weighed] = yield* allSettled([
         sort(1),
         weigh(2),
         stamp(3),
+        fold(8),
+        fold(9),
+        fold(10),
         race({ posted: post([4]), late: sleep(patienceMs) }),
       ])
       for (const one of [sorted, weighed, ...(yield* post([5, 6, 7]))])

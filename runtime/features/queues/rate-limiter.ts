@@ -1,0 +1,40 @@
+/** Limits the starts of attempts to a rate. */
+
+/** How far back missed starts are made up for. */
+const CATCH_UP_MS = 100
+/** After a pause this long nothing is made up for. */
+const IDLE_MS = 1_000
+
+/**
+ * Spaces starts evenly. Starts that were missed during a commit or a late timer are made up for, but a sliding window keeps
+ * the number in any second at `perSecond`, rounded up. The rate is an argument because workers may change it.
+ */
+export class RateLimiter {
+  /** When the last start was due. */
+  #dueAt = Number.NEGATIVE_INFINITY
+  /** Times of recent starts, oldest first; at most two windows. */
+  readonly #starts: number[] = []
+
+  /** From when its starts no longer delay any other. */
+  idleAt = Number.NEGATIVE_INFINITY
+
+  /** The earliest time of the next start. */
+  nextAt(perSecond: number): number {
+    const intervalMs = 1_000 / perSecond
+    const window = Math.ceil(perSecond)
+    const first = this.#starts.at(-window) ?? Number.NEGATIVE_INFINITY
+    return Math.max(this.#dueAt + intervalMs, first + window * intervalMs)
+  }
+
+  take(perSecond: number, now: number): void {
+    const dueAt = this.#dueAt + 1_000 / perSecond
+    this.#dueAt = now - dueAt > IDLE_MS ? now : Math.max(dueAt, now - CATCH_UP_MS)
+    const window = Math.ceil(perSecond)
+    this.idleAt = now + (window * 1_000) / perSecond
+    const isLong = this.#starts.push(now) > 2 * window
+    if (isLong) this.#starts.splice(0, this.#starts.length - window)
+    // A rate that is never reached would otherwise keep a whole window.
+    else if (now - this.#starts[this.#starts.length >> 1]! > 2 * IDLE_MS)
+      this.#starts.splice(0, this.#starts.length >> 1)
+  }
+}
