@@ -31,5 +31,5 @@ export { type Relocated, relocateMachine } from './statechart/migration/relocate
 export type { StoreActorLogic, StoreActorSnapshot, StoreConfig } from './store/store-actor.js'
 export { storeLogic } from './store/store-logic.js'
 export { isWorkflowMistake } from './workflow/steps.js'
-export { endingIn } from './workflow/stored-workflow.js'
-export type { NoEvent, Step, StepRequest, WorkflowLogic, WorkflowSteps } from './workflow/types.js'
+export { callsIn, endingIn } from './workflow/stored-workflow.js'
+export type { NoEvent, Step, StepRequest, Task, WorkflowLogic, WorkflowSteps } from './workflow/types.js'

@@ -20,6 +20,7 @@ export type {
   Start,
   Step,
   StepRequest,
+  Task,
   WorkflowLogic,
   WorkflowSteps as Steps,
   WorkflowSteps,

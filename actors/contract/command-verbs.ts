@@ -3,7 +3,7 @@
  */
 
 import { InvalidEventError } from '../errors/errors.js'
-import type { Command, MessageCommand, OperatorCommand, StartCommand } from '../model/command.js'
+import type { Command, MessageCommand, Operation, OperatorCommand, StartCommand } from '../model/command.js'
 import type { Api, Input } from './contract.js'
 import type { AskReply, ReceiptReply } from './views.js'
 
@@ -15,7 +15,7 @@ export function toStartCommand({ address, id, input, trace }: Identified<'start'
 }
 
 export function toMessageCommand(request: Identified<'tell'>): MessageCommand {
-  const { address, id, event, delayMs, trace, start } = request
+  const { address, id, event, delayMs, trace, start, isCall } = request
   return {
     kind: 'message',
     commandId: id,
@@ -24,20 +24,33 @@ export function toMessageCommand(request: Identified<'tell'>): MessageCommand {
     ...(delayMs !== undefined && { delayMs }),
     ...(trace !== undefined && { trace }),
     ...(start && { start: { input: start.input } }),
+    ...(isCall === true && { isCall }),
   }
 }
 
-export function toTerminateCommand({ address, id, reason, trace }: Identified<'terminate'>): OperatorCommand {
-  const order = { type: 'terminate', reason } as const
+export function toEndCommand(
+  type: 'terminate' | 'cancel',
+  { address, id, reason, trace }: Identified<'terminate'>,
+): OperatorCommand {
+  const order = { type, reason } as Operation
   return { kind: 'operator', commandId: id, target: address, order, ...(trace !== undefined && { trace }) }
 }
 
+/** The operation of a command that `toEndCommand` has made. */
+export function endRequestIn(
+  command: Command,
+): { readonly type: 'terminate' | 'cancel'; readonly reason: string } | undefined {
+  if (command.kind !== 'operator') return undefined
+  const { order } = command
+  return (order.type === 'terminate' || order.type === 'cancel') && 'reason' in order ? order : undefined
+}
+
 /**
- * Sends a command by calling its verb. Only the reply to `terminate` has no snapshot.
+ * Sends a command by calling its verb. The replies to `terminate` and `cancel` have no snapshot.
  * @throws InvalidEventError for a command that only the engine sends
  */
 export function callVerb(
-  api: Pick<Api, 'start' | 'ask' | 'terminate'>,
+  api: Pick<Api, 'start' | 'ask' | 'terminate' | 'cancel'>,
   command: Command,
   { until, timeoutMs }: Pick<Input<'ask'>, 'until' | 'timeoutMs'>,
 ): Promise<AskReply | ReceiptReply> {
@@ -45,10 +58,10 @@ export function callVerb(
   const envelope = { address, id, trace }
   if (command.kind === 'start') return api.start({ ...envelope, timeoutMs, until, input: command.input })
   if (command.kind === 'message') {
-    const { event, start, delayMs } = command
-    return api.ask({ ...envelope, timeoutMs, until, event, start, delayMs })
+    const { event, start, delayMs, isCall } = command
+    return api.ask({ ...envelope, timeoutMs, until, event, start, delayMs, isCall })
   }
-  if (command.kind === 'operator' && command.order.type === 'terminate')
-    return api.terminate({ ...envelope, reason: command.order.reason })
+  const end = endRequestIn(command)
+  if (end !== undefined) return api[end.type]({ ...envelope, reason: end.reason })
   throw new InvalidEventError(address, 'a command that clients can send', `one of kind '${command.kind}'`)
 }

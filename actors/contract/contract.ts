@@ -42,6 +42,8 @@ import {
   AskReply,
   BackupReply,
   type BatchOutcome,
+  BeatReply,
+  CallReply,
   CompactReply,
   DeadLetterView,
   Description,
@@ -95,6 +97,10 @@ const message = {
   /** Input to start the actor with, if it does not exist. */
   start: typed<{ readonly input: unknown }>(object({}, { input: anything })),
   delayMs: ms('Milliseconds to delay the event.'),
+  isCall: described(
+    boolean,
+    'Sends it as `call` does, without waiting for the reply. A `call` with the same id gets that.',
+  ),
 }
 const reason = string
 const newKeys = described(
@@ -185,6 +191,24 @@ export const contract = {
     http: post(`${ACTOR}/ask`, { ...EVENT, ...withChild }),
     isCommand: true,
     waits: true,
+    servedBy: 'inbox',
+  },
+  /** @throws NoReplyError when the workflow ends without a reply */
+  call: {
+    summary: "Sends an event to a workflow; responds with the workflow's reply.",
+    input: object({ address, event: Event }, { ...command, start: message.start, timeoutMs: wait.timeoutMs }),
+    response: CallReply,
+    http: post(`${ACTOR}/call`, { ...EVENT, ...withChild }),
+    isCommand: true,
+    waits: true,
+    servedBy: 'inbox',
+  },
+  cancel: {
+    summary: 'Asks the actor to end after its clean-up; responds when the request is durable.',
+    input: object({ address, reason }, command),
+    response: ReceiptReply,
+    http: post(`${ACTOR}/cancel`, { ...REASON, ...withChild }),
+    isCommand: true,
     servedBy: 'inbox',
   },
   terminate: {
@@ -349,6 +373,18 @@ export const contract = {
     servedBy: 'owner',
     isRead: true,
   },
+  selectWith: {
+    summary: 'Runs a selector with an argument on the current state. Changes nothing.',
+    input: object({ address, selector: string }, { argument: anything }),
+    response: anything,
+    http: post(`${ACTOR}/select/:selector`, {
+      id: 'selector',
+      reply: 'value',
+      ...body('selectBody', ['argument']),
+    }),
+    servedBy: 'owner',
+    isRead: true,
+  },
   /**
    * With an output (undefined when both are absent) or an error. Repeating the call gives the first response.
    * @throws InvalidKeyError for an invalid token; AttemptOverError when nobody waits for that attempt any more
@@ -370,7 +406,7 @@ export const contract = {
   beat: {
     summary: 'Reports progress of an attempt, with details for the next one.',
     input: object({ token: string }, { details: anything }),
-    response: ReceiptReply,
+    response: BeatReply,
     http: post('/activities/:id/beat', { id: 'token', ...body('beatBody', ['details'], true) }),
     servedBy: 'owner',
   },

@@ -157,8 +157,16 @@ export const WorkerReport = object(
 export type WorkerReport = Described<typeof WorkerReport>
 
 /** Without `error`, the report was accepted. */
+export const stopRequest = described(
+  boolean,
+  'For a heartbeat: the step was stopped and waits for this attempt. End it soon, and report its outcome.',
+)
+
 export const ReportResult = object(
   {},
-  { error: object({ code: string, message: string, retryable: boolean }) },
+  {
+    error: object({ code: string, message: string, retryable: boolean }),
+    stop: stopRequest,
+  },
 )
 export type ReportResult = Described<typeof ReportResult>

@@ -7,6 +7,7 @@ import type { Attributes } from '../model/attributes.js'
 import type { ActorEvent } from '../model/command.js'
 import type { JournalEntry } from '../model/commit.js'
 import type { ActorStatus } from '../model/logic.js'
+import { stopRequest } from './queues.js'
 import {
   anything,
   array,
@@ -324,10 +325,15 @@ const applied = {
 
 export const ReceiptReply = object(receipt)
 export type ReceiptReply = Described<typeof ReceiptReply>
+export const BeatReply = object(receipt, { stop: stopRequest })
+export type BeatReply = Described<typeof BeatReply>
 export const TellReply = object(handled)
 export type TellReply = Described<typeof TellReply>
 export const AskReply = object(applied)
 export type AskReply = Described<typeof AskReply>
+/** `reply` is absent if the workflow replied without a value. */
+export const CallReply = object(receipt, { reply: anything })
+export type CallReply = Described<typeof CallReply>
 export const StartReply = AskReply
 export type StartReply = Described<typeof StartReply>
 

@@ -232,6 +232,28 @@ export class NotHandledError extends PerdureError {
   }
 }
 
+/** A function in the `accepts` of a workflow has refused the event. Nothing was stored. */
+export class NotAcceptedError extends PerdureError {
+  constructor(actorId: string, event: string, reason: string) {
+    super('NotHandled', `${actorId} does not accept '${event}': ${reason}`, {
+      actorId,
+      details: { event, reason },
+    })
+  }
+}
+
+/** A call was stored, but has no reply and will get none. */
+export class NoReplyError extends PerdureError {
+  /** @param cause the error that ended the workflow */
+  constructor(actorId: string, commandId: string, why: string, status: string, cause?: unknown) {
+    super('NotHandled', `${actorId}: call '${commandId}' has no reply: ${why}`, {
+      actorId,
+      details: { commandId, status },
+      cause,
+    })
+  }
+}
+
 /** The command id was already used with a different payload. */
 export class IdConflictError extends PerdureError {
   constructor(actorId: string, commandId: string) {

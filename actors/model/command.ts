@@ -49,6 +49,8 @@ export interface StartCommand extends ParsedEnvelope {
   readonly version?: string
   /** From another actor, which gets the end of this one as the result of that invocation. Refused if the actor exists. */
   readonly link?: InvocationToken
+  /** With `link`: the invocation gets its result as soon as this actor is started. */
+  readonly isDetached?: true
 }
 
 /** An event for the actor. */
@@ -65,6 +67,8 @@ export interface MessageCommand extends ParsedEnvelope {
   readonly place?: TimerSortKey
   /** Set by another actor's ask: the result of `selector` after the event is sent to `replyTo`. */
   readonly ask?: { readonly selector: string; readonly replyTo: InvocationToken }
+  /** The sender waits for the `reply` of a workflow, which keeps it under the id of this command. */
+  readonly isCall?: true
 }
 
 /** The result of something the actor has invoked: an attempt of an activity, an ask, a child. */
@@ -113,6 +117,8 @@ export type Operation =
   | { readonly type: 'stop'; readonly epoch: number; readonly cleansUp?: true }
   /** From the actor that started this one: end, after any clean-up. */
   | { readonly type: 'cancel'; readonly token: InvocationToken }
+  /** The same from outside, for any actor. */
+  | { readonly type: 'cancel'; readonly reason: string }
   /** From any actor: send a result without output to this invocation when this actor ends. Refused with `NotFound` if it is not active. */
   | { readonly type: 'watch'; readonly token: InvocationToken }
   /**

@@ -31,7 +31,9 @@ export interface Behavior {
   /** Returns the input for an actor that gets a message before it was started. If absent, such a message is refused. */
   readonly create?: (key: string) => unknown
   /** Named functions of a state that other actors and clients may call. */
-  readonly selectors: Readonly<Record<string, (snapshot: ActorSnapshot, nowMs: number) => unknown>>
+  readonly selectors: Readonly<
+    Record<string, (snapshot: ActorSnapshot, nowMs: number, argument?: unknown) => unknown>
+  >
   /** Computes the search attributes of an actor. */
   readonly attributes?: AttributeFunction
   /** Older versions, for actors that were started on them. */

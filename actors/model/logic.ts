@@ -3,7 +3,7 @@
  * stimulus.
  */
 
-import type { ErrorValue } from '../errors/errors.js'
+import type { ErrorValue, PerdureError } from '../errors/errors.js'
 import type { Logger } from '../util/logger.js'
 import type { ActorIdentity, Address, InstanceId } from './address.js'
 import type { ActorEvent } from './command.js'
@@ -11,7 +11,7 @@ import type { FormatGate } from './formats.js'
 
 /** What a step reacts to. */
 export type Stimulus =
-  | { readonly type: 'event'; readonly event: ActorEvent }
+  | EventStimulus
   /** The result of the invocation or child `id`. */
   | { readonly type: 'done'; readonly id: string; readonly output: unknown }
   | { readonly type: 'error'; readonly id: string; readonly error: ErrorValue; readonly isOfCleanUp?: true }
@@ -42,6 +42,20 @@ export interface StepContext {
   readonly formats?: FormatGate
 }
 
+export interface EventStimulus {
+  readonly type: 'event'
+  readonly event: ActorEvent
+  /** Set if the sender waits for a workflow's `reply`: the id of the command, and the hash of what it sent. */
+  readonly call?: { readonly id: string; readonly hash: string }
+}
+
+/** Written to the log after the commit, and never in a replay. It is no effect, so digests do not depend on it. */
+export interface LogLine {
+  readonly level: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal'
+  readonly fields: object
+  readonly message: string
+}
+
 export interface Step<State> {
   readonly state: State
   readonly effects: readonly Effect[]
@@ -51,6 +65,7 @@ export interface Step<State> {
   readonly isUntouched?: boolean
   /** What user code threw, if that ended the actor. Only its stack is used, for the log and the entry. */
   readonly thrown?: unknown
+  readonly logs?: readonly LogLine[]
 }
 
 export type ActorStatus = 'active' | 'done' | 'error' | 'stopped'
@@ -68,6 +83,8 @@ export interface ActorLogic<State = unknown> {
   isCancelled?(state: State): boolean
   /** Whether it runs the clean-up of a cancellation or of a stopped part, which an upgrade would drop. May run user code. */
   isCleaningUp?(state: State, self: Address): boolean
+  /** Why an event must not be stored, if so. Not asked in a replay. Only a logic with this method takes calls. */
+  refusal?(state: State, stimulus: EventStimulus, context: StepContext): PerdureError | undefined
   status(state: State): ActorStatus
   /** @throws UnserialisableError when the state contains something that cannot be encoded. */
   encode(state: State): Uint8Array
@@ -117,6 +134,8 @@ export interface StartSource {
   readonly actorType: string
   /** Only waits for the end of an actor that exists, and never cancels it. Format 5. */
   readonly isWatch?: true
+  /** Only waits until the actor is started, and never cancels it. Format 5. */
+  readonly isDetached?: true
 }
 
 /** Runs one task for each item of an array. Its output is a settled result for each item, in order. */
@@ -217,6 +236,8 @@ export interface ActivityPolicy {
   readonly heartbeatMs: number
   /** Never repeat an attempt that may have begun: if its process dies, the result is the error `OutcomeUnknown`. */
   readonly once: boolean
+  /** A workflow that stops the step waits until its attempt has ended. */
+  readonly onStop?: 'wait'
   /** The work queue it belongs to, for external workers. */
   readonly queue: string | InputFunction | undefined
   /** Among waiting attempts, lower ones begin first. Absent: 0. */
@@ -256,7 +277,7 @@ export type Effect =
     }
   /**
    * End what runs under `id`: cancel the activity, or stop the child. No effect if there is nothing. `isAwaited`: only ask the
-   * child or started actor under `id` to end, and still report its end.
+   * child, started actor or attempt under `id` to end, and still report its end.
    */
   | { readonly type: 'stop'; readonly id: string; readonly isAwaited?: true }
   /** Give `event` to `to` (default: the actor itself) `delayMs` after the command's `at`. A second timer with the same `id` is added to the first. */

@@ -109,6 +109,8 @@ export interface Invocation {
   readonly deadlineAt: number
   /** One task, or one for each item of an `each`. */
   readonly tasks: readonly Task[]
+  /** It was stopped, and waits for the end of the attempts that run. No further attempt begins. */
+  readonly isStopping?: true
   /** Trace context of the step that has started it, for its attempts. */
   readonly trace?: string
 }

@@ -4,6 +4,7 @@
  */
 
 import { encode } from '../../actors/codec/codec.js'
+import { endRequestIn } from '../../actors/contract/command-verbs.js'
 import { InvalidEventError, InvalidKeyError } from '../../actors/errors/errors.js'
 import { type Address, encodeToken, rootOf } from '../../actors/model/address.js'
 import type { Command } from '../../actors/model/command.js'
@@ -83,11 +84,12 @@ function pushTrace(headers: [name: string, value: string][], trace: string): voi
 
 function bodyOf(command: Command): unknown {
   if (command.kind === 'start') return { type: '$start', input: command.input }
-  if (command.kind === 'operator' && command.order.type === 'terminate')
-    return { type: '$terminate', reason: command.order.reason }
+  const end = endRequestIn(command)
+  if (end !== undefined) return { type: `$${end.type}`, reason: end.reason }
   if (command.kind !== 'message' || command.ask !== undefined)
     throw new InvalidEventError(command.target, 'a command from outside', `one of kind '${command.kind}'`)
   const { event, start } = command
+  if (command.isCall === true) return { type: '$call', event, ...(start && { start }) }
   // In the body, since headers have little space.
   return start === undefined ? event : { type: '$start', input: start.input, event }
 }

@@ -18,7 +18,7 @@ import {
   decodeToken,
   encodeToken,
 } from '../../actors/model/address.js'
-import type { ActorEvent, Command } from '../../actors/model/command.js'
+import type { ActorEvent, Command, Operation } from '../../actors/model/command.js'
 import { COMMAND_ID_CHARS_MAX } from '../../actors/model/command.js'
 import { toMs } from '../../actors/options/duration.js'
 import { type HeaderFields, intendedHeader, JSON_TYPE, MSGPACK_TYPE, readBody, textOf } from './header.js'
@@ -241,10 +241,12 @@ function commandOf(
   if (value.type === '$start') return startCommandOf(value, envelope, extras, fields)
   if (Object.keys(extras).length > 0)
     return new InvalidEventError(target, `no delay and no start with '${value.type}'`, 'one')
-  if (value.type === '$terminate') return terminateCommandOf(value, envelope)
+  if (value.type === '$terminate') return endCommandOf('terminate', value, envelope)
+  if (value.type === '$cancel') return endCommandOf('cancel', value, envelope)
+  if (value.type === '$call') return callCommandOf(value, envelope)
   return new InvalidEventError(
     target,
-    "an event type of the machine's own, '$start' or '$terminate'",
+    "an event type of the machine's own, '$start', '$call', '$cancel' or '$terminate'",
     `'${value.type}'`,
   )
 }
@@ -274,10 +276,28 @@ function startCommandOf(
   return { kind: 'start', commandId, target, input }
 }
 
-function terminateCommandOf({ type, reason, ...more }: ActorEvent, envelope: Envelope): Part<Command> {
+/** `{ type: '$call', event }`; with `start: { input }` it creates the actor first if necessary. */
+function callCommandOf({ type, event, start, ...more }: ActorEvent, envelope: Envelope): Part<Command> {
+  const refused = (expected: string, found: string) => new InvalidEventError(envelope.target, expected, found)
+  const [unknown] = Object.keys(more)
+  if (unknown !== undefined) return refused(`'event' and 'start' with '${type}'`, `'${unknown}'`)
+  if (!isEvent(event) || event.type.startsWith('$'))
+    return refused(`an event of the workflow's own as the 'event' of '${type}'`, shape(event))
+  const call = { ...envelope, kind: 'message', event, isCall: true } as const
+  if (start === undefined) return call
+  if (typeof start !== 'object' || start === null || Object.keys(start).some(key => key !== 'input'))
+    return refused(`{ input } as the 'start' of '${type}'`, shape(start))
+  return { ...call, start: { input: (start as { input?: unknown }).input } }
+}
+
+function endCommandOf(
+  operation: 'terminate' | 'cancel',
+  { type, reason, ...more }: ActorEvent,
+  envelope: Envelope,
+): Part<Command> {
   const [unknown] = Object.keys(more)
   if (typeof reason === 'string' && reason.trim() !== '' && unknown === undefined)
-    return { ...envelope, kind: 'operator', order: { type: 'terminate', reason } }
+    return { ...envelope, kind: 'operator', order: { type: operation, reason } as Operation }
   const found = unknown === undefined ? shape(reason) : `'${unknown}'`
   return new InvalidEventError(envelope.target, `a non-empty string as the 'reason' of '${type}'`, found)
 }

@@ -37,6 +37,7 @@ export const commandFields = {
     'link',
     'onlyIf',
     'sentHash',
+    'isDetached',
   ),
   message: fields<Extract<Command, { kind: 'message' }>>()(
     ...head,
@@ -51,6 +52,7 @@ export const commandFields = {
     'place',
     'onlyIf',
     'sentHash',
+    'isCall',
   ),
   result: fields<Extract<Command, { kind: 'result' }>>()(
     ...head,
@@ -150,6 +152,7 @@ export const invocationFields = fields<Invocation>()(
   'deadlineAt',
   'tasks',
   'trace',
+  'isStopping',
 )
 /** `actor` is last so that it can be omitted: it is usually the command's target. */
 export const tokenFields = fields<InvocationToken>()('incarnation', 'id', 'epoch', 'task', 'attempt', 'actor')

@@ -247,7 +247,8 @@ export function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean 
 function writeInvocations(to: PlainWriter, invocations: readonly Invocation[]): boolean {
   to.list(invocations.length)
   for (const invocation of invocations) {
-    const length = invocation.trace === undefined ? TASKS_AT + 1 : invocationFields.length
+    const isUsual = invocation.trace === undefined && invocation.isStopping === undefined
+    const length = isUsual ? TASKS_AT + 1 : lengthOf(invocationFields, invocation)
     to.list(length)
     const isWritten =
       to.text(invocation.id) &&

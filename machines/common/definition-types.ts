@@ -4,10 +4,10 @@
 import type { AnyActorLogic, SnapshotFrom } from 'xstate'
 import type { Definition } from '../../actors/model/definition.js'
 
-/** Named functions of a state. `nowMs` is the current time; a selector must not read a clock. */
+/** Named functions of a state. `nowMs` is the current time; a selector must not read a clock. `argument` comes from `select`. */
 export type Selectors<Logic extends AnyActorLogic> = Record<
   string,
-  (snapshot: SnapshotFrom<Logic>, nowMs: number) => unknown
+  (snapshot: SnapshotFrom<Logic>, nowMs: number, argument: never) => unknown
 >
 
 /** A definition that may declare search attributes. */
@@ -33,5 +33,5 @@ export interface ActorDefinition<
 /** A definition of any type. */
 export interface AnyDefinition extends Definition, Searchable<object> {
   readonly machine: AnyActorLogic
-  readonly selectors: Readonly<Record<string, (snapshot: never, nowMs: number) => unknown>>
+  readonly selectors: Readonly<Record<string, (snapshot: never, nowMs: number, argument: never) => unknown>>
 }

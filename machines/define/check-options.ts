@@ -22,6 +22,7 @@ interface Options {
   readonly reopen?: unknown
   readonly create?: unknown
   readonly selectors?: unknown
+  readonly accepts?: unknown
   readonly attributes?: unknown
   readonly schemas?: unknown
   readonly input?: unknown
@@ -58,6 +59,7 @@ export function checkOptions(type: string, options: Options, kind?: 'workflow'):
   if (options.create !== undefined && typeof options.create !== 'function')
     problems.add('create', `expected a function of the key, found ${formatted(options.create)}`)
   checkFunctions('selectors', options.selectors, problems)
+  if (kind === 'workflow') checkAccepts(options.accepts, problems)
   if (options.attributes !== undefined && typeof options.attributes !== 'function')
     problems.add('attributes', `expected a function of the state, found ${formatted(options.attributes)}`)
   checkSchemas(options.schemas, problems)
@@ -139,6 +141,13 @@ function checkFunctions(name: string, found: unknown, problems: Problems): void 
   for (const [key, value] of Object.entries(found ?? {}))
     if (typeof value !== 'function')
       problems.add(`${name}.${key}`, `expected a function, found ${formatted(value)}`)
+}
+
+function checkAccepts(accepts: unknown, problems: Problems): void {
+  if (accepts === undefined || (typeof accepts === 'object' && accepts !== null))
+    checkFunctions('accepts', accepts, problems)
+  else
+    problems.add('accepts', `expected an object with a function for each event type, found ${typeof accepts}`)
 }
 
 function checkSchemas(schemas: unknown, problems: Problems): void {

@@ -216,10 +216,11 @@ function eachChild(child: AnyActorLogic, concurrency: number, structure: object)
  * ends after them, with the error of a clean-up if one failed. Returns other sources as they are.
  */
 export function withCleanUp(actor: AnyActorLogic, source: Source): Source {
-  const structure: { kind?: unknown } | undefined = sourceStructure(actor)
+  const structure: { kind?: unknown; child?: unknown } | undefined = sourceStructure(actor)
   if (source.kind !== 'child' || structure?.kind !== 'each') return source
   const { logic } = source
-  const item = logic.source('item')
+  const plainItem = logic.source('item')
+  const item = plainItem && withCleanUp(structure.child as AnyActorLogic, plainItem)
   if (item?.kind !== 'child' || !isCancellable(item)) return source
   const contextOf = (state: unknown) => logic.snapshot(state).context as Context | undefined
   const isCancelled = (state: unknown) => contextOf(state)?.isCancelled === true
@@ -230,7 +231,7 @@ export function withCleanUp(actor: AnyActorLogic, source: Source): Source {
     decode: bytes => logic.decode(bytes),
     snapshot: state => logic.snapshot(state),
     canonical: state => logic.canonical(state),
-    source: src => logic.source(src),
+    source: src => (src === 'item' ? item : logic.source(src)),
     sourceNames: logic.sourceNames,
     isCancelled,
     cancel(state, context) {

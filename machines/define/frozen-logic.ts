@@ -35,6 +35,7 @@ class FrozenLogic implements ActorLogic {
   readonly canonical: ActorLogic['canonical']
   readonly cancel?: ActorLogic['cancel'] & {}
   readonly isCancelled?: ActorLogic['isCancelled'] & {}
+  readonly refusal?: ActorLogic['refusal'] & {}
 
   constructor(logic: ActorLogic) {
     this.#logic = logic
@@ -46,6 +47,7 @@ class FrozenLogic implements ActorLogic {
     this.canonical = state => logic.canonical(state)
     if (logic.cancel !== undefined) this.cancel = (state, context) => logic.cancel!(state, context)
     if (logic.isCancelled !== undefined) this.isCancelled = state => logic.isCancelled!(state)
+    if (logic.refusal !== undefined) this.refusal = logic.refusal.bind(logic)
   }
 
   get sourceNames(): ActorLogic['sourceNames'] {

@@ -74,7 +74,8 @@ function assertNoCleanUp(old: OldActor): void {
   throw new WorkInProgressError(
     address,
     workflowIn(old)?.data.waits ?? [],
-    names => `it is running the finally blocks of a cancellation or a stopped branch, and waits for ${names}`,
+    names =>
+      `it is running a shield, or the finally blocks of a cancellation or a stopped branch, and waits for ${names}`,
   )
 }
 
@@ -119,7 +120,7 @@ function resumeWorkflow(
   old: OldActor,
   context: StepContext,
 ): Resumed {
-  const { state, effects } = logic.restart(input, workflowIn(old)?.data.events ?? [], context)
+  const { state, effects } = logic.restart(input, workflowIn(old)?.data ?? { events: [] }, context)
   const { error } = state.data
   if (error !== undefined) throw new Error(`the new version failed on start: ${error.message}`)
   return { state: logic.encode(state), invocations: [], timers: delayedEvents(old), effects }

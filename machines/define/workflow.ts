@@ -23,7 +23,7 @@ import type {
   WorkflowSteps,
   WorkflowTools,
 } from '../workflow/types.js'
-import { WorkflowActorLogic } from '../workflow/workflow-logic.js'
+import { WorkflowActorLogic, type WorkflowDefinition } from '../workflow/workflow-logic.js'
 import { checkOptions } from './check-options.js'
 import {
   createDefinition,
@@ -51,6 +51,16 @@ const TOOLS: Readonly<Record<ToolName, true>> = {
   sendTo: true,
   emit: true,
   patched: true,
+}
+
+type Accepts<Event extends EventObject, Context> = {
+  readonly [One in Event as One['type']]?: (event: One, context: Readonly<Context>) => boolean | string
+}
+
+/** Puts the correction into TypeScript's message for `async run` and `async *run`. */
+interface NotAsync {
+  readonly then?: 'a workflow is a generator: write *run instead of async run, and yield* instead of await'
+  readonly [Symbol.asyncIterator]?: 'a workflow is not async: write *run instead of async *run, and yield* instead of await'
 }
 
 export type WorkflowOptions<
@@ -87,7 +97,12 @@ export type WorkflowOptions<
     readonly addedActors?: readonly (keyof NoInfer<Actors> & string)[]
     /** Named functions of its state, for `select` and `asks`. */
     readonly selectors?: Named &
-      Record<string, (snapshot: { readonly context: Context }, nowMs: number) => unknown>
+      Record<string, (snapshot: { readonly context: Context }, nowMs: number, argument: never) => unknown>
+    /**
+     * Decides for each event of a type, by the present context, whether it is stored: `true`, or the reason why not. The sender
+     * of a refused event gets `NotHandled`.
+     */
+    readonly accepts?: NoInfer<Accepts<SchemaEvents<EventSchemas, 'output', Event>, Context>>
     /** The attributes that `list` and `count` can search: strings, numbers, booleans, dates. */
     readonly attributes?: (snapshot: { readonly context: Context }) => Found
     run(
@@ -99,7 +114,7 @@ export type WorkflowOptions<
         Emitted
       >,
       input: SchemaType<InputSchema, 'output', Input>,
-    ): Generator<StepRequest, Output, unknown>
+    ): NotAsync & Generator<StepRequest, Output, unknown>
   } & (None extends Context ? { readonly context?: Context & {} } : { readonly context: Context & {} })
 
 type AnyOptions = WorkflowOptions<WorkflowActors, never, unknown, EventObject, None, EventObject, None>
@@ -125,6 +140,7 @@ export const WORKFLOW_OPTIONS = new OptionNames<AnyOptions>(
     ...DEFINITION_NAMES,
     migrate: true,
     addedActors: true,
+    accepts: true,
     selectors: true,
     attributes: true,
   },
@@ -176,7 +192,7 @@ export function workflow<
   SchemaType<InputSchema, 'output', unknown>
 > {
   WORKFLOW_OPTIONS.assertForSetup(options)
-  const { type, actors = {}, addedActors = [], context = {}, run } = options as UncheckedOptions
+  const { type, actors = {}, addedActors = [], context = {}, accepts, run } = options as UncheckedOptions
   checkOptions(type, options, 'workflow')
   const problems = new Problems(`workflow '${type}'`)
   if (typeof run !== 'function') problems.add('run', `expected a generator function, found ${typeof run}`)
@@ -194,7 +210,7 @@ export function workflow<
   problems.assertNone()
   const sources = new Map(Object.entries(actors).map(([name, actor]) => [name, sourceIn(type, name, actor)]))
   const sourceNames = [...sources.keys()]
-  const logic = Object.assign(new WorkflowActorLogic({ run, sources, context }), {
+  const logic = Object.assign(new WorkflowActorLogic({ run, sources, context, accepts }), {
     sourceNames,
   }) as ActorLogic
   rememberMachine(logic, diagramOf(type, sourceNames))
@@ -230,6 +246,7 @@ type UncheckedOptions = DefinitionOptions<never, EventObject> &
     readonly actors?: WorkflowActors
     readonly addedActors?: readonly string[]
     readonly context?: object
+    readonly accepts?: WorkflowDefinition['accepts']
     readonly selectors?: AnyDefinition['selectors']
     readonly attributes?: AnyDefinition['attributes']
     readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>

@@ -37,6 +37,11 @@ export interface ActivityOptions<Input = never> {
   readonly heartbeatMs?: Duration
   /** Run at most once. If the process ends during the attempt, the outcome is the error `OutcomeUnknown`. */
   readonly once?: boolean
+  /**
+   * What a workflow does when it stops this step, after aborting the signal: continue at once, or `'wait'` until the attempt
+   * has ended, so that a compensation cannot overtake it. Default: `'continue'`.
+   */
+  readonly onStop?: 'continue' | 'wait'
   /** The queue from which workers take it. The runtime runs it itself while there is no worker, unless its option `queues` forbids that. */
   readonly queue?: OrComputed<string, Input>
   /** Maximum number of concurrent attempts, across all processes. */
@@ -73,6 +78,7 @@ const ACTIVITY_OPTIONS = new OptionNames<ActivityOptions>(
     overallMs: true,
     heartbeatMs: true,
     once: true,
+    onStop: true,
     queue: true,
     concurrency: true,
     perSecond: true,
@@ -101,6 +107,8 @@ export function activityPolicy(
       : integer('retry.attempts', retry.attempts, once ? 1 : defaults.retryAttempts, 1)
   if (once && attempts !== 1)
     refuseOption('retry.attempts', '1, because an activity with `once` is not retried', attempts)
+  const { onStop = 'continue' } = options
+  if (onStop !== 'continue' && onStop !== 'wait') refuseOption('onStop', "'continue' or 'wait'", onStop)
   const initialMs = number('retry.initialMs', retry.initialMs, defaults.retryInitialMs, 0)
   const maxMs = number('retry.maxMs', retry.maxMs, Math.max(defaults.retryMaxMs, initialMs), 0)
   if (maxMs < initialMs) refuseOption('retry.maxMs', `at least retry.initialMs (${initialMs})`, maxMs)
@@ -117,6 +125,7 @@ export function activityPolicy(
         : number('overallMs', options.overallMs, attempts === UNLIMITED ? UNLIMITED : defaults.overallMs, 1),
     heartbeatMs: number('heartbeatMs', options.heartbeatMs, 0, 0),
     once,
+    ...(onStop === 'wait' && { onStop }),
     queue: optionalName('queue', options.queue),
     ...throttleOf(options),
     ...priorityOf(options),

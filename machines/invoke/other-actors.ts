@@ -5,6 +5,7 @@
 
 import {
   type ActorRef,
+  type AnyActorLogic,
   type AnyEventObject,
   type EventFromLogic,
   type EventObject,
@@ -14,6 +15,7 @@ import {
   type PromiseActorLogic,
   type Snapshot,
 } from 'xstate'
+import { refuseOption } from '../../actors/contract/queues.js'
 import { SetupError } from '../../actors/errors/errors.js'
 import { limits } from '../../actors/limits/limits.js'
 import { addressOf } from '../../actors/model/address.js'
@@ -86,10 +88,16 @@ export type Start<Input> = {
 
 const PASS_WITH_KEY = 'pass it with each start: { key, input, cancel }'
 
-/** `starts` has no options, but users expect them in the argument where `asks`, `each` and `activity` take theirs. */
-const START_OPTIONS = new OptionNames<object>(
+interface StartOptions {
+  /** With `false` the step ends as soon as the actor is started, and nothing cancels that actor. Default: `true`. */
+  readonly wait?: boolean
+}
+
+type DetachedStart<Input> = Start<Input> & { cancel?: never }
+
+const START_OPTIONS = new OptionNames<StartOptions>(
   'starts',
-  {},
+  { wait: true },
   {
     refused: {
       key: PASS_WITH_KEY,
@@ -101,23 +109,30 @@ const START_OPTIONS = new OptionNames<object>(
   },
 )
 
-/** Promise logic that starts an actor and waits for its end. If the actor already exists, it fails with `AlreadyExists`. */
+/** Promise logic that starts an actor and waits for its end, or with `{ wait: false }` for its start. If the actor already exists, it fails with `AlreadyExists`. */
+export function starts<Started extends AnyDefinition>(
+  definition: Started,
+  options: { readonly wait: false },
+): PromiseActorLogic<void, DetachedStart<InputFrom<Started['machine']>>>
+export function starts<Input>(
+  type: string,
+  options: { readonly wait: false },
+): PromiseActorLogic<void, DetachedStart<Input>>
 export function starts<Started extends AnyDefinition>(
   definition: Started,
 ): PromiseActorLogic<OutputFrom<Started['machine']>, Start<InputFrom<Started['machine']>>>
 export function starts<Output, Input>(type: string): PromiseActorLogic<Output, Start<Input>>
-export function starts(
-  started: AnyDefinition | string,
-  options?: unknown,
-): PromiseActorLogic<unknown, Start<unknown>> {
+export function starts(started: AnyDefinition | string, options?: StartOptions): AnyActorLogic {
   // `map(starts)` passes an index.
   if (typeof options === 'object') START_OPTIONS.assertForSetup(options)
+  const wait = options?.wait ?? true
+  if (typeof wait !== 'boolean') refuseOption('wait', 'true or false', wait)
   const actorType = typeof started === 'string' ? started : started.type
   const logic = fromPromise<unknown, Start<unknown>>(() => {
     const unreachable = `starts('${actorType}') needs a Perdure runtime: under plain createActor, provide() another logic in its place`
     return Promise.reject(new Error(unreachable))
   })
-  const source = { kind: 'start', actorType } as const
+  const source = { kind: 'start', actorType, ...(!wait && { isDetached: true as const }) } as const
   return tagged(logic, source, source)
 }
 

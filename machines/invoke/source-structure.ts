@@ -35,7 +35,7 @@ function callOf(run: (call: unknown) => unknown): (call: unknown) => unknown {
 
 function policyStructure(options: AnyActivityOptions): object {
   const { retry = {}, attemptMs, overallMs, heartbeatMs, once, queue, ...later } = options
-  const { concurrency, perSecond, limitKey: _, priority: __, ...newer } = later
+  const { concurrency, perSecond, limitKey: _, priority: __, onStop, ...newer } = later
   const { attempts, initialMs, factor, maxMs, nonRetryable, ...newerOfRetry } = retry
   const known = { attemptMs, overallMs, heartbeatMs, once, queue }
   const policy = activityPolicy(
@@ -55,6 +55,7 @@ function policyStructure(options: AnyActivityOptions): object {
     queue: queueName(policy),
     // Steps depend on whether there is a limit, but not on its value, which may change without a new version.
     ...((concurrency ?? perSecond) !== undefined && { isLimited: true }),
+    ...(onStop === 'wait' && { onStop }),
     ...defined(newer),
     ...defined(newerOfRetry),
   }

@@ -1,25 +1,30 @@
 /**
- * The body of a workflow in memory: its generator and, for each `all` and `race`, the generators of its branches.
+ * The body of a workflow in memory: its generator, and those of its branches: of `all`, `race`, `shield` and `begin`.
  *
  * Deterministic: branches take turns in the order in which they became ready, until all of them wait. Only then is the oldest
  * event that has a receiver delivered. So the same outcomes in the same order lead to the same state. The body stores
  * nothing: it takes outcomes, and exposes its effects, its pending waits and its mailbox.
  */
-import { copyKnown, normalize } from '../../actors/codec/codec.js'
+import { inspect } from 'node:util'
+import { copyKnown, normalize, toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import type { Effect } from '../../actors/model/logic.js'
+import type { Effect, LogLine } from '../../actors/model/logic.js'
 import { Reference } from '../../actors/model/reference.js'
 import { Join, type JoinRequest } from './join.js'
 import type { Claim, Mailbox } from './mailbox.js'
 import type { Outcome, Recorded, Rules } from './recorded-steps.js'
-import { type Request, StepMaker, WorkflowMistake } from './steps.js'
+import { Awaitable, type Request, StepMaker, WorkflowMistake } from './steps.js'
 import type { Step, StepRequest } from './types.js'
 import { type Progress, resume, type Settled, STOPPED, Unwinding } from './unwinding.js'
+import { workflowLog } from './workflow-log.js'
 
-/** How a step runs: as a task of the workflow, as one or several root actors, or as a child with or without clean-up code. */
-export type ActorKind = 'task' | 'start' | 'each start' | 'child' | 'cancellable child'
+/**
+ * How a step runs: as a task of the workflow, as one or several root actors, or as a child with or without clean-up code. An
+ * awaited task is an activity with `onStop: 'wait'`.
+ */
+export type ActorKind = 'task' | 'awaited task' | 'start' | 'each start' | 'child' | 'cancellable child'
 
 export interface BodyDefinition {
   readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>
@@ -36,14 +41,20 @@ export interface BodyStart {
   patched(change: string): boolean
 }
 
-/** A sequence of steps that runs by itself: the body, or a branch of an `all` or a `race`. */
+/** A sequence of steps that runs by itself: the body, a branch of a join, or a task of `begin`. */
 interface Branch {
   readonly steps: Step<unknown>
   /** Whether it is a single step, without code of the workflow. */
   readonly isPlain: boolean
   readonly ended: (result: Settled, claims: readonly Claim[]) => void
   /** What the branch is waiting for. */
-  waits: Waiting | Join<Branch> | undefined
+  waits: Waiting | Join<Branch> | Task | undefined
+  /** For a plain branch: the nearest branch with code, which owns the tasks that the plain one begins. */
+  readonly codeBranch: Branch | undefined
+  /** The tasks that it has begun: those that run, and those whose errors no code has seen. */
+  tasks: Set<Task> | undefined
+  /** Set when its generator has ended, while it waits for its tasks to end. */
+  result: Settled | undefined
   /** The events within the result of its last step, until code of the workflow gets that result. */
   claims: readonly Claim[]
   /** Set when the branch is stopped: a turn scheduled before that is skipped. */
@@ -70,6 +81,20 @@ interface Waiting {
   isEnding?: boolean
 }
 
+/** What `begin` has begun. */
+class Task {
+  readonly branch: Branch
+  result: Settled | undefined
+  /** The branches that wait for its end, each with whether it wants the result. */
+  readonly waiters = new Map<Branch, boolean>()
+  readonly owner: Branch
+
+  constructor(owner: Branch, begin: (task: Task) => Branch) {
+    this.owner = owner
+    this.branch = begin(this)
+  }
+}
+
 interface Turn {
   readonly branch: Branch
   readonly how: Settled | 'stop'
@@ -82,6 +107,14 @@ type EndedBy = 'result' | 'timer' | 'nothing'
 
 const BEGIN: Settled = { ok: true, value: undefined }
 const NO_CLAIMS: readonly Claim[] = []
+const NO_TASKS: readonly Task[] = []
+const TASK_STOPPED: ErrorValue = {
+  name: 'Stopped',
+  code: 'Stopped',
+  message: 'the task was stopped, so it has no result: to wait for its clean-up, write yield* task.stop()',
+}
+const UNAWAITED_FAILURE =
+  'a task of begin failed: its error is thrown where the task is awaited, or else when the code that began it ends'
 
 /** The id of the outcome that records the start, with the input as output. */
 export const BEGINNING = ''
@@ -116,6 +149,12 @@ export class Body {
   #outcomes: Outcome[] = []
   #result: Settled | undefined
   #next: { readonly input: unknown } | undefined
+  /** Tasks that the code has stopped in its present turn. */
+  readonly #tasksToStop: Task[] = []
+  #shields = 0
+  #logs: LogLine[] = []
+  /** The events that the code has received, each with the id of its call while that has no reply. */
+  #received: WeakMap<object, string | undefined> | undefined
 
   constructor({ run, actors }: BodyDefinition, { input, context, key, mailbox, patched }: BodyStart) {
     this.#actors = actors
@@ -126,7 +165,7 @@ export class Body {
       throw new WorkflowMistake(
         `run: expected a generator function (*run), found a function that returns ${typeof steps}`,
       )
-    this.#main = this.#branch(steps, false, result => {
+    this.#main = this.#branch(steps, undefined, result => {
       this.#result = result
     })
   }
@@ -152,9 +191,9 @@ export class Body {
     return [...this.#waiting.values()].filter(({ isEnding }) => isEnding).map(({ id }) => id)
   }
 
-  /** Whether a branch, or the whole body, was stopped and has not ended yet. */
+  /** Whether a `shield` is in progress, or a branch was stopped and has not ended yet. */
   get isCleaningUp(): boolean {
-    return (this.#stopping?.size ?? 0) > 0
+    return (this.#stopping?.size ?? 0) > 0 || this.#shields > 0
   }
 
   /** Whether an event in the mailbox has a receiver. */
@@ -187,7 +226,7 @@ export class Body {
   timeOut(id: string): void {
     const types = this.#rules > 1 ? this.#waiting.get(id)?.types : undefined
     const claim = types && this.mailbox.claim(type => (types.includes(type) ? id : undefined))
-    this.#settle({ id, output: claim?.event }, 'timer')
+    this.#settle({ id, output: claim?.event, call: claim?.call }, 'timer')
   }
 
   cancel(): void {
@@ -197,7 +236,7 @@ export class Body {
   /** Passes the oldest event that has a receiver to the `receive` that began first. Returns whether there was one. */
   deliver(): boolean {
     const claim = this.#receivers && this.mailbox.claim(this.#receiverOf)
-    if (claim !== undefined) this.#settle({ id: claim.id, output: claim.event }, 'nothing')
+    if (claim !== undefined) this.#settle({ id: claim.id, output: claim.event, call: claim.call }, 'nothing')
     return claim !== undefined
   }
 
@@ -227,6 +266,13 @@ export class Body {
     const effects = this.#effects
     this.#effects = []
     return effects
+  }
+
+  /** What the code has logged since the last call. */
+  takeLogs(): readonly LogLine[] {
+    const logs = this.#logs
+    this.#logs = []
+    return logs
   }
 
   /** The outcomes consumed since the last call. Replayed in this order, they lead to the same state. */
@@ -261,6 +307,8 @@ export class Body {
     if (this.#rules === 1) this.#consume(branch.claims)
     // A copy, since the body may change the value. In a replay no other code has a reference to a result.
     const value = this.#replayed === undefined ? copyKnown(outcome.output) : outcome.output
+    if (event !== undefined)
+      this.#received = (this.#received ?? new WeakMap()).set(value as object, outcome.call)
     this.#turn(branch, { ok: true, value })
   }
 
@@ -272,8 +320,13 @@ export class Body {
         )
       const { branch, how, wasStopping } = this.#turns[turn]!
       if (wasStopping === branch.isStopping) this.#proceed(branch, how)
+      // Only now, since a task may stop itself.
+      if (this.#tasksToStop.length > 0 && this.#next === undefined)
+        for (const task of this.#tasksToStop.splice(0)) this.#stopTask(task)
     }
     this.#turns.length = 0
+    if (this.#waiting.size === 0 && this.#result === undefined && this.#next === undefined)
+      throw new WorkflowMistake('deadlock: tasks of begin wait for each other or for themselves')
   }
 
   #proceed(branch: Branch, how: Settled | 'stop'): void {
@@ -288,8 +341,85 @@ export class Body {
       return this.#begin(branch, progress.request as Request)
     }
     this.#maker.assertAllTaken(progress.ok ? undefined : progress.error)
+    branch.result = progress
+    branch.unwinding = undefined
+    if (branch.tasks !== undefined) for (const task of branch.tasks) this.#stopTask(task)
+    this.#endIfIdle(branch)
+  }
+
+  /** Ends a branch whose generator and tasks have ended. Without an error of its own, it fails with an error that no code has seen. */
+  #endIfIdle(branch: Branch): void {
+    let { result } = branch
+    if (result === undefined) return
+    for (const task of branch.tasks ?? NO_TASKS) {
+      if (task.result === undefined) return
+      if (result.ok) result = task.result
+    }
     this.#stopping?.delete(branch)
-    branch.ended(progress, branch.claims)
+    branch.ended(result, branch.claims)
+  }
+
+  #beginTask(branch: Branch, step: Step<unknown>): void {
+    const owner = branch.codeBranch ?? branch
+    const task = new Task(owner, own => this.#branch(step, undefined, result => this.#endTask(own, result)))
+    owner.tasks = (owner.tasks ?? new Set<Task>()).add(task)
+    const waitFor = (wantsResult: boolean) =>
+      new Awaitable(() => this.#maker.make('task', { kind: 'await', task, wantsResult }))
+    const stop = () => {
+      this.#tasksToStop.push(task)
+      return waitFor(false)
+    }
+    this.#turn(branch, { ok: true, value: Object.assign(waitFor(true), { stop }) })
+  }
+
+  #stopTask(task: Task): void {
+    if (task.result === undefined) this.#stop(task.branch)
+  }
+
+  #endTask(task: Task, result: Settled): void {
+    const { owner, waiters } = task
+    task.result = result
+    if (result.ok) owner.tasks!.delete(task)
+    else if (waiters.size === 0 && owner.result === undefined)
+      this.#log({ level: 'warn', fields: { error: toErrorValue(result.error) }, message: UNAWAITED_FAILURE })
+    for (const [waiter, wantsResult] of waiters) this.#awaitTask(waiter, task, wantsResult)
+    waiters.clear()
+    this.#endIfIdle(owner)
+  }
+
+  #awaitTask(branch: Branch, task: Task, wantsResult: boolean): void {
+    const { result } = task
+    if (result === undefined) {
+      branch.waits = task
+      task.waiters.set(branch, wantsResult)
+      return
+    }
+    branch.waits = undefined
+    task.owner.tasks!.delete(task)
+    if (result.ok && !wantsResult) this.#turn(branch, BEGIN)
+    else this.#turn(branch, result.ok && result.value === STOPPED ? failureOf(TASK_STOPPED) : result)
+  }
+
+  /** The error of a task that no code has seen is thrown instead, since the restart would lose it. */
+  #continueAsNew(branch: Branch, input: unknown): void {
+    const failed = this.#failedTaskIn(this.#main)
+    if (failed !== undefined) return this.#awaitTask(branch, failed, true)
+    for (const waiting of [...this.#waiting.values()]) this.#leave(waiting, 'nothing')
+    this.#next = { input }
+    if (this.#main.isStopping) this.#stopBody()
+  }
+
+  #failedTaskIn({ tasks, waits }: Branch): Task | undefined {
+    const running = waits instanceof Join ? [...waits.running] : []
+    for (const task of tasks ?? NO_TASKS) {
+      if (task.result !== undefined) return task
+      running.push(task.branch)
+    }
+    for (const branch of running) {
+      const failed = this.#failedTaskIn(branch)
+      if (failed !== undefined) return failed
+    }
+    return undefined
   }
 
   #resume(branch: Branch, how: Settled | 'stop'): Progress {
@@ -313,12 +443,14 @@ export class Body {
       case 'all':
       case 'allSettled':
       case 'race':
+      case 'shield':
         return this.#join(branch, request)
+      case 'begin':
+        return this.#beginTask(branch, request.step)
+      case 'await':
+        return this.#awaitTask(branch, request.task as Task, request.wantsResult)
       case 'continueAsNew':
-        for (const waiting of [...this.#waiting.values()]) this.#leave(waiting, 'nothing')
-        this.#next = { input: request.input }
-        if (this.#main.isStopping) this.#stopBody()
-        return
+        return this.#continueAsNew(branch, request.input)
       default:
         throw new WorkflowMistake(
           'the workflow yielded a value that is not a step: write yield* (with the asterisk) before each step',
@@ -331,12 +463,13 @@ export class Body {
     const copy = stored(`the input of '${id}'`, input)
     const kind = this.#actors.get(name)
     this.#do(
-      kind === 'task' || kind === 'start' || kind === 'each start'
-        ? { type: 'invoke', id, src: name, input: copy }
-        : { type: 'spawn', id, src: name, input: copy, syncSnapshot: false },
+      kind === 'child' || kind === 'cancellable child'
+        ? { type: 'spawn', id, src: name, input: copy, syncSnapshot: false }
+        : { type: 'invoke', id, src: name, input: copy },
     )
     const starts = kind === 'start' ? [input] : kind === 'each start' && Array.isArray(input) ? input : []
-    this.#wait({ id, branch, kind, endsLate: kind === 'cancellable child' || starts.some(isWaitedFor) })
+    const endsLate = kind === 'cancellable child' || kind === 'awaited task' || starts.some(isWaitedFor)
+    this.#wait({ id, branch, kind, endsLate })
   }
 
   #sleep(branch: Branch, until: number | Date): void {
@@ -374,12 +507,15 @@ export class Body {
   }
 
   #join(branch: Branch, request: JoinRequest): void {
+    if (request.kind === 'shield') this.#shields++
     const join = new Join<Branch>(request, {
-      begin: (steps, isPlain, ended) => this.#branch(steps, isPlain, ended),
+      begin: (steps, isPlain, ended) =>
+        this.#branch(steps, isPlain ? (branch.codeBranch ?? branch) : undefined, ended),
       stop: other => this.#stop(other),
       release: claims => this.#release(claims),
       ended: (result, claims, cleanUpFailure) => {
         branch.waits = undefined
+        if (request.kind === 'shield') this.#shields--
         if (this.#rules > 1 && cleanUpFailure !== undefined) {
           branch.cleanUpFailure = cleanUpFailure
           this.#release(claims)
@@ -393,11 +529,14 @@ export class Body {
     join.start()
   }
 
-  /** A new branch, which begins in its turn. */
-  #branch(steps: Step<unknown>, isPlain: boolean, ended: Branch['ended']): Branch {
+  /** A new branch, which begins in its turn. @param codeBranch only for a plain branch */
+  #branch(steps: Step<unknown>, codeBranch: Branch | undefined, ended: Branch['ended']): Branch {
     const branch: Branch = {
       steps,
-      isPlain,
+      isPlain: codeBranch !== undefined,
+      codeBranch,
+      tasks: undefined,
+      result: undefined,
       ended,
       waits: undefined,
       claims: NO_CLAIMS,
@@ -423,10 +562,16 @@ export class Body {
     if (branch.isStopping || (branch === this.#main && this.#result !== undefined)) return
     branch.isStopping = true
     this.#stopping = (this.#stopping ?? new Set<Branch>()).add(branch)
+    if (branch.result !== undefined) return
     this.#release(branch.claims)
     branch.claims = NO_CLAIMS
     const { waits } = branch
     if (waits instanceof Join) return waits.stop()
+    if (waits instanceof Task) {
+      waits.waiters.delete(branch)
+      branch.waits = undefined
+      return this.#turn(branch, 'stop')
+    }
     if (waits?.endsLate === true && (waits.kind === 'start' || this.#rules > 1)) {
       waits.isEnding = true
       return this.#do({ type: 'stop', id: waits.id, isAwaited: true })
@@ -489,6 +634,22 @@ export class Body {
     if (this.#replayed === undefined) this.#effects.push(effect)
   }
 
+  #log(line: LogLine): void {
+    if (this.#replayed === undefined) this.#logs.push(line)
+  }
+
+  /** Only the first reply counts, and only if the event is a call. */
+  #reply(event: ActorEvent, value: unknown): void {
+    if (this.#received?.has(event) !== true)
+      throw new WorkflowMistake(
+        `reply: expected the event object that receive returned, found ${inspect(event, { depth: 0 })}: pass the event itself, not a copy`,
+      )
+    const call = this.#received.get(event)
+    this.#received.set(event, undefined)
+    if (call !== undefined && this.#replayed === undefined)
+      this.mailbox.calls.reply(call, stored(`the reply to '${event.type}'`, value))
+  }
+
   #idOf(name: string): string {
     const uses = (this.#uses.get(name) ?? 0) + 1
     this.#uses.set(name, uses)
@@ -497,11 +658,19 @@ export class Body {
 
   #stepsOf(key: string, patched: BodyStart['patched']): object {
     const maker = this.#maker
+    const write = this.#log.bind(this)
     const calls = [...this.#actors.keys()].map(name => [
       name,
       (input: unknown) => maker.make(name, { kind: 'call', name, input }),
     ])
     return {
+      // Released workflows may have actors with these four names, which take precedence.
+      get log() {
+        return workflowLog(write)
+      },
+      reply: this.#reply.bind(this),
+      begin: maker.begin.bind(maker),
+      shield: maker.shield.bind(maker),
       ...Object.fromEntries(calls),
       all: maker.join.bind(maker, 'all'),
       allSettled: maker.join.bind(maker, 'allSettled'),

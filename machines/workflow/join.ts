@@ -1,10 +1,13 @@
-/** An `all`, `allSettled` or `race` in progress. It begins its branches in order, as many at once as allowed, and ends when none is running. */
+/**
+ * An `all`, `allSettled`, `race` or `shield` in progress. It begins its branches in order, as many at once as allowed, and
+ * ends when none is running. A `shield` has one branch, which it never stops.
+ */
 import type { Claim } from './mailbox.js'
 import type { Request } from './steps.js'
 import type { Step } from './types.js'
 import type { Settled } from './unwinding.js'
 
-export type JoinRequest = Extract<Request, { kind: 'all' | 'allSettled' | 'race' }>
+export type JoinRequest = Extract<Request, { kind: 'all' | 'allSettled' | 'race' | 'shield' }>
 
 export interface JoinHost<Branch> {
   /** `ended` is called later, with the events within the branch's result that no code has received. */
@@ -21,9 +24,9 @@ export interface JoinHost<Branch> {
 }
 
 export class Join<Branch> {
+  readonly running = new Set<Branch>()
   readonly #request: JoinRequest
   readonly #host: JoinHost<Branch>
-  readonly #running = new Set<Branch>()
   readonly #results: unknown[]
   #claims: Claim[] = []
   #begun = 0
@@ -51,12 +54,13 @@ export class Join<Branch> {
     const index = this.#begun++
     const { steps, arePlain } = this.#request
     const branch = this.#host.begin(steps[index]!, arePlain[index]!, (result, claims) => {
-      this.#running.delete(branch)
+      this.running.delete(branch)
       if (this.#decided === undefined) this.#take(index, result, claims)
       else if (!result.ok) this.#cleanUpFailure = result
+      else this.#host.release(claims)
       this.#endIfIdle()
     })
-    this.#running.add(branch)
+    this.running.add(branch)
   }
 
   #take(index: number, result: Settled, claims: readonly Claim[]): void {
@@ -66,7 +70,7 @@ export class Join<Branch> {
       this.#results[index] = result.ok
         ? { status: 'fulfilled', value: result.value }
         : { status: 'rejected', reason: result.error }
-    else if (!result.ok) return this.#decide(result)
+    else if (!result.ok || kind === 'shield') return this.#decide(result)
     else if (kind === 'race')
       return this.#decide({ ok: true, value: { first: names![index], value: result.value } })
     else this.#results[index] = result.value
@@ -79,11 +83,11 @@ export class Join<Branch> {
       this.#host.release(this.#claims)
       this.#claims = []
     }
-    for (const branch of this.#running) this.#host.stop(branch)
+    if (this.#request.kind !== 'shield') for (const branch of this.running) this.#host.stop(branch)
   }
 
   #endIfIdle(): void {
-    if (this.#running.size > 0) return
+    if (this.running.size > 0) return
     this.#host.ended(this.#decided ?? { ok: true, value: this.#results }, this.#claims, this.#cleanUpFailure)
   }
 }

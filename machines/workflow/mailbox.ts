@@ -3,41 +3,66 @@
  * matched is only held: if its result never reaches the code, the event is free again, in its place.
  */
 import type { ActorEvent } from '../../actors/model/command.js'
+import { Calls, type StoredCall } from './calls.js'
 
 /** An event that is held for the `receive` with that id. */
 export interface Claim {
   readonly id: string
   readonly event: ActorEvent
+  /** The id of the call, if the event is one. */
+  readonly call?: string | undefined
 }
 
-/** The position of a held event, and the id of its `receive`. */
-export type HeldEvent = readonly [index: number, id: string]
+/** The position of an event in the mailbox, and an id that belongs to it. */
+export type IndexedId = readonly [index: number, id: string]
+
+/** A mailbox as it is stored. Empty lists other than `events` are absent. */
+export interface MailboxData {
+  /** Events that are not received yet, oldest first. */
+  readonly events: readonly ActorEvent[]
+  /** Those among them that a pending `all` or `race` holds, with the ids of their `receive` steps. */
+  readonly held?: readonly IndexedId[]
+  /** Those among them that are calls, with the ids of these. */
+  readonly callIds?: readonly IndexedId[]
+  readonly calls?: readonly StoredCall[]
+}
 
 interface Item {
   readonly event: ActorEvent
   heldFor: string | undefined
+  call: string | undefined
 }
 
 export class Mailbox {
+  readonly calls: Calls
   #items: Item[]
 
-  constructor(events: readonly ActorEvent[], held: readonly HeldEvent[] = []) {
-    this.#items = events.map(event => ({ event, heldFor: undefined }))
+  constructor({ events, held = [], callIds = [], calls }: MailboxData) {
+    this.calls = new Calls(calls)
+    this.#items = events.map(itemOf)
     for (const [index, id] of held) this.#items[index]!.heldFor = id
+    for (const [index, id] of callIds) this.#items[index]!.call = id
   }
 
-  get events(): readonly ActorEvent[] {
-    return this.#items.map(({ event }) => event)
+  get data(): MailboxData {
+    const [held, callIds, calls] = [this.#ids('heldFor'), this.#ids('call'), this.calls.all]
+    return {
+      events: this.#items.map(({ event }) => event),
+      ...(held.length > 0 && { held }),
+      ...(callIds.length > 0 && { callIds }),
+      ...(calls.length > 0 && { calls }),
+    }
   }
 
-  get held(): readonly HeldEvent[] {
-    return this.#items.flatMap(({ heldFor }, index) =>
-      heldFor === undefined ? [] : [[index, heldFor] as const],
-    )
+  add(event: ActorEvent, call: StoredCall | undefined): void {
+    this.#items.push({ event, heldFor: undefined, call: call?.id })
+    if (call !== undefined) this.calls.add(call)
   }
 
-  add(event: ActorEvent): void {
-    this.#items.push({ event, heldFor: undefined })
+  /** Prepares the mailbox for a body that begins again: no event is held, and received calls can no longer get a reply. */
+  restart(): void {
+    for (const item of this.#items) item.heldFor = undefined
+    this.calls.abandonExcept(new Set(this.#items.map(({ call }) => call)))
   }
 
   /** Whether a free event has a receiver. */
@@ -50,7 +75,7 @@ export class Mailbox {
     const item = this.#first(receiverOf)
     if (item === undefined) return undefined
     item.heldFor = receiverOf(item.event.type)!
-    return { id: item.heldFor, event: item.event }
+    return { id: item.heldFor, event: item.event, call: item.call }
   }
 
   /** Removes events that the code has received. */
@@ -63,7 +88,11 @@ export class Mailbox {
     const left = new Map<string | undefined, ActorEvent>(claims.map(({ id, event }) => [id, event]))
     for (const item of this.#items) if (left.delete(item.heldFor)) item.heldFor = undefined
     // Before format 5 a matched event left the mailbox at once.
-    if (left.size > 0) this.#items = [...new Mailbox([...left.values()]).#items, ...this.#items]
+    if (left.size > 0) this.#items = [...Array.from(left.values(), itemOf), ...this.#items]
+  }
+
+  #ids(field: 'heldFor' | 'call'): readonly IndexedId[] {
+    return this.#items.flatMap(({ [field]: id }, index) => (id === undefined ? [] : [[index, id] as const]))
   }
 
   #first(receiverOf: (type: string) => string | undefined): Item | undefined {
@@ -71,4 +100,8 @@ export class Mailbox {
       ({ event, heldFor }) => heldFor === undefined && receiverOf(event.type) !== undefined,
     )
   }
+}
+
+function itemOf(event: ActorEvent): Item {
+  return { event, heldFor: undefined, call: undefined }
 }

@@ -11,7 +11,8 @@ import type { WindowContext } from '../common/deterministic-window.js'
 
 /** The outcome of a step. A received event, or a time-out while waiting for one, is an output too. */
 export type Outcome =
-  | { readonly id: string; readonly output: unknown }
+  /** `call`: the id of the call, if the output is the event of one. */
+  | { readonly id: string; readonly output: unknown; readonly call?: string | undefined }
   | { readonly id: string; readonly error: ErrorValue }
 
 export interface Recorded extends WindowContext {
@@ -31,7 +32,7 @@ export type Rules = 1 | 5
 type Row = [
   at: number,
   seed: number,
-  outcomes: [string, unknown, ErrorValue?][],
+  outcomes: [id: string, output: unknown, error?: ErrorValue | null, call?: string][],
   patches?: readonly string[],
   rules?: Rules,
 ]
@@ -64,9 +65,10 @@ export class RecordedSteps {
   }
 
   with({ at, seed, outcomes, patches, rules }: Recorded): RecordedSteps {
-    const rows: Row[2] = outcomes.map(one =>
-      'error' in one ? [one.id, null, one.error] : [one.id, one.output],
-    )
+    const rows: Row[2] = outcomes.map(one => {
+      if ('error' in one) return [one.id, null, one.error]
+      return one.call === undefined ? [one.id, one.output] : [one.id, one.output, null, one.call]
+    })
     const row: Row = [at, seed, rows]
     if (patches.length > 0 || rules > 1) row.push(patches)
     if (rules > 1) row.push(rules)
@@ -94,9 +96,10 @@ export class RecordedSteps {
       const [at, seed, rows, patches = [], rules = 1] = decode(
         bytes.subarray(start + LENGTH_BYTES, end),
       ) as Row
-      const outcomes = rows.map(([id, output, error]) =>
-        error === undefined ? { id, output } : { id, error },
-      )
+      const outcomes = rows.map(([id, output, error, call]): Outcome => {
+        if (call !== undefined) return { id, output, call }
+        return error ? { id, error } : { id, output }
+      })
       all.push({ at, seed, outcomes, patches, rules })
       start = end
     }

@@ -2,7 +2,7 @@
  * The functions that a workflow's body calls, and the requests that they make. A step is a generator that `yield*` starts.
  * A step without `yield*` would silently do nothing, so every step is recorded until it is started.
  */
-import { inspect } from 'node:util'
+import { inspect, types } from 'node:util'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { A_DURATION, type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { OptionNames } from '../../actors/options/option-names.js'
@@ -14,7 +14,7 @@ export type Request =
   | { readonly kind: 'sleep'; readonly until: number | Date }
   | { readonly kind: 'receive'; readonly types: readonly string[]; readonly timeoutMs: number | undefined }
   | {
-      readonly kind: 'all' | 'allSettled' | 'race'
+      readonly kind: 'all' | 'allSettled' | 'race' | 'shield'
       readonly steps: readonly Step<unknown>[]
       /** For each step, whether it was made here and so has no code of the workflow in it. */
       readonly arePlain: readonly boolean[]
@@ -23,6 +23,22 @@ export type Request =
       readonly concurrency: number
     }
   | { readonly kind: 'continueAsNew'; readonly input: unknown }
+  | { readonly kind: 'begin'; readonly step: Step<unknown> }
+  /** Waits for the end of what `begin` has begun. `wantsResult`: it is an error if that was stopped. */
+  | { readonly kind: 'await'; readonly task: object; readonly wantsResult: boolean }
+
+/** Makes a new step for each `yield*`. Unlike a step, it may be awaited several times, or never. */
+export class Awaitable {
+  readonly #make: () => Step<unknown>
+
+  constructor(make: () => Step<unknown>) {
+    this.#make = make
+  }
+
+  [Symbol.iterator](): Step<unknown> {
+    return this.#make()
+  }
+}
 
 /** An error that only a change of the workflow's code can fix. It fails the engine's step and is not thrown into the body. */
 export class WorkflowMistake extends Error {
@@ -67,15 +83,28 @@ export class StepMaker {
     if (!Array.isArray(steps)) throw new TypeError(`${kind} expects an array of steps, found ${typeof steps}`)
     if (!(concurrency >= 1))
       throw new TypeError(`${kind}: expected a concurrency of 1 or more, found ${concurrency}`)
-    const arePlain = Array.from(steps, (step, index) => this.#take(step, `${kind}, item ${index}`))
-    return this.make(kind, { kind, steps: [...steps], arePlain, concurrency })
+    const all = Array.from(steps, asStep)
+    const arePlain = all.map((step, index) => this.#take(step, `${kind}, item ${index}`))
+    return this.make(kind, { kind, steps: all, arePlain, concurrency })
+  }
+
+  begin(work: unknown): Step<never> {
+    const step = stepIn('begin', work)
+    this.#untaken.delete(step)
+    return this.make('begin', { kind: 'begin', step })
+  }
+
+  shield(work: unknown): Step<never> {
+    const step = stepIn('shield', work)
+    const arePlain = [this.#untaken.delete(step)]
+    return this.make('shield', { kind: 'shield', steps: [step], arePlain, concurrency: 1 })
   }
 
   race(steps: Readonly<Record<string, Step<unknown>>>): Step<never> {
     const names = Object.keys(steps)
     if (names.length === 0) throw new TypeError('race expects at least one step, found none')
-    const arePlain = names.map(name => this.#take(steps[name], `race, '${name}'`))
-    const all = names.map(name => steps[name]!)
+    const all = names.map(name => asStep(steps[name]!))
+    const arePlain = all.map((step, index) => this.#take(step, `race, '${names[index]}'`))
     return this.make('race', { kind: 'race', names, steps: all, arePlain, concurrency: all.length })
   }
 
@@ -132,4 +161,20 @@ export class StepMaker {
     if (stack !== undefined) mistake.stack = [String(mistake), ...stack.split('\n').slice(2)].join('\n')
     throw mistake
   }
+}
+
+function asStep(step: Step<unknown> | Awaitable): Step<unknown> {
+  return step instanceof Awaitable ? step[Symbol.iterator]() : step
+}
+
+/** @param work a step, or a function that returns one */
+function stepIn(tool: string, work: unknown): Step<unknown> {
+  const step = asStep(typeof work === 'function' ? work() : work)
+  if (typeof step?.next === 'function' && Symbol.iterator in step) return step
+  // Its rejection must not end the process.
+  if (types.isPromise(step)) step.catch(() => {})
+  const found = typeof work === 'function' ? inspect(work) : inspect(work, { depth: 0 })
+  throw new WorkflowMistake(
+    `${tool}: expected a generator function or a step, found ${found}: write yield* ${tool}(function* () { … })`,
+  )
 }

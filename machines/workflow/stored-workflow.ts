@@ -7,20 +7,17 @@ import { decode, encode } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
-import type { HeldEvent } from './mailbox.js'
+import type { StoredCall } from './calls.js'
+import type { IndexedId, MailboxData } from './mailbox.js'
 
 /** The data of a workflow that can be read without its code. */
-export interface WorkflowData {
+export interface WorkflowData extends MailboxData {
   readonly status: ActorStatus
   /** Ids of the pending steps. */
   readonly waits: readonly string[]
   /** Types of the events that it is waiting to receive. */
   readonly receives: readonly string[]
   readonly context: unknown
-  /** Events that are not received yet, oldest first. */
-  readonly events: readonly ActorEvent[]
-  /** Those among them that a pending `all` or `race` holds; absent if there are none. */
-  readonly held?: readonly HeldEvent[]
   /** Ids of the pending steps whose actors were asked to end; absent if there are none. */
   readonly ending?: readonly string[]
   readonly output?: unknown
@@ -35,8 +32,10 @@ type Row = [
   events: readonly ActorEvent[],
   output?: unknown,
   error?: ErrorValue | null,
-  held?: readonly HeldEvent[] | null,
-  ending?: readonly string[],
+  held?: readonly IndexedId[] | null,
+  ending?: readonly string[] | null,
+  calls?: readonly StoredCall[],
+  callIds?: readonly IndexedId[] | null,
 ]
 
 /** A MessagePack extension type that is used for nothing else here. */
@@ -44,14 +43,12 @@ const MARK = Buffer.from([0xd4, 0x77])
 const LENGTH_BYTES = 4
 
 export function writeWorkflowState(recorded: Uint8Array, data: WorkflowData): Uint8Array {
-  const { status, waits, receives, context, events, held, ending, output, error } = data
-  const row: Row = [status, waits, receives, context, events]
-  if (output !== undefined || error !== undefined) row.push(output)
-  if (error !== undefined) row.push(error)
-  // Only an active workflow has these two, and it has neither output nor error.
-  if (held !== undefined || ending !== undefined) row.push(undefined, null, held ?? null)
-  if (ending !== undefined) row.push(ending)
-  const tail = encode(row)
+  const { status, waits, receives, context, events, held, ending, calls, callIds, output, error } = data
+  const optional = [output, error, held, ending, calls, callIds]
+  optional.length = optional.findLastIndex(field => field !== undefined) + 1
+  // An output of null differs from none.
+  const fields = optional.map((field, index) => (index === 0 ? field : (field ?? null)))
+  const tail = encode([status, waits, receives, context, events, ...fields])
   const bytes = Buffer.allocUnsafeSlow(MARK.length + recorded.length + tail.length + LENGTH_BYTES)
   bytes.set(MARK)
   bytes.set(recorded, MARK.length)
@@ -71,7 +68,7 @@ export function readWorkflowState(bytes: Uint8Array): {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const end = bytes.length - LENGTH_BYTES
   const start = end - view.getUint32(end, true)
-  const [status, waits, receives, context, events, output, error, held, ending] = decode(
+  const [status, waits, receives, context, events, output, error, held, ending, calls, callIds] = decode(
     bytes.subarray(start, end),
   ) as Row
   return {
@@ -82,11 +79,13 @@ export function readWorkflowState(bytes: Uint8Array): {
       receives,
       context,
       events,
-      ...(held !== undefined && held !== null && { held }),
-      ...(ending !== undefined && { ending }),
+      ...(held && { held }),
+      ...(ending && { ending }),
+      ...(calls && { calls }),
+      ...(callIds && { callIds }),
       // Also when it is undefined, as in the state before it was stored: digests distinguish the two.
       ...(status === 'done' && { output }),
-      ...(error !== undefined && error !== null && { error }),
+      ...(error && { error }),
     },
   }
 }
@@ -94,6 +93,19 @@ export function readWorkflowState(bytes: Uint8Array): {
 /** Ids of the children and invocations that a workflow has asked to end and still waits for. None for other states. */
 export function endingIn(state: Uint8Array): readonly string[] {
   return (isWorkflowState(state) ? readWorkflowState(state).data.ending : undefined) ?? []
+}
+
+const callsByState = new WeakMap<Uint8Array, ReadonlyMap<string, StoredCall>>()
+
+/** The calls in a workflow's state, by id. Cached, since every waiting caller reads each new state. */
+export function callsIn(state: Uint8Array): ReadonlyMap<string, StoredCall> {
+  let calls = callsByState.get(state)
+  if (calls === undefined) {
+    const stored = isWorkflowState(state) ? readWorkflowState(state).data.calls : undefined
+    calls = new Map(stored?.map(call => [call.id, call]))
+    callsByState.set(state, calls)
+  }
+  return calls
 }
 
 /** The name of a step without its number: `charge` for `charge.2`. */

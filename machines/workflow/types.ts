@@ -12,6 +12,7 @@ import type {
   StateMachine,
 } from 'xstate'
 import type { Duration } from '../../actors/options/duration.js'
+import type { Logger } from '../../actors/util/logger.js'
 import type { AnyDefinition } from '../common/definition-types.js'
 
 /** The request of a step to the code that runs the body. */
@@ -25,7 +26,18 @@ export interface StepRequest {
  */
 export type Step<Result> = Generator<StepRequest, Result, unknown>
 
-export type ResultOf<Of> = Of extends Generator<unknown, infer Result, never> ? Result : never
+/** What `yield*`, `all` and `race` can wait for: a step or a task. */
+interface Awaitable<Result> {
+  [Symbol.iterator](): Step<Result>
+}
+
+/** What `begin` has begun. `yield* task` waits for it, and returns its result or throws its error; `Stopped` if it was stopped. */
+export interface Task<Result> extends Awaitable<Result> {
+  /** Stops the task, whose `finally` blocks then run. `yield* task.stop()` also waits for them. */
+  stop(): Awaitable<void>
+}
+
+type ResultOf<Of> = Of extends Awaitable<infer Result> ? Result : never
 
 export type WorkflowActors = Readonly<Record<string, AnyActorLogic | AnyDefinition>>
 
@@ -47,12 +59,12 @@ export interface JoinOptions {
 
 export interface WorkflowTools<Input, Event extends EventObject, Context, Emitted extends EventObject> {
   /** The results of all steps, in their order. The first failure is thrown, and the other steps are stopped. */
-  all<const Steps extends readonly Step<unknown>[]>(
+  all<const Steps extends readonly Awaitable<unknown>[]>(
     steps: Steps,
     options?: JoinOptions,
   ): Step<{ -readonly [Index in keyof Steps]: ResultOf<Steps[Index]> }>
   /** The results and errors of all steps, after all have ended. */
-  allSettled<const Steps extends readonly Step<unknown>[]>(
+  allSettled<const Steps extends readonly Awaitable<unknown>[]>(
     steps: Steps,
     options?: JoinOptions,
   ): Step<{ -readonly [Index in keyof Steps]: PromiseSettledResult<ResultOf<Steps[Index]>> }>
@@ -60,7 +72,7 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
    * The first step to end, by its name. The others are stopped: their signals are aborted and their results ignored.
    * Effects that they already had outside remain, so undo them if necessary.
    */
-  race<const Steps extends Readonly<Record<string, Step<unknown>>>>(
+  race<const Steps extends Readonly<Record<string, Awaitable<unknown>>>>(
     steps: Steps,
   ): Step<{ [Name in keyof Steps]: { first: Name; value: ResultOf<Steps[Name]> } }[keyof Steps]>
   /** Waits for a duration or until a date, for years if necessary. */
@@ -89,6 +101,21 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
   patched(change: string): boolean
 }
 
+/** Further tools of the body. An actor with one of these names replaces the tool. */
+interface ShadowableTools<Event extends EventObject> {
+  /**
+   * Begins work that runs beside the code, and returns at once. The task is stopped when the workflow, or the branch that
+   * began it, ends. An error that no `yield* task` has thrown by then fails that branch.
+   */
+  begin<Result>(work: Awaitable<Result> | (() => Step<Result>)): Step<Task<Result>>
+  /** Runs work that is never stopped: a cancellation, or the end of a `race`, waits until it has ended. */
+  shield<Result>(work: Awaitable<Result> | (() => Step<Result>)): Step<Result>
+  /** Gives `handle.call` its result. Only the first reply counts; for an event that was sent otherwise it does nothing. */
+  reply(event: Event, value?: unknown): void
+  /** Logs with the workflow's id, once the step is committed. A replay logs nothing. */
+  readonly log: Logger
+}
+
 /** The functions for the body: one for each of its actors, and those that combine steps. */
 export type WorkflowSteps<
   Actors extends WorkflowActors = Record<never, never>,
@@ -101,7 +128,8 @@ export type WorkflowSteps<
   Event,
   Context,
   Emitted
->
+> &
+  Omit<ShadowableTools<Event>, keyof Actors>
 
 /** The type of a workflow's logic for XState: a machine whose states are the steps that it can wait for. */
 export type WorkflowLogic<

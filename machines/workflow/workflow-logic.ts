@@ -7,8 +7,14 @@
  * that names both.
  */
 
+import { inspect, types } from 'node:util'
 import * as codec from '../../actors/codec/codec.js'
-import type { ErrorValue } from '../../actors/errors/errors.js'
+import {
+  type ErrorValue,
+  IdConflictError,
+  NotAcceptedError,
+  type PerdureError,
+} from '../../actors/errors/errors.js'
 import { decodeToken } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { mayUse } from '../../actors/model/formats.js'
@@ -17,7 +23,9 @@ import {
   type ActorSnapshot,
   type ActorStatus,
   type Effect,
+  type EventStimulus,
   isCancellable,
+  type LogLine,
   type Source,
   type Step,
   type StepContext,
@@ -27,7 +35,8 @@ import { runDeterministically } from '../common/deterministic-window.js'
 import { seedAfter } from '../common/random.js'
 import { isReservedType } from '../common/reserved-events.js'
 import { type ActorKind, BEGINNING, Body, type BodyDefinition, CANCELLED } from './body.js'
-import { Mailbox } from './mailbox.js'
+import type { StoredCall } from './calls.js'
+import { Mailbox, type MailboxData } from './mailbox.js'
 import { type Outcome, RecordedSteps, type Rules } from './recorded-steps.js'
 import { WorkflowMistake } from './steps.js'
 import {
@@ -47,6 +56,7 @@ export interface WorkflowDefinition extends Pick<BodyDefinition, 'run'> {
   readonly sources: ReadonlyMap<string, Source>
   /** The initial context. */
   readonly context: unknown
+  readonly accepts?: Readonly<Record<string, ((event: ActorEvent, context: unknown) => unknown) | undefined>>
 }
 
 /** Maximum number of events kept until the body receives them. */
@@ -65,6 +75,7 @@ const RESUMING: readonly Effect[] = [
 interface Progress {
   readonly rules: Rules
   readonly effects: Effect[]
+  readonly logs: LogLine[]
   deliveries: number
   /** The number of the present run, and of the run that had the last delivery. */
   beginning: number
@@ -91,12 +102,26 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   initial(input: unknown, context: StepContext): Step<WorkflowState> {
-    return this.restart(input, [], context)
+    return this.restart(input, { events: [] }, context)
   }
 
   /** Begins with events that an older version has not received. */
-  restart(input: unknown, events: readonly ActorEvent[], context: StepContext): Step<WorkflowState> {
-    return this.#begin({ input, events }, context, firstProgress(context))
+  restart(input: unknown, mailbox: MailboxData, context: StepContext): Step<WorkflowState> {
+    return this.#begin(input, new Mailbox(mailbox), context, firstProgress(context))
+  }
+
+  refusal({ data }: WorkflowState, stimulus: EventStimulus, context: StepContext): PerdureError | undefined {
+    const { event } = stimulus
+    const known = knownCall(data, stimulus)
+    if (known !== undefined)
+      return known.hash === stimulus.call!.hash ? undefined : new IdConflictError(context.self, known.id)
+    const { accepts = {} } = this.#definition
+    const accept = Object.hasOwn(accepts, event.type) ? accepts[event.type] : undefined
+    if (accept === undefined || data.status !== 'active') return undefined
+    const reason = runDeterministically(context, () =>
+      reasonOf(() => accept(codec.normalize(event), codec.normalize(data.context))),
+    )
+    return reason === undefined ? undefined : new NotAcceptedError(context.self, event.type, reason)
   }
 
   step(state: WorkflowState, stimulus: Stimulus, context: StepContext): Step<WorkflowState> {
@@ -106,10 +131,13 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     if (data.status !== 'active' || isReserved) return { state, effects: [], handled: false }
     if (stimulus.type === 'fatal')
       return { state: endedIn(stimulus.error, state), effects: [], handled: true }
-    if (event !== undefined && !this.#receives(state, event, context)) return this.#kept(state, event)
+    if (knownCall(data, stimulus) !== undefined)
+      return { state, effects: [], handled: true, isUntouched: true }
+    const call = newCall(stimulus)
+    if (event !== undefined && !this.#receives(state, event, context)) return this.#kept(state, event, call)
     return this.#proceed(state, context, body => {
       if (event === undefined) settle(body, stimulus)
-      else body.mailbox.add(event)
+      else body.mailbox.add(event, call)
     })
   }
 
@@ -140,6 +168,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     running.adoptsChange = change => adoptsChange(change, context)
     const { body } = running
     const progress = firstProgress(context)
+    body.mailbox.calls.trim()
     const step = runDeterministically(context, () => {
       body.open(context.at, progress.rules)
       apply(body)
@@ -147,7 +176,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     })
     if (step !== undefined) return step
     progress.beginning++
-    return this.#begin({ input: body.next!.input, events: body.mailbox.events }, context, progress)
+    return this.#begin(body.next!.input, body.mailbox, context, progress)
   }
 
   /**
@@ -171,17 +200,21 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   }
 
   /** Keeps an event that the body is not waiting for. */
-  #kept(state: WorkflowState, event: ActorEvent): Step<WorkflowState> {
+  #kept(state: WorkflowState, event: ActorEvent, call: StoredCall | undefined): Step<WorkflowState> {
     const { recorded, data } = state
     if (data.events.length - (data.held?.length ?? 0) >= EVENTS_MAX)
       throw new Error(
         `the workflow's mailbox is full (${EVENTS_MAX} events), and it is not waiting for '${event.type}': send the event again when it has received some`,
       )
-    const next = { recorded, data: { ...data, events: [...data.events, event] } }
+    const calls = call && {
+      calls: [...(data.calls ?? []), call],
+      callIds: [...(data.callIds ?? []), [data.events.length, call.id] as const],
+    }
+    const next = { recorded, data: { ...data, events: [...data.events, event], ...calls } }
     const running = this.#bodies.get(state)
     if (running !== undefined) {
       this.#bodies.delete(state)
-      running.body.mailbox.add(event)
+      running.body.mailbox.add(event, call)
       this.#bodies.set(next, running)
     }
     return { state: next, effects: [], handled: true }
@@ -189,20 +222,22 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
 
   /** Runs the body from its beginning, again for each `continueAsNew`. */
   #begin(
-    first: { readonly input: unknown; readonly events: readonly ActorEvent[] },
+    firstInput: unknown,
+    mailbox: Mailbox,
     context: StepContext,
     progress: Progress,
   ): Step<WorkflowState> {
-    let { input, events } = first
+    let input = firstInput
     for (let own = context; ; progress.beginning++) {
       if (progress.beginning - progress.deliveredIn > RESTARTS_MAX)
         throw new WorkflowMistake(
           `continueAsNew was called ${RESTARTS_MAX} times in a row without waiting for an activity, a timer or an event: check the workflow for an endless loop`,
         )
+      mailbox.restart()
       // In a replay, the random numbers of each restart begin with the first.
       own = { ...own, seed: seedAfter(own.seed, progress.beginning - 1) }
       const step = runDeterministically(own, () => {
-        const running = this.#newBody(input, new Mailbox(events), own, change => adoptsChange(change, own))
+        const running = this.#newBody(input, mailbox, own, change => adoptsChange(change, own))
         const { body } = running
         body.open(own.at, progress.rules)
         const finished = this.#finish(
@@ -212,7 +247,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
           own,
           progress,
         )
-        if (finished === undefined) [input, events] = [body.next!.input, body.mailbox.events]
+        if (finished === undefined) input = body.next!.input
         return finished
       })
       if (step !== undefined) return step
@@ -229,16 +264,23 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   ): Step<WorkflowState> | undefined {
     const { body, patches } = running
     const isDrained = deliverEvents(body, progress)
-    const { rules, effects } = progress
+    const { rules, effects, logs } = progress
     // First, so that it fires before other timers that are due at once.
     if (!isDrained) effects.unshift(...RESUMING)
     for (const effect of body.takeEffects()) effects.push(effect)
+    for (const line of body.takeLogs()) logs.push(line)
     if (body.next !== undefined) return undefined
     const outcomes = [...first, ...body.takeOutcomes()]
     const recorded = before.with({ at, seed, outcomes, patches: patches.splice(0), rules })
     const state = { recorded, data: dataOf(body) }
     if (body.result === undefined) this.#bodies.set(state, running)
-    return { state, effects, handled: true, ...(body.result?.ok === false && { thrown: body.result.error }) }
+    return {
+      state,
+      effects,
+      logs,
+      handled: true,
+      ...(body.result?.ok === false && { thrown: body.result.error }),
+    }
   }
 
   #newBody(
@@ -272,9 +314,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
     const groups = recorded.read()
     const patches = new Set(groups.flatMap(one => one.patches))
     const { output: input } = groups[0]!.outcomes[0] as { readonly output: unknown }
-    const running = this.#newBody(input, new Mailbox(data.events, data.held), context, change =>
-      patches.has(change),
-    )
+    const running = this.#newBody(input, new Mailbox(data), context, change => patches.has(change))
     const { body } = running
     for (const group of groups) {
       const unexpected = runDeterministically(group, () => body.replay(group))
@@ -286,6 +326,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
       throw changed(missing ?? 'nothing more', body)
     // Effects of a `run` that is a plain function and returns a generator.
     body.takeEffects()
+    body.takeLogs()
     running.patches.length = 0
     return running
   }
@@ -331,14 +372,22 @@ function settle(body: Body, stimulus: Stimulus): void {
 }
 
 function firstProgress(context: StepContext): Progress {
-  return { rules: mayUse(context, 5) ? 5 : 1, effects: [], deliveries: 0, beginning: 1, deliveredIn: 0 }
+  return {
+    rules: mayUse(context, 5) ? 5 : 1,
+    effects: [],
+    logs: [],
+    deliveries: 0,
+    beginning: 1,
+    deliveredIn: 0,
+  }
 }
 
 /** Returns false if it has left events that have a receiver, so that a backlog cannot exceed the limits of one step. */
 function deliverEvents(body: Body, progress: Progress): boolean {
   for (;;) {
     const size = progress.deliveries + progress.effects.length + body.effectCount
-    if (progress.deliveries > 0 && size >= DELIVERIES_MAX && body.hasBacklog) return false
+    const isFull = size >= DELIVERIES_MAX || body.mailbox.calls.isFull
+    if (progress.deliveries > 0 && isFull && body.hasBacklog) return false
     if (body.deliver()) {
       progress.deliveries++
       if (progress.rules > 1) progress.deliveredIn = progress.beginning
@@ -348,21 +397,21 @@ function deliverEvents(body: Body, progress: Progress): boolean {
 
 function kindOf(source: Source): ActorKind {
   if (source.kind === 'child') return isCancellable(source) ? 'cancellable child' : 'child'
-  if (source.kind === 'each' && source.of.kind === 'start') return 'each start'
-  return source.kind === 'start' ? 'start' : 'task'
+  const task = source.kind === 'each' ? source.of : source
+  if (task.kind === 'activity') return task.policy.onStop === 'wait' ? 'awaited task' : 'task'
+  if (task.kind === 'ask' || task.isDetached) return 'task'
+  return source.kind === 'each' ? 'each start' : 'start'
 }
 
 function dataOf(body: Body): WorkflowData {
   const { waiting, ending, mailbox, result } = body
-  const held = result === undefined ? mailbox.held : []
   const isStopped = result?.ok === true && result.value === STOPPED
   return {
     status: result === undefined ? 'active' : isStopped ? 'stopped' : result.ok ? 'done' : 'error',
     waits: waiting.map(one => one.id),
     receives: [...new Set(waiting.flatMap(one => one.types ?? []))],
     context: codec.normalize(body.context),
-    events: result === undefined ? mailbox.events : [],
-    ...(held.length > 0 && { held }),
+    ...(result === undefined ? mailbox.data : finishedCallsIn(mailbox.data)),
     ...(result === undefined && ending.length > 0 && { ending }),
     ...(result?.ok === true && !isStopped && { output: codec.normalize(result.value) }),
     ...(result?.ok === false && { error: codec.toErrorValue(result.error) }),
@@ -370,11 +419,43 @@ function dataOf(body: Body): WorkflowData {
 }
 
 /** Ends the workflow without running its body; the engine cancels what it has started. */
-function endedIn(
-  error: ErrorValue,
-  { recorded, data: { held: _, ending: __, ...data } }: WorkflowState,
-): WorkflowState {
-  return { recorded, data: { ...data, status: 'error', waits: [], receives: [], events: [], error } }
+function endedIn(error: ErrorValue, { recorded, data }: WorkflowState): WorkflowState {
+  const { context } = data
+  return {
+    recorded,
+    data: { status: 'error', waits: [], receives: [], context, ...finishedCallsIn(data), error },
+  }
+}
+
+/** The mailbox of a workflow that has ended. */
+function finishedCallsIn({ calls = [] }: MailboxData): MailboxData {
+  const finished = calls.filter(({ status }) => status !== 'pending')
+  return { events: [], ...(finished.length > 0 && { calls: finished }) }
+}
+
+/** The engine remembers few command ids, and a call may be pending for longer than that. */
+function knownCall({ calls }: WorkflowData, stimulus: Stimulus): StoredCall | undefined {
+  const id = stimulus.type === 'event' ? stimulus.call?.id : undefined
+  return id === undefined ? undefined : calls?.find(call => call.id === id)
+}
+
+function newCall(stimulus: Stimulus): StoredCall | undefined {
+  if (stimulus.type !== 'event' || stimulus.call === undefined) return undefined
+  return { ...stimulus.call, status: 'pending' }
+}
+
+/** Why a function of `accepts` refuses its event; undefined if it accepts it. */
+function reasonOf(accept: () => unknown): string | undefined {
+  try {
+    const result = accept()
+    if (result === true) return undefined
+    if (typeof result === 'string' && result !== '') return result
+    if (!types.isPromise(result)) return `its function in 'accepts' returned ${inspect(result)}`
+    result.catch(() => {})
+    return "its function in 'accepts' returned a promise: expected a synchronous function"
+  } catch (error) {
+    return codec.toErrorValue(error).message
+  }
 }
 
 function changed(recorded: string, body: Body): WorkflowMistake {

@@ -10,6 +10,8 @@ import type {
   AskReply,
   BackupReply,
   BatchOutcome,
+  BeatReply,
+  CallReply,
   CompactReply,
   DeadLetterView,
   Description,
@@ -31,11 +33,14 @@ import type { Behavior } from '../../actors/model/definition.js'
 import type { RestorePoint } from '../../actors/model/revision.js'
 import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
+import { defined } from '../../actors/util/defined.js'
 import { admitReason } from '../client/handle/admission.js'
 import { completed, recordHeartbeat } from '../client/handle/completing.js'
 import { selected } from '../client/handle/durable-snapshot.js'
 import { neverFor } from '../client/handle/first-state.js'
 import {
+  callWorkflow,
+  endCommand,
   firstLater,
   messageCommand,
   quarantineCommand,
@@ -43,7 +48,6 @@ import {
   releaseCommand,
   startCommand,
   submitWithin,
-  terminateCommand,
 } from '../client/handle/sending.js'
 import type { CommittedState } from '../client/handle/service.js'
 import { changesOf } from '../client/handle/states.js'
@@ -51,7 +55,7 @@ import { earlyRetries } from '../engine/inbox/due-actors.js'
 import type { Bindings } from '../engine/step/bindings.js'
 import { assertKnownState, matchesUntil, type Versioned, versionedChild } from '../engine/step/until.js'
 import { appliedIf } from '../features/batches/apply-if.js'
-import { admitPoll, applyReports, releaseAll } from '../features/queues/worker-verbs.js'
+import { admitPoll, applyReports, releaseAll, stopRequestFor } from '../features/queues/worker-verbs.js'
 import type { Shard, ShardService } from '../shard/shard-service.js'
 import { actorView, letterView, typeView } from './common/views.js'
 import { counted, type ListingDeps, listed } from './listing.js'
@@ -164,9 +168,19 @@ export class LiveApi implements Api {
     return instance && versionedChild(instance)
   }
 
+  async call(request: Input<'call'>): Promise<CallReply> {
+    const { applied, reply } = await callWorkflow(this.#recipient(request), request.event, request)
+    return { ...this.#receipt(applied), ...defined({ reply }) }
+  }
+
+  async cancel({ address, reason, ...names }: Input<'cancel'>): Promise<ReceiptReply> {
+    const to = this.#recipient({ address })
+    return this.#receipt(await this.#deps.service.submit(endCommand('cancel', to, reason, names)))
+  }
+
   async terminate({ address, reason, ...names }: Input<'terminate'>): Promise<ReceiptReply> {
     const to = this.#recipient({ address })
-    return this.#receipt(await this.#deps.service.submit(terminateCommand(to, reason, names)))
+    return this.#receipt(await this.#deps.service.submit(endCommand('terminate', to, reason, names)))
   }
 
   async quarantine({ address, reason }: { address: Address; reason: string }): Promise<ReceiptReply> {
@@ -217,9 +231,10 @@ export class LiveApi implements Api {
     return this.#receipt(await completed(this.#deps.service, request))
   }
 
-  async beat(request: { token: string; details?: unknown }): Promise<ReceiptReply> {
+  async beat(request: { token: string; details?: unknown }): Promise<BeatReply> {
     this.#assertKnown(readAttemptToken(request.token).actor)
-    return this.#receipt(await recordHeartbeat(this.#deps.service, request))
+    const receipt = this.#receipt(await recordHeartbeat(this.#deps.service, request))
+    return { ...receipt, ...stopRequestFor(request.token, this.#deps.shard()) }
   }
 
   async poll(request: Input<'poll'>): Promise<readonly LeasedTask[]> {
@@ -231,8 +246,12 @@ export class LiveApi implements Api {
     return applyReports(request, this.#deps)
   }
 
-  async select({ address, selector }: { address: Address; selector: string }): Promise<unknown> {
-    const result = await selected(this.#root(address), selector)
+  select(request: Input<'select'>): Promise<unknown> {
+    return this.selectWith(request)
+  }
+
+  async selectWith({ address, selector, argument }: Input<'selectWith'>): Promise<unknown> {
+    const result = await selected(this.#root(address), selector, argument)
     try {
       return normalize(result)
     } catch (error) {

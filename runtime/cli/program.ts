@@ -23,11 +23,11 @@ import { quarantineCommand, releaseCommand } from './commands/quarantine.js'
 import { forkCommand, resetCommand, upgradeCommand } from './commands/revisions.js'
 import { runCommand } from './commands/run.js'
 import { scheduleCommand } from './commands/schedule.js'
-import { askCommand, sendCommand } from './commands/send.js'
+import { askCommand, callCommand, sendCommand } from './commands/send.js'
 import { shardsCommand } from './commands/shards.js'
 import { createCommand, startCommand } from './commands/start.js'
 import { statsCommand } from './commands/stats.js'
-import { terminateCommand } from './commands/terminate.js'
+import { cancelCommand, terminateCommand } from './commands/terminate.js'
 import { verifyCommand } from './commands/verify.js'
 import { watchCommand } from './commands/watch.js'
 import { exitCodesHelp } from './output/exit-codes.js'
@@ -39,8 +39,10 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     startCommand(),
     sendCommand(),
     askCommand(),
+    callCommand(),
     doneCommand(),
     beatCommand(),
+    cancelCommand(),
     terminateCommand(),
     resetCommand(),
     forkCommand(),

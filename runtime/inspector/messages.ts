@@ -131,6 +131,8 @@ function operationEvent(order: Extract<Command, { kind: 'operator' }>['order']):
       return { type: 'xstate.init', input: order.input }
     case 'terminate':
       return { type: '$terminate', reason: order.reason }
+    case 'cancel':
+      return 'reason' in order ? { type: '$cancel', reason: order.reason } : undefined
     case 'stop':
       return { type: 'xstate.stop' }
     case 'quarantine':

@@ -65,6 +65,7 @@ function logicWith(logic: ActorLogic, activities: ActivityReplacements): ActorLo
     sourceNames: logic.sourceNames,
     cancel: logic.cancel?.bind(logic),
     isCancelled: logic.isCancelled?.bind(logic),
+    refusal: logic.refusal?.bind(logic),
     isCleaningUp: logic.isCleaningUp?.bind(logic),
   }
   const machine = machineOf(logic)

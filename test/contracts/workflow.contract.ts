@@ -128,5 +128,66 @@ export function workflowContract(name: string, makeWorld: WorldMaker): void {
       await until(async () => (await deals[0]!.getSnapshot())?.status !== 'active' || undefined)
       assert.equal((await deals[0]!.getSnapshot())?.status, 'stopped')
     })
+
+    test('a call gets its reply across a crash and continueAsNew, and fails when the workflow is cancelled', async () => {
+      const cart = workflow({
+        type: 'cart',
+        version: '1',
+        types: { events: {} as { type: 'ADD'; at: Date } | { type: 'GO' } | { type: 'IGNORED' } },
+        context: { last: new Date(0) },
+        accepts: { ADD: ({ at }, { last }) => at > last || 'it is too old' },
+        selectors: { isAfter: ({ context }, _now, at: Date) => context.last.getTime() > at.getTime() },
+        *run({ receive, reply, continueAsNew, context }, items: Date[]) {
+          context.last = items.at(-1) ?? context.last
+          const event = yield* receive('ADD')
+          yield* receive('GO')
+          reply(event, [...items, event.at])
+          yield* continueAsNew([...items, event.at])
+        },
+      })
+      await using world = await makeWorld([cart])
+      const handle = world.client.actor(cart, 'c')
+      const add = (ms: number) =>
+        handle.call({ type: 'ADD', at: new Date(ms) }, { id: `add ${ms}`, start: [], ...patience })
+      const interrupted = Promise.allSettled([add(1)])
+      await handle.waitFor('#GO', patience)
+      await world.crash()
+      const replies = Promise.all([add(1), add(2)])
+      for (const _ of [1, 2]) await handle.send({ type: 'GO' })
+      assert.deepEqual(await replies, [[new Date(1)], [new Date(1), new Date(2)]])
+      assert.deepEqual(await add(1), [new Date(1)])
+      await interrupted
+      await assert.rejects(add(-1), { code: 'NotHandled', message: /does not accept 'ADD': it is too old/ })
+      assert.equal(await handle.select('isAfter', new Date(1)), true)
+      const ignored = assert.rejects(handle.call({ type: 'IGNORED' }, patience), /has ended without replying/)
+      await handle.cancel('a test')
+      await ignored
+      assert.deepEqual(await add(2), [new Date(1), new Date(2)])
+    })
+
+    test('an actor that is started without waiting outlives its starter', async () => {
+      const { deal } = definitions([])
+      const broker = workflow({
+        type: 'broker',
+        version: '1',
+        actors: { deal: starts(deal, { wait: false }) },
+        *run({ deal, allSettled }, keys: string[]) {
+          const ends = yield* allSettled(
+            keys.map(key => deal({ key, input: { places: ['Ulm'], parts: [] } })),
+          )
+          return ends.map(end => (end.status === 'rejected' ? end.reason.code : 'started'))
+        },
+      })
+      await using world = await makeWorld([deal, broker])
+      const handle = world.client.actor(broker, 'b')
+      await handle.start(['a', 'b', 'c', 'a'])
+      assert.deepEqual(await handle.output(patience), ['started', 'started', 'started', 'AlreadyExists'])
+      for (const key of 'abc') {
+        const { snapshot } = await world.client
+          .actor(deal, key)
+          .ask({ type: 'NO' }, { until: 'done', ...patience })
+        assert.equal(snapshot.status, 'done')
+      }
+    })
   })
 }

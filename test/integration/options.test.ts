@@ -21,7 +21,16 @@ const work = activity(async () => {}, { queue: 'jobs' })
 const job = workflow({ type: 'job', version: '1', actors: { work }, *run() {} })
 const machine = createMachine({ id: 'idle' })
 const idle = defineActor({ machine, version: '1', create: () => undefined })
-const actors = [job, idle]
+const echo = workflow({
+  type: 'echo',
+  version: '1',
+  types: { events: {} as { type: string } },
+  create: () => undefined,
+  *run({ receive, reply }) {
+    for (;;) reply(yield* receive('PING'))
+  },
+})
+const actors = [job, idle, echo]
 const path = directory()
 const runtime = await createRuntime({ actors, path, logger })
 const replaying = await createRuntime({ actors, path: directory(), logger, control: false, time: 'event' })
@@ -155,6 +164,8 @@ const ofHandles: Cases<typeof handle> = {
     ],
   ],
   ask: [[o => handle.ask(EVENT, o), { timeout: 'timeoutMs', untill: 'until', abortSignal: 'signal' }]],
+  call: [[o => runtime.actor(echo, 'one').call(EVENT, o), { timeout: 'timeoutMs', updateId: 'id' }]],
+  cancel: [[o => ended.cancel('a test', o), { idempotencyKey: 'id' }]],
   getSnapshot: [[o => handle.getSnapshot(o), { seq: 'atSeq' }]],
   waitFor: [[o => ended.waitFor('done', o), { timeout: 'timeoutMs' }]],
   output: [[o => ended.output(o), { timeoutSeconds: 'timeoutMs' }]],

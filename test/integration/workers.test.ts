@@ -238,3 +238,23 @@ test('`stop` takes another grace period than the worker was created with', async
   await stopped
   assert.deepEqual(await outputs(), [false])
 })
+
+test("with onStop: 'wait' a cancelled workflow aborts the attempt on a worker, and ends after it", async t => {
+  const { job, runtime, worker } = await world(t, { onStop: 'wait' })
+  const [began, aborted, end] = [gate(), gate(), gate()]
+  await using _ = await worker(async ({ signal, heartbeat }) => {
+    signal.addEventListener('abort', () => aborted.open())
+    await began.opened
+    heartbeat('once more')
+    await end.opened
+  })
+  const handle = runtime.actor(job, 'j')
+  await handle.start(undefined)
+  await until(async () => (await handle.pending()).find(({ state }) => state === 'elsewhere'))
+  await handle.cancel('a test')
+  began.open()
+  await aborted.opened
+  assert.equal((await handle.getSnapshot())?.status, 'active')
+  end.open()
+  assert.equal((await handle.waitFor('done', { timeoutMs: TIMEOUT_MS })).status, 'stopped')
+})

@@ -1,7 +1,8 @@
 /**
- * `perdure send` and `perdure ask`: sends an event to an actor, without and with a reply.
+ * `perdure send`, `ask` and `call`: send an event to an actor, and show a receipt, its state, or its reply.
  */
 import { Command } from 'commander'
+import { toReplyJson } from '../../../actors/codec/codec.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type { TellReply } from '../../../actors/contract/views.js'
 import type { Address } from '../../../actors/model/address.js'
@@ -26,12 +27,16 @@ interface AskFlags extends SendFlags {
   readonly timeout?: number
 }
 
+const DELAY = ['--delay <time>', 'apply the event after this delay: 10s, 5m, 1h', duration] as const
+
 export function sendCommand(): Command {
   const command = eventCommand(
     'send',
     'send an event',
     'Send an event to an actor. Returns when the event is applied and durable.',
-  ).action(send)
+  )
+    .option(...DELAY)
+    .action(send)
   return withHelp(withSourceOptions(command), [
     `send order/o-1 APPROVE '{"by":"ann"}'`,
     `send order/o-2 CANCEL --delay 10m --id cancel-o-2`,
@@ -45,6 +50,7 @@ export function askCommand(): Command {
     'send an event and show the resulting state',
     'Send an event to an actor and show the resulting state.',
   )
+    .option(...DELAY)
     .option('--until <state>', "wait for this state: a path 'a.b', a '#tag', or 'done'")
     .option('--timeout <time>', 'how long to wait for the reply: 10s, 5m', duration)
     .action(ask)
@@ -52,6 +58,17 @@ export function askCommand(): Command {
     `ask order/o-1 APPROVE '{"by":"ann"}'`,
     `ask order/o-1 APPROVE '{"by":"ann"}' --until done --timeout 30s`,
   ])
+}
+
+export function callCommand(): Command {
+  const command = eventCommand(
+    'call',
+    'send an event to a workflow and show its reply',
+    'Send an event to a workflow and show, as JSON, what its code passes to reply.',
+  )
+    .option('--timeout <time>', 'how long to wait for the reply: 10s, 5m', duration)
+    .action(call)
+  return withHelp(withSourceOptions(command), [`call cart/c-1 ADD '{"sku":"a"}' --id click-1`])
 }
 
 function eventCommand(name: string, summary: string, description: string): Command {
@@ -63,7 +80,6 @@ function eventCommand(name: string, summary: string, description: string): Comma
     .argument('[fields]', "the event's other fields, a JSON object", payload)
     .option('--start <input>', 'start the actor with this input (JSON) if it does not exist', json)
     .option('--id <id>', 'idempotency key: a repeated command gets the first reply')
-    .option('--delay <time>', 'apply the event after this delay: 10s, 5m, 1h', duration)
 }
 
 async function send(
@@ -103,6 +119,21 @@ async function ask(
   if (flags.json) return printReply(reply)
   printText(formatFields([['handled', why === undefined ? 'yes' : `no: ${why}`]]))
   printText(viewText(reply.snapshot))
+}
+
+async function call(
+  actor: Address,
+  type: string,
+  fields: Record<string, unknown> | undefined,
+  flags: AskFlags,
+): Promise<void> {
+  const response = await withCommandId(flags.id, id => {
+    const request = { ...requestOf(actor, type, fields, { ...flags, id }), timeoutMs: flags.timeout }
+    return interruptible(signal => withApi(flags, api => api.call(request), signal))
+  })
+  if (flags.json) printJson(response)
+  else if (response.reply === undefined) printLine(receiptText(response))
+  else printLine(toReplyJson(response.reply))
 }
 
 /** Otherwise a misspelled event would end in a time-out that does not name the mistake. */

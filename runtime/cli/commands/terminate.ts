@@ -1,5 +1,5 @@
 /**
- * `perdure terminate`: ends an actor immediately.
+ * `perdure cancel` and `perdure terminate`: end an actor, after its clean-up or immediately.
  */
 import { Command } from 'commander'
 import type { Address } from '../../../actors/model/address.js'
@@ -11,6 +11,24 @@ import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.
 
 interface Flags extends SourceFlags {
   readonly json?: boolean
+}
+
+export function cancelCommand(): Command {
+  const command = new Command('cancel')
+    .summary('ask an actor to clean up and end')
+    .description(
+      'Ask an actor to end. A workflow runs its finally blocks, an actor with a cancelEvent gets that event, and any other ends at once.',
+    )
+    .argument('<actor>', 'TYPE/KEY', address)
+    .argument('<reason>', 'recorded in its history', nonEmpty)
+    .action(cancel)
+  return withHelp(withSourceOptions(command), [`cancel order/o-1 'the customer asked'`])
+}
+
+async function cancel(actor: Address, reason: string, flags: Flags): Promise<void> {
+  const receipt = await withApi(flags, api => api.cancel({ address: actor, reason }))
+  if (flags.json) printJson(receipt)
+  else printLine(`${actor} is asked to end: ${receiptText(receipt)}`)
 }
 
 export function terminateCommand(): Command {

@@ -8,11 +8,7 @@
  */
 
 import { encode } from '../../../actors/codec/codec.js'
-import {
-  toMessageCommand,
-  toStartCommand,
-  toTerminateCommand,
-} from '../../../actors/contract/command-verbs.js'
+import { toEndCommand, toMessageCommand, toStartCommand } from '../../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
 import type {
   ActorView,
@@ -41,7 +37,7 @@ import type { Tracing } from '../../observe/tracing.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { resumedEvents } from '../handle/resumed-events.js'
 import { RemoteService } from '../remote/remote-service.js'
-import { replyWhen } from '../remote/retrying-api.js'
+import { replyToCall, replyWhen } from '../remote/retrying-api.js'
 import type { RemoteApi, StatesListener } from '../remote/watching.js'
 import { workerVerbs } from './cluster-queues.js'
 import { type FeedRequest, readFeedMessage } from './feed-messages.js'
@@ -96,7 +92,10 @@ function clusterApi(wire: ClusterWire, limits: Limits): ClusterApi {
   }
 }
 
-type Commands = Pick<ClusterApi, 'storesCommands' | 'submit' | 'start' | 'tell' | 'ask' | 'terminate'>
+type Commands = Pick<
+  ClusterApi,
+  'storesCommands' | 'submit' | 'start' | 'tell' | 'ask' | 'call' | 'cancel' | 'terminate'
+>
 
 function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardRequests): Commands {
   const identified = <Request extends { readonly id?: string }>(request: Request) => ({
@@ -116,7 +115,14 @@ function commandsThrough(wire: ClusterWire, limits: Limits, requests: ShardReque
     start: request => applied(toStartCommand(identified(request)), request),
     tell: request => applied(toMessageCommand(identified(request))),
     ask: request => applied(toMessageCommand(identified(request)), request),
-    terminate: request => applied(toTerminateCommand(identified(request))),
+    call: async request => {
+      const { signal, timeoutMs = limits.askTimeoutMs } = request
+      const endsAt = wire.clock.elapsed() + timeoutMs
+      const sent = await applied(toMessageCommand({ ...identified(request), isCall: true }), request)
+      return replyToCall(sent, { signal, timeoutMs, endsAt }, statesOf(wire, limits, requests), wire.clock)
+    },
+    cancel: request => applied(toEndCommand('cancel', identified(request))),
+    terminate: request => applied(toEndCommand('terminate', identified(request))),
   }
 }
 
@@ -133,11 +139,15 @@ async function sendAndWait(
   const options = { timeoutMs: waitMs, ...(until !== undefined && { until }), ...(signal && { signal }) }
   const reply = replyOf(command.target, await wire.command(command, options))
   if (until === undefined) return reply
-  const states: Pick<Api, 'get' | 'changes'> = {
+  const states = statesOf(wire, limits, requests)
+  return replyWhen(reply, { until, signal, timeoutMs: waitMs, endsAt }, states, wire.clock)
+}
+
+function statesOf(wire: ClusterWire, limits: Limits, requests: ShardRequests): Pick<Api, 'get' | 'changes'> {
+  return {
     get: request => requests.ofOwner('get', request) as ReturnType<Api['get']>,
     changes: request => changesFromFeeds(request, feedsOf(wire, limits, request.address)),
   }
-  return replyWhen(reply, { until, signal, timeoutMs: waitMs, endsAt }, states, wire.clock)
 }
 
 function replyOf(address: Address, applied: AppliedCommand): StartReply {

@@ -31,6 +31,8 @@ import { durableSnapshot, selected } from './durable-snapshot.js'
 import { firstFromNow, neverFor, type StateCondition } from './first-state.js'
 import { parseEventId } from './resumed-events.js'
 import {
+  callWorkflow,
+  endCommand,
   firstLater,
   type MessageOptions,
   messageCommand,
@@ -38,7 +40,6 @@ import {
   receipt,
   startCommand,
   submitWithin,
-  terminateCommand,
   waitForState,
 } from './sending.js'
 import { type ActorService, type CommittedState, isErased } from './service.js'
@@ -131,6 +132,11 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     return { handled, snapshot, ...receipt(applied) }
   }
 
+  async call(event: EventFromLogic<L>, options: Wait & { id?: string; start?: InputFrom<L> } = {}) {
+    this.#assertNames(callOptions.call, options)
+    return (await callWorkflow(this.#to, event, withStart(this.#to, options))).reply
+  }
+
   /** Not async: a closure for each command would live as long as the command. */
   #submitted(
     command: Given | Promise<Given>,
@@ -171,8 +177,8 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     }
   }
 
-  async select<K extends keyof S>(name: K) {
-    return (await selected(this.#to, String(name), this.#toSnapshot)) as Selected<S, K>
+  async select<K extends keyof S>(name: K, ...[argument]: readonly unknown[]) {
+    return (await selected(this.#to, String(name), argument, this.#toSnapshot)) as Selected<S, K>
   }
 
   async getSnapshot(options: { atSeq?: number } = {}): Promise<DurableSnapshot<L> | undefined> {
@@ -235,8 +241,13 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
     yield* this.#service.entries(this.id, options.afterSeq ?? 0)
   }
 
+  async cancel(reason: string, options: { id?: string } = {}): Promise<Receipt> {
+    this.#assertNames(callOptions.cancel, options)
+    return receipt(await this.#service.submit(endCommand('cancel', this.#to, reason, options)))
+  }
+
   async terminate(reason: string): Promise<Receipt> {
-    return receipt(await this.#service.submit(terminateCommand(this.#to, reason)))
+    return receipt(await this.#service.submit(endCommand('terminate', this.#to, reason)))
   }
 
   async erase(options: { wait?: boolean } = {}): ReturnType<ActorService['erase']> {

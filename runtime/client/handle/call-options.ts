@@ -50,6 +50,18 @@ export const callOptions = {
       refused: { delay: "use 'send' with 'delayMs'" },
     },
   ),
+  call: new OptionNames<OptionsOf<'call'>>(
+    'call',
+    { id: true, start: true, ...WAIT },
+    {
+      unlisted: ['trace'],
+      refused: {
+        until: "it waits for the workflow's reply; use 'ask' to wait for a state",
+        updateId: "use 'id'",
+      },
+    },
+  ),
+  cancel: new OptionNames<OptionsOf<'cancel'>>('cancel', { id: true }),
   getSnapshot: new OptionNames<OptionsOf<'getSnapshot'>>('getSnapshot', { atSeq: true }),
   waitFor: new OptionNames<OptionsOf<'waitFor'>>('waitFor', WAIT),
   output: new OptionNames<OptionsOf<'output'>>('output', WAIT),

@@ -6,6 +6,7 @@ import { InvalidEventError, NotStartedError, StepFailedError } from '../../../ac
 import { explained } from '../../../actors/errors/wire-error.js'
 import { parentOf } from '../../../actors/model/address.js'
 import type { ActorSnapshot } from '../../../actors/model/logic.js'
+import { admitPayload } from './admission.js'
 import type { Recipient } from './sending.js'
 import type { CommittedState } from './service.js'
 import type { DurableSnapshot } from './types.js'
@@ -122,6 +123,7 @@ function isObject(value: unknown): boolean {
 export async function selected(
   { address, behavior, service }: Recipient,
   name: string,
+  givenArgument: unknown,
   toSnapshot: (committed: CommittedState) => unknown = durableSnapshot,
 ): Promise<unknown> {
   const { selectors, type } = behavior
@@ -132,12 +134,14 @@ export async function selected(
       `a selector of ${type}: ${Object.keys(selectors).join(', ') || 'it has none'}`,
       `'${name}'`,
     )
+  const argument = admitPayload(address, 'the argument of the selector', givenArgument, service.limits)
   // The runtime knows the selectors of roots only; those of a child are in the definition that its handle was given.
-  if (service.select !== undefined && parentOf(address) === undefined) return service.select(address, name)
+  if (service.select !== undefined && parentOf(address) === undefined)
+    return service.select(address, name, argument)
   const committed = await service.getState(address)
   if (committed === undefined) throw new NotStartedError(address)
   try {
-    return selector(toSnapshot(committed) as ActorSnapshot, service.clock.now())
+    return selector(toSnapshot(committed) as ActorSnapshot, service.clock.now(), argument)
   } catch (error) {
     throw new StepFailedError(
       address,

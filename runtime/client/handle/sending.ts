@@ -1,9 +1,5 @@
 /** Checks, sends and awaits commands from outside, for handles and for `Api`. */
-import {
-  toMessageCommand,
-  toStartCommand,
-  toTerminateCommand,
-} from '../../../actors/contract/command-verbs.js'
+import { toEndCommand, toMessageCommand, toStartCommand } from '../../../actors/contract/command-verbs.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type {
@@ -18,6 +14,7 @@ import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import { mapMaybePromise } from '../../util/map-maybe-promise.js'
 import { admitCommandId, admitDelay, admitEvent, admitInput, admitReason, admitWait } from './admission.js'
 import { firstSince, type StateCondition, type WaitOptions, wait } from './first-state.js'
+import { awaitReply } from './replies.js'
 import type { ActorService } from './service.js'
 import type { Receipt } from './types.js'
 
@@ -51,6 +48,7 @@ export interface MessageOptions {
   readonly id?: string
   readonly start?: { readonly input: unknown }
   readonly delayMs?: Duration
+  readonly isCall?: boolean
   readonly trace?: string
 }
 
@@ -62,26 +60,27 @@ export function messageCommand(
 ): MessageCommand | Promise<MessageCommand> {
   const { address, behavior, service } = to
   const { limits } = service
-  const { start, trace } = options
+  const { start, trace, isCall } = options
   const id = commandIdOf(to, options.id)
   const delayMs = options.delayMs === undefined ? undefined : admitDelay(address, options.delayMs)
   return mapMaybePromise(admitEvent(address, event, behavior, limits, service.logger), event =>
     start === undefined
-      ? toMessageCommand({ address, id, event, delayMs, trace })
+      ? toMessageCommand({ address, id, event, delayMs, trace, isCall })
       : mapMaybePromise(admitInput(address, start.input, behavior, limits, service.logger), input =>
-          toMessageCommand({ address, id, event, delayMs, trace, start: { input } }),
+          toMessageCommand({ address, id, event, delayMs, trace, isCall, start: { input } }),
         ),
   )
 }
 
 /** @throws InvalidEventError, InvalidKeyError, TooLargeError */
-export function terminateCommand(
+export function endCommand(
+  type: 'terminate' | 'cancel',
   to: Recipient,
   reason: string,
   { id, trace }: { id?: string; trace?: string } = {},
 ): OperatorCommand {
   const { address, service } = to
-  return toTerminateCommand({
+  return toEndCommand(type, {
     address,
     id: commandIdOf(to, id),
     reason: admitReason(address, reason, service.limits),
@@ -132,6 +131,25 @@ export async function firstLater<Found>(
   const leftMs = Math.max(0, givenMs - (to.service.clock.elapsed() - waitLimits.began))
   const waiting = waitOptions(to, waitLimits, STATE, givenMs, applied.commandId)
   return firstSince(to.address, to.service, condition, { ...waiting, leftMs }, applied)
+}
+
+/** Sends a call and waits for its reply, both within the caller's timeout. */
+export async function callWorkflow(
+  to: Recipient,
+  event: unknown,
+  options: MessageOptions & WaitLimits,
+): Promise<{ readonly applied: AppliedCommand; readonly reply: unknown }> {
+  const { address, service } = to
+  const began = service.clock.elapsed()
+  const command = messageCommand(to, event, { ...options, isCall: true })
+  const applied = await mapMaybePromise(command, given => submitWithin(to, given, options))
+  const timeoutMs = timeoutOf(to, options)
+  const leftMs = Math.max(0, timeoutMs - (service.clock.elapsed() - began))
+  const waiting = {
+    ...waitOptions(to, options, 'the wait for a reply', timeoutMs, applied.commandId),
+    leftMs,
+  }
+  return { applied, reply: await awaitReply(address, service, applied, waiting) }
 }
 
 /** The receipt for an applied command. */

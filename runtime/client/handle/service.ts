@@ -85,7 +85,7 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
    */
   submit(command: Command, until?: string): Promise<AppliedCommand & Pick<CommittedState, 'outline'>>
   /** Runs a selector where the actor is. Absent: the caller runs it on the result of `getState`. @throws PerdureError */
-  select?(address: Address, selector: string): Promise<unknown>
+  select?(address: Address, selector: string, argument: unknown): Promise<unknown>
   /** The actor as last committed, or as it was after entry `atSeq`. @throws LaterEntryError */
   getState(address: Address, atSeq?: number): Promise<CommittedState | undefined>
   /**

@@ -66,6 +66,13 @@ export type Until<L extends AnyActorLogic> =
   | 'done'
   | ((snapshot: DurableSnapshot<L>) => boolean)
 
+/** The third parameter of a selector, if it has one. */
+type ArgumentOf<Selector> = Selector extends (snapshot: never, nowMs: never, ...rest: infer Rest) => unknown
+  ? [Rest[0]] extends [never]
+    ? []
+    : Rest
+  : []
+
 export interface Wait {
   /** `limits.askTimeoutMs` when absent. */
   readonly timeoutMs?: Duration
@@ -116,8 +123,21 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
     event: Sendable<EventFromLogic<L>>,
     options?: Wait & { id?: string; start?: InputFrom<L>; until?: Until<L> },
   ): Promise<Applied<L>>
+  /**
+   * Sends an event to a workflow and resolves with what its code passes to `reply`. With the same `id` it resolves with the same
+   * reply, and the event is applied once.
+   * @throws PerdureError as `send`; `NotHandled` when `accepts` refuses the event, or the workflow ends without a reply;
+   * `Timeout`, whose details hold the id to call again with
+   */
+  call(
+    event: Sendable<EventFromLogic<L>>,
+    options?: Wait & { id?: string; start?: InputFrom<L> },
+  ): Promise<unknown>
   /** Runs a selector of the definition on the current state. @throws PerdureError `NotFound` */
-  select<K extends keyof S>(name: K): Promise<S[K] extends (...args: never[]) => infer R ? R : never>
+  select<K extends keyof S>(
+    name: K,
+    ...argument: ArgumentOf<S[K]>
+  ): Promise<S[K] extends (...args: never[]) => infer R ? R : never>
   /**
    * The current state, or the one after entry `atSeq`; undefined if the actor does not exist. Changes nothing.
    * @throws PerdureError `NotFound` for an entry that does not exist yet; `details.lastSeq` is the last one.
@@ -151,6 +171,11 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
    * `name.2` and so on.
    */
   child<C extends AnyActorLogic, N>(definition: ActorDefinition<C, N>, id: string): ActorHandle<C, N>
+  /**
+   * Asks the actor to end: a workflow runs its `finally` blocks, an actor with a `cancelEvent` gets that event, and any other ends
+   * at once. Resolves when the request is durable; `waitFor('done')` waits for the end.
+   */
+  cancel(reason: string, options?: { id?: string }): Promise<Receipt>
   /** Terminates the actor in its current state, with its activities and children. */
   terminate(reason: string): Promise<Receipt>
   /**

@@ -224,7 +224,7 @@ export class RemoteService implements ActorService {
   async #terminated(address: Address, receipt: ReceiptReply): Promise<RemoteApplied> {
     const snapshot = await this.#deps.api.get({ address })
     if (snapshot === undefined)
-      throw new UnavailableError('it was terminated, and the journal no longer has it', address, false)
+      throw new UnavailableError('it has ended, and the journal no longer has it', address, false)
     return appliedIn({ ...receipt, handled: true, snapshot }, this.#deps.bindings)
   }
 
@@ -254,9 +254,14 @@ export class RemoteService implements ActorService {
     return this.api.compact()
   }
 
-  async select(address: Address, selector: string): Promise<unknown> {
+  async select(address: Address, selector: string, argument: unknown): Promise<unknown> {
     await this.#subscriptionBarrier.passed(address)
-    return this.#reconnecting.retry(() => this.#deps.api.select({ address, selector }))
+    const { api } = this.#deps
+    return this.#reconnecting.retry(() =>
+      argument === undefined
+        ? api.select({ address, selector })
+        : api.selectWith({ address, selector, argument }),
+    )
   }
 
   getState(address: Address, atSeq?: number): Promise<CommittedState | undefined> {

@@ -5,15 +5,17 @@
  */
 
 import { type Api, type Input, type VerbName, verbOf } from '../../../actors/contract/contract.js'
-import type { ActorView, AskReply } from '../../../actors/contract/views.js'
+import type { ActorView, AskReply, CallReply } from '../../../actors/contract/views.js'
 import { PerdureError, TimeoutError, UnavailableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { parentOf, typeOf } from '../../../actors/model/address.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import { defined } from '../../../actors/util/defined.js'
 import { onAbort } from '../../../actors/util/on-abort.js'
 import { forwardingApi } from '../../api/common/forwarding-api.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { assertKnownState, matchesUntil, unreachableError } from '../../engine/step/until.js'
+import { callOutcome, replyIn } from '../handle/replies.js'
 import type { PerActorLimiter } from './per-actor-limiter.js'
 import { isAway, type Reconnecting } from './reconnecting.js'
 import type { RemoteApi } from './watching.js'
@@ -74,7 +76,7 @@ function request<Result>(
   }, onFailed)
 }
 
-/** The wait for `until` is a request of its own: by its end, the actor may have forgotten the command's id. */
+/** The wait for `until`, or for the reply to a call, is a request of its own: by its end, the actor may have forgotten the command's id. */
 async function command(name: VerbName, input: CommandInput, api: Api, deps: RetryingDeps): Promise<unknown> {
   const { bindings, clock, limits } = deps
   const { until, id = deps.mintId(), ...rest } = input
@@ -86,56 +88,96 @@ async function command(name: VerbName, input: CommandInput, api: Api, deps: Retr
       assertKnownState(address, until, bindings.current(typeOf(address)))
   }
   const slot = await deps.limiter.enter(address)
-  const reply = await request<AskReply>(name, { ...rest, id }, deps, () => slot.doubt()).finally(() =>
+  const isCall = name === 'call'
+  const sent = { ...rest, id, ...(isCall && { isCall }) }
+  const reply = await request<AskReply>(isCall ? 'ask' : name, sent, deps, () => slot.doubt()).finally(() =>
     slot.leave(),
   )
+  if (isCall) return replyToCall(reply, { signal, timeoutMs, endsAt }, api, clock)
   return until === undefined ? reply : replyWhen(reply, { until, signal, timeoutMs, endsAt }, api, clock)
 }
 
+interface WaitLimit {
+  readonly signal?: AbortSignal
+  readonly timeoutMs: number
+  /** The end of the wait, by the steady clock. */
+  readonly endsAt: number
+}
+
+type States = Pick<Api, 'get' | 'changes'>
+
 /**
  * The reply to a command, with the first state at or after it that matches `until`.
- * @param endsAt the end of the wait, by the steady clock
  * @throws TimeoutError; PerdureError if no later state can match; the signal's reason
  */
 export async function replyWhen(
   reply: AskReply,
-  wait: {
-    readonly until: string
-    readonly signal?: AbortSignal
-    readonly timeoutMs: number
-    readonly endsAt: number
-  },
-  api: Pick<Api, 'get' | 'changes'>,
+  wait: WaitLimit & { readonly until: string },
+  api: States,
   clock: Clock,
 ): Promise<AskReply> {
-  const { until, signal, timeoutMs, endsAt } = wait
-  const { id: address, seq: after, status } = reply.snapshot
+  const { until } = wait
+  const { id: address, status } = reply.snapshot
   const condition = matchesUntil(address, until)
   const matches = ({ value, status, tags }: ActorView) => condition({ value, status, tags: new Set(tags) })
   const unreachable = (state: ActorView) => unreachableError(address, until, state, undefined, reply.id)
   if (matches(reply.snapshot)) return reply
-  if (status !== 'active') {
-    // The reply to a repeated command may show the current state: the states in between are in the history.
-    const now = reply.duplicate ? await api.get({ address }) : undefined
-    if ((now?.seq ?? after) === after) throw unreachable(reply.snapshot)
-  }
+  if (status !== 'active' && (await hasOwnState(reply, api))) throw unreachable(reply.snapshot)
+  return firstAfter(reply, { ...wait, what: `the wait for '${until}'` }, api, clock, snapshot => {
+    if (matches(snapshot)) return { ...reply, snapshot }
+    const error = unreachable(snapshot)
+    if (error !== undefined) throw error
+    return undefined
+  })
+}
+
+/** The workflow's reply to a call that was applied. @throws NoReplyError, TimeoutError; the signal's reason */
+export async function replyToCall(
+  applied: AskReply,
+  wait: WaitLimit,
+  api: States,
+  clock: Clock,
+): Promise<CallReply> {
+  const { id, position, durability, duplicate, snapshot } = applied
+  const outcomeIn = (view: ActorView) => callOutcome(snapshot.id, id, { ...view, state: view.state! })
+  let outcome = outcomeIn(snapshot)
+  if (outcome !== undefined && 'error' in outcome && !(await hasOwnState(applied, api))) outcome = undefined
+  outcome ??= await firstAfter(applied, { ...wait, what: 'the wait for a reply' }, api, clock, outcomeIn)
+  return { id, position, durability, duplicate, ...defined({ reply: replyIn(outcome) }) }
+}
+
+/** The reply to a repeated command may show the current state: the states in between are in the history. */
+async function hasOwnState(
+  { duplicate, snapshot: { id: address, seq } }: AskReply,
+  api: States,
+): Promise<boolean> {
+  return !duplicate || ((await api.get({ address }))?.seq ?? seq) === seq
+}
+
+/** Follows the states after a command until `find` returns something. */
+async function firstAfter<Found>(
+  { id, snapshot: { id: address, seq: after } }: AskReply,
+  { what, signal, timeoutMs, endsAt }: WaitLimit & { readonly what: string },
+  api: States,
+  clock: Clock,
+  find: (view: ActorView) => Found | undefined,
+): Promise<Found> {
   signal?.throwIfAborted()
   const ending = new AbortController()
   const end = () => ending.abort()
   const cancel = clock.after(Math.max(0, endsAt - clock.elapsed()), end)
   const removeAbortListener = signal && onAbort(signal, end)
   try {
-    for await (const snapshot of api.changes({ address, after, signal: ending.signal })) {
-      if (matches(snapshot)) return { ...reply, snapshot }
-      const error = unreachable(snapshot)
-      if (error !== undefined) throw error
+    for await (const view of api.changes({ address, after, signal: ending.signal })) {
+      const found = find(view)
+      if (found !== undefined) return found
     }
   } finally {
     cancel()
     removeAbortListener?.()
   }
   signal?.throwIfAborted()
-  throw new TimeoutError(address, `the wait for '${until}'`, timeoutMs, reply.id)
+  throw new TimeoutError(address, what, timeoutMs, id)
 }
 
 /** A stream about an actor begins at its `seq` at the time of the call, so that it can be resumed before its first item. */

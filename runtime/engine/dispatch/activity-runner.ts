@@ -34,6 +34,7 @@ import {
   type PoolKind,
   reportCommand,
   resultOf,
+  STOPPED,
   TOO_LATE,
 } from '../step/attempt-commands.js'
 import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
@@ -181,10 +182,30 @@ export class ActivityRunner {
     }
   }
 
+  /** Aborts the signals of a stopped invocation's attempts, whose outcomes it waits for, and ends those that run nowhere. */
+  #windDown(
+    { record }: ActorWork,
+    { id, epoch, trace, tasks }: Invocation,
+    attempts: Attempts | undefined,
+  ): void {
+    const { address: actor, incarnation } = record
+    for (const [index, { state, attempt, away }] of tasks.entries()) {
+      if (state !== 'ready' && state !== 'started' && state !== 'offered') continue
+      const token: InvocationToken = { actor, incarnation, id, epoch, task: index, attempt }
+      const begun = attempts?.find(({ request }) => isSame(request.token, token))
+      if (begun !== undefined) begun.requestStop()
+      else if (this.#stopping) continue
+      else if (away !== undefined) {
+        if (this.#deps.isGone(away)) this.#lose(actor, away)
+      } else if (this.#deps.mayBegin()) this.#submit(token, idempotencyKeyOf(token), STOPPED, trace)
+    }
+  }
+
   #dispatch(instance: ActorWork, invocation: Invocation, attempts: Attempts | undefined, now: number): void {
     const { address: actor, incarnation } = instance.record
     const source = this.#activityOf(instance, invocation)
     if (source === undefined) return
+    if (invocation.isStopping === true) return this.#windDown(instance, invocation, attempts)
     const { id, epoch, trace, tasks } = invocation
     for (let index = 0; index < tasks.length; index++) {
       const task = tasks[index]!
@@ -273,6 +294,7 @@ export class ActivityRunner {
     const invocation = instance.record.invocations.find(one => one.epoch === token.epoch)
     const task = invocation?.tasks[token.task]
     if (invocation === undefined || task === undefined || !isDispatchable(task, token)) return undefined
+    if (invocation.isStopping === true) return undefined
     const source = taskSource(instance.binding.logic.source(invocation.src))
     return source?.kind === 'activity' ? this.#request(invocation, task, source, token) : undefined
   }

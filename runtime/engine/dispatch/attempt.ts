@@ -26,7 +26,7 @@ import type { HostLogger } from '../../util/default-logger.js'
 import { BlobUpload, blobsIn, withLoadedBlobs } from '../shared/blobs.js'
 import type { ActivityHooks, ActivityInterceptor } from '../shared/hooks.js'
 import type { AttemptObserver } from '../shared/observer.js'
-import { type AttemptRequest, idempotencyKeyOf } from '../step/attempt-commands.js'
+import { type AttemptRequest, idempotencyKeyOf, STOPPED } from '../step/attempt-commands.js'
 import { OUTCOME_UNKNOWN } from '../step/lost-attempts.js'
 import { failureOf, isAbortError } from './thrown-failure.js'
 
@@ -67,6 +67,7 @@ export class Attempt {
   #upload: BlobUpload | undefined
   #ended = false
   #isInterrupted = false
+  #isStopRequested = false
 
   constructor(request: AttemptRequest, deps: AttemptDeps, observer: AttemptObserver | undefined) {
     this.request = request
@@ -136,6 +137,8 @@ export class Attempt {
   }
 
   #threw(thrown: unknown): void {
+    // It did what it was asked to, so there is no failure to report.
+    if (this.#isStopRequested && isAbortError(thrown, this.#aborted)) return this.#end(STOPPED)
     const { policy } = this.request.source
     // The activity may have done its work before it was interrupted.
     const isUnknown = policy.once && this.#isInterrupted && isAbortError(thrown, this.#aborted)
@@ -147,6 +150,13 @@ export class Attempt {
     if (!this.#ended) this.observer?.ended('cancelled')
     this.#finish()
     this.#abortSignal(new Error(reason))
+  }
+
+  /** Aborts the function's signal because its step was stopped. The actor waits for the end of the function. */
+  requestStop(): void {
+    if (this.#ended || this.#isStopRequested) return
+    this.#isStopRequested = true
+    this.#abortSignal(new Error('the step was stopped'))
   }
 
   /** Ignores what the function still does, without aborting its signal: the attempt continues on an external worker. */

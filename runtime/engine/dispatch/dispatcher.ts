@@ -10,10 +10,12 @@ import { errorOf } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { type Address, identityOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
+import type { LogLine } from '../../../actors/model/logic.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { AppliedCommand, CommandOutcome, Delivery } from '../../../actors/ports/inbox.js'
 import type { Journal } from '../../../actors/ports/journal.js'
 import { ListenerList } from '../../../actors/util/listener-list.js'
+import { childLogger } from '../../../actors/util/logger.js'
 import type { Batch, DueReply } from '../commit/batch.js'
 import { actionFailure, type FailureReport } from '../commit/failure-report.js'
 import type { CommandSources } from '../inbox/command-sources.js'
@@ -42,6 +44,7 @@ export interface DispatcherDeps {
   readonly runner: ActivityRunner
   readonly onActorError: Hooks['onActorError']
   warn(fields: object, message: string): void
+  log(actor: Address, line: LogLine): void
 }
 
 export class Dispatcher {
@@ -98,8 +101,10 @@ export class Dispatcher {
     }
   }
 
-  /** Runs a custom action. Best effort: an error is reported and has no other effect. */
-  #act({ address, name, run }: Act): void {
+  /** Runs a custom action, or writes a workflow's log line. Best effort: an error is reported and has no other effect. */
+  #act(act: Act): void {
+    const { address } = act
+    const { name, run } = 'line' in act ? { name: 'log', run: () => this.#deps.log(address, act.line) } : act
     callSafely(run, thrown => this.#report(actionFailure(address, name, toTracedError(thrown))))
   }
 
@@ -241,6 +246,7 @@ export function createDispatch(
     followers,
     runner,
     warn,
+    log: (actor, { level, fields, message }) => childLogger(logger, { actor })[level](fields, message),
     onActorError: hooks?.onActorError,
   })
   const workScan = new PendingWorkScan(lostAttempts, {

@@ -11,24 +11,27 @@ import { stackOf } from '../../../actors/codec/error-value.js'
 import {
   AlreadyStartedError,
   type ErrorValue,
+  InvalidEventError,
   NotHandledError,
   NotStartedError,
   OverloadedError,
   type PerdureError,
   type TracedErrorValue,
+  UnavailableError,
 } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
 import type { Command, MessageCommand, StartCommand } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import { FIRST_FORMAT } from '../../../actors/model/formats.js'
+import type { EventStimulus } from '../../../actors/model/logic.js'
 import { isInstance } from '../../../actors/model/record.js'
 import { isRevision, type RevisionCommand } from '../../../actors/model/revision.js'
 import { isReservedType, runDeterministically } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Application, Applied, StepDeps } from './application.js'
 import { applyEffects, sendEvent, sendResult } from './apply-effects.js'
-import { affects, applyOperation } from './apply-operation.js'
+import { affects, applyOperation, isExternalCancel } from './apply-operation.js'
 import { applyResult, awaits } from './apply-result.js'
 import { refusalOf, revise } from './apply-revision.js'
 import type { Bindings } from './bindings.js'
@@ -37,7 +40,7 @@ import { type Creation, Draft, type Writable } from './draft.js'
 import { failed } from './failed-step.js'
 import { duringQuarantine, hold, isForSuccessor } from './held-commands.js'
 import { parseCommand } from './parse-command.js'
-import { remember, repetition, withoutId, withSentHash } from './recent-commands.js'
+import { commandHash, remember, repetition, withoutId, withSentHash } from './recent-commands.js'
 import { isOwnTimer } from './timer-command.js'
 
 export function applyCommand(
@@ -66,6 +69,8 @@ export function applyCommand(
     if (command.kind === 'operator') return failed(of, command, at, deps, toTracedError(error))
     return { kind: 'refused', error: error as PerdureError }
   }
+  const refusal = deps.isReplay === true ? undefined : refusalIn(draft, parsed)
+  if (refusal !== undefined) return { kind: 'refused', error: refusal }
   try {
     perform(draft, parsed)
     complete(draft, deps)
@@ -83,6 +88,31 @@ export function applyCommand(
       ),
     }
   return applied('record' in of ? of : undefined, draft, parsed, deps.digest ?? needsDigest(draft))
+}
+
+/** Why the command must not be stored: other members could not read it, or the actor's logic refuses its event. */
+function refusalIn(draft: Draft, command: Command): PerdureError | undefined {
+  const { address, binding } = draft
+  const isCall = command.kind === 'message' && command.isCall === true
+  if ((isCall || isExternalCancel(command)) && !draft.mayUse(5))
+    return new UnavailableError(
+      `'${isCall ? 'call' : 'cancel'}' is unavailable until all members of the cluster are upgraded`,
+      address,
+      false,
+    )
+  if (command.kind !== 'message') return undefined
+  if (isCall && binding.logic.refusal === undefined)
+    return new InvalidEventError(address, "a workflow for 'call'", "another kind of actor: use 'ask'")
+  if (isCall && command.delayMs !== undefined)
+    return new InvalidEventError(address, 'no delay with a call', `${command.delayMs} ms`)
+  return binding.logic.refusal?.(draft.state, stimulusOf(command), draft.readOnlyContext)
+}
+
+function stimulusOf(command: MessageCommand): EventStimulus {
+  const { event, isCall, commandId: id } = command
+  return isCall === true
+    ? { type: 'event', event, call: { id, hash: commandHash(command) } }
+    : { type: 'event', event }
 }
 
 /** Computes the attributes and checks the limits. @throws what fails the step */
@@ -261,6 +291,8 @@ function isCurrent(instance: ActorInstance, command: Command, { isReplay }: Step
 function perform(draft: Draft, command: Command): void {
   switch (command.kind) {
     case 'start':
+      if (command.isDetached === true && draft.mayUse(5))
+        sendResult(draft, command.link!, { status: 'done', output: undefined })
       return applyEffects(draft, draft.begin(command.input))
     case 'message':
       return performMessage(draft, command)
@@ -280,8 +312,7 @@ function performMessage(draft: Draft, command: MessageCommand): void {
   if (isReservedType(command.event.type)) throw new Error(`event type '${command.event.type}' is reserved`)
   draft.place = command.place
   if (draft.status !== 'active') draft.handled = false
-  else if (command.delayMs === undefined)
-    applyEffects(draft, draft.step({ type: 'event', event: command.event }))
+  else if (command.delayMs === undefined) applyEffects(draft, draft.step(stimulusOf(command)))
   else
     applyEffects(draft, [
       { type: 'timer', id: `delayed.${command.commandId}`, delayMs: command.delayMs, event: command.event },

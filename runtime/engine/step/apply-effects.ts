@@ -21,7 +21,7 @@ import { OptionNames } from '../../../actors/options/option-names.js'
 import type { Question } from '../../../machines/index.js'
 import { carried } from './carried-trace.js'
 import type { Draft, Writable } from './draft.js'
-import { assertNames, awaitedTasks, cancelLinked, startLinked } from './linked-actors.js'
+import { assertNames, cancelLinked, isCancelled, startLinked } from './linked-actors.js'
 
 /** @throws Error when an effect is malformed or exceeds a limit, which fails the step. */
 export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
@@ -285,13 +285,30 @@ function requestStop(draft: Draft, id: string): void {
   if (child !== undefined) return sendStop(draft, child, true)
   cancelStarted(draft, id)
   const invocation = draft.invocations.find(one => one.id === id)
-  if (invocation === undefined || draft.binding.logic.source(invocation.src)?.kind !== 'each') return
+  if (invocation === undefined) return
+  const source = draft.binding.logic.source(invocation.src)
+  const isActivity = taskSource(source)?.kind === 'activity'
+  if (!isActivity && source?.kind !== 'each') return
   // An `each` without items has its result on the way.
   if (invocation.tasks.length === 0) return
-  const tasks = awaitedTasks(invocation)
-  draft.invocations = draft.invocations.map(one => (one === invocation ? { ...one, tasks } : one))
+  const tasks = awaitedTasks(invocation, isActivity ? mayBeRunning : isCancelled)
+  const stopped = { ...invocation, tasks, ...(isActivity && { isStopping: true as const }) }
+  draft.invocations = draft.invocations.map(one => (one === invocation ? stopped : one))
   if (tasks.length === 0)
     sendResult(draft, draft.token(id, invocation.epoch, 0, 1), { status: 'done', output: [] })
+}
+
+/** The tasks of a stopped invocation: all are done, except those that it waits for. Empty if there are none of these. */
+function awaitedTasks({ tasks }: Invocation, isAwaited: (task: Task) => boolean): readonly Task[] {
+  if (!tasks.some(isAwaited)) return []
+  return tasks.map(task =>
+    isAwaited(task) ? task : { input: undefined, attempt: task.attempt, state: 'done' },
+  )
+}
+
+/** Only the activity runner knows whether a ready attempt has begun. It ends those that have not. */
+function mayBeRunning({ state }: Task): boolean {
+  return state === 'ready' || state === 'started' || state === 'elsewhere'
 }
 
 function cancelStarted(draft: Draft, id: string): void {

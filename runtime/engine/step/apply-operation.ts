@@ -21,7 +21,7 @@ import {
   startState,
   taskSource,
 } from './apply-effects.js'
-import { currentTask } from './apply-result.js'
+import { currentTask, isStopping } from './apply-result.js'
 import { type Draft, replaceTask } from './draft.js'
 import { applyClaim, applyExternalAttempt, isClaimable } from './external-attempts.js'
 import { successorToken } from './held-commands.js'
@@ -37,7 +37,7 @@ export function affects(instance: ActorInstance, order: Operation): boolean {
     return [instance.record.child?.token, successorToken(instance.record)].some(
       one => one?.epoch === order.epoch,
     )
-  if (order.type === 'cancel') return isLinkedBy(instance.record.link, order.token)
+  if (order.type === 'cancel') return 'reason' in order || isLinkedBy(instance.record.link, order.token)
   if (order.type === 'attempt')
     return (
       order.token.incarnation === instance.record.incarnation &&
@@ -51,6 +51,7 @@ export function affects(instance: ActorInstance, order: Operation): boolean {
   if (order.type === 'claim' || order.type === 'unclaim')
     return (
       order.token.incarnation === instance.record.incarnation &&
+      !(order.type === 'claim' && isStopping(instance.record, order.token)) &&
       isClaimable(currentTask(instance.record.invocations, order.token), order)
     )
   if (order.type === 'recover') return instance.record.invocations.some(one => one.position <= order.until)
@@ -98,7 +99,13 @@ const EXTERNAL_OPERATIONS: ReadonlySet<Operation['type']> = new Set([
 
 /** Whether the command is an operation that an operator requests. */
 export function isExternalOperation(command: Command): boolean {
-  return command.kind === 'operator' && EXTERNAL_OPERATIONS.has(command.order.type)
+  return (
+    command.kind === 'operator' && (EXTERNAL_OPERATIONS.has(command.order.type) || isExternalCancel(command))
+  )
+}
+
+export function isExternalCancel(command: Command): boolean {
+  return command.kind === 'operator' && command.order.type === 'cancel' && 'reason' in command.order
 }
 
 function canBegin(task: Task | undefined, { begunWith }: AttemptRequest): boolean {
@@ -116,8 +123,7 @@ export function applyOperation(draft: Draft, order: Operation): void {
     case 'terminate':
       return terminate(draft, order.reason, false)
     case 'cancel':
-      if (!cleanUp(draft)) terminate(draft, `cancelled by ${order.token.actor}, which started it`, true)
-      return
+      return cancel(draft, order)
     case 'watch':
       return addWatcher(draft, order.token)
     case 'stop':
@@ -212,6 +218,15 @@ function terminate(draft: Draft, reason: string, cleansUp: boolean): void {
   draft.terminated = reason
   reportTerminated(draft, reason)
   end(draft, cleansUp)
+}
+
+function cancel(draft: Draft, order: Extract<Operation, { type: 'cancel' }>): void {
+  if (cleanUp(draft)) return
+  terminate(
+    draft,
+    'reason' in order ? order.reason : `cancelled by ${order.token.actor}, which started it`,
+    true,
+  )
 }
 
 function stopChild(draft: Draft, { epoch, cleansUp }: Extract<Operation, { type: 'stop' }>): void {

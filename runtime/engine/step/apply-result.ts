@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto'
 import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { Failure, InvocationToken, Outcome, ResultCommand } from '../../../actors/model/command.js'
 import type { ActivityPolicy, Source, Stimulus } from '../../../actors/model/logic.js'
-import type { Invocation, Task } from '../../../actors/model/record.js'
+import type { ActorRecord, Invocation, Task } from '../../../actors/model/record.js'
 import { defined } from '../../../actors/util/defined.js'
 import { endingIn } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
@@ -49,6 +49,14 @@ export function currentTask(invocations: readonly Invocation[], token: Invocatio
   return task !== undefined && task.attempt === token.attempt && RUNNING.has(task.state) ? task : undefined
 }
 
+/** Whether the invocation of a token was stopped, and only waits for the end of its attempts. */
+export function isStopping(
+  { invocations }: Pick<ActorRecord, 'invocations'>,
+  token: InvocationToken,
+): boolean {
+  return invocations.some(one => one.epoch === token.epoch && one.isStopping === true)
+}
+
 const EMPTY: Task = { input: undefined, attempt: 1, state: 'done' }
 
 export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning {
@@ -64,7 +72,7 @@ export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning
   }
   const invocation = draft.invocations.find(one => one.epoch === token.epoch)!
   const source = draft.binding.logic.source(invocation.src)
-  if (outcome.status === 'error' && taskSource(source)?.kind === 'activity') {
+  if (outcome.status === 'error' && taskSource(source)?.kind === 'activity' && !invocation.isStopping) {
     const isRetried = outcome.retry && retry(draft, invocation, token.task, outcome, source)
     draft.failedAttempt = { activity: invocation.src, retry: isRetried }
     if (isRetried) return 'bookkeeping'

@@ -44,6 +44,13 @@ export const TOO_LATE: Outcome = {
   retry: false,
 }
 
+/** Ends an attempt of a stopped invocation that is not running, or that has given up on its signal. */
+export const STOPPED: Outcome = {
+  status: 'error',
+  error: { name: 'Stopped', message: 'the step was stopped', code: 'Stopped' },
+  retry: false,
+}
+
 /** Unique name of an attempt. */
 export function nameOf({ actor, incarnation, epoch, task, attempt }: InvocationToken): string {
   return `${actor}:${incarnation}.${epoch}.${task}.${attempt}`

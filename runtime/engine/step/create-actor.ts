@@ -58,7 +58,7 @@ export function rootCreation(
       binding: deps.bindings.find(type, version, [], command.target),
       version,
       child: undefined,
-      link: command.link,
+      link: command.isDetached === true ? undefined : command.link,
       seqBefore: before?.record.seq ?? 0,
       atBefore: before?.record.at ?? Number.NEGATIVE_INFINITY,
     }

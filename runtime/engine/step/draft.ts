@@ -12,7 +12,14 @@ import { type Attributes, storedAttributes } from '../../../actors/model/attribu
 import type { ActorEvent, Command, InvocationToken } from '../../../actors/model/command.js'
 import type { JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
 import { FIRST_FORMAT, type FormatGate } from '../../../actors/model/formats.js'
-import type { ActorStatus, Effect, Step, StepContext, Stimulus } from '../../../actors/model/logic.js'
+import type {
+  ActorStatus,
+  Effect,
+  LogLine,
+  Step,
+  StepContext,
+  Stimulus,
+} from '../../../actors/model/logic.js'
 import type {
   ActorRecord,
   Child,
@@ -28,12 +35,10 @@ import { defined } from '../../../actors/util/defined.js'
 import { runDeterministically, seedWithActor } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, keptState, recordBytesOf } from './actor-instance.js'
 
-/** A custom action, to be run once after the commit. */
-export interface Act {
-  readonly address: Address
-  readonly name: string
-  readonly run: () => void
-}
+/** A custom action or a log line of a workflow, to be run or written once after the commit. */
+export type Act =
+  | { readonly address: Address; readonly name: string; readonly run: () => void }
+  | { readonly address: Address; readonly line: LogLine }
 
 export interface FailedAttempt {
   readonly activity: string
@@ -167,6 +172,12 @@ export class Draft implements FormatGate {
     }
   }
 
+  /** For code that a replay does not run, and that therefore must leave no mark on the entry. */
+  get readOnlyContext(): StepContext {
+    const { address: self, seq, at } = this
+    return { self, parent: parentOf(self), seq, at, seed: seedOf(this.incarnation, seq) }
+  }
+
   /** A workflow, the logic that has `cancel`, runs again from recorded seeds, also in a fork. So its seed names the actor. */
   get #seed(): number {
     const seed = seedOf(this.incarnation, this.seq)
@@ -216,7 +227,8 @@ export class Draft implements FormatGate {
     return this.#take(this.binding.logic.cancel!(this.state, this.context))
   }
 
-  #take({ state, effects, isUntouched, thrown }: Step<unknown>): readonly Effect[] {
+  #take({ state, effects, isUntouched, thrown, logs }: Step<unknown>): readonly Effect[] {
+    if (logs !== undefined) for (const line of logs) this.act({ address: this.address, line })
     this.thrown = thrown
     const { logic } = this.binding
     const before = this.#before

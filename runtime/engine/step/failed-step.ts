@@ -81,7 +81,7 @@ function failedStart(
 ): Application {
   const { error, position } = deadLetter
   const sends: Command[] = []
-  const token = of.child?.token ?? of.link
+  const token = of.child?.token ?? (command.kind === 'start' ? command.link : undefined)
   if (token !== undefined)
     sends.push({
       kind: 'result',

@@ -29,7 +29,7 @@ export function startLinked(
   draft: Draft,
   { id, epoch }: Invocation,
   index: number,
-  { actorType, isWatch }: StartSource,
+  { actorType, isWatch, isDetached }: StartSource,
 ): void {
   const invocation = draft.invocations.find(one => one.epoch === epoch)!
   const task = invocation.tasks[index]!
@@ -37,18 +37,33 @@ export function startLinked(
   try {
     const { key, input, cancel } = requestIn(task.input)
     assertNames(draft, START_NAMES, task.input)
+    if (isDetached && (task.input as Start<unknown>).cancel !== undefined)
+      throw new TypeError('cancel: not allowed with { wait: false }, since such an actor is never cancelled')
     const target = addressOf(actorType, key)
-    if (!draft.mayUse(3)) {
+    if (!draft.mayUse(isDetached ? 5 : 3)) {
       replaceTask(draft, invocation, index, { ...task, state: 'waiting', dueAt: draft.at + FORMAT_WAIT_MS })
       return
     }
-    const linked: LinkedActor = { address: target, isAbandoned: isWatch ?? cancel === 'abandon' }
+    const linked: LinkedActor = {
+      address: target,
+      isAbandoned: isWatch ?? isDetached ?? cancel === 'abandon',
+    }
     replaceTask(draft, invocation, index, { input: linked, attempt: task.attempt, state: 'linked' })
     const { address: sender, at } = draft
     const commandId = draft.mintCommandId()
     if (isWatch)
       draft.send({ kind: 'operator', commandId, sender, target, at, order: { type: 'watch', token: link } })
-    else draft.send({ kind: 'start', commandId, sender, target, at, input, link })
+    else
+      draft.send({
+        kind: 'start',
+        commandId,
+        sender,
+        target,
+        at,
+        input,
+        link,
+        ...(isDetached && { isDetached }),
+      })
   } catch (error) {
     replaceTask(draft, invocation, index, { ...task, state: 'parked' })
     const commandId = draft.mintCommandId()
@@ -115,13 +130,9 @@ export function cancelLinked(draft: Draft, { id, epoch, tasks }: Invocation): vo
   }
 }
 
-/** The tasks of a cancelled `each`: all are done, except those whose actors were asked to end. Empty if there is none. */
-export function awaitedTasks({ tasks }: Invocation): readonly Task[] {
-  const isAwaited = ({ state, input }: Task) => state === 'linked' && !(input as LinkedActor).isAbandoned
-  if (!tasks.some(isAwaited)) return []
-  return tasks.map(task =>
-    isAwaited(task) ? task : { input: undefined, attempt: task.attempt, state: 'done' },
-  )
+/** Whether `cancelLinked` asks the actor of this task to end. */
+export function isCancelled({ state, input }: Task): boolean {
+  return state === 'linked' && !(input as LinkedActor).isAbandoned
 }
 
 /** Addresses of the actors that the invocations wait for. */

@@ -64,7 +64,8 @@ export function commandHash(command: Command): string {
 /** Hashes of messages that have only a type. These are frequent and few, so they are cached. */
 const bareHashes = new BoundedMap<string, string>(CACHED_HASHES_MAX)
 
-function messageHash({ event, delayMs }: MessageCommand): string {
+function messageHash({ event, delayMs, isCall }: MessageCommand): string {
+  if (isCall === true) return payloadHash(['call', event])
   const { type } = event
   if (delayMs !== undefined || type.length > CACHED_TYPE_CHARS_MAX || !isOnlyType(event))
     return payloadHash(['message', event, delayMs])

@@ -2,7 +2,7 @@
 import type { Input } from '../../../actors/contract/contract.js'
 import type { BatchOutcome } from '../../../actors/contract/views.js'
 import { NotStartedError } from '../../../actors/errors/errors.js'
-import { messageCommand, type Recipient, terminateCommand } from '../../client/handle/sending.js'
+import { endCommand, messageCommand, type Recipient } from '../../client/handle/sending.js'
 import { ConditionNotMetError } from '../../engine/commit/conditions.js'
 import type { OwnerRevisions } from '../../shard/revisions.js'
 
@@ -32,7 +32,7 @@ async function isHandled(
   }
   if ('upgrade' in order) await revisions.upgrade({ address, id, version }, onlyIf)
   else if ('terminate' in order)
-    await service.submit({ ...terminateCommand(to, order.terminate, { id }), onlyIf })
+    await service.submit({ ...endCommand('terminate', to, order.terminate, { id }), onlyIf })
   else
     await service.submit({
       kind: 'operator',

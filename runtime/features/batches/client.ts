@@ -17,7 +17,7 @@ import { LocalActorHandle } from '../../client/handle/actor-handle.js'
 import { admitEvent, admitInput, admitReason } from '../../client/handle/admission.js'
 import { durableSnapshot } from '../../client/handle/durable-snapshot.js'
 import { lazyBehavior, noRuntime } from '../../client/handle/lazy-behavior.js'
-import { messageCommand, type Recipient, terminateCommand } from '../../client/handle/sending.js'
+import { endCommand, messageCommand, type Recipient } from '../../client/handle/sending.js'
 import type { ActorService, CommittedState } from '../../client/handle/service.js'
 import type { ActorHandle, DurableSnapshot, Sendable } from '../../client/handle/types.js'
 import type { Bindings } from '../../engine/step/bindings.js'
@@ -201,7 +201,7 @@ async function appliedUnchecked(
   }
   if ('retry' in order) await api.retry({ address })
   else if ('upgrade' in order) await service.revisions.upgrade({ address, version: behavior.version, id })
-  else await service.submit(terminateCommand(to, order.terminate, { id }))
+  else await service.submit(endCommand('terminate', to, order.terminate, { id }))
   return 'applied'
 }
 

@@ -11,7 +11,7 @@ import type { ActorEvent, Operation } from '../../../actors/model/command.js'
 import { admitPayload } from '../../client/handle/admission.js'
 import { completed, recordHeartbeat } from '../../client/handle/completing.js'
 import type { PollRequest } from '../../engine/shared/queues.js'
-import { currentTask } from '../../engine/step/apply-result.js'
+import { currentTask, isStopping } from '../../engine/step/apply-result.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { Shard, ShardService } from '../../shard/shard-service.js'
 import { POLL_MS_MAX } from './workers.js'
@@ -104,7 +104,22 @@ export function refusedReport(thrown: unknown): ReportResult {
 
 export function applyReports(input: Input<'report'>, deps: ReportDeps): Promise<ReportResult[]> {
   const reports = admitReports(input, deps.service.limits)
-  return Promise.all(reports.map(report => applyReport(report, deps).then(() => ({}), refusedReport)))
+  return Promise.all(
+    reports.map(report =>
+      applyReport(report, deps).then(
+        () => (report.type === 'beat' ? stopRequestFor(report.token, deps.shard()) : {}),
+        refusedReport,
+      ),
+    ),
+  )
+}
+
+/** For the response to a heartbeat. */
+export function stopRequestFor(attempt: string, { host }: Shard): { readonly stop?: true } {
+  if (host.refusal !== undefined) return {}
+  const token = readAttemptToken(attempt)
+  const record = host.read(token.actor)?.record
+  return record !== undefined && isStopping(record, token) ? { stop: true } : {}
 }
 
 async function applyReport(report: WorkerReport, deps: ReportDeps): Promise<unknown> {

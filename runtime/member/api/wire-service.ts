@@ -8,7 +8,7 @@
 import { encode, toErrorValue, toReplyJson } from '../../../actors/codec/codec.js'
 import { callVerb } from '../../../actors/contract/command-verbs.js'
 import type { Api, Input } from '../../../actors/contract/contract.js'
-import type { ActorView } from '../../../actors/contract/views.js'
+import type { ActorView, AskReply, ReceiptReply } from '../../../actors/contract/views.js'
 import { NoStateError, TimeoutError, TooLargeError } from '../../../actors/errors/errors.js'
 import { asPublicError, errorBody, internalError } from '../../../actors/errors/wire-error.js'
 import type { Limits } from '../../../actors/limits/limits.js'
@@ -138,8 +138,12 @@ export class WireService implements RequestHandler {
   async #ask({ command, isNamed, ...waiting }: RequestOf<'ask'>, write: Write): Promise<Uint8Array> {
     const id = isNamed ? command.commandId : this.#deps.mintId()
     let tries = 0
-    const last = await this.#retry(waiting.timeoutMs, () => {
+    const last = await this.#retry<ReceiptReply | AskReply>(waiting.timeoutMs, () => {
       tries++
+      if (command.kind === 'message' && command.isCall === true) {
+        const { target: address, event, start, trace } = command
+        return this.#deps.api.call({ address, id, event, start, trace, timeoutMs: waiting.timeoutMs })
+      }
       return callVerb(this.#deps.api, { ...command, commandId: id }, waiting)
     })
     const reply = { ...last, duplicate: last.duplicate && tries === 1 }

@@ -157,7 +157,7 @@ const refusals: readonly [what: string, read: () => ReadCommand, expected: RegEx
   ['a list', () => published('[1]'), /expected an event: .* found an array/],
   ['an event without type', () => published('{"by":"ann"}'), /found an object without a 'type'/],
   ['an empty type', () => published('{"type":""}'), /non-empty string/],
-  ['an unknown order', () => published('{"type":"$stop"}'), /'\$start' or '\$terminate', found '\$stop'/],
+  ['an unknown order', () => published('{"type":"$stop"}'), /'\$cancel' or '\$terminate', found '\$stop'/],
   [
     'a misspelt start',
     () => published('{"type":"$start","inputs":1}'),

@@ -5,16 +5,17 @@ import { limits } from '../../../actors/limits/limits.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
-import { readWorkflowState } from '../../../machines/workflow/stored-workflow.js'
+import { callsIn, readWorkflowState } from '../../../machines/workflow/stored-workflow.js'
 import { type ActorInstance, revive } from '../../../runtime/engine/step/actor-instance.js'
 import { applyCommand } from '../../../runtime/engine/step/apply-command.js'
 import { Bindings } from '../../../runtime/engine/step/bindings.js'
 import { timerCommand } from '../../../runtime/engine/step/timer-command.js'
 import { type AnyDefinition, activity, starts, workflow } from '../../../runtime/index.js'
-import type { ActorView, Event, World } from './interpreter.js'
+import { type ActorView, type Event, isCall, type World } from './interpreter.js'
 import { type Program, sourceOf } from './programs.js'
 
 const work = activity(async () => {})
+const awaitedWork = activity(async () => {}, { onStop: 'wait' })
 const STARTER: InvocationToken = {
   actor: 'starter/s',
   incarnation: 1,
@@ -27,7 +28,7 @@ const STARTER: InvocationToken = {
 export function bindingsOf(root: Program): Bindings {
   const all: AnyDefinition[] = []
   const define = (program: Program): AnyDefinition => {
-    const actors: Record<string, unknown> = { work }
+    const actors: Record<string, unknown> = { work, awaitedWork }
     for (const child of program.children) {
       const definition = define(child)
       Object.assign(actors, { [child.name]: definition, [`start_${child.name}`]: starts(definition) })
@@ -69,6 +70,7 @@ export class EngineWorld implements World {
         activities: activitiesOf(record).map(({ tasks }) => tasks[0]!.input),
         timers: record.timers.length,
         events: readWorkflowState(record.state).data.events.map(({ number }) => number as number),
+        calls: callsOf(record),
       }
     })
   }
@@ -83,7 +85,8 @@ export class EngineWorld implements World {
   }
 
   send(actor: number, event: Event): void {
-    this.#handle({ kind: 'message', target: this.#record(actor).address, event: { ...event } })
+    const call = isCall(event) && this.format >= 5 && { isCall: true, commandId: String(event.number) }
+    this.#handle({ kind: 'message', target: this.#record(actor).address, event: { ...event }, ...call })
   }
 
   finish(actor: number, activity: number, result: { output: string } | { error: string }): void {
@@ -142,7 +145,10 @@ export class EngineWorld implements World {
     if (record.status === 'active') this.#active.add(target)
     else {
       const { output, error } = readWorkflowState(record.state).data
-      this.#log.push(`${nameOf(record)} ${record.status} ${JSON.stringify(error?.message ?? output)}`)
+      this.#log.push(
+        `${nameOf(record)} ${record.status} ${JSON.stringify(error?.code ?? error?.message ?? output)}`,
+      )
+      this.#log.push(`${nameOf(record)} calls ${JSON.stringify(callsOf(record))}`)
       this.#active.delete(target)
     }
     this.#pending.push(...sends)
@@ -157,5 +163,11 @@ function nameOf({ address, child }: ActorRecord): string {
 }
 
 function activitiesOf({ invocations }: ActorRecord) {
-  return invocations.filter(({ src }) => src === 'work')
+  return invocations.filter(({ src }) => src === 'work' || src === 'awaitedWork')
+}
+
+function callsOf({ state }: ActorRecord): string[] {
+  return [...callsIn(state).values()]
+    .sort((one, other) => Number(one.id) - Number(other.id))
+    .map(({ id, status, value }) => `${id} ${status}${value === undefined ? '' : ` ${value}`}`)
 }

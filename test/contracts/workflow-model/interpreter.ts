@@ -24,11 +24,17 @@ export interface ActorView {
   timers: number
   /** The numbers of the events that no code has received. */
   events: number[]
+  /** `number status reply` of each call, by number. */
+  calls: string[]
 }
 
 export interface Event {
   type: string
   number: number
+}
+
+export function isCall({ number }: Event): boolean {
+  return number % 2 === 1
 }
 
 /** `events` are those in the value that no code has seen. */
@@ -39,11 +45,16 @@ type Completion =
 
 type Frame = { isStopped?: boolean } & (
   | { kind: 'block'; block: Block; next: number }
-  | { kind: 'log'; label: string }
+  | { kind: 'log'; label: string; replies: boolean }
+  | { kind: 'begun'; statement: Extract<Statement, { kind: 'begin' }>; task: Thread }
+  | { kind: 'scope'; names: Names }
   | { kind: 'function' }
   | { kind: 'try' | 'catch'; statement: Extract<Statement, { kind: 'try' }> }
   | { kind: 'finally'; after: Completion }
 )
+
+/** The visible tasks. */
+type Names = Readonly<Record<string, Thread>>
 
 interface Thread {
   stack: Frame[]
@@ -51,13 +62,30 @@ interface Thread {
   first: Operation | undefined
   /** What it continues with in its next turn. */
   resumed: Completion | undefined
-  wait: Wait | Group | undefined
+  wait: Wait | Group | TaskWait | undefined
   isStopped: boolean
   /** The error of a clean-up, which comes out when the thread ends. */
   failure: string | undefined
   /** Whether `resumed` is such an error. */
   isFailureDue: boolean
   parent: Group | undefined
+  /** The tasks that were visible where it began. */
+  names: Names
+  /** For a task: the thread that began it. */
+  owner?: Thread
+  /** The tasks that it has begun. */
+  tasks: Thread[]
+  /** How its code has ended. The thread ends when its tasks have. */
+  completion?: Completion
+  /** For a task: how it has ended, and whether any code has learned that. */
+  end?: Completion
+  isObserved?: boolean
+}
+
+interface TaskWait {
+  thread: Thread
+  task: Thread
+  wantsResult: boolean
 }
 
 interface Wait {
@@ -138,6 +166,10 @@ class Actor {
   #main!: Thread
   #ready: Thread[] = []
   #waits: Wait[] = []
+  #taskWaits: TaskWait[] = []
+  /** Tasks that are stopped at the end of the present turn. */
+  #toStop: Thread[] = []
+  readonly #calls = new Map<Event, string>()
   /** Events that no code has received; `#free` are those that no result holds. */
   readonly #unreceived = new Set<Event>()
   #free: Event[] = []
@@ -168,6 +200,7 @@ class Actor {
       activities: this.activities.map(({ operation }) => (operation as { label: string }).label),
       timers: this.timers.length,
       events: [...this.#unreceived].map(({ number }) => number),
+      calls: [...this.#calls].map(([{ number }, status]) => `${number} ${status}`),
     }
   }
 
@@ -179,6 +212,7 @@ class Actor {
   }
 
   take(event: Event): void {
+    if (isCall(event)) this.#calls.set(event, 'pending')
     this.#unreceived.add(event)
     this.#free.push(event)
     this.#run()
@@ -207,12 +241,25 @@ class Actor {
     this.#uses = new Map()
     this.#free = [...this.#unreceived]
     this.#ready = []
-    this.#main = this.#thread({ kind: 'call', block: this.#program.block }, undefined)
+    this.#taskWaits = []
+    this.#toStop = []
+    for (const [event, status] of this.#calls)
+      if (status === 'pending' && !this.#unreceived.has(event)) this.#calls.set(event, 'unanswered')
+    this.#main = this.#thread({ kind: 'call', block: this.#program.block }, undefined, {})
   }
 
-  #thread(first: Operation, parent: Group | undefined): Thread {
+  #thread(first: Operation, parent: Group | undefined, names: Names): Thread {
     const unset = { resumed: undefined, wait: undefined, failure: undefined }
-    const thread: Thread = { ...unset, stack: [], first, parent, isStopped: false, isFailureDue: false }
+    const thread: Thread = {
+      ...unset,
+      stack: [],
+      tasks: [],
+      names,
+      first,
+      parent,
+      isStopped: false,
+      isFailureDue: false,
+    }
     this.#ready.push(thread)
     return thread
   }
@@ -223,6 +270,8 @@ class Actor {
       const thread = this.#ready.shift()
       if (thread !== undefined) this.#turn(thread)
       else if (!this.#deliver()) return
+      if (this.#status === 'active')
+        for (const task of this.#toStop.splice(0)) if (!task.end) this.#stop(task)
     }
   }
 
@@ -260,7 +309,7 @@ class Actor {
     let completion = resumed ?? this.#perform(thread, first!)
     while (completion !== undefined) {
       const frame = thread.stack.pop()
-      if (frame === undefined) return this.#ended(thread, completion)
+      if (frame === undefined) return this.#codeEnded(thread, completion)
       completion = this.#leave(thread, frame, completion)
     }
   }
@@ -280,8 +329,17 @@ class Actor {
       case 'log':
         if (completion.type !== 'normal') return completion
         for (const event of completion.events ?? []) this.#unreceived.delete(event)
+        if (frame.replies && this.#calls.has(completion.value as Event))
+          this.#calls.set(completion.value as Event, `replied ${frame.label}`)
         this.#log(frame.label, completion.value)
         return NORMAL
+      case 'begun': {
+        if (completion.type !== 'normal') return completion
+        const { name, block } = frame.statement
+        return enter(thread, { kind: 'scope', names: { ...namesIn(thread), [name]: frame.task } }, block)
+      }
+      case 'scope':
+        return completion
       case 'function':
         if (completion.type !== 'return') return completion
         return frame.isStopped && thread.stack.length > 0
@@ -305,8 +363,21 @@ class Actor {
   #execute(thread: Thread, statement: Statement): Completion | undefined {
     switch (statement.kind) {
       case 'await':
-        thread.stack.push({ kind: 'log', label: statement.label })
+        thread.stack.push({ kind: 'log', label: statement.label, replies: statement.replies })
         return this.#perform(thread, statement.operation)
+      case 'begin': {
+        const task = this.#thread(statement.operation, undefined, namesIn(thread))
+        task.owner = thread
+        thread.tasks.push(task)
+        thread.stack.push({ kind: 'begun', statement, task })
+        this.#schedule(thread, NORMAL)
+        return undefined
+      }
+      case 'stop': {
+        const task = namesIn(thread)[statement.name]!
+        this.#toStop.push(task)
+        return statement.isAwaited ? this.#awaitTask({ thread, task, wantsResult: false }) : NORMAL
+      }
       case 'throw':
         return { type: 'throw', error: statement.label }
       case 'return':
@@ -316,23 +387,42 @@ class Actor {
       case 'twice':
         thread.stack.push({ kind: 'block', block: [...statement.block, ...statement.block], next: 0 })
         return NORMAL
-      case 'continueAsNew':
+      case 'continueAsNew': {
         if (this.#round >= ROUNDS) return NORMAL
+        const [task] = unobservedFailures(this.#main)
+        if (task !== undefined) return this.#awaitTask({ thread, task, wantsResult: true })
         for (const wait of this.#waits.splice(0)) this.#cancelChild(wait)
         if (this.#main.isStopped) this.#end({ type: 'stop' })
         else this.#beginRound(this.#round + 1)
         return undefined
+      }
     }
+  }
+
+  #awaitTask(wait: TaskWait): undefined {
+    const { thread, task, wantsResult } = wait
+    const { end } = task
+    if (end === undefined) {
+      thread.wait = wait
+      this.#taskWaits.push(wait)
+      return
+    }
+    task.isObserved = true
+    if (end.type !== 'throw' && !wantsResult) this.#schedule(thread, NORMAL)
+    else if (end.type === 'stop') this.#schedule(thread, { type: 'throw', error: 'Stopped' })
+    else this.#schedule(thread, end.type === 'throw' ? end : { type: 'normal', value: end.value })
   }
 
   #perform(thread: Thread, operation: Operation): Completion | undefined {
     if (operation.kind === 'call') return enter(thread, { kind: 'function' }, operation.block)
+    if (operation.kind === 'task')
+      return this.#awaitTask({ thread, task: namesIn(thread)[operation.name]!, wantsResult: true })
     if ('of' in operation) {
       const unset = { decision: undefined, failure: undefined }
       const group: Group = { ...unset, thread, operation, members: [], ended: new Map(), events: [] }
       thread.wait = group
       for (const one of operation.of.slice(0, operation.concurrency))
-        group.members.push(this.#thread(one, group))
+        group.members.push(this.#thread(one, group, namesIn(thread)))
       return undefined
     }
     const wait: Wait = { thread, operation }
@@ -373,42 +463,69 @@ class Actor {
   #stop(thread: Thread): void {
     if (thread.isStopped) return
     thread.isStopped = true
+    if (thread.completion !== undefined) return
     for (const frame of thread.stack) frame.isStopped = true
     const { wait, resumed } = thread
     if (wait !== undefined && 'members' in wait) return this.#decide(wait, { type: 'stop' })
     if (resumed?.type === 'normal') this.#free.push(...(resumed.events ?? []))
     if (resumed?.type === 'throw' && thread.isFailureDue) thread.failure = resumed.error
-    if (wait === undefined) return this.#schedule(thread, { type: 'stop' })
+    this.#taskWaits = this.#taskWaits.filter(other => other !== wait)
+    if (wait === undefined || 'task' in wait) return this.#schedule(thread, { type: 'stop' })
     const { operation } = wait
     this.#cancelChild(wait)
     wait.isCancelled =
-      operation.kind === 'child' || (operation.kind === 'start' && operation.cancel === 'wait')
+      operation.kind === 'child' ||
+      (operation.kind === 'activity' && operation.isAwaited) ||
+      (operation.kind === 'start' && operation.cancel === 'wait')
     if (!wait.isCancelled) this.#resume(wait, { type: 'stop' })
   }
 
   #decide(group: Group, decision: Completion): void {
     group.decision = decision
     if (decision.type !== 'normal') this.#free.push(...group.events.splice(0))
+    if (group.operation.kind === 'shield') return
     for (const member of group.members) if (!group.ended.has(member)) this.#stop(member)
   }
 
-  #ended(thread: Thread, given: Completion): void {
-    const completion: Completion =
-      thread.failure === undefined ? given : { type: 'throw', error: thread.failure }
+  #codeEnded(thread: Thread, given: Completion): void {
+    if (thread.owner !== undefined && given.type === 'normal')
+      for (const event of given.events ?? []) this.#unreceived.delete(event)
+    thread.completion = thread.failure === undefined ? given : { type: 'throw', error: thread.failure }
+    for (const task of thread.tasks) if (task.end === undefined) this.#stop(task)
+    this.#endAfterTasks(thread)
+  }
+
+  #endAfterTasks(thread: Thread): void {
+    const { completion, tasks } = thread
+    if (completion === undefined || tasks.some(({ end }) => end === undefined)) return
+    const failure = completion.type === 'throw' ? undefined : tasks.find(isUnobservedFailure)?.end
+    this.#ended(thread, failure ?? completion)
+  }
+
+  #ended(thread: Thread, completion: Completion): void {
+    if (thread.owner !== undefined) {
+      thread.end = completion
+      const waits = this.#taskWaits.filter(({ task }) => task === thread)
+      this.#taskWaits = this.#taskWaits.filter(({ task }) => task !== thread)
+      for (const wait of waits) this.#awaitTask(wait)
+      return this.#endAfterTasks(thread.owner)
+    }
     const group = thread.parent
     if (group === undefined) return this.#end(completion)
     const { kind, of } = group.operation
     group.ended.set(thread, completion)
     if (group.decision !== undefined) {
       if (completion.type === 'throw') group.failure = completion.error
+      if (completion.type === 'normal') this.#free.push(...(completion.events ?? []))
     } else if (completion.type === 'throw' && kind !== 'allSettled') this.#decide(group, completion)
     else {
       if (completion.type === 'normal') group.events.push(...(completion.events ?? []))
       const first = `b${group.members.indexOf(thread)}`
-      if (kind === 'race')
+      if (kind === 'shield') this.#decide(group, { type: 'normal', value: valueIn(completion) })
+      else if (kind === 'race')
         this.#decide(group, { type: 'normal', value: { first, value: valueIn(completion) } })
       else if (group.members.length < of.length)
-        group.members.push(this.#thread(of[group.members.length]!, group))
+        group.members.push(this.#thread(of[group.members.length]!, group, thread.names))
     }
     if (group.ended.size === group.members.length) this.#endGroup(group)
   }
@@ -433,6 +550,10 @@ class Actor {
     world.active.splice(world.active.indexOf(this), 1)
     const status = { normal: 'done', return: 'done', throw: 'error', stop: 'stopped' }[completion.type]
     this.#log(status, completion.type === 'throw' ? completion.error : valueIn(completion))
+    this.#log(
+      'calls',
+      this.view().calls.filter(call => !call.endsWith('pending')),
+    )
     this.#report(completion, this.#main.isStopped)
     this.#successor?.start(ROUNDS - 1)
   }
@@ -445,6 +566,21 @@ class Actor {
 function enter(thread: Thread, frame: Frame, block: Block): Completion {
   thread.stack.push(frame, { kind: 'block', block, next: 0 })
   return NORMAL
+}
+
+function namesIn({ stack, names }: Thread): Names {
+  return stack.findLast(frame => frame.kind === 'scope')?.names ?? names
+}
+
+function isUnobservedFailure({ end, isObserved }: Thread): boolean {
+  return end?.type === 'throw' && !isObserved
+}
+
+/** The thread's own first, then those of its branches, then those of its running tasks. */
+function unobservedFailures({ tasks, wait }: Thread): Thread[] {
+  const branches = wait && 'members' in wait ? wait.members.filter(member => !wait.ended.has(member)) : []
+  const below = [...branches, ...tasks.filter(({ end }) => end === undefined)]
+  return [...tasks.filter(isUnobservedFailure), ...below.flatMap(unobservedFailures)]
 }
 
 function valueIn(completion: Completion): unknown {

@@ -5,18 +5,23 @@ export type Block = readonly Statement[]
 export type Cancel = 'wait' | 'request' | 'abandon'
 
 export type Operation =
-  | { kind: 'activity'; label: string }
+  /** `isAwaited`: with `onStop: 'wait'`. */
+  | { kind: 'activity'; label: string; isAwaited: boolean }
   | { kind: 'sleep' }
   | { kind: 'receive'; types: string[]; timeoutMs: number | undefined }
+  | { kind: 'task'; name: string }
   | { kind: 'child'; program: Program }
   | { kind: 'start'; program: Program; cancel: Cancel }
   /** The call of a generator function of the workflow's own. */
   | { kind: 'call'; block: Block }
-  | { kind: 'all' | 'allSettled' | 'race'; of: Operation[]; concurrency: number }
+  | { kind: 'all' | 'allSettled' | 'race' | 'shield'; of: Operation[]; concurrency: number }
 
 export type Statement =
-  /** Logs its label with the result of the operation. */
-  | { kind: 'await'; label: string; operation: Operation }
+  /** Logs its label with the result of the operation. With `replies` that is a `receive`, and the label is the reply. */
+  | { kind: 'await'; label: string; operation: Operation; replies: boolean }
+  /** Begins a task, whose name is visible in the block. */
+  | { kind: 'begin'; name: string; operation: Operation; block: Block }
+  | { kind: 'stop'; name: string; isAwaited: boolean }
   | { kind: 'throw' | 'return'; label: string }
   | { kind: 'try'; label: string; block: Block; catch: Block | undefined; finally: Block | undefined }
   | { kind: 'twice'; block: Block }
@@ -36,6 +41,8 @@ export const ROUNDS = 2
 interface Scope {
   program: Program
   depth: number
+  /** The names of the visible tasks. */
+  tasks: readonly string[]
   /** The `finally` blocks around it in the same function. */
   finallyDepth: number
   /** Whether a `try` block with a `catch`, or a `finally` block that may return, could take an error from here. */
@@ -51,10 +58,14 @@ export function generateProgram(random: Random): Program {
   let labels = 0
   const label = (kind: string) => `${kind}${++labels}`
   const hasReturns = random.chance(0.2)
+  const hasTasks = random.chance(0.5)
 
   function program(depth: number): Program {
     const made: Program = { name: label('w'), block: [], children: [] }
-    made.block = block({ program: made, depth, finallyDepth: 0, isCaught: hasReturns, throwsLate: false }, 3)
+    made.block = block(
+      { program: made, depth, tasks: [], finallyDepth: 0, isCaught: hasReturns, throwsLate: false },
+      3,
+    )
     return made
   }
 
@@ -64,6 +75,18 @@ export function generateProgram(random: Random): Program {
   }
 
   function statement(scope: Scope): Statement {
+    if (scope.tasks.length > 0 && random.chance(0.15))
+      return { kind: 'stop', name: random.pick(scope.tasks), isAwaited: random.chance(0.5) }
+    if (scope.depth > 0 && hasTasks && random.chance(0.25)) {
+      const name = label('t')
+      const begun = operation(branchOf(scope))
+      return {
+        kind: 'begin',
+        name,
+        operation: begun,
+        block: block({ ...scope, tasks: [...scope.tasks, name] }, 3),
+      }
+    }
     if (scope.depth > 0 && random.chance(0.4)) return tryStatement(scope)
     if (scope.depth > 0 && random.chance(0.08)) return { kind: 'twice', block: block(scope) }
     if (random.chance(0.04)) return { kind: 'continueAsNew' }
@@ -77,7 +100,12 @@ export function generateProgram(random: Random): Program {
   }
 
   function awaiting(operation: Operation): Statement {
-    return { kind: 'await', label: label(operation.kind), operation }
+    return {
+      kind: 'await',
+      label: label(operation.kind),
+      operation,
+      replies: operation.kind === 'receive' && random.chance(0.7),
+    }
   }
 
   function tryStatement(scope: Scope): Statement {
@@ -98,10 +126,15 @@ export function generateProgram(random: Random): Program {
 
   function operation(scope: Scope): Operation {
     if (scope.depth > 0 && random.chance(0.6)) return nested(scope)
-    if (random.chance(0.4)) return { kind: 'activity', label: label('a') }
+    if (scope.tasks.length > 0 && random.chance(0.25)) return { kind: 'task', name: random.pick(scope.tasks) }
+    if (random.chance(0.4)) return { kind: 'activity', label: label('a'), isAwaited: random.chance(0.3) }
     if (random.chance(0.25)) return { kind: 'sleep' }
     const types = [...new Set([random.pick(EVENT_TYPES), random.pick(EVENT_TYPES)])]
     return { kind: 'receive', types, timeoutMs: random.pick([undefined, undefined, 0, 50]) }
+  }
+
+  function branchOf(scope: Scope): Scope {
+    return { ...scope, finallyDepth: 0, isCaught: hasReturns, depth: scope.depth - 1, throwsLate: false }
   }
 
   function nested(scope: Scope): Operation {
@@ -117,7 +150,8 @@ export function generateProgram(random: Random): Program {
         cancel: random.pick<Cancel>(['wait', 'wait', 'request', 'abandon']),
       }
     }
-    const branch = { ...called, depth: scope.depth - 1, throwsLate: false }
+    const branch = branchOf(scope)
+    if (random.chance(0.2)) return { kind: 'shield', of: [operation(branch)], concurrency: 1 }
     const of = Array.from({ length: random.between(2, 3) }, () => operation(branch))
     const kind = random.pick(['race', 'race', 'all', 'allSettled'] as const)
     return { kind, of, concurrency: kind === 'race' ? of.length : random.between(1, 4) }
@@ -129,8 +163,9 @@ export function generateProgram(random: Random): Program {
 /** The source of `run`. It logs by `emit`. */
 export function sourceOf({ block }: Program): string {
   return `function* (steps, round) {
-const { work, sleep, receive, all, allSettled, race, continueAsNew, emit } = steps
-const log = (label, value) => emit({ type: 'LOG', label, value: JSON.stringify(value, (_, one) => (one instanceof Error ? one.message : one)) })
+const { work, awaitedWork, begin, shield, reply, sleep, receive, all, allSettled, race, continueAsNew, emit } = steps
+const log = (label, value) => emit({ type: 'LOG', label, value: JSON.stringify(value, (_, one) => (one instanceof Error ? (one.code ?? one.message) : one)) })
+const replying = (label, event) => (event && reply(event, label), event)
 const newKey = () => crypto.randomUUID()
 ${printBlock(block)}
 }`
@@ -142,8 +177,15 @@ function printBlock(block: Block): string {
 
 function printStatement(statement: Statement): string {
   switch (statement.kind) {
-    case 'await':
-      return `log('${statement.label}', yield* ${printOperation(statement.operation)})`
+    case 'await': {
+      const { label, operation, replies } = statement
+      const result = `yield* ${printOperation(operation)}`
+      return `log('${label}', ${replies ? `replying('${label}', ${result})` : result})`
+    }
+    case 'begin':
+      return `{\nconst ${statement.name} = yield* begin(${printOperation(statement.operation)})\n${printBlock(statement.block)}\n}`
+    case 'stop':
+      return `${statement.isAwaited ? 'yield* ' : ''}${statement.name}.stop()`
     case 'throw':
       return `throw new Error('${statement.label}')`
     case 'return':
@@ -163,7 +205,11 @@ function printStatement(statement: Statement): string {
 function printOperation(operation: Operation): string {
   switch (operation.kind) {
     case 'activity':
-      return `work('${operation.label}')`
+      return `${operation.isAwaited ? 'awaitedWork' : 'work'}('${operation.label}')`
+    case 'task':
+      return operation.name
+    case 'shield':
+      return `shield(${printOperation(operation.of[0]!)})`
     case 'sleep':
       return 'sleep(100)'
     case 'receive':

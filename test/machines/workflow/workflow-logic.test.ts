@@ -104,7 +104,7 @@ class Running {
 
 test('a body that is replayed for each step behaves like one that stays in memory', () => {
   const context = (seq: number) => ({ self: 'w/1', parent: undefined, seq, at: seq * 7, seed: seq * 31 })
-  const source = { kind: 'activity' } as never
+  const source = { kind: 'activity', policy: {} } as never
   fc.assert(
     fc.property(
       fc.array(part, { maxLength: 6 }),

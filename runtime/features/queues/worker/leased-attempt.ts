@@ -141,10 +141,11 @@ export class LeasedAttempt {
   }
 
   /** False if the report must be sent again. */
-  #handleResult({ type }: WorkerReport, { error }: ReportResult): boolean {
+  #handleResult({ type }: WorkerReport, { error, stop }: ReportResult): boolean {
     if (this.#isClosed) return true
     if (error === undefined) {
       if (type === 'beat') this.#renewed()
+      if (stop === true) this.attempt.requestStop()
     } else if (error.code === 'NotFound') this.close('the actor no longer waits for this activity')
     else if (error.retryable) return type === 'emit'
     else this.#warn('the runtime refused a report about an attempt', { type, error })

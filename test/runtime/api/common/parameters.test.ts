@@ -238,7 +238,9 @@ suite('a request that names a child', () => {
         const key = `${name}-${transport}`
         await runtime.actor(order, key).start(undefined)
         const parent = await historyOf(`order/${key}`)
-        if (verbOf(name).http.takesChild) {
+        if (name === 'call')
+          await assert.rejects(send(name, key), { message: /\/item: expected a workflow/ }, transport)
+        else if (verbOf(name).http.takesChild) {
           assert.doesNotMatch(await send(name, key), new RegExp(`"(id|address)":"order/${key}"`))
           const entries = await historyOf(`order/${key}/item`)
           assert.equal(entries.length, verbOf(name).isCommand ? 2 : 1, transport)

@@ -1,0 +1,187 @@
+/** `call` with `reply`, and `accepts`: what the workflow contract does not cover for every kind of client. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { type TestContext, test } from 'node:test'
+import { createMachine } from 'xstate'
+import { type AnyDefinition, defineActor, ref, workflow } from '../../../runtime/index.js'
+import { assertRefolds, deadLetters, engineWorld, entriesAt } from '../../support/engine-world.js'
+import { ask } from '../../support/http-world.js'
+
+type Event =
+  | { type: 'ECHO'; value: unknown }
+  | { type: 'HOLD' }
+  | { type: 'LATER' }
+  | { type: 'DO'; what: 'answer' | 'restart' | 'throw' | 'close' | 'copy' }
+
+const options = {
+  type: 'desk',
+  types: { events: {} as Event },
+  context: { isOpen: true, held: 0 },
+  create: () => undefined,
+}
+
+const desk = workflow({
+  ...options,
+  version: '1',
+  accepts: {
+    ECHO: (_, context) => context.isOpen || 'the desk is closed',
+    HOLD: (_, context) => {
+      Object.assign(context, { held: -1 })
+      return true
+    },
+  },
+  selectors: { holds: ({ context }, _now, count: number) => context.held === count },
+  *run({ receive, reply, continueAsNew, context }) {
+    const held: Event[] = []
+    for (;;) {
+      const event = yield* receive(['ECHO', 'HOLD', 'DO'])
+      if (event.type === 'ECHO') reply(event, event.value)
+      else if (event.type === 'HOLD') context.held = held.push(event)
+      else if (event.what === 'answer') for (const one of [...held, ...held]) reply(one, context.held--)
+      else if (event.what === 'restart') yield* continueAsNew()
+      else if (event.what === 'close') context.isOpen = false
+      else if (event.what === 'copy') reply({ ...event })
+      else throw new RangeError('it broke')
+    }
+  },
+})
+
+async function world(t: TestContext, actors: readonly AnyDefinition[] = [desk]) {
+  const rt = await engineWorld(actors)
+  t.after(() => rt.stop())
+  return { rt, handle: rt.actor(desk, 'd') }
+}
+
+test('a pending call is applied once, however many commands come before its repetition', async t => {
+  const { rt, handle } = await world(t)
+  const first = handle.call({ type: 'HOLD' }, { id: 'h' })
+  for (let value = 0; value < 100; value++) await handle.send({ type: 'ECHO', value })
+  const again = handle.call({ type: 'HOLD' }, { id: 'h' })
+  await handle.send({ type: 'DO', what: 'answer' })
+  assert.deepEqual([await first, await again], [1, 1])
+  for (let value = 0; value < 100; value++) await handle.send({ type: 'ECHO', value })
+  await assert.rejects(handle.call({ type: 'LATER' }, { id: 'h' }), { code: 'IdConflict' })
+  assert.equal(await handle.call({ type: 'HOLD' }, { id: 'h' }), 1)
+  assertRefolds(rt)
+})
+
+test('many callers get their replies from one step, and the state then keeps few of them', async t => {
+  const { rt, handle } = await world(t)
+  const calls = Array.from({ length: 300 }, () => handle.call({ type: 'HOLD' }))
+  const sent = ['answer', 'restart'] as const
+  await Promise.all(sent.map(what => handle.send({ type: 'DO', what })))
+  assert.deepEqual(
+    await Promise.all(calls),
+    calls.map((_, index) => 300 - index),
+  )
+  assert.ok(rt.engine.shard.journal.read('desk/d')!.record.state.length < 10_000)
+})
+
+test('large replies do not fill the state, and are read from the history for a repeated call', async t => {
+  const { rt, handle } = await world(t)
+  const echo = (id: string) => handle.call({ type: 'ECHO', value: id.repeat(200_000) }, { id })
+  for (const id of 'abcdefgh') {
+    await echo(id)
+    await handle.send({ type: 'DO', what: 'restart' })
+  }
+  assert.equal(await echo('a'), 'a'.repeat(200_000))
+  assertRefolds(rt)
+})
+
+test('a call that can get no reply fails and says why', async t => {
+  const { handle } = await world(t)
+  const unanswered = async (event: Event, end: () => Promise<unknown>, message: RegExp) => {
+    const failed = assert.rejects(handle.call(event), { code: 'NotHandled', message })
+    await handle.send({ type: 'ECHO', value: 0 })
+    await end()
+    await failed
+  }
+  await unanswered({ type: 'HOLD' }, () => handle.send({ type: 'DO', what: 'restart' }), /continued as new/)
+  await unanswered({ type: 'HOLD' }, () => handle.reset({ toSeq: 1, reason: 'a test' }), /was reset/)
+  await unanswered({ type: 'LATER' }, () => handle.terminate('a test'), /without replying.*'stopped'/)
+  await handle.reset({ toSeq: 1, reason: 'a test' })
+  await unanswered({ type: 'HOLD' }, () => handle.send({ type: 'DO', what: 'throw' }), /RangeError: it broke/)
+})
+
+test('calls in the mailbox and replies survive an upgrade', async t => {
+  const newer = workflow({
+    ...options,
+    version: '2',
+    previous: [desk],
+    migrate: () => {},
+    *run({ receive, reply }) {
+      reply(yield* receive('LATER'), 'at last')
+    },
+  })
+  const { rt, handle } = await world(t, [newer])
+  await rt.engine.service.submit({
+    kind: 'start',
+    commandId: 's',
+    target: 'desk/d',
+    input: undefined,
+    version: '1',
+  })
+  const later = handle.call({ type: 'LATER' })
+  await handle.call({ type: 'ECHO', value: 7 }, { id: 'e' })
+  await rt.actor(newer, 'd').upgrade()
+  assert.deepEqual([await later, await handle.call({ type: 'ECHO', value: 7 }, { id: 'e' })], ['at last', 7])
+  assertRefolds(rt)
+})
+
+test('a reply to a copy of the event, and a call to a machine, are errors', async t => {
+  const idle = defineActor({ machine: createMachine({ id: 'idle' }), create: () => undefined })
+  const { rt, handle } = await world(t, [desk, idle])
+  await assert.rejects(handle.call({ type: 'DO', what: 'copy' }), /pass the event itself, not a copy/)
+  await assert.rejects(rt.actor(idle, 'i').call({ type: 'A' }), {
+    code: 'InvalidEvent',
+    message: /use 'ask'/,
+  })
+})
+
+test('accepts stores nothing that it refuses, keeps the events of actors as dead letters, and cannot change the context', async t => {
+  const sender = workflow({
+    type: 'sender',
+    *run({ sendTo, sleep }) {
+      sendTo(ref('desk', 'd'), { type: 'ECHO' })
+      yield* sleep(1)
+    },
+  })
+  const { rt, handle } = await world(t, [desk, sender])
+  await handle.send({ type: 'HOLD' })
+  await handle.send({ type: 'DO', what: 'close' })
+  const entries = entriesAt(rt, 'desk/d').length
+  await assert.rejects(handle.send({ type: 'ECHO', value: 1 }), {
+    code: 'NotHandled',
+    details: { event: 'ECHO', reason: 'the desk is closed' },
+  })
+  await rt.actor(sender, 's').start()
+  assert.equal(entriesAt(rt, 'desk/d').length, entries)
+  assert.match(deadLetters(rt)[0]!.error.message, /the desk is closed/)
+  assert.equal(await handle.select('holds', 1), true)
+  assertRefolds(rt)
+})
+
+test('call, cancel and a selector with an argument over HTTP', async t => {
+  const { rt } = await world(t)
+  const server = createServer(rt.handler).listen(0, '127.0.0.1')
+  t.after(() => server.close().closeAllConnections())
+  await once(server, 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/actors/desk/d`
+  const call = () => ask(`${url}/call?commandId=c`, { body: { type: 'ECHO', value: [1] } })
+  const bodies = [(await call()).body, (await call()).body]
+  assert.deepEqual(
+    bodies.map(({ reply, duplicate }) => [reply, duplicate]),
+    [
+      [[1], false],
+      [[1], true],
+    ],
+  )
+  assert.equal((await ask(`${url}/select/holds`, { body: { argument: 0 } })).body.value, true)
+  assert.equal((await ask(`${url}/cancel`, { body: { reason: 'a test' } })).status, 200)
+  assert.match(
+    JSON.stringify((await ask(`${url}/call`, { body: { type: 'HOLD' } })).body),
+    /without replying/,
+  )
+})
