@@ -25,11 +25,11 @@ const LAYERS = {
   ],
   journal: [
     'common', 'files', 'threads', 'segment', 'sqlite/tables', 'sqlite/memtable', 'sqlite/query',
-    'sqlite/writer', 'compaction', 'backup', 'checkpoint', 'sqlite', '.',
+    'sqlite/writer', 'compaction', 'backup', 'checkpoint', 'sqlite', 'rebuild', '.',
   ],
   cluster: [
     'connection', 'streams', 'wire', 'requests', 'members', 'log', 'inbox', 'checkpoints', 'blobs',
-    'client', 'service', 'status', '.',
+    'client', 'service', 'status', 'backup', '.',
   ],
   runtime: [
     'util',
@@ -43,7 +43,7 @@ const LAYERS = {
     'api/http', 'client', 'client/remote', 'api/control', 'client/cluster', 'features/queues/worker',
     'api', 'inspector',
     // The two kinds of runtime, and the entry point `perdure`
-    'embedded', 'member/shards', 'member/repair', 'member/api', 'member', '.',
+    'embedded', 'member/shards', 'member/repair', 'member/api', 'member', 'backup', '.',
     // The command line
     'cli/output', 'cli/input', 'cli/sources', 'cli/doctor', 'cli/commands', 'cli',
     // The entry point `perdure/testing`

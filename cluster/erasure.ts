@@ -44,7 +44,7 @@ export class StreamErasure {
       images = (await js.publish(this.#padding('image'), padding)).seq
     }
     const commands = (await jsm.streams.info(this.#names.commandsStream)).state.last_seq
-    return { commands, journal, images, event: await this.#lastEvent() }
+    return { commands, journal, images, event: await lastEventToCopy(this.#connection.slow, this.#names) }
   }
 
   async hasCopiedEvents({ event }: StreamMarks): Promise<boolean> {
@@ -80,17 +80,19 @@ export class StreamErasure {
     }
   }
 
-  async #lastEvent(): Promise<number> {
-    const { streams } = this.#connection.slow.jsm
-    const { journalStream, eventsStream, publishedOfAll } = this.#names
-    const last = await streams.getMessage(journalStream, { last_by_subj: publishedOfAll })
-    if (last === null) return 0
-    const { state } = await streams.info(eventsStream)
-    // Its copy may have expired.
-    return state.messages === 0 && Date.parse(state.last_ts) >= last.time.getTime() ? 0 : last.seq
-  }
-
   #padding(stream: 'j' | 'image'): string {
     return `${this.#names.name}.${stream}.padding`
   }
+}
+
+/** Sequence of the last published event in the log; 0 if there is none that `EVENTS` must have. */
+export async function lastEventToCopy(
+  { jsm: { streams } }: Pick<ClusterConnection, 'jsm'>,
+  { journalStream, eventsStream, publishedOfAll }: ClusterLayout['names'],
+): Promise<number> {
+  const last = await streams.getMessage(journalStream, { last_by_subj: publishedOfAll })
+  if (last === null) return 0
+  const { state } = await streams.info(eventsStream)
+  // Its copy may have expired.
+  return state.messages === 0 && Date.parse(state.last_ts) >= last.time.getTime() ? 0 : last.seq
 }

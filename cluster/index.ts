@@ -1,5 +1,8 @@
 /** Everything that `runtime/` may import from `cluster/`. */
 
+export { ClusterCut, type EventInLog } from './backup/cut.js'
+export { NewCluster } from './backup/new-cluster.js'
+export { assertRestoreComplete, isHeldByBackup, Reservation } from './backup/reservations.js'
 export { BLOBS_VERB, type BlobBucket, type BlobObject } from './blobs/blob-bucket.js'
 export type { StoredCheckpoint } from './checkpoints/checkpoint-store.js'
 export { CheckpointStore, ImageDamagedError } from './checkpoints/checkpoint-store.js'

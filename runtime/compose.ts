@@ -1,5 +1,6 @@
 /** The composition root: wires the engine to the real clock, id generation and the process. */
 
+import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { Tracer } from '@opentelemetry/api'
@@ -8,6 +9,7 @@ import { assertQueueSettings, type QueueSettings } from '../actors/contract/queu
 import { SetupError } from '../actors/errors/errors.js'
 import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
+import { journalFiles } from '../journal/index.js'
 import type { AnyDefinition } from '../machines/index.js'
 import { type ControlSocket, openControlSocket } from './api/control/control-socket.js'
 import { httpHandler } from './api/http/handler.js'
@@ -154,6 +156,7 @@ export async function createEmbeddedRuntime(
   const { inspect } = options
   const embedded = await embeddedOptions(options, disk)
   const runtime = options.time === 'event' ? new EventTimeEmbedded(embedded) : new EmbeddedRuntime(embedded)
+  await continueRestore(options.path ?? DEFAULT_PATH, runtime)
   if (inspect !== undefined) {
     const source = shardSource(() => runtime.shard)
     const inspecting = await beginInspection(inspect, runtime, source, embedded)
@@ -161,6 +164,17 @@ export async function createEmbeddedRuntime(
   }
   if (options.control !== false) runtime.addEndpoint(await openControl(runtime, embedded, options))
   return runtime
+}
+
+/** Applies the commands that a restore has left in the directory. If that fails, the runtime is stopped. */
+async function continueRestore(path: string, runtime: EmbeddedRuntime): Promise<void> {
+  if (!existsSync(journalFiles(path).commands)) return
+  try {
+    await (await import('./backup/restored-commands.js')).applyRestoredCommands(path, runtime)
+  } catch (error) {
+    await runtime.stop()
+    throw error
+  }
 }
 
 /** Imports the cluster code lazily, so that embedded programs do not load NATS. */

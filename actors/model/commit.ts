@@ -110,6 +110,8 @@ export interface PublishedEvent {
   readonly position: number
   readonly at: number
   readonly event: ActorEvent
+  /** Only after a restore: the id that it had in the event log that it was first published to. */
+  readonly originalId?: string
 }
 
 /** A command that could not be applied, and why. Kept until it is retried or dropped. */

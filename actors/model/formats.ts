@@ -41,6 +41,8 @@
  *    written at once.
  *    Keys and priorities in the messages between shards and the queue coordinator. An older coordinator ignores them and applies
  *    the limits of a key to its whole activity, so they are sent at once.
+ *    Journals that a restore has rebuilt (journal/rebuild/), `PublishedEvent.originalId` and `moved` in a group's `SYNC`: only in a new directory or cluster.
+ *    The request `transfer` to a member, and the keys `backup` and `restore` of the bucket of shards, which older members refuse or ignore.
  */
 export const CURRENT_FORMAT = 5
 

@@ -28,7 +28,15 @@ export const SKIPPED_MAX = 1_000
 
 const LoggedEvent = named(
   'LoggedEvent',
-  object({ offset: string, address: string, seq: integer, at: number, event: Event }),
+  object(
+    { offset: string, address: string, seq: integer, at: number, event: Event },
+    {
+      originalId: described(
+        string,
+        'After a restore: the first two parts of the offset that the event had before.',
+      ),
+    },
+  ),
 )
 export type LoggedEvent = Described<typeof LoggedEvent>
 

@@ -63,6 +63,11 @@ export interface Journal extends CommitLog {
    * is older have no history here.
    */
   readonly historyFrom: number
+  /**
+   * In a journal that a restore has rebuilt from others, the position at which it began. Entries up to there have the positions of their
+   * former journals, which are lower than the positions of their events. Otherwise 0 or absent.
+   */
+  readonly rebuiltUpTo?: number
   /** The actor as last committed. */
   read(address: Address): StoredRecord | undefined
   /** Only the encoded state; undefined when there is none, or it is damaged. */

@@ -15,6 +15,7 @@ import {
   type LoggedEvent,
   parseOffset,
 } from '../../actors/ports/event-log.js'
+import { defined } from '../../actors/util/defined.js'
 import { onAbort } from '../../actors/util/on-abort.js'
 import { Wakeup } from '../../actors/util/wakeup.js'
 import { messagesAtOnce } from '../connection/connection.js'
@@ -142,6 +143,7 @@ function pageOf(messages: readonly JsMsg[], after: string, created: number): Eve
       seq: Number(headers.get(HEADER.seq)),
       at: Number(headers.get(HEADER.at)),
       event: eventIn(data, headers),
+      ...defined({ originalId: headers.get(HEADER.originalId) || undefined }),
     })
   }
   return { events, offset: `${last}.${messages.at(-1)!.seq}.${created}` }
@@ -153,6 +155,7 @@ async function infoOf({ connection }: Deps, stream: string): Promise<StreamInfo>
   return info
 }
 
-function createdOf({ created }: StreamInfo): number {
+/** The last part of an offset. */
+export function createdOf({ created }: Pick<StreamInfo, 'created'>): number {
   return Math.floor(Date.parse(created) / 1_000)
 }

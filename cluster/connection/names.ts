@@ -34,6 +34,8 @@ export interface Names {
   published(incarnation: number, shard: number, address: Address, eventType: string): string
   /** The events of all shards in all incarnations of the log. */
   readonly publishedOfAll: string
+  /** The message that marks the cut of a backup in the log. */
+  cut(incarnation: number): string
   /** A published event in the stream `EVENTS`. */
   event(address: Address, eventType: string): string
   /** All checkpoints of a shard; the manifests; the chunks of one checkpoint. */
@@ -97,6 +99,7 @@ export function namesOf(name = 'perdure'): Names {
     published: (incarnation, shard, address, eventType) =>
       `${name}.j.${incarnation}.${shard}.event.${rootTokens(address)}.${eventToken(eventType)}`,
     publishedOfAll: `${name}.j.*.*.event.>`,
+    cut: incarnation => `${name}.j.${incarnation}.0.cut`,
     event: (address, eventType) => `${name}.event.${rootTokens(address)}.${eventToken(eventType)}`,
     checkpoints: shard => `${name}.image.${shard}.>`,
     checkpointManifest: shard => `${name}.image.${shard}.manifest`,

@@ -172,10 +172,10 @@ export function eventMessages(
 }
 
 /** As JSON, which every language reads; as MessagePack only when the JSON is too long. */
-function eventMessage(
+export function eventMessage(
   deps: CommitDeps,
   shard: number,
-  { address, seq, position, at, event }: PublishedEvent,
+  { address, seq, position, at, event, originalId }: PublishedEvent,
   bytesMax: number,
 ): LogMessage {
   const json = Buffer.from(toReplyJson(event))
@@ -190,6 +190,7 @@ function eventMessage(
       [HEADER.seq, `${seq}`],
       [HEADER.at, `${at}`],
       [HEADER.position, `${position}`],
+      ...(originalId === undefined ? [] : [[HEADER.originalId, originalId] as const]),
       ...(body === json ? [] : [[HEADER.contentType, 'application/msgpack'] as const]),
     ],
   }

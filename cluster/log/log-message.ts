@@ -29,6 +29,7 @@ export const HEADER = {
   seq: 'Perdure-Seq',
   at: 'Perdure-At',
   position: 'Perdure-Position',
+  originalId: 'Perdure-Original-Id',
   contentType: 'content-type',
 } as const
 

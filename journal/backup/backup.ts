@@ -74,7 +74,7 @@ function copy(kind: Task['kind'], from: string, to: string, { signal }: CopyOpti
  * the result.
  * @throws SetupError `DirectoryHeld`, `DirectoryNotEmpty`, `DirectoryUnwritable`; whatever `fill` throws.
  */
-async function atomicDirectory<Filled>(
+export async function atomicDirectory<Filled>(
   directory: string,
   fill: (unfinished: string) => Promise<Filled>,
 ): Promise<Filled> {

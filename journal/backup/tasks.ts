@@ -48,6 +48,8 @@ async function backup(task: Task): Promise<BackedUp> {
   const to = journalFiles(task.to)
   // Read before the database: a later mark could belong to a commit made in between.
   const mark = readHighWater(from.highWater)
+  // Also before the database: the file is deleted once its commands are committed.
+  const commandsSha256 = copyCommands(from, to)
   const db = reader(from)
   let end: HighWaterMark
   try {
@@ -70,7 +72,7 @@ async function backup(task: Task): Promise<BackedUp> {
   }
   const { sha256, bytes } = digestOf(to.journal)
   writeMark(to, end)
-  const manifest = { position: end.position, commits: end.number, bytes, sha256 }
+  const manifest = { position: end.position, commits: end.number, bytes, sha256, commandsSha256 }
   for (const file of [to.journal, writeManifest(task.to, manifest)]) syncFile(file)
   return { position: end.position, bytes }
 }
@@ -87,6 +89,14 @@ function restore({ from, to }: Task): BackedUp {
       `${source.journal} does not match the backup's manifest: expected ${manifest.bytes} bytes with SHA-256 ${manifest.sha256}, found ${bytes} bytes with ${sha256}`,
       { file: source.journal, expected: manifest.sha256, found: sha256 },
     )
+  if (copyCommands(source, target) !== manifest.commandsSha256)
+    throw new SetupError(
+      'JournalCorrupt',
+      `${source.commands} is missing or does not match the backup's manifest`,
+      {
+        file: source.commands,
+      },
+    )
   const db = reader(target)
   try {
     const segments = new SegmentTable(db, target.journal)
@@ -99,6 +109,17 @@ function restore({ from, to }: Task): BackedUp {
   }
   syncFile(target.journal)
   return { position: manifest.position, bytes }
+}
+
+/** Returns the SHA-256 of the file; undefined if there is none. */
+function copyCommands(from: JournalFiles, to: JournalFiles): string | undefined {
+  try {
+    copyFileSync(from.commands, to.commands)
+  } catch (error) {
+    if (existsSync(from.commands)) throw error
+    return undefined
+  }
+  return digestOf(to.commands).sha256
 }
 
 function reader({ journal }: JournalFiles): Connection {
@@ -151,9 +172,11 @@ export interface Manifest {
   /** Size of journal.db. */
   readonly bytes: number
   readonly sha256: string
+  /** Of the file of restored commands, if there is one. */
+  readonly commandsSha256?: string
 }
 
-function manifestFile(directory: string): string {
+export function manifestFile(directory: string): string {
   return join(directory, 'backup.json')
 }
 
@@ -173,9 +196,10 @@ export function readManifest(directory: string): Manifest {
       { directory },
     )
   try {
-    const { position, commits, bytes, sha256 } = JSON.parse(readFileSync(file, 'utf8')) as Manifest
+    const manifest = JSON.parse(readFileSync(file, 'utf8')) as Manifest
+    const { position, commits, bytes, sha256 } = manifest
     if ([position, commits, bytes].every(Number.isSafeInteger) && /^[0-9a-f]{64}$/.test(sha256))
-      return { position, commits, bytes, sha256 }
+      return manifest
   } catch {
     // Reported below.
   }

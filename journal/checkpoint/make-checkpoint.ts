@@ -54,12 +54,14 @@ const OMITTED = ['page', 'snapshot', 'history_base', 'removed_entry', 'segment_t
 /** Higher compression levels cost more than they save: records are short and similar. */
 const LEVEL = 1
 
+type JournalSummary = Omit<CheckpointMetadata, 'bytes' | 'journalBytes' | 'journalSha256'>
+
 export async function makeCheckpoint({ from, file }: MakeTask): Promise<CheckpointMetadata> {
   const copy = unpackedName(file)
   removeDatabase(copy)
   try {
     const db = connect(copy, { readOnly: false, durability: 'normal', bytesMax: undefined })
-    let metadata: Omit<CheckpointMetadata, 'bytes' | 'journalBytes' | 'journalSha256'>
+    let metadata: JournalSummary
     try {
       // The file is private until it is complete, so it needs neither rollback nor syncs.
       db.pragma('journal_mode = OFF')
@@ -80,6 +82,20 @@ export async function makeCheckpoint({ from, file }: MakeTask): Promise<Checkpoi
   }
 }
 
+/** Packs a closed journal as it is. Members of a restored cluster start from such checkpoints, and so get the histories too. */
+export async function packWithHistory(directory: string, file: string): Promise<CheckpointMetadata> {
+  const { journal } = journalFiles(directory)
+  const db = connect(journal, { readOnly: true, durability: 'normal', bytesMax: undefined })
+  let metadata: JournalSummary
+  try {
+    metadata = metadataOf(db, journal)
+  } finally {
+    db.close()
+  }
+  const journalSha256 = await pack(journal, file)
+  return { ...metadata, bytes: fileBytes(file), journalBytes: fileBytes(journal), journalSha256 }
+}
+
 /** Path of the temporary uncompressed database. */
 function unpackedName(file: string): string {
   return `${file}.db`
@@ -89,10 +105,7 @@ function removeDatabase(file: string): void {
   for (const suffix of ['', '-wal', '-shm', '-journal']) rmSync(`${file}${suffix}`, { force: true })
 }
 
-function copyState(
-  db: Connection,
-  file: string,
-): Omit<CheckpointMetadata, 'bytes' | 'journalBytes' | 'journalSha256'> {
+function copyState(db: Connection, file: string): JournalSummary {
   assertTablesKnown(db)
   db.function('checksum_of', { deterministic: true }, bytes => crc32(bytes as Buffer))
   const damaged = db
@@ -113,6 +126,10 @@ function copyState(
   for (const [table, rows] of Object.entries(COPIED_FILTERED))
     db.prepare(`INSERT INTO main.${table} SELECT * FROM live.${table} WHERE ${rows}`).run({ materialized })
   writeCheckpointBase(db, materialized)
+  return metadataOf(db, file)
+}
+
+function metadataOf(db: Connection, file: string): JournalSummary {
   const segments = new SegmentTable(db, file)
   const end = endOf(segments.newest())
   const { log } = new MetadataRow(db).read()

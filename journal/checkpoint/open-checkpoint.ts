@@ -2,7 +2,7 @@
  * Creates a journal from a checkpoint: decompresses it, verifies it and writes its high-water mark.
  *
  * Size, checksum, chain hash, entry position and log position are all verified. An older schema is migrated, a newer
- * one refused. Each active actor gets a base record, onto which later entries can be folded.
+ * one refused. Each active actor without a history gets a base record, onto which later entries can be folded.
  */
 import { createHash } from 'node:crypto'
 import { createReadStream, createWriteStream } from 'node:fs'
@@ -69,8 +69,9 @@ function assertReadable(schema: number, { journal }: JournalFiles): void {
 
 function keepBases(db: Connection): void {
   db.exec(
-    `INSERT INTO history_base (actor, seq, checksum, record)
-     SELECT no, seq, checksum, record FROM actor WHERE status = 'active'`,
+    `INSERT OR IGNORE INTO history_base (actor, seq, checksum, record)
+     SELECT no, seq, checksum, record FROM actor
+     WHERE status = 'active' AND NOT EXISTS (SELECT 1 FROM page WHERE page.actor = no)`,
   )
 }
 

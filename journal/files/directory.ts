@@ -10,6 +10,8 @@ export interface JournalFiles {
   readonly hold: string
   /** Names the process that holds the lock, for operators and error messages. */
   readonly holder: string
+  /** Commands that a restore has left for the next runtime to apply. Usually absent. */
+  readonly commands: string
 }
 
 export function journalFiles(directory: string): JournalFiles {
@@ -19,6 +21,7 @@ export function journalFiles(directory: string): JournalFiles {
     highWater: join(directory, 'high-water'),
     hold: join(directory, 'hold.db'),
     holder: join(directory, 'holder.json'),
+    commands: join(directory, 'restored-commands'),
   }
 }
 

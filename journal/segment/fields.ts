@@ -94,7 +94,14 @@ export const entryFields = fields<JournalEntry>()(
   'format',
   'patches',
 )
-export const publishedFields = fields<PublishedEvent>()('address', 'seq', 'position', 'at', 'event')
+export const publishedFields = fields<PublishedEvent>()(
+  'address',
+  'seq',
+  'position',
+  'at',
+  'event',
+  'originalId',
+)
 export const deadLetterFields = fields<DeadLetter>()('position', 'at', 'command', 'error')
 export const settledLetterFields = fields<ResolvedLetter>()('id', 'how', 'reason')
 export const indexFields = fields<RecordIndex>()(

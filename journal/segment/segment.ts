@@ -12,6 +12,7 @@ import type {
   Commit,
   DeadLetter,
   JournalEntry,
+  PublishedEvent,
   RecordIndex,
   Removals,
   ResolvedLetter,
@@ -281,6 +282,18 @@ export function withEntriesAt(entries: Buffer, first: number, indexes: readonly 
     entryFrames.endPart()
   }
   writeKnown(entryFrames.to, [events.map(publishedRow.pack), [], settledLetters.map(settledLetterRow.pack)])
+  entryFrames.endPart()
+  return entryFrames.finish()
+}
+
+/** The `entries` buffer of a materialized segment, from encoded entries. An empty buffer stands for a removed entry. */
+export function joinEntries(entries: readonly Buffer[], published: readonly PublishedEvent[]): Buffer {
+  entryFrames.begin(entries.length + 1)
+  for (const bytes of entries) {
+    entryFrames.to.writeBytes(bytes)
+    entryFrames.endPart()
+  }
+  writeKnown(entryFrames.to, [published.map(publishedRow.pack), [], []])
   entryFrames.endPart()
   return entryFrames.finish()
 }

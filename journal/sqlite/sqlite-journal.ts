@@ -61,6 +61,7 @@ import type { DueKind } from './memtable/memtables.js'
 import { ActorsWithWork } from './query/actors-with-work.js'
 import { Readers, storedCommits } from './query/readers.js'
 import type { Damage } from './tables/actor-table.js'
+import { readRebuiltEnd } from './tables/facts.js'
 import type { JournalLimits } from './writer/backlog.js'
 import type { BlobTask } from './writer/blob-rows.js'
 import type { JournalWriter, MaintenanceTask, Report } from './writer/journal-writer.js'
@@ -113,6 +114,7 @@ export class SqliteJournal implements Journal {
   #metadata: JournalMetadata = emptyMetadata
   #isOpen = true
   readonly historyFrom: number
+  readonly rebuiltUpTo: number
   readonly blobs: BlobTable
 
   /** Use `openJournal`, which checks first. */
@@ -121,6 +123,7 @@ export class SqliteJournal implements Journal {
     const { db, files, limits, onDamage } = opened
     this.#readers = new Readers(db, onDamage)
     this.historyFrom = (this.#readers.segments.base()?.last ?? 0) + 1
+    this.rebuiltUpTo = readRebuiltEnd(db)
     this.#lag = new CopyLag(limits)
     // One transaction, because a writer may be committing while a reader opens the file.
     db.transaction(() => this.#load())()

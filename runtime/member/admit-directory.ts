@@ -8,6 +8,7 @@ import { resolve } from 'node:path'
 import { LogMismatchError, SetupError } from '../../actors/errors/errors.js'
 import {
   agreeOnIdentity,
+  assertRestoreComplete,
   type ClusterConnection,
   type ClusterLayout,
   ClusterNotes,
@@ -82,6 +83,7 @@ export async function admitDirectory(deps: AdmissionDeps): Promise<AdmittedDirec
       file?.cluster ?? (layout.incarnation === 1 ? identityFromLog(layout) : undefined),
     )
   })
+  await waitForServers(deps, () => assertRestoreComplete(notes, layout.names.name))
   if (id !== undefined) assertIdentity(found, id)
   return { layout, notes, copies, directory: directoryOf(found, layout, id) }
 }

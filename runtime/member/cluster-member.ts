@@ -62,6 +62,7 @@ export interface ClusterMemberDeps
   readonly membership: Membership
   readonly log: ClusterCommitLog
   readonly retention: CommandsRetention
+  isHeldByBackup(what: 'messages'): Promise<boolean>
   readonly repair: ShardRepair
   readonly coldStart: ColdStart
   readonly keeper: CheckpointKeeper

@@ -19,6 +19,7 @@ import {
   commandsFromStart,
   connectCluster,
   followCommits,
+  isHeldByBackup,
   LogFloors,
   LostTails,
   Membership,
@@ -50,6 +51,7 @@ import { assertMode } from '../shard/directory-mode.js'
 import type { HostLogger } from '../util/default-logger.js'
 import { type AdmittedDirectory, admitDirectory } from './admit-directory.js'
 import { ClusterErasure, type ClusterErasureDeps } from './api/cluster-erasure.js'
+import { JournalTransfers } from './api/journal-transfer.js'
 import { openMemberEndpoints } from './api/member-endpoints.js'
 import { viewsOf } from './api/member-views.js'
 import { ClusterMember, type ClusterMemberDeps } from './cluster-member.js'
@@ -194,6 +196,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     client,
     log,
     retention: new CommandsRetention({ connection, layout, limits }),
+    isHeldByBackup: what => isHeldByBackup(what, parts),
     service,
     api,
     about: parts.about,
@@ -214,6 +217,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
       ...parts,
       ...checkpointing,
       api,
+      transfers: new JournalTransfers({ ...parts, journalOf: shard => member.shard(shard)?.journal }),
       views: viewsOf(member, layout.shards, storage),
       member: id,
       version: parts.about.perdure,
@@ -321,7 +325,8 @@ function checkpointingOf(
     connection: ClusterConnection
     layout: ClusterLayout
     membership: Membership
-  } & Pick<ClusterErasureDeps, 'client' | 'shards'>,
+  } & Pick<ClusterErasureDeps, 'client' | 'shards'> &
+    Pick<AdmittedDirectory, 'notes'>,
 ): Pick<ClusterMemberDeps, 'coldStart' | 'keeper' | 'eraseCopies' | 'blobCollector'> & {
   readonly erasure: ClusterErasure
 } {
@@ -342,10 +347,11 @@ function checkpointingOf(
     ...deps,
     floors,
     sent: new SentRetention(connection, layout),
+    isHeldByBackup: what => isHeldByBackup(what, parts),
     membership,
     clock,
   })
-  const blobCollector = new BlobCollector(parts)
+  const blobCollector = new BlobCollector({ ...parts, isHeldByBackup: what => isHeldByBackup(what, parts) })
   const erasure = new ClusterErasure({
     ...parts,
     blobCollector,

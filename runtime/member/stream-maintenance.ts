@@ -71,6 +71,7 @@ interface PurgeDeps {
   readonly limits: Limits
   readonly logger: HostLogger
   readonly retention: CommandsRetention
+  isHeldByBackup(what: 'messages'): Promise<boolean>
 }
 
 /**
@@ -79,7 +80,7 @@ interface PurgeDeps {
  * @returns a function that stops it.
  */
 export function purgeCommands(
-  { clock, limits, logger, retention }: PurgeDeps,
+  { clock, limits, logger, retention, isHeldByBackup }: PurgeDeps,
   shards: () => Iterable<MemberShard>,
 ): () => void {
   let isOver = false
@@ -88,8 +89,9 @@ export function purgeCommands(
     cancel = clock.after(limits.commandsPurgeMs, () => void now())
   }
   const now = async () => {
-    await retention
-      .forget(positionsOf(shards()))
+    const positions = positionsOf(shards())
+    await isHeldByBackup('messages')
+      .then(isHeld => (isHeld ? undefined : retention.forget(positions)))
       .catch((error: unknown) =>
         logger.warn({ error: toErrorValue(error) }, 'could not purge committed commands'),
       )

@@ -91,9 +91,11 @@ export function assertMode(
   const message =
     mode === 'member'
       ? `${path} holds the journal of an embedded runtime, whose actors a cluster would not have. To continue with them, start without ` +
-        "'cluster' (--nats, NATS_URL). To start a member without them, give it a new directory ('path', --path)"
+        `'cluster' (--nats, NATS_URL). To move them to a new cluster, run 'perdure backup BACKUP --path ${path}' and ` +
+        "'perdure restore BACKUP --nats URL'. In any case, a member needs a new directory ('path', --path)"
       : `${path} is the directory of a cluster's member, whose actors an embedded runtime would not have. To continue with them, start with ` +
-        "'cluster' (--nats, NATS_URL). To start an embedded runtime without them, give it a new directory ('path', --path)"
+        "'cluster' (--nats, NATS_URL). To move them to an embedded runtime, run 'perdure backup BACKUP --nats URL' and " +
+        "'perdure restore BACKUP DIR'. In any case, an embedded runtime needs a new directory ('path', --path)"
   throw new SetupError('InvalidDefinition', message, { path })
 }
 

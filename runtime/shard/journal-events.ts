@@ -76,11 +76,11 @@ function readPage(journal: Journal, type: string, after: string): EventPage {
   let bytes = 0
   for (const { last, published } of journal.published(Math.max(0, first - 1))) {
     let index = 0
-    for (const [row, { position, address, seq, at, event }] of published.entries()) {
+    for (const [row, { position, address, seq, at, event, originalId }] of published.entries()) {
       index = published[row - 1]?.position === position ? index + 1 : 1
       const offset = `${position}.${index}`
       if (!isRootOfType(address, type) || !isAfter(offset, after)) continue
-      events.push({ offset, address, seq, at, event })
+      events.push({ offset, address, seq, at, event, ...(originalId !== undefined && { originalId }) })
       bytes += encodedLength(event)
     }
     const isFull = ++commits >= PAGE_COMMITS_MAX || bytes >= PAGE_BYTES_MAX || last - first >= SKIPPED_MAX

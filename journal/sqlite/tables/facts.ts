@@ -35,15 +35,30 @@ const CHECKPOINT_FACT = 'image'
 
 /** The commit after which the hash chain starts, in a journal created from a checkpoint; 0 if the chain is complete. */
 export function readCheckpointBase(db: Connection): number {
-  return (
-    (db.prepare('SELECT value FROM fact WHERE name = ?').pluck().get(CHECKPOINT_FACT) as
-      | number
-      | undefined) ?? 0
-  )
+  return readNumber(db, CHECKPOINT_FACT)
 }
 
 export function writeCheckpointBase(db: Connection, number: number): void {
-  db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)').run(CHECKPOINT_FACT, number)
+  writeNumber(db, CHECKPOINT_FACT, number)
+}
+
+const REBUILT_FACT = 'rebuilt'
+
+/** `Journal.rebuiltUpTo`. */
+export function readRebuiltEnd(db: Connection): number {
+  return readNumber(db, REBUILT_FACT)
+}
+
+export function writeRebuiltEnd(db: Connection, position: number): void {
+  writeNumber(db, REBUILT_FACT, position)
+}
+
+function readNumber(db: Connection, name: string): number {
+  return (db.prepare('SELECT value FROM fact WHERE name = ?').pluck().get(name) as number | undefined) ?? 0
+}
+
+function writeNumber(db: Connection, name: string, value: number): void {
+  db.prepare('INSERT OR REPLACE INTO fact (name, value) VALUES (?, ?)').run(name, value)
 }
 
 /** Progress of the attribute backfill, stored as one `fact` row per type and version. */

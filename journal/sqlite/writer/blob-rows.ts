@@ -2,7 +2,7 @@
  * Writes the tables of blobs, within the caller's transaction: their bytes, and which actors hold them. Holds are derived from the bytes of
  * commits, so every copy of a journal has the same ones.
  *
- * Invariant: `expires_at` of a blob is NULL only while a row holds it. Other blobs are candidates for collection (blob-table.ts).
+ * Invariant: `expires_at` of a blob is NULL only while a row holds it, or a restored command has yet to name it. Other blobs are candidates for collection (blob-table.ts).
  */
 import { blobHashesIn } from '../../../actors/codec/blob.js'
 import type { Connection, Statement } from '../../files/database.js'

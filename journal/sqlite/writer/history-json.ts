@@ -9,6 +9,7 @@ import type { JournalEntry } from '../../../actors/model/commit.js'
 import { commandFields, entryFields, TARGET_AT, tokenFields } from '../../segment/fields.js'
 import { unpackEntry } from '../../segment/rows.js'
 
+const POSITION_AT = entryFields.indexOf('position')
 const COMMAND_AT = entryFields.indexOf('command')
 const OUTCOME_AT = entryFields.indexOf('outcome')
 const ERROR_AT = entryFields.indexOf('error')
@@ -19,16 +20,21 @@ const TOKEN = { id: tokenFields.indexOf('id'), attempt: tokenFields.indexOf('att
 export class HistoryJson {
   readonly #to = new JsonWriter()
 
-  /** Renders one or more encoded entries. Returns a view that is valid until the next call. */
-  page(entries: Iterable<Buffer>): Buffer {
+  /**
+   * Renders one or more encoded entries. Returns a view that is valid until the next call.
+   * @param locations where the entries are stored, if not at their own positions.
+   */
+  page(entries: Iterable<Buffer>, locations?: readonly number[]): Buffer {
     this.#to.truncate(0)
     let before = '['
+    let index = 0
     for (const bytes of entries) {
+      const location = locations?.[index++]
       this.#to.literal(before)
       const start = this.#to.length
-      if (!this.#plain(bytes)) {
+      if (!this.#plain(bytes, location)) {
         this.#to.truncate(start)
-        this.#to.json(entryJson(unpackEntry(bytes)))
+        this.#to.json(entryJson(unpackEntry(bytes), location))
       }
       before = ',\n'
     }
@@ -37,7 +43,7 @@ export class HistoryJson {
   }
 
   /** Returns false if the entry is not plain, or has an older or rare form. */
-  #plain(bytes: Buffer): boolean {
+  #plain(bytes: Buffer, location: number | undefined): boolean {
     const to = this.#to
     to.read(bytes)
     const length = to.list()
@@ -45,7 +51,9 @@ export class HistoryJson {
     to.literal('[')
     // seq, position, at
     for (let field = 1; field < COMMAND_AT; field++) {
-      if (!to.value()) return false
+      const isReplaced = location !== undefined && field === POSITION_AT
+      if (isReplaced) to.literal(String(location))
+      if (!(isReplaced ? to.skip(1) : to.value())) return false
       to.literal(',')
     }
     const commandAt = to.offset
@@ -120,8 +128,8 @@ const KINDS = Object.fromEntries(
   Object.keys(commandFields).map(kind => [kind, kind.charCodeAt(0)]),
 ) as Record<Command['kind'], number>
 
-function entryJson(entry: JournalEntry): string {
-  const { seq, position, at, command, outcome, value, error } = entry
+function entryJson(entry: JournalEntry, position = entry.position): string {
+  const { seq, at, command, outcome, value, error } = entry
   const valueJson = value === undefined ? 'null' : toJson(value)
   const errorJson = error === undefined ? 'null' : toJson(error)
   return `[${seq},${position},${at},"${command.kind}","${outcome}",${toJson(commandAsEvent(command))},${valueJson},${errorJson}]`

@@ -23,7 +23,7 @@ import type { KindRows } from './kind-rows.js'
 import { type LetterRows, RowRemoval } from './row-removal.js'
 
 /** Entries in one row of history. */
-const PAGE_ENTRIES_MAX = 256
+export const PAGE_ENTRIES_MAX = 256
 
 /** Rows per statement, to amortize its overhead: 13 µs for a single row, 8 µs per row in a group. */
 export const ACTORS_AT_ONCE = 25

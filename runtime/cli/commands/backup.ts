@@ -1,64 +1,239 @@
-/**
- * `perdure backup` and `perdure restore`: copies a journal, and makes a data directory from a copy.
- */
+/** `perdure backup` and `perdure restore`: back up a runtime or a cluster, and make a data directory or a new cluster from a backup. */
+import { tmpdir } from 'node:os'
 import { resolve } from 'node:path'
 import { Command } from 'commander'
+import { toErrorValue } from '../../../actors/codec/codec.js'
 import type { BackupReply } from '../../../actors/contract/views.js'
-import { nonEmpty } from '../input/arguments.js'
+import { UnavailableError } from '../../../actors/errors/errors.js'
+import { limits } from '../../../actors/limits/limits.js'
+import type { OnProgress } from '../../backup/backup-format.js'
+import type { RebuildDeps, RestoreReport } from '../../backup/rebuild.js'
+import { SystemClock } from '../../util/system-clock.js'
+import { nonEmpty, parsePositiveInteger } from '../input/arguments.js'
+import { type ClusterFlags, clusterNameOption, natsOption, serversOf } from '../input/cluster-flags.js'
 import { withHelp } from '../input/with-help.js'
+import { exitCodeOf, exitCodes } from '../output/exit-codes.js'
 import { interruptible } from '../output/interruption.js'
-import { printJson, printLine } from '../output/output.js'
+import { printError, printJson, printLine } from '../output/output.js'
+import { formatTime } from '../output/text.js'
 import { type SourceFlags, withApi, withSourceOptions } from '../sources/source.js'
 
-interface Flags extends SourceFlags {
+interface Flags extends ClusterFlags {
   readonly json?: boolean
 }
 
+interface RestoreFlags extends Flags {
+  readonly shards?: number
+  readonly replicas?: number
+  readonly workDir?: string
+}
+
+const CLUSTER_OPTIONS = {
+  nats: '--nats',
+  clusterName: '--cluster-name',
+  shards: '--shards',
+  replicas: '--replicas',
+  workDir: '--work-dir',
+}
+
+/** Interval between progress lines. */
+const PROGRESS_MS = 1_000
+
 export function backupCommand(): Command {
   const command = new Command('backup')
-    .summary('copy the journal of a running runtime')
+    .summary('back up a runtime or a cluster')
     .description(
-      'Copy a consistent state of the journal to a new or empty directory, while the runtime continues to work. Works on a stopped runtime too.',
+      'Write a consistent backup of a runtime, or with --nats of a whole cluster, to a new or empty directory. Both continue to ' +
+        'work meanwhile. Works on a stopped runtime too, and on a cluster whose members are stopped.',
     )
-    .argument('<dir>', 'the new directory, on the machine of the runtime', nonEmpty)
+    .argument(
+      '<dir>',
+      'the new directory: on the machine of the runtime, or for a cluster on this one',
+      nonEmpty,
+    )
     .action(backup)
   return withHelp(withSourceOptions(command), [
     'backup ./backups/monday',
     'backup /var/backups/orders-1 --path ./data --json',
+    'backup /var/backups/orders-1 --nats nats://nats-1:4222',
   ])
 }
 
 export function restoreCommand(): Command {
   const command = new Command('restore')
-    .summary('make a data directory from a backup')
+    .summary('make a data directory or a new cluster from a backup')
     .description(
-      'Check every commit in a backup, and make a data directory from it. A runtime continues from there: activities ' +
-        'that were pending run again, with the same idempotency keys. Never run it at the same time as the original.',
+      'Check a backup of a runtime or of a cluster, and make from it a data directory, or with --nats a new cluster with any number ' +
+        'of shards. Work continues from the backup: activities that were pending run again, with the same idempotency keys. Never ' +
+        'run the result at the same time as the original.',
     )
-    .argument('<backup>', "what 'perdure backup' wrote", nonEmpty)
-    .argument('<dir>', 'a new or empty directory', nonEmpty)
+    .argument('<backup>', "a directory that 'perdure backup' wrote", nonEmpty)
+    .argument('[dir]', 'a new or empty data directory; omit it to create a cluster', nonEmpty)
+    .addOption(natsOption('create the cluster on these NATS servers, comma-separated'))
+    .addOption(clusterNameOption())
+    .option(
+      '--shards <n>',
+      'shards of the new cluster; default: as in the backup, or 64',
+      parsePositiveInteger,
+    )
+    .option('--replicas <n>', 'number of servers that store each message (1)', parsePositiveInteger)
+    .option(
+      '--work-dir <dir>',
+      "where a cluster's journals are rebuilt, with space for twice the backup; default: the temporary directory",
+      nonEmpty,
+    )
     .option('--json', 'print JSON instead of text')
     .action(restore)
   return withHelp(command, [
     'restore ./backups/monday ./restored && perdure run ./orders.js --path ./restored',
+    'restore ./backups/monday --nats nats://nats-1:4222 --shards 32 --replicas 3',
   ])
 }
 
-async function backup(dir: string, flags: Flags): Promise<void> {
+async function backup(dir: string, flags: Flags & SourceFlags): Promise<void> {
   const to = resolve(dir)
-  const reply = await withApi(flags, api => api.backup({ to }))
-  report({ ...reply, to }, flags)
+  if (serversOf(flags) === undefined)
+    return printCopied({ ...(await withApi(flags, api => api.backup({ to }))), to }, flags)
+  const [{ withCluster }, { copiesOf }, { backupCluster }] = await Promise.all([
+    import('../sources/cluster.js'),
+    import('../sources/member-replies.js'),
+    import('../../backup/cluster-backup.js'),
+  ])
+  const report = await run('backup', flags, deps =>
+    withCluster(flags, cluster => {
+      const members = async () => (await cluster.tables()).members.map(({ id }) => id)
+      return backupCluster(to, {
+        ...cluster,
+        ...deps,
+        copies: async () => copiesOf(cluster, await members()),
+      })
+    }),
+  )
+  const { at, shards, bytes, messages, commands, events, blobs } = report
+  printReport({ to, ...report }, flags, [
+    `${to} contains the cluster as of ${formatTime(at)} (${bytes.toLocaleString('en')} bytes of journals)`,
+    formatCounts({ shards, 'unread messages': messages, 'unread commands': commands, events, blobs }),
+  ])
 }
 
-async function restore(from: string, dir: string, flags: { readonly json?: boolean }): Promise<void> {
-  const to = resolve(dir)
-  const { restoreJournal } = await import('../../../journal/index.js')
-  const { position, bytes } = await interruptible(signal => restoreJournal(resolve(from), to, { signal }))
-  report({ to, position, bytes }, flags)
+async function restore(
+  from: string,
+  dir: string | undefined,
+  flags: RestoreFlags,
+  command: Command,
+): Promise<void> {
+  if (dir === undefined) {
+    if (serversOf(flags) === undefined)
+      command.error(
+        "error: missing argument 'dir': name a new data directory, or the servers of a new cluster with --nats",
+      )
+    return restoreCluster(resolve(from), flags)
+  }
+  for (const [name, flag] of Object.entries(CLUSTER_OPTIONS))
+    if (command.getOptionValueSource(name) === 'cli')
+      command.error(
+        `error: option '${flag}' is for a new cluster, and cannot be used with the directory ${dir}`,
+      )
+  return restoreDirectory(resolve(from), resolve(dir), flags)
 }
 
-function report(reply: BackupReply, { json }: { readonly json?: boolean }): void {
+async function restoreDirectory(from: string, to: string, flags: Flags): Promise<void> {
+  const [{ restoreJournal }, { readClusterManifest }] = await Promise.all([
+    import('../../../journal/index.js'),
+    import('../../backup/backup-format.js'),
+  ])
+  if (readClusterManifest(from) === undefined)
+    return printCopied(
+      { to, ...(await interruptible(signal => restoreJournal(from, to, { signal }))) },
+      flags,
+    )
+  const { restoreToDirectory } = await import('../../backup/restore.js')
+  const report = await run('restore', flags, deps => restoreToDirectory(from, to, deps))
+  printReport({ to, ...report }, flags, [`${to} is restored and checked`, ...restoredCounts(report)])
+}
+
+async function restoreCluster(from: string, flags: RestoreFlags): Promise<void> {
+  const [{ connectCluster }, { clusterOf }, { restoreToCluster }] = await Promise.all([
+    import('../../../cluster/index.js'),
+    import('../sources/cluster.js'),
+    import('../../backup/restore.js'),
+  ])
+  const { clusterName: name, shards, replicas, workDir: workDirectory = tmpdir() } = flags
+  const report = await run('restore', flags, async deps => {
+    const connection = await connectCluster(clusterOf(flags), 'perdure-restore', limits)
+    try {
+      return await restoreToCluster(from, { connection, name, shards, replicas, workDirectory }, deps)
+    } finally {
+      await connection.close()
+    }
+  })
+  printReport({ cluster: name, ...report }, flags, [
+    `cluster '${name}' is restored and checked, with ${report.shards} shards: start its members with empty directories`,
+    ...restoredCounts(report),
+  ])
+}
+
+/** Errors of the NATS client have no code of ours, and are no faults of Perdure. */
+async function run<Report>(
+  what: string,
+  flags: Flags,
+  work: (deps: RebuildDeps) => Promise<Report>,
+): Promise<Report> {
+  const { thisProcess } = await import('../../compose.js')
+  const clock = new SystemClock()
+  const holder = { ...thisProcess(), since: clock.now() }
+  let printedAt = clock.elapsed()
+  const onProgress: OnProgress = (step, done, total) => {
+    if (flags.json || clock.elapsed() - printedAt < PROGRESS_MS) return
+    printedAt = clock.elapsed()
+    printError(`${step}: ${[done, total].flatMap(count => count?.toLocaleString('en') ?? []).join(' of ')}`)
+  }
+  try {
+    return await interruptible(signal => work({ clock, limits, holder, signal, onProgress }))
+  } catch (error) {
+    if (exitCodeOf(error) !== exitCodes.fault || error instanceof TypeError) throw error
+    throw new UnavailableError(`the ${what} failed: ${toErrorValue(error).message}`)
+  }
+}
+
+function printCopied(reply: BackupReply, { json }: Flags): void {
   if (json) return printJson(reply)
   const { to, position, bytes } = reply
   printLine(`${to} contains everything up to position ${position} (${bytes.toLocaleString('en')} bytes)`)
+}
+
+function printReport<Report extends { readonly warnings: readonly string[] }>(
+  report: Report,
+  { json }: Flags,
+  lines: readonly string[],
+): void {
+  if (json) return printJson(report)
+  for (const warning of report.warnings) printError(`warning: ${warning}`)
+  for (const line of lines) printLine(line)
+}
+
+function restoredCounts({
+  actors,
+  entries,
+  events,
+  messages,
+  commands,
+  deadLetters,
+  groups,
+  blobs,
+}: RestoreReport): string[] {
+  return [
+    formatCounts({ actors, entries, events, blobs, 'consumer groups': groups }),
+    formatCounts({
+      'messages to apply': messages,
+      'commands to apply': commands,
+      'dead letters (with new ids)': deadLetters,
+    }),
+  ]
+}
+
+function formatCounts(counts: Readonly<Record<string, number>>): string {
+  return Object.entries(counts)
+    .map(([name, count]) => `${name}: ${count.toLocaleString('en')}`)
+    .join(', ')
 }

@@ -65,7 +65,7 @@ export function runCommand(): Command {
       .option('--member <id>', "the member's name; default: made from host and process", nonEmpty)
       .option(
         '--shards <n>',
-        'for a new cluster: number of shards, which cannot be changed later (64)',
+        'for a new cluster: number of shards, which only a restore can change (64)',
         parseInteger,
       )
       .option(
@@ -183,7 +183,8 @@ async function memberClusterOptions(flags: Flags, path: string) {
     throw new SetupError(
       'InvalidDefinition',
       `${path} holds the journal of an embedded runtime, and ${servers} (--nats or NATS_URL) asks for a cluster: ` +
-        'name another directory with --path, or no servers',
+        `name another directory with --path, or no servers. To move its actors to a new cluster, run 'perdure backup BACKUP --path ${path}' ` +
+        "and 'perdure restore BACKUP --nats URL'",
       { path, servers },
     )
   const { clusterOf } = await import('../sources/cluster.js')

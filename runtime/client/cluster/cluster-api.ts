@@ -245,7 +245,7 @@ function ofAllShards(requests: ShardRequests, shards: number, { pageRowsMax }: L
     compact: () => compactAll(requests),
     backup: async () => {
       throw new UnavailableError(
-        'cannot back up a whole cluster at once: back up each shard of a member with perdure backup TO --path DIR/shard-0',
+        "a cluster is backed up from the command line: run 'perdure backup DIR --nats URL'",
         undefined,
         false,
       )

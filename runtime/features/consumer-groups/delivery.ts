@@ -69,7 +69,7 @@ export async function deliver(
 }
 
 async function callHandler(
-  { offset, address, seq, at, event }: LoggedEvent,
+  { offset, address, seq, at, event, originalId }: LoggedEvent,
   attempt: number,
   lease: AbortSignal,
   { handler, name, service, policy: { attemptMs } }: DeliveryDeps,
@@ -82,7 +82,7 @@ async function callHandler(
     at,
     attempt,
     // The time distinguishes events of another data directory.
-    idempotencyKey: `${name}:${at}:${eventIdOf(offset)}`,
+    idempotencyKey: `${name}:${at}:${originalId ?? eventIdOf(offset)}`,
     get signal() {
       return controller.signal
     },

@@ -37,6 +37,7 @@ interface Redeliver extends EventReference {
 export type GroupEvent =
   | ({ readonly type: 'CREATE' } & Create)
   | ({ readonly type: 'SYNC'; readonly at: number } & Sync)
+  | ({ readonly type: 'SYNC' } & Move)
   | ({ readonly type: 'REDELIVER' } & Redeliver)
   | { readonly type: 'REMOVE' }
 
@@ -53,7 +54,8 @@ export function groupActor(): AnyDefinition {
       on: {
         CREATE: (state, { source, offset }: Create) =>
           state.source === undefined ? { ...EMPTY, source, offset, generation: state.generation + 1 } : state,
-        SYNC: (state, sync: Sync & { at: number }) => applySync(state, sync, sync.at),
+        SYNC: (state, sync: (Sync & { at: number }) | Move) =>
+          'moved' in sync ? applyMove(state, sync) : applySync(state, sync, sync.at),
         REDELIVER: (state, event: Redeliver) => redeliver(state, event),
         REMOVE: ({ generation }) => ({ ...EMPTY, generation }),
       },
@@ -160,6 +162,23 @@ export interface Sync {
   readonly leaseMs: number
   readonly results: readonly EventResult[]
   readonly read?: LogRange
+}
+
+/** A restore gives the group the offsets of another event log. This is a form of `SYNC` because the event types are in the fingerprint. */
+interface Move {
+  readonly generation: number
+  /** `pending` has one offset for each pending event. */
+  readonly moved: { readonly offset: string; readonly pending: readonly string[] }
+}
+
+/** Also ends all leases, without counting an attempt. */
+function applyMove(state: GroupState, { generation, moved }: Move): GroupState {
+  if (generation !== state.generation || moved.pending.length !== state.pending.length) return state
+  const pending = state.pending.map((event, index) => ({
+    ...withoutLease(event),
+    offset: moved.pending[index]!,
+  }))
+  return { ...state, offset: moved.offset, pending, leases: [] }
 }
 
 export function applySync(state: GroupState, sync: Sync, now: number): GroupState {

@@ -24,7 +24,9 @@ export function firstUnread(deps: {
     const state = logic.snapshot(logic.decode(record.state)).context as GroupState
     if (state.source === undefined) continue
     const oldest = oldestPending(state)
-    const first = oldest ? parseOffset(oldest.offset)[0] : nextWanted(journal, state.source, state.offset)
+    const unread = oldest ? parseOffset(oldest.offset)[0] : nextWanted(journal, state.source, state.offset)
+    // Restored entries cannot be compared with the positions of events, so all are kept until the group has passed them.
+    const first = unread <= (journal.rebuiltUpTo ?? 0) ? 0 : unread
     positions.set(state.source.type, Math.min(first, positions.get(state.source.type) ?? first))
   }
   return positions

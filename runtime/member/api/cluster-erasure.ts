@@ -36,7 +36,7 @@ import { hasJournal, type ShardDirectoryDeps, setAside } from '../shards/shard-d
 /** The verb under which members take the steps. */
 export const ERASURE_VERB = 'erasure'
 /** No runtime has actors of this type: commands for them only move the read positions. */
-const MARKER_TYPE = 'perdure:marker'
+export const MARKER_TYPE = 'perdure:marker'
 const POLL_MS = 20
 /** Shards may move while checkpoints are made. */
 const CHECKPOINT_ROUNDS_MAX = 5

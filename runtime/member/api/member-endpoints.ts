@@ -16,6 +16,7 @@ import {
 import type { Endpoint } from '../../embedded/embedded-runtime.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { type ClusterErasure, ERASURE_VERB } from './cluster-erasure.js'
+import { type JournalTransfers, TRANSFER_VERB } from './journal-transfer.js'
 import { handleMemberVerb, type MemberViews } from './member-views.js'
 import { WireService } from './wire-service.js'
 
@@ -24,6 +25,7 @@ export interface MemberEndpointsDeps {
   readonly api: Api
   readonly views: MemberViews
   readonly erasure: ClusterErasure
+  readonly transfers: JournalTransfers
   /** The member's id. */
   readonly member: string
   /** Version of Perdure. */
@@ -53,9 +55,10 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
     replyBytesMax: () => connection.maxPayload - HEADER_RESERVE_BYTES,
   })
   const service = await PublicService.open({ connection, names, clock, limits, version, member, handler })
-  const stopServing = client.requests.serve(names.member(member, '*'), (verb, body) =>
-    verb === ERASURE_VERB ? deps.erasure.answer(body) : handleMemberVerb(views, verb, body),
-  )
+  const stopServing = client.requests.serve(names.member(member, '*'), (verb, body) => {
+    if (verb === TRANSFER_VERB) return deps.transfers.handle(body)
+    return verb === ERASURE_VERB ? deps.erasure.answer(body) : handleMemberVerb(views, verb, body)
+  })
   return {
     // Other members answer from now on. Errors do not matter: without a connection no request arrives.
     retire: () => {
@@ -64,6 +67,7 @@ export async function openMemberEndpoints(deps: MemberEndpointsDeps): Promise<En
     },
     close: async () => {
       stopServing()
+      await deps.transfers.close()
       await service.close()
     },
   }

@@ -49,10 +49,11 @@ export class ColdStart {
       if ((await this.#deps.checkpoints.kept(shard)).length === 0) return
       const { id, position, historyFrom, member, at } = await this.begin(shard, 'not read yet', () => {})
       const fields = { shard, image: id, position, historyFrom, madeBy: member, madeAt: at }
-      this.#deps.logger.warn(
-        fields,
-        'a shard was restored from a checkpoint image: this member does not have its earlier history',
-      )
+      if (historyFrom > 1)
+        this.#deps.logger.warn(
+          fields,
+          'a shard was restored from a checkpoint image: this member does not have its earlier history',
+        )
     } catch (error) {
       // The log may have everything. If not, reading it will show that, and `begin` is called again.
       if (!(error instanceof LogMismatchError)) throw error

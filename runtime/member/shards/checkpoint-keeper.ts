@@ -44,6 +44,7 @@ export interface CheckpointKeeperDeps {
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
+  isHeldByBackup(what: 'commits' | 'messages'): Promise<boolean>
   /** @throws LogMismatchError when the log does not hold that commit. */
   verify(shard: number, at: LogPosition): Promise<unknown>
 }
@@ -226,6 +227,7 @@ export class CheckpointKeeper {
     const oldest = kept[CHECKPOINTS_KEPT - 1]
     if (oldest === undefined || (this.#floors.get(number) ?? 0) >= oldest.log.sequence) return
     if (!this.#isAlone() && kept.every(one => one.member === membership.id)) return
+    if (await this.#deps.isHeldByBackup('commits')) return
     for (const checkpoint of kept) await this.#deps.verify(number, checkpoint.log)
     const { log, position } = oldest
     if (await floors.raise(number, { log, position, at: clock.now(), member: membership.id }))
@@ -242,7 +244,7 @@ export class CheckpointKeeper {
       const position = journal?.taken().find(one => one.inbox === 'sends')
       if (position !== undefined && position.sequence > 0) positions.set(number, position)
     }
-    await sent.purgeSent(positions, limits.logPurgeSpan)
+    if (!(await this.#deps.isHeldByBackup('messages'))) await sent.purgeSent(positions, limits.logPurgeSpan)
     // The events of all shards are purged by the owner of the first shard.
     if (hasFirst) await sent.purgeEvents(limits.logPurgeSpan)
   }

@@ -44,6 +44,7 @@ export interface BlobCollectorDeps {
   readonly logger: HostLogger
   shards(): readonly { readonly number: number; readonly isOwned: boolean }[]
   mintId(): string
+  isHeldByBackup(what: 'blobs'): Promise<boolean>
 }
 
 export class BlobCollector {
@@ -129,8 +130,12 @@ export class BlobCollector {
     const marked = await this.#askAll({ step: 'mark', id, hashes })
     if (!hashes.some(marked)) return
     const confirmed = await this.#askAll({ step: 'confirm', id })
-    for (const object of objects.filter(({ info }) => confirmed(info.name)))
-      await this.deps.client.blobs.delete(object, erased?.get(object.info.name) === true)
+    // What a backup holds back is left to a later sweep. An erasure does not wait.
+    const isHeld = await this.deps.isHeldByBackup('blobs')
+    for (const object of objects.filter(({ info }) => confirmed(info.name))) {
+      const isErased = erased?.get(object.info.name) === true
+      if (isErased || !isHeld) await this.deps.client.blobs.delete(object, isErased)
+    }
   }
 
   /** Returns a test of whether every shard has listed a hash. */

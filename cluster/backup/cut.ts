@@ -1,0 +1,228 @@
+/**
+ * A consistent cut through a running cluster, and what its streams hold at that cut besides commits.
+ *
+ * The log is one ordered stream of atomic batches, so the commits before any message of it fit together: a message between shards that one
+ * of them has read was sent by another of them. Commands are taken up to a moment just after the cut, so none is missing that a commit
+ * before the cut relies on.
+ */
+import { AckPolicy, DeliverPolicy, type JsMsg } from '@nats-io/jetstream'
+import { type MsgHdrs, nanos } from '@nats-io/transport-node'
+import { type PerdureError, UnavailableError } from '../../actors/errors/errors.js'
+import type { Command } from '../../actors/model/command.js'
+import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js'
+import { isAfter, START_OFFSET } from '../../actors/ports/event-log.js'
+import type { LogPosition } from '../../actors/ports/journal.js'
+import { eventsCopiedTo } from '../checkpoints/sent-retention.js'
+import { eventIn, sourceOf } from '../client/events.js'
+import { messagesAtOnce } from '../connection/connection.js'
+import { shardOf } from '../connection/names.js'
+import { lastEventToCopy } from '../erasure.js'
+import { assertPosition, firstAfter, readHeaders } from '../inbox/read-position.js'
+import { readSentCommands } from '../inbox/stream-inbox.js'
+import { HEADER } from '../log/log-message.js'
+import { messageAt } from '../log/stream-reads.js'
+import type { VerifyDeps } from '../log/verify-position.js'
+import { commandBatchSubject, unpackCommands } from '../wire/command-message.js'
+import { headerFields } from '../wire/header.js'
+import { readCommand, type StoredMessage } from '../wire/read-command.js'
+
+const MESSAGES_AT_ONCE = 128
+const FETCH_MS = 5_000
+/** Consumers in a row that may deliver nothing before reading fails. */
+const FAILURES_MAX = 3
+
+/** A command that its shard has yet to read. */
+export interface UnreadCommand {
+  readonly command: Command
+  /** Set if the message is not a valid command. */
+  readonly refusal?: PerdureError
+}
+
+/** An event of the event log. `id` is the part of its offset that gives the order. */
+export interface EventInLog extends PublishedEvent {
+  readonly id: string
+  /** The body of its message, if that has tags for values that JSON lacks: writing `event` as JSON again would escape them. */
+  readonly json?: Uint8Array
+}
+
+export class ClusterCut {
+  /** The cut: all commits with a lower sequence in the log are before it. */
+  readonly sequence: number
+  readonly #deps: VerifyDeps
+  readonly #lastCommand: number
+
+  private constructor(deps: VerifyDeps, sequence: number, lastCommand: number) {
+    this.#deps = deps
+    this.sequence = sequence
+    this.#lastCommand = lastCommand
+  }
+
+  /** The cut is a message of its own, since the last sequence that a stream reports may be in the middle of a batch. */
+  static async make(deps: VerifyDeps): Promise<ClusterCut> {
+    const { names, incarnation } = deps.layout
+    const { js, jsm } = deps.connection.slow
+    const subject = names.cut(incarnation)
+    const { seq } = await js.publish(subject)
+    const { state } = await jsm.streams.info(names.commandsStream)
+    await jsm.streams.purge(names.journalStream, { filter: subject, keep: 1 })
+    return new ClusterCut(deps, seq, state.last_seq)
+  }
+
+  /**
+   * What was sent to a shard before the cut, from other shards or from outside, after the position up to which the shard has read.
+   * @throws LogMismatchError when some of it was purged
+   */
+  async *unread(
+    shard: number,
+    inbox: InboxPosition['inbox'],
+    taken: readonly InboxPosition[],
+  ): AsyncGenerator<UnreadCommand> {
+    const { connection, layout } = this.#deps
+    const { names } = layout
+    const after = taken.find(one => one.inbox === inbox && one.sequence > 0)
+    const [stream, filter, to] =
+      inbox === 'sends'
+        ? [names.journalStream, names.sentTo(shard), this.sequence]
+        : [names.commandsStream, names.shardCommands(shard), this.#lastCommand]
+    for await (const message of this.#messages(stream, filter, after ? firstAfter(after) : 1, to)) {
+      const commands = inbox === 'sends' ? sentIn(message) : this.#commandsIn(message, shard)
+      yield* commands.slice(message.seq === after?.sequence ? after.index : 0)
+    }
+    // A purge would have removed the message at the position too.
+    if (after !== undefined) await assertPosition(connection, stream, shard, after)
+  }
+
+  /** How many events of a shard's last commit had yet to follow in further batches, given its last commit or claim before the cut. */
+  async unpublishedAt({ sequence }: LogPosition): Promise<number> {
+    const message = await messageAt(this.#deps, sequence)
+    return typeof message === 'object' ? (message.unpublished?.count ?? 0) : 0
+  }
+
+  /** The event log up to the cut, once the servers have copied it that far, and then the events that were unpublished at the cut. */
+  async *events(unpublished: readonly PublishedEvent[]): AsyncGenerator<EventInLog> {
+    yield* this.#loggedEvents()
+    for (const [index, event] of unpublished.entries())
+      yield { ...event, id: `${this.#deps.layout.incarnation}.${this.sequence + index + 1}` }
+  }
+
+  async *#loggedEvents(): AsyncGenerator<EventInLog> {
+    const { connection, layout } = this.#deps
+    const { eventsStream, name } = layout.names
+    await untilEventsCopied(this.#deps, await lastEventToCopy(connection.slow, layout.names))
+    const { state } = await connection.slow.jsm.streams.info(eventsStream)
+    let last = START_OFFSET
+    for await (const { headers, data } of this.#messages(
+      eventsStream,
+      `${name}.event.>`,
+      1,
+      state.last_seq,
+    )) {
+      const source = headers && sourceOf(headers)
+      if (headers === undefined || source === undefined) continue
+      const id = `${source.incarnation}.${source.sequence}`
+      if (isAfter(id, `${layout.incarnation}.${this.sequence}`)) return
+      // The servers may have copied it twice.
+      if (!isAfter(id, last)) continue
+      last = id
+      const [seq, position, at] = [HEADER.seq, HEADER.position, HEADER.at].map(one =>
+        Number(headers.get(one)),
+      )
+      yield {
+        id,
+        address: headers.get(HEADER.address),
+        seq: seq!,
+        position: position!,
+        at: at!,
+        event: eventIn(data, headers),
+        json: hasTags(headers, data) ? data : undefined,
+        originalId: headers.get(HEADER.originalId) || undefined,
+      }
+    }
+  }
+
+  #commandsIn(message: JsMsg, shard: number): UnreadCommand[] {
+    const { layout, limits } = this.#deps
+    const { subject, seq: sequence, data: body } = message
+    const deps = { name: layout.names.name, identity: layout.commandsCreated, limits }
+    const batch = commandBatchSubject(subject)
+    const items = batch && unpackCommands(body)
+    if (batch && items?.every(({ key }) => shardOf(`${batch.type}/${key}`, layout.shards) === shard))
+      return items.map(({ key, ...rest }, item) =>
+        readCommand({ subject: batch.prefix + key, sequence, item, ...rest }, deps),
+      )
+    const { headers, headersError } = readHeaders(() => message.headers)
+    const stored: StoredMessage = { subject, sequence, fields: headerFields(headers), body, headersError }
+    return [readCommand(stored, deps)]
+  }
+
+  /** The messages with sequences `from` to `to`. A consumer that is lost, or skips a delivery, is replaced. */
+  async *#messages(stream: string, filter: string, from: number, to: number): AsyncGenerator<JsMsg> {
+    const { js, jsm } = this.#deps.connection.slow
+    let next = from
+    for (let failures = 0; next <= to; failures++) {
+      if (failures >= FAILURES_MAX)
+        throw new UnavailableError(`stream ${stream} does not deliver its messages from sequence ${next} on`)
+      const { name, num_pending: pending } = await jsm.consumers.add(stream, {
+        ack_policy: AckPolicy.None,
+        deliver_policy: DeliverPolicy.StartSequence,
+        opt_start_seq: next,
+        filter_subject: filter,
+        inactive_threshold: nanos(6 * FETCH_MS),
+        mem_storage: true,
+        num_replicas: 1,
+      })
+      try {
+        if (pending === 0) return
+        const consumer = await js.consumers.get(stream, name)
+        const batchMax = await messagesAtOnce(consumer, MESSAGES_AT_ONCE)
+        for (let delivered = 0, isIntact = true; isIntact; ) {
+          if (delivered === pending) return
+          const wanted = Math.min(batchMax, pending - delivered)
+          const page: JsMsg[] = []
+          for await (const message of await consumer.fetch({ max_messages: wanted, expires: FETCH_MS }))
+            if (message.info.deliverySequence === delivered + page.length + 1) page.push(message)
+          isIntact = page.length === wanted
+          delivered += page.length
+          for (const message of page) {
+            if (message.seq > to) return
+            yield message
+            next = message.seq + 1
+            failures = 0
+          }
+        }
+      } finally {
+        jsm.consumers.delete(stream, name).catch(() => {})
+      }
+    }
+  }
+}
+
+function hasTags(headers: MsgHdrs, body: Uint8Array): boolean {
+  return !headers.has(HEADER.contentType) && Buffer.from(body).includes('"$')
+}
+
+/** Only members write these messages. */
+function sentIn({ subject, seq, data }: JsMsg): UnreadCommand[] {
+  const read = readSentCommands(data)
+  if ('commands' in read) return read.commands.map(command => ({ command }))
+  throw new UnavailableError(
+    `message ${seq} on '${subject}' is not a list of commands (${read.found}): retry once its shard has made a dead letter of it`,
+  )
+}
+
+/** Waits until `EVENTS` has the event with that sequence in the log. @throws UnavailableError when it makes no progress */
+export async function untilEventsCopied(
+  { connection, layout, clock, limits }: VerifyDeps,
+  sequence: number,
+): Promise<void> {
+  let [copied, since] = [0, clock.elapsed()]
+  while (copied < sequence) {
+    const now = await eventsCopiedTo(connection.slow, layout.names)
+    if (now !== copied) [copied, since] = [now, clock.elapsed()]
+    else if (clock.elapsed() - since > limits.askTimeoutMs)
+      throw new UnavailableError(
+        `stream ${layout.names.eventsStream} has copied the events of the log up to message ${copied}, not ${sequence}: check the NATS servers`,
+      )
+    else await new Promise<void>(resolve => clock.after(limits.clusterRetryMs, resolve))
+  }
+}

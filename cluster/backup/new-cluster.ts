@@ -1,0 +1,235 @@
+/**
+ * Creates the streams of a cluster and fills them for a restore: the event log, messages between shards, commands, and for each shard a
+ * first commit and a checkpoint that ends with it.
+ *
+ * Invariants: no member joins before `complete`; nothing else writes meanwhile, so the sequence of each message is known before it is
+ * acknowledged; only streams that a restore has created, and that no member has used, are ever deleted.
+ */
+import { headers, nuid } from '@nats-io/transport-node'
+import { encode } from '../../actors/codec/codec.js'
+import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Command } from '../../actors/model/command.js'
+import type { Commit } from '../../actors/model/commit.js'
+import type { CheckpointMetadata } from '../../actors/ports/checkpoint.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { LogPosition } from '../../actors/ports/journal.js'
+import { BlobBucket } from '../blobs/blob-bucket.js'
+import { CheckpointStore } from '../checkpoints/checkpoint-store.js'
+import { createdOf } from '../client/stream-events.js'
+import type { ClusterConnection } from '../connection/connection.js'
+import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
+import { type Names, namesOf, shardOf } from '../connection/names.js'
+import { ClusterCommitLog } from '../log/commit-log.js'
+import { type CommitForm, eventMessage } from '../log/commit-messages.js'
+import { HEADER, type LogMessage } from '../log/log-message.js'
+import { ClusterNotes } from '../members/buckets.js'
+import { agreeOnIdentity, identityFromLog } from '../members/cluster-identity.js'
+import { streamInfo } from '../streams/check-streams.js'
+import { type ClusterShape, prepareStreams } from '../streams/setup.js'
+import type { ClusterLayout } from '../streams/stream-plans.js'
+import { commandMessage } from '../wire/command-message.js'
+import { HEADER as WIRE_HEADER } from '../wire/header.js'
+import { type EventInLog, untilEventsCopied } from './cut.js'
+import { isBeingRestored, Reservation } from './reservations.js'
+
+/** In place of a member's name, in commits and checkpoints. */
+const WRITER = 'restore'
+/** What may be sent and not acknowledged yet. */
+const WINDOW_MESSAGES = 256
+const WINDOW_BYTES = 4 * 1024 * 1024
+
+export interface NewClusterDeps {
+  readonly connection: ClusterConnection
+  readonly form: CommitForm
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+export class NewCluster {
+  readonly layout: ClusterLayout
+  readonly blobs: BlobBucket
+  readonly #deps: NewClusterDeps & { readonly layout: ClusterLayout; readonly member: string }
+  readonly #reservation: Reservation
+  readonly #log: ClusterCommitLog
+  /** Messages that were sent to each stream. */
+  readonly #sequences = new Map<string, number>()
+  #window: Promise<unknown>[] = []
+  #windowBytes = 0
+  #events = 0
+
+  private constructor(deps: NewClusterDeps, layout: ClusterLayout, reservation: Reservation) {
+    this.layout = layout
+    this.#deps = { ...deps, layout, member: WRITER }
+    this.blobs = new BlobBucket({ ...this.#deps, requestBucket: () => this.blobs.create() })
+    this.#reservation = reservation
+    this.#log = new ClusterCommitLog(this.#deps)
+  }
+
+  /** @throws SetupError `StreamMismatch` when a cluster of that name exists; as `prepareStreams` */
+  static async create(
+    deps: NewClusterDeps,
+    name: string | undefined,
+    shape: Pick<ClusterShape, 'shards' | 'replicas'>,
+  ): Promise<NewCluster> {
+    const { connection, clock } = deps
+    const names = namesOf(name)
+    const existing = await existingStreams(connection, names)
+    if (existing.length > 0) {
+      const notes = new ClusterNotes(connection, names)
+      if (!existing.includes(`KV_${names.shardsBucket}`) || !(await isBeingRestored(notes)))
+        throw clusterExists(names, existing)
+      await (await Reservation.take('restore', notes, clock)).abandon()
+      await deleteStreams(connection, names)
+    }
+    const layout = await prepareStreams(connection, name, shape, deps.limits)
+    const notes = new ClusterNotes(connection, names)
+    const reservation = await Reservation.take('restore', notes, clock)
+    // A member stores the identity before it looks for a restore, and joins after that.
+    if ((await agreeOnIdentity(notes, undefined)) !== undefined) {
+      await reservation.release()
+      throw clusterExists(names, await existingStreams(connection, names))
+    }
+    return new NewCluster(deps, layout, reservation)
+  }
+
+  /** For how long the event log keeps events, in ms. */
+  async eventAgeMsMax(): Promise<number> {
+    return (
+      (await this.#deps.connection.slow.jsm.streams.info(this.layout.names.eventsStream)).config.max_age / 1e6
+    )
+  }
+
+  /** Whether `flush` must be awaited before more is sent. */
+  get isFull(): boolean {
+    return this.#window.length >= WINDOW_MESSAGES || this.#windowBytes >= WINDOW_BYTES
+  }
+
+  /** All events must be published before any message is sent. Returns the event's offset. */
+  publish(event: EventInLog): string {
+    const { names, incarnation, shards, maxPayload, eventsCreated } = this.layout
+    const shard = shardOf(event.address, shards)
+    const message = eventMessage(this.#deps, shard, event, maxPayload - HEADER_RESERVE_BYTES)
+    this.#write(names.journalStream, { ...message, body: event.json ?? message.body })
+    const sequence = ++this.#events
+    return `${incarnation}.${sequence}.${sequence}.${createdOf({ created: eventsCreated })}`
+  }
+
+  /** A message from an actor of shard `from`. */
+  send(from: number, command: Command): void {
+    const { names, incarnation, shards } = this.layout
+    this.#write(names.journalStream, {
+      subject: names.sent(incarnation, from, shardOf(command.target, shards)),
+      headers: [[HEADER.commit, nuid.next()]],
+      body: encode([command]),
+    })
+  }
+
+  /** A command from outside. Its actor recognizes a repeated id, so the stream need not. */
+  command(command: Command): void {
+    const { names } = this.layout
+    const message = commandMessage(command, names)
+    const withoutId = message.headers.filter(([name]) => name !== WIRE_HEADER.messageId)
+    this.#write(names.commandsStream, { ...message, headers: withoutId })
+  }
+
+  /** Resolves once everything that was sent is stored. */
+  async flush(): Promise<void> {
+    const window = this.#window
+    this.#window = []
+    this.#windowBytes = 0
+    await Promise.all(window)
+  }
+
+  /** Writes the first commit of a shard. It tells a member that the log does not hold the shard from its beginning. */
+  async begin(shard: number, commit: Commit): Promise<LogPosition> {
+    const log = await this.#log.claim(shard, 0, undefined)
+    if (log === undefined) throw this.#otherWriter(this.layout.names.journalStream)
+    return log.append(commit)
+  }
+
+  /** Stores a shard's checkpoint, and reads it back. */
+  async storeCheckpoint(
+    shard: number,
+    metadata: CheckpointMetadata,
+    read: (offset: number, bytes: number) => Promise<Uint8Array>,
+  ): Promise<void> {
+    const limits = { ...this.#deps.limits, imageBytesPerSecond: Number.POSITIVE_INFINITY }
+    const store = new CheckpointStore({ ...this.#deps, limits })
+    if (!(await store.store(shard, { metadata, member: WRITER, before: 0 }, read)))
+      throw this.#otherWriter(this.layout.names.checkpointsStream)
+    const [stored] = await store.kept(shard)
+    await store.read(shard, stored!, async () => {})
+  }
+
+  /** Waits until the event log is complete. Returns how many of the oldest events exceeded its size. */
+  async discardedEvents(): Promise<number> {
+    await untilEventsCopied(this.#deps, this.#events)
+    const { state } = await this.#deps.connection.slow.jsm.streams.info(this.layout.names.eventsStream)
+    return Math.max(0, state.first_seq - 1)
+  }
+
+  /** Lets members join. */
+  async complete(): Promise<void> {
+    await agreeOnIdentity(
+      new ClusterNotes(this.#deps.connection, this.layout.names),
+      identityFromLog(this.layout),
+    )
+    await this.#reservation.release()
+  }
+
+  /** After a failure. */
+  async remove(): Promise<void> {
+    await this.#reservation.abandon()
+    await deleteStreams(this.#deps.connection, this.layout.names)
+  }
+
+  #write(stream: string, { subject, headers: fields, body }: LogMessage): void {
+    const head = headers()
+    for (const [name, value] of fields) head.set(name, value)
+    const sequence = (this.#sequences.get(stream) ?? 0) + 1
+    this.#sequences.set(stream, sequence)
+    const stored = this.#deps.connection.slow.js.publish(subject, body, { headers: head }).then(({ seq }) => {
+      if (seq !== sequence) throw this.#otherWriter(stream)
+    })
+    // Reported by `flush`.
+    stored.catch(() => {})
+    this.#window.push(stored)
+    this.#windowBytes += body.length
+  }
+
+  #otherWriter(stream: string): UnavailableError {
+    return new UnavailableError(
+      `another process has written to stream ${stream} during the restore: stop all members and clients, and repeat it`,
+    )
+  }
+}
+
+/** The bucket of shards comes last: it marks the others as those of an incomplete restore. */
+async function existingStreams(connection: ClusterConnection, names: Names): Promise<string[]> {
+  const streams = [
+    names.commandsStream,
+    names.eventsStream,
+    names.journalStream,
+    names.checkpointsStream,
+    `OBJ_${names.blobsBucket}`,
+    `KV_${names.membersBucket}`,
+    `KV_${names.shardsBucket}`,
+  ]
+  const infos = await Promise.all(streams.map(stream => streamInfo(connection, stream)))
+  return streams.filter((_, index) => infos[index] !== 'gone')
+}
+
+async function deleteStreams(connection: ClusterConnection, names: Names): Promise<void> {
+  for (const stream of await existingStreams(connection, names))
+    await connection.slow.jsm.streams.delete(stream)
+}
+
+function clusterExists({ name }: Names, streams: readonly string[]): SetupError {
+  return new SetupError(
+    'StreamMismatch',
+    `cluster '${name}' already exists on these servers, and a restore creates a new one: choose another --cluster-name, or stop its ` +
+      `members and delete the streams ${streams.join(', ')} ('nats stream rm')`,
+    { stream: streams[0], field: 'it', expected: 'no such stream', found: 'there' },
+  )
+}

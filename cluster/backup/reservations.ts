@@ -1,0 +1,107 @@
+/**
+ * The notes by which a backup or a restore tells the members that it is running. Each expires unless its process renews it, so a killed
+ * backup does not hold back purging for good.
+ */
+import { nuid } from '@nats-io/transport-node'
+import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { ClusterNotes } from '../members/buckets.js'
+
+const EXPIRY_MS = 30_000
+const RENEWAL_MS = 5_000
+
+type Work = 'backup' | 'restore'
+
+interface Note {
+  readonly id: string
+  /** Milliseconds since 1970. */
+  readonly expiresAt: number
+  /** Of a backup: whether it also needs the commands and messages that shards have read. */
+  readonly holdsMessages?: boolean
+}
+
+/** The exclusive right to back up or restore a cluster. */
+export class Reservation {
+  readonly #work: Work
+  readonly #notes: ClusterNotes
+  readonly #clock: Clock
+  readonly #id = nuid.next()
+  #holdsMessages = false
+  #renewal: Promise<unknown> = Promise.resolve()
+  #cancel = () => {}
+
+  private constructor(work: Work, notes: ClusterNotes, clock: Clock) {
+    this.#work = work
+    this.#notes = notes
+    this.#clock = clock
+  }
+
+  /** @throws UnavailableError while another process has it */
+  static async take(work: Work, notes: ClusterNotes, clock: Clock): Promise<Reservation> {
+    const reservation = new Reservation(work, notes, clock)
+    await reservation.#renew()
+    reservation.#schedule()
+    return reservation
+  }
+
+  /** Switches the purging of commands and messages off or on. The stream of commands is bounded, so it must not be off for long. */
+  holdMessages(holds: boolean): Promise<void> {
+    this.#holdsMessages = holds
+    return this.#renew()
+  }
+
+  /** Stops renewing it, and leaves the note to expire. */
+  async abandon(): Promise<void> {
+    this.#cancel()
+    await this.#renewal
+  }
+
+  async release(): Promise<void> {
+    await this.abandon()
+    if ((await this.#notes.get<Note>(this.#work))?.id === this.#id) await this.#notes.delete(this.#work)
+  }
+
+  #schedule(): void {
+    this.#cancel = this.#clock.after(RENEWAL_MS, () => {
+      this.#schedule()
+      // What is purged after it has expired is noticed when it is read.
+      this.#renewal = this.#renew().catch(() => {})
+    })
+  }
+
+  async #renew(): Promise<void> {
+    await this.#notes.update<Note>(this.#work, known => {
+      const now = this.#clock.now()
+      if (known !== undefined && known.id !== this.#id && known.expiresAt > now)
+        throw new UnavailableError(
+          `another ${this.#work} of this cluster is running: wait until it ends, or ${EXPIRY_MS / 1000} s if it was killed`,
+        )
+      return { id: this.#id, expiresAt: now + EXPIRY_MS, holdsMessages: this.#holdsMessages }
+    })
+  }
+}
+
+/** Whether a backup needs the commits in the log, the blobs, or the commands and messages that shards have read. Members ask before each purge. */
+export async function isHeldByBackup(
+  what: 'commits' | 'blobs' | 'messages',
+  { notes, clock }: { readonly notes: ClusterNotes; readonly clock: Clock },
+): Promise<boolean> {
+  const note = await notes.get<Note>('backup')
+  if (note === undefined || note.expiresAt <= clock.now()) return false
+  return what !== 'messages' || note.holdsMessages === true
+}
+
+/** Whether a restore has created the streams and has not completed, because it still runs or was killed. */
+export async function isBeingRestored(notes: ClusterNotes): Promise<boolean> {
+  return (await notes.get<Note>('restore')) !== undefined
+}
+
+/** @throws SetupError `StreamMismatch` */
+export async function assertRestoreComplete(notes: ClusterNotes, name: string): Promise<void> {
+  if (!(await isBeingRestored(notes))) return
+  throw new SetupError(
+    'StreamMismatch',
+    `the restore of cluster '${name}' is not complete: wait for 'perdure restore' to end, or repeat it if it was killed`,
+    { field: 'restore', name },
+  )
+}

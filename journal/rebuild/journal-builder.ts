@@ -1,0 +1,240 @@
+/**
+ * Writes a new journal from the actors, entries, events and dead letters of other journals, straight into its tables.
+ *
+ * Ids, tokens and random numbers derive from positions, so entries and records are copied unchanged, with the positions that they had.
+ * Only the location of an entry is new: its place in a segment, by which history pages and events refer to it. The first segment is empty
+ * and spans all former positions, so every new entry has a position above them.
+ *
+ * Invariant: the file is private and inconsistent until `finish` has returned.
+ */
+import { blobHashesIn } from '../../actors/codec/blob.js'
+import { encode } from '../../actors/codec/codec.js'
+import type { Address } from '../../actors/model/address.js'
+import type { DeadLetter, PublishedEvent } from '../../actors/model/commit.js'
+import { letterId } from '../common/query.js'
+import { type Connection, connect, type Statement, statementCache } from '../files/database.js'
+import { type JournalFiles, journalFiles, makeDirectory, syncFile } from '../files/directory.js'
+import { HighWaterFile, type HighWaterMark } from '../files/high-water.js'
+import type { EntryHead } from '../segment/rows.js'
+import { joinEntries, sealSegment } from '../segment/segment.js'
+import { endOf, materializedFact } from '../sqlite/memtable/load.js'
+import { FingerprintTable, writeCheckpointBase, writeRebuiltEnd } from '../sqlite/tables/facts.js'
+import { migrate } from '../sqlite/tables/schema.js'
+import { SegmentTable } from '../sqlite/tables/segment-table.js'
+import { HistoryJson } from '../sqlite/writer/history-json.js'
+import { KindRows } from '../sqlite/writer/kind-rows.js'
+import { PAGE_ENTRIES_MAX } from '../sqlite/writer/materializer.js'
+import { LetterRows } from '../sqlite/writer/row-removal.js'
+import {
+  type BlobHoldRow,
+  type FingerprintRow,
+  type JournalTotals,
+  type SourceActor,
+  totalsOf,
+} from './journal-source.js'
+
+/** Reading one entry loads and hashes its whole segment. */
+const SEGMENT_ENTRIES_MAX = 256
+const SEGMENT_BYTES_MAX = 256 * 1024
+const NO_BYTES = Buffer.alloc(0)
+
+/** Shared, since its buffer may grow large and there may be many builders. */
+const historyJson = new HistoryJson()
+
+export interface BuilderOptions {
+  /** The highest position in any of the former journals. */
+  readonly after: number
+  /** Time of the new commits. */
+  readonly at: number
+  readonly cacheKib: number
+}
+
+interface BufferedEntry {
+  readonly seq: number
+  readonly location: number
+  readonly bytes: Buffer
+}
+
+export class JournalBuilder {
+  readonly #files: JournalFiles
+  readonly #db: Connection
+  readonly #prepare: (sql: string) => Statement
+  readonly #segments: SegmentTable
+  readonly #kinds: KindRows
+  readonly #letters: LetterRows
+  readonly #at: number
+  #end: HighWaterMark = endOf(undefined)
+  /** The segment that is being filled. An empty buffer stands for a location without an entry. */
+  #entries: Buffer[] = []
+  #events: PublishedEvent[] = []
+  #bytes = 0
+  /** Entries whose history pages are not written yet. */
+  readonly #histories = new Map<Address, BufferedEntry[]>()
+  #letterCount = 0
+  #insertActor: Statement | undefined
+
+  constructor(directory: string, { after, at, cacheKib }: BuilderOptions) {
+    makeDirectory(directory)
+    this.#files = journalFiles(directory)
+    const db = connect(this.#files.journal, { readOnly: false, durability: 'normal', bytesMax: undefined })
+    // One transaction on a new file needs no rollback data, while a write-ahead log would hold everything twice.
+    db.pragma('journal_mode = MEMORY')
+    db.pragma(`cache_size = -${cacheKib}`)
+    migrate(db, this.#files.journal, false)
+    db.exec('BEGIN')
+    this.#db = db
+    this.#prepare = statementCache(db)
+    this.#segments = new SegmentTable(db, this.#files.journal)
+    this.#kinds = new KindRows(db)
+    this.#letters = new LetterRows(db)
+    this.#at = at
+    if (after > 0) this.#segments.empty(this.#writeSegment(after, NO_BYTES))
+  }
+
+  /** The location of the last entry. */
+  get position(): number {
+    return this.#end.position + this.#entries.length
+  }
+
+  addActor({ row: { no: _, ...row }, snapshots, base }: SourceActor): void {
+    const values = { ...row, kind: this.#kinds.idOf(row) }
+    const columns = Object.keys(values)
+    this.#insertActor ??= this.#db.prepare(
+      `INSERT INTO actor (${columns.join(', ')}) VALUES (${columns.map(name => `@${name}`).join(', ')})`,
+    )
+    const actor = this.#insertActor.run(values).lastInsertRowid
+    const into = (table: string) =>
+      this.#prepare(
+        `INSERT INTO ${table} (actor, seq, checksum, record) VALUES (?, @seq, @checksum, @record)`,
+      )
+    for (const snapshot of snapshots) into('snapshot').run(actor, snapshot)
+    if (base !== undefined) into('history_base').run(actor, base)
+  }
+
+  /** Records that some actors lack the beginning of their history, because their former journal began with a checkpoint. */
+  markHistoryIncomplete(): void {
+    writeCheckpointBase(this.#db, 1)
+  }
+
+  /** Its actor must have been added. The bytes are referenced until the next `flush`. */
+  addEntry({ address, seq }: EntryHead, bytes: Buffer): void {
+    if (this.#isSegmentFull || this.#entries[0] === NO_BYTES) this.#endSegment()
+    this.#entries.push(bytes)
+    this.#bytes += bytes.length
+    const entry = { seq, location: this.position, bytes }
+    const history = this.#histories.get(address)
+    if (history === undefined) this.#histories.set(address, [entry])
+    else history.push(entry)
+  }
+
+  /**
+   * Adds an event that the entry added last has published; without `hasEntry`, one whose entry was removed. Those get segments of their
+   * own, since the removal of a neighbor would drop them. Returns the event's offset.
+   */
+  addEvent({ address, seq, at, event, originalId }: PublishedEvent, hasEntry: boolean): string {
+    if (!hasEntry && (this.#entries[0] !== NO_BYTES || this.#events.length >= SEGMENT_ENTRIES_MAX)) {
+      this.#endSegment()
+      this.#entries.push(NO_BYTES)
+    }
+    const { position } = this
+    this.#events.push({ address, seq, position, at, event, originalId })
+    const firstOfEntry = this.#events.findLastIndex(one => one.position !== position) + 1
+    return `${position}.${this.#events.length - firstOfEntry}`
+  }
+
+  /** Call in order of age. */
+  addDeadLetter(letter: DeadLetter): void {
+    const id = letterId({ commit: 0, ordinal: ++this.#letterCount })
+    const { command, error } = letter
+    this.#letters.insert({ ...letter, id })
+    for (const hash of blobHashesIn(encode([command, error])))
+      this.addBlobHold({ address: command.target, hash, seq: 0 }, id)
+  }
+
+  addBlobHold({ address, hash, seq }: BlobHoldRow, letter = ''): void {
+    this.#prepare('INSERT INTO blob_hold (address, letter, hash, seq) VALUES (?, ?, ?, ?)').run(
+      address,
+      letter,
+      hash,
+      seq,
+    )
+  }
+
+  /** It does not expire until a holder releases it: a restored command may be the first to name it, at any later start. */
+  async addBlob(hash: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    let [number, size] = [0, 0]
+    for await (const bytes of chunks) {
+      this.#prepare('INSERT INTO blob_chunk (hash, number, bytes) VALUES (?, ?, ?)').run(
+        hash,
+        number++,
+        bytes,
+      )
+      size += bytes.length
+    }
+    this.#prepare('INSERT INTO blob (hash, size) VALUES (?, ?)').run(hash, size)
+  }
+
+  addFingerprints(rows: Iterable<FingerprintRow>): void {
+    const table = new FingerprintTable(this.#db)
+    for (const { type, version, fingerprint } of rows) table.record(type, version, fingerprint)
+  }
+
+  /** Writes all buffered entries. Must not come between an entry and its events. */
+  flush(): void {
+    this.#endSegment()
+    const insert = this.#prepare(
+      'INSERT INTO page (actor, seq, last, entries) SELECT no, ?, ?, CAST(? AS TEXT) FROM actor WHERE address = ?',
+    )
+    for (const [address, history] of this.#histories)
+      for (let from = 0; from < history.length; from += PAGE_ENTRIES_MAX) {
+        const page = history.slice(from, from + PAGE_ENTRIES_MAX)
+        const json = historyJson.page(
+          page.map(({ bytes }) => bytes),
+          page.map(({ location }) => location),
+        )
+        insert.run(page[0]!.seq, page.at(-1)!.seq, json, address)
+      }
+    this.#histories.clear()
+  }
+
+  /** Completes and closes the journal. Returns what its tables hold. */
+  finish(): JournalTotals {
+    this.flush()
+    this.#prepare('INSERT INTO fact (name, value) VALUES (?, ?)').run(
+      materializedFact.number,
+      this.#end.number,
+    )
+    writeRebuiltEnd(this.#db, this.#end.position)
+    this.#db.exec('COMMIT')
+    const totals = totalsOf(this.#db)
+    this.close()
+    syncFile(this.#files.journal)
+    new HighWaterFile(this.#files.highWater, this.#end, 1).close()
+    return totals
+  }
+
+  close(): void {
+    this.#db.close()
+  }
+
+  get #isSegmentFull(): boolean {
+    return this.#entries.length >= SEGMENT_ENTRIES_MAX || this.#bytes >= SEGMENT_BYTES_MAX
+  }
+
+  #endSegment(): void {
+    if (this.#entries.length === 0) return
+    this.#writeSegment(this.position, joinEntries(this.#entries, this.#events))
+    this.#entries = []
+    this.#events = []
+    this.#bytes = 0
+  }
+
+  #writeSegment(last: number, entries: Buffer) {
+    const { number, position, hash } = this.#end
+    const packed = { number: number + 1, first: position + 1, last, at: this.#at, entries, records: NO_BYTES }
+    const segment = sealSegment(packed, hash)
+    this.#segments.insertMaterialized(segment)
+    this.#end = endOf(segment)
+    return segment
+  }
+}

@@ -1,0 +1,275 @@
+/**
+ * Reads all that a journal holds, in the form in which `JournalBuilder` writes it into another one. Nothing is decoded that need not be.
+ *
+ * Every table must be listed as read or omitted; an unlisted one is an error, so a schema change cannot silently lose data.
+ */
+import type { BlobSource } from '../../actors/codec/blob.js'
+import { BlobNotFoundError, SetupError } from '../../actors/errors/errors.js'
+import { type Address, encodeToken } from '../../actors/model/address.js'
+import type { Command } from '../../actors/model/command.js'
+import type { InboxPosition, PublishedEvent } from '../../actors/model/commit.js'
+import type { ActorRecord } from '../../actors/model/record.js'
+import type { LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
+import { type Connection, connect, type Statement, statementCache } from '../files/database.js'
+import { journalFiles } from '../files/directory.js'
+import type { Holder } from '../files/lock.js'
+import { entryBytesAt, keptIndexes, tailOf } from '../segment/segment.js'
+import { openJournal } from '../sqlite/open.js'
+import { LetterTable } from '../sqlite/query/dead-letters.js'
+import { ActorTable } from '../sqlite/tables/actor-table.js'
+import { SegmentTable } from '../sqlite/tables/segment-table.js'
+import type { KindOf } from '../sqlite/writer/kind-rows.js'
+
+const READ = [
+  'actor',
+  'snapshot',
+  'history_base',
+  'segment',
+  'segment_entries',
+  'dead_letter',
+  'blob',
+  'blob_chunk',
+  'blob_hold',
+  'fingerprint',
+]
+/** Derived from the tables above, or empty once everything is materialized. */
+const OMITTED = [
+  'fact',
+  'page',
+  'segment_records',
+  'actor_count',
+  'actor_kind',
+  'actor_by_kind',
+  'actor_by_attribute',
+  'removed_entry',
+  'segment_to_check',
+]
+
+/** An encoded record with its checksum. A damaged one is copied as it is, so that it is still recognized and rebuilt. */
+export interface RecordRow {
+  readonly seq: number
+  readonly checksum: number
+  readonly record: Buffer
+}
+
+export interface SourceActor {
+  /** All columns of the table `actor`. */
+  readonly row: KindOf & RecordRow & { readonly no: number }
+  readonly snapshots: readonly RecordRow[]
+  readonly base: RecordRow | undefined
+}
+
+export interface SourceEntry {
+  /** Where it is stored. This differs from the entry's own position if the journal was itself rebuilt. */
+  readonly location: number
+  readonly bytes: Buffer
+  readonly events: readonly PublishedEvent[]
+}
+
+export interface BlobHoldRow {
+  readonly address: Address
+  readonly hash: string
+  readonly seq: number
+}
+
+export interface FingerprintRow {
+  readonly type: string
+  readonly version: string
+  readonly fingerprint: string
+}
+
+/** What must be equal before and after journals are rebuilt. */
+export interface JournalTotals {
+  readonly actors: number
+  /** Sum of the checksums of all records. */
+  readonly checksums: bigint
+  readonly entries: number
+}
+
+export class JournalSource {
+  readonly position: number
+  readonly historyFrom: number
+  readonly pending: readonly Command[]
+  readonly taken: readonly InboxPosition[]
+  readonly logPosition: LogPosition | undefined
+  readonly #db: Connection
+  readonly #segments: SegmentTable
+  readonly #prepare: (sql: string) => Statement
+
+  /**
+   * Migrates and materializes the journal first, so the directory must be a private copy.
+   * @throws SetupError as `openJournal` does
+   */
+  constructor(directory: string, options: { readonly holder: Holder; readonly cacheKib: number }) {
+    const file = journalFiles(directory).journal
+    const journal = openJournal({
+      path: directory,
+      holder: options.holder,
+      durability: 'normal',
+      onDamage: ({ what, reason }) => {
+        if (what === 'segment') throw new SetupError('JournalCorrupt', reason, { file })
+      },
+    })
+    try {
+      journal.materialize()
+      this.position = journal.position
+      this.historyFrom = journal.historyFrom
+      this.pending = journal.pending()
+      this.taken = journal.taken()
+      this.logPosition = journal.logPosition
+    } finally {
+      journal.close()
+    }
+    this.#db = connect(file, { readOnly: true, durability: 'normal', bytesMax: undefined })
+    this.#db.pragma(`cache_size = -${options.cacheKib}`)
+    this.#prepare = statementCache(this.#db)
+    this.#segments = new SegmentTable(this.#db, file)
+    const tables = this.#db.prepare("SELECT name FROM sqlite_schema WHERE type = 'table'").pluck().all()
+    const unknown = (tables as string[]).filter(name => !/^sqlite_/.test(name) && !isListed(name))
+    if (unknown.length > 0) throw new Error(`cannot rebuild a journal: unknown tables: ${unknown.join(', ')}`)
+  }
+
+  *actors(): Generator<SourceActor> {
+    const [snapshots, bases] = ['snapshot', 'history_base'].map(table =>
+      this.#db.prepare(`SELECT seq, checksum, record FROM ${table} WHERE actor = ?`),
+    )
+    for (const row of this.#rows<SourceActor['row']>('SELECT * FROM actor ORDER BY no'))
+      yield {
+        row,
+        snapshots: snapshots!.all(row.no) as RecordRow[],
+        base: bases!.get(row.no) as RecordRow | undefined,
+      }
+  }
+
+  /** The records of a type that has few actors. @throws SetupError `JournalCorrupt` if one is damaged */
+  recordsOf(type: string): ActorRecord[] {
+    const file = this.#db.name
+    const actors = new ActorTable(this.#db, file, ({ address, reason }) => {
+      throw new SetupError('JournalCorrupt', `the record of ${address} is damaged: ${reason}`, {
+        file,
+        address,
+      })
+    })
+    // '0' is the character after '/'.
+    const sql = "SELECT address FROM actor WHERE address > @type || '/' AND address < @type || '0'"
+    const addresses = this.#db
+      .prepare(sql)
+      .pluck()
+      .all({ type: encodeToken(type) }) as Address[]
+    return addresses.map(address => actors.read(address)!.record)
+  }
+
+  /** In the order of storage. @throws SetupError `JournalCorrupt` */
+  *entries(): Generator<SourceEntry> {
+    for (const { stub, entries } of this.#segments.walkFrom(1)) {
+      if (entries === undefined) continue
+      const { published } = tailOf(entries)
+      let next = 0
+      for (const index of keptIndexes(entries)) {
+        const location = stub.first + index
+        const events: PublishedEvent[] = []
+        for (; next < published.length && published[next]!.position <= location; next++)
+          if (published[next]!.position === location) events.push(published[next]!)
+        yield { location, bytes: entryBytesAt(entries, index), events }
+      }
+    }
+  }
+
+  /** In the order of storage. @throws SetupError `JournalCorrupt` */
+  *events(): Generator<PublishedEvent> {
+    for (const { entries } of this.#segments.walkFrom(1))
+      if (entries !== undefined) yield* tailOf(entries).published
+  }
+
+  /** Oldest first. */
+  *deadLetters(): Generator<StoredDeadLetter> {
+    const table = new LetterTable(this.#db)
+    // One at a time: a connection cannot be closed while a statement is open.
+    for (let after: string | undefined; ; ) {
+      const [letter] = table.between(after, Number.MAX_SAFE_INTEGER)
+      if (letter === undefined) return
+      yield letter
+      after = letter.id
+    }
+  }
+
+  /** Without those of dead letters, which depend on their ids. */
+  blobHolds(): Iterable<BlobHoldRow> {
+    return this.#rows("SELECT address, hash, seq FROM blob_hold WHERE letter = ''")
+  }
+
+  /** The hashes of the blobs that its actors and dead letters hold. */
+  heldBlobs(): Iterable<string> {
+    return this.#hashes('FROM blob_hold WHERE')
+  }
+
+  /** The hashes of the blobs whose bytes it has: none in a cluster. */
+  storedBlobs(): Iterable<string> {
+    return this.#hashes('FROM blob WHERE size IS NOT NULL AND')
+  }
+
+  readonly blobs: BlobSource = {
+    size: async hash => this.#value<number | null>('SELECT size FROM blob WHERE hash = ?', hash) ?? undefined,
+    read: hash => this.#chunks(hash),
+  }
+
+  async *#chunks(hash: string): AsyncGenerator<Uint8Array> {
+    const size = (await this.blobs.size(hash)) ?? 0
+    for (let [number, at] = [0, 0]; at < size; number++) {
+      const chunk = this.#value<Buffer>(
+        'SELECT bytes FROM blob_chunk WHERE hash = ? AND number = ?',
+        hash,
+        number,
+      )
+      if (chunk === undefined) throw new BlobNotFoundError(hash)
+      at += chunk.length
+      yield chunk
+    }
+  }
+
+  *#hashes(from: string): Generator<string> {
+    for (let after: string | null = ''; ; ) {
+      after = this.#value<string>(`SELECT hash ${from} hash > ? ORDER BY hash LIMIT 1`, after) ?? null
+      if (after === null) return
+      yield after
+    }
+  }
+
+  #value<Value>(sql: string, ...values: unknown[]): Value | undefined {
+    return this.#prepare(sql)
+      .pluck()
+      .get(...values) as Value | undefined
+  }
+
+  /** Without the row that says since when this journal limits its dead letters. */
+  fingerprints(): Iterable<FingerprintRow> {
+    return this.#rows("SELECT * FROM fingerprint WHERE type <> '$deadLetters'")
+  }
+
+  totals(): JournalTotals {
+    return totalsOf(this.#db)
+  }
+
+  close(): void {
+    this.#db.close()
+  }
+
+  #rows<Row>(sql: string): Iterable<Row> {
+    return this.#db.prepare(sql).iterate() as Iterable<Row>
+  }
+}
+
+function isListed(table: string): boolean {
+  return READ.includes(table) || OMITTED.includes(table)
+}
+
+/** For a journal that is fully materialized. */
+export function totalsOf(db: Connection): JournalTotals {
+  const single = (sql: string) => db.prepare(sql).pluck().safeIntegers().get() as bigint | null
+  const lengths = 'SELECT max(last) - min(seq) + 1 AS length FROM page GROUP BY actor'
+  return {
+    actors: Number(single('SELECT count(*) FROM actor')),
+    checksums: single('SELECT sum(checksum) FROM actor') ?? 0n,
+    entries: Number(single(`SELECT sum(length) FROM (${lengths})`)),
+  }
+}

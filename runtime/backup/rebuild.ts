@@ -1,0 +1,416 @@
+/**
+ * Distributes the contents of a backup over any number of new journals, by hashing each address again. No user code runs.
+ *
+ * Entries are copied shard by shard in their order, interleaved so that their events keep the order of the event log. A consumer group
+ * has therefore handled a prefix of the new log as it had of the old one.
+ *
+ * Invariants: memory does not grow with the number of actors, entries or events; a message between two actors of one new shard is pending
+ * there, so no later message overtakes it.
+ */
+import TinyQueue from 'tinyqueue'
+import { readBlob } from '../../actors/codec/blob.js'
+import { encodedLength } from '../../actors/codec/codec.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Address } from '../../actors/model/address.js'
+import type { Command } from '../../actors/model/command.js'
+import type { Commit, JournalEntry, RecordChange } from '../../actors/model/commit.js'
+import { CURRENT_FORMAT } from '../../actors/model/formats.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import type { Journal, LogPosition, StoredDeadLetter } from '../../actors/ports/journal.js'
+import { type EventInLog, shardOf } from '../../cluster/index.js'
+import {
+  checkIntegrity,
+  entryHead,
+  JournalBuilder,
+  type JournalTotals,
+  openJournal,
+  type SourceEntry,
+} from '../../journal/index.js'
+import { indexOf } from '../engine/commit/record-index.js'
+import { revive } from '../engine/step/actor-instance.js'
+import { applyCommand } from '../engine/step/apply-command.js'
+import { Bindings } from '../engine/step/bindings.js'
+import { GROUP_TYPE, type GroupState, groupActor } from '../features/consumer-groups/group-actor.js'
+import { isConsumerCommand, OffsetTranslation } from '../features/consumer-groups/offset-translation.js'
+import { mintCommandId } from '../util/command-id.js'
+import { type BackupContents, cacheKibEach, type RestoreDeps } from './backup-contents.js'
+
+/** Entries that all builders together may buffer. */
+const BUFFERED_ENTRIES_MAX = 50_000
+const BUFFERED_BYTES_MAX = 32 * 1024 * 1024
+/** Items after which signals, timers and connections get a turn. */
+const ITEMS_PER_TURN = 2_000
+
+/** What differs between a data directory and a cluster. */
+export interface RestoreTarget {
+  readonly shards: number
+  directoryOf(shard: number): string
+  /**
+   * Adds an event to the event log, and returns its offset; undefined if it is left out.
+   * @param journal the builder of its shard, whose last entry has published it if `hasEntry`.
+   */
+  publish(
+    event: EventInLog,
+    journal: JournalBuilder,
+    is: { hasEntry: boolean; isNeeded: boolean },
+  ): string | undefined
+  /** Queues a message behind the pending ones of its target's shard. */
+  send(fromShard: number, command: Command): void
+  command(command: Command): void
+  /** @param journal the builder of the first shard. */
+  storeBlob(hash: string, chunks: AsyncIterable<Uint8Array>, journal: JournalBuilder): Promise<void>
+  /** A promise while nothing more may be published or sent. */
+  backpressure(): Promise<void> | undefined
+  /** Called with the last commit of each journal, before that is appended. Returns its position in a cluster's log. */
+  begin(shard: number, commit: Commit): Promise<LogPosition | undefined>
+}
+
+export interface RebuildDeps extends RestoreDeps {
+  readonly clock: Clock
+  readonly limits: Limits
+}
+
+export interface RestoreReport {
+  readonly shards: number
+  readonly actors: number
+  readonly entries: number
+  readonly events: number
+  /** Between actors, and from outside, that have yet to be applied. */
+  readonly messages: number
+  readonly commands: number
+  readonly deadLetters: number
+  readonly groups: number
+  readonly blobs: number
+  /** What could not be kept. */
+  readonly warnings: readonly string[]
+}
+
+/** The entry that was copied last, with those of its events that the event log has not listed yet. */
+interface LastEntry extends Pick<JournalEntry, 'address' | 'seq'> {
+  readonly events: SourceEntry['events'][number][]
+}
+
+export class Rebuild {
+  readonly #contents: BackupContents
+  readonly #target: RestoreTarget
+  readonly #deps: RebuildDeps
+  readonly #builders: JournalBuilder[] = []
+  readonly #bindings = new Bindings([groupActor()])
+  readonly #offsets = new OffsetTranslation()
+  readonly #pending: { readonly commands: Command[]; bytes: number; isFull: boolean }[]
+  readonly #counts = { events: 0, messages: 0, commands: 0, deadLetters: 0, blobs: 0 }
+  readonly #warnings: string[] = []
+  readonly #totals: JournalTotals
+  /** The next entry of each former shard. */
+  readonly #cursors: { readonly entries: Iterator<SourceEntry>; next: SourceEntry | undefined }[] = []
+  readonly #buffered = { entries: 0, bytes: 0 }
+  #lastEntry: LastEntry | undefined
+  #copiedEntries = 0
+  #items = 0
+
+  constructor(contents: BackupContents, target: RestoreTarget, deps: RebuildDeps) {
+    this.#contents = contents
+    this.#target = target
+    this.#deps = deps
+    this.#pending = Array.from({ length: target.shards }, () => ({ commands: [], bytes: 0, isFull: false }))
+    this.#totals = sumOf(contents.journals.map(journal => journal.totals()))
+  }
+
+  /** @throws SetupError `JournalCorrupt` when the new journals do not hold what the backup does; what the target throws */
+  async run(): Promise<RestoreReport> {
+    const { shards } = this.#target
+    const after = Math.max(...this.#contents.journals.map(({ position }) => position))
+    const options = { after, at: this.#deps.clock.now(), cacheKib: cacheKibEach(shards) }
+    try {
+      for (let shard = 0; shard < shards; shard++)
+        this.#builders.push(new JournalBuilder(this.#target.directoryOf(shard), options))
+      await this.#copyActors()
+      this.#findGroups()
+      await this.#copyHistories()
+      await this.#copyBlobs()
+      await this.#copyDeadLetters()
+      await this.#copyCommands()
+      await this.#finish()
+    } finally {
+      for (const builder of this.#builders) builder.close()
+    }
+    const { actors, entries } = this.#totals
+    return {
+      shards,
+      actors,
+      entries,
+      ...this.#counts,
+      groups: this.#offsets.groups,
+      warnings: this.#warnings,
+    }
+  }
+
+  async #copyActors(): Promise<void> {
+    const incomplete = new Set<JournalBuilder>()
+    let copied = 0
+    for (const [shard, journal] of this.#contents.journals.entries()) {
+      for (const actor of journal.actors()) {
+        const builder = this.#builderOf(actor.row.address)
+        builder.addActor(actor)
+        if (journal.historyFrom > 1) incomplete.add(builder)
+        await this.#pace('restoring actors', ++copied, this.#totals.actors)
+      }
+      if (journal.historyFrom > 1)
+        this.#warnings.push(
+          `the backup lacks the history of its shard ${shard} before position ${journal.historyFrom}; the states of those actors are complete`,
+        )
+    }
+    const fingerprints = new Map(
+      this.#contents.journals
+        .toReversed()
+        .flatMap(journal =>
+          [...journal.fingerprints()].map(row => [`${row.type} ${row.version}`, row] as const),
+        ),
+    )
+    for (const builder of this.#builders) builder.addFingerprints(fingerprints.values())
+    for (const builder of incomplete) builder.markHistoryIncomplete()
+  }
+
+  #findGroups(): void {
+    for (const journal of this.#contents.journals) {
+      for (const record of journal.recordsOf(GROUP_TYPE)) {
+        const { logic } = this.#bindings.of(record)
+        if (record.status === 'active')
+          this.#offsets.addGroup(
+            record.address,
+            logic.snapshot(logic.decode(record.state)).context as GroupState,
+          )
+      }
+      for (const { command } of journal.deadLetters()) this.#offsets.addDeadLetter(command)
+    }
+  }
+
+  async #copyHistories(): Promise<void> {
+    const { journals } = this.#contents
+    for (const journal of journals) {
+      const entries = journal.entries()
+      this.#cursors.push({ entries, next: entries.next().value })
+    }
+    for (const event of this.#contents.events()) {
+      await this.#copyEntries(shardOf(event.address, journals.length), event.position)
+      this.#publish(event)
+      await this.#pace('restoring histories', this.#copiedEntries, this.#totals.entries)
+    }
+    for (const shard of journals.keys()) await this.#copyEntries(shard, Number.POSITIVE_INFINITY)
+  }
+
+  async #copyEntries(shard: number, upTo: number): Promise<void> {
+    const cursor = this.#cursors[shard]!
+    const buffered = this.#buffered
+    for (
+      ;
+      cursor.next !== undefined && cursor.next.location <= upTo;
+      cursor.next = cursor.entries.next().value
+    ) {
+      if (buffered.entries >= BUFFERED_ENTRIES_MAX || buffered.bytes >= BUFFERED_BYTES_MAX) {
+        for (const builder of this.#builders) builder.flush()
+        Object.assign(buffered, { entries: 0, bytes: 0 })
+      }
+      const { bytes, events } = cursor.next
+      const head = entryHead(bytes)
+      this.#builderOf(head.address).addEntry(head, bytes)
+      this.#lastEntry = { ...head, events: [...events] }
+      buffered.entries++
+      buffered.bytes += bytes.length
+      const pause = this.#pace('restoring histories', ++this.#copiedEntries, this.#totals.entries)
+      if (pause !== undefined) await pause
+    }
+  }
+
+  #publish(logged: EventInLog): void {
+    const { id, address, seq, originalId = id } = logged
+    const hasEntry = this.#lastEntry?.address === address && this.#lastEntry.seq === seq
+    if (!hasEntry) this.#lastEntry = undefined
+    // A cluster's event log has events as JSON, while the journal has the values themselves.
+    const events = this.#lastEntry?.events ?? []
+    const index = events.findIndex(({ event }) => event.type === logged.event.type)
+    const exact = index === -1 ? {} : { event: events.splice(0, index + 1).at(-1)!.event, json: undefined }
+    const is = { hasEntry, isNeeded: this.#offsets.needs(logged) }
+    const offset = this.#target.publish({ ...logged, ...exact, originalId }, this.#builderOf(address), is)
+    if (offset === undefined) return
+    this.#offsets.moved(id, offset)
+    this.#counts.events++
+  }
+
+  async #copyBlobs(): Promise<void> {
+    const { journals, blobs } = this.#contents
+    for (const journal of journals)
+      for (const hold of journal.blobHolds()) this.#builderOf(hold.address).addBlobHold(hold)
+    for (const hash of this.#contents.blobHashes()) {
+      if ((await blobs.size(hash)) === undefined)
+        throw new SetupError('JournalCorrupt', `the backup is damaged: blob ${hash} is missing`, { hash })
+      await this.#target.storeBlob(hash, readBlob(hash, blobs), this.#builders[0]!)
+      this.#deps.signal.throwIfAborted()
+      this.#deps.onProgress('restoring blobs', ++this.#counts.blobs)
+    }
+  }
+
+  /** Oldest first, and those of one former shard in their order. */
+  async #copyDeadLetters(): Promise<void> {
+    type Head = { readonly letter: StoredDeadLetter; readonly rest: Iterator<StoredDeadLetter> }
+    const heads = new TinyQueue<Head>([], (a, b) => a.letter.at - b.letter.at)
+    const advance = (rest: Head['rest']) => {
+      const { done, value: letter } = rest.next()
+      if (done !== true) heads.push({ letter, rest })
+    }
+    for (const journal of this.#contents.journals) advance(journal.deadLetters())
+    for (let head = heads.pop(); head !== undefined; head = heads.pop()) {
+      const command = this.#offsets.deadLetter(head.letter.command)
+      this.#builderOf(command.target).addDeadLetter({ ...head.letter, command })
+      advance(head.rest)
+      await this.#pace('restoring dead letters', ++this.#counts.deadLetters)
+    }
+  }
+
+  async #copyCommands(): Promise<void> {
+    const contents = this.#contents
+    let late = 0
+    const send = async (command: Command) => {
+      if (isConsumerCommand(command)) return
+      if (!this.#send(command)) late++
+      await this.#pace('restoring messages', ++this.#counts.messages)
+    }
+    for (const journal of contents.journals) for (const command of journal.pending) await send(command)
+    for (const { command } of contents.messages()) await send(command)
+    for (const { command, refusal } of contents.commands()) {
+      if (command.sender !== undefined || command.unheard === true) await send(command)
+      else if (refusal !== undefined) {
+        const builder = this.#builderOf(command.target)
+        builder.addDeadLetter({
+          position: builder.position,
+          at: this.#deps.clock.now(),
+          command,
+          error: refusal,
+        })
+        this.#counts.deadLetters++
+      } else if (!isConsumerCommand(command)) {
+        this.#target.command(command)
+        await this.#pace('restoring commands', ++this.#counts.commands)
+      }
+    }
+    if (late > 0)
+      this.#warnings.push(
+        `${late} messages between actors exceed the queue of their shard: all are delivered, but newer messages may overtake them`,
+      )
+  }
+
+  /** Returns false if the message should be pending, but does not fit. */
+  #send(given: Command): boolean {
+    const { shards } = this.#target
+    const { pendingCommandsMax, pendingBytesMax } = this.#deps.limits
+    const command = given.sender === undefined ? { ...given, unheard: true as const } : given
+    const [from, to] = [command.sender ?? command.target, command.target].map(one => shardOf(one, shards))
+    const pending = this.#pending[to!]!
+    // The other half is left for what these messages cause.
+    pending.isFull ||=
+      pending.commands.length >= pendingCommandsMax / 2 || pending.bytes >= pendingBytesMax / 2
+    if (from !== to || pending.isFull) {
+      this.#target.send(from!, command)
+      return from !== to
+    }
+    pending.commands.push(command)
+    pending.bytes += encodedLength(command)
+    return true
+  }
+
+  async #finish(): Promise<void> {
+    const { shards } = this.#target
+    const { signal, holder, onProgress } = this.#deps
+    const moves = this.#offsets.commands(mintCommandId)
+    const totals: JournalTotals[] = []
+    for (const [shard, builder] of this.#builders.entries()) {
+      onProgress('checking the new journals', shard, shards)
+      await this.#nextTurn()
+      signal.throwIfAborted()
+      totals.push(builder.finish())
+      const path = this.#target.directoryOf(shard)
+      const journal = openJournal({ path, holder })
+      try {
+        const own = moves.filter(({ target }) => shardOf(target, shards) === shard)
+        const commit = this.#lastCommit(journal, own, this.#pending[shard]!.commands)
+        await journal.append(commit, await this.#target.begin(shard, commit))
+      } finally {
+        journal.close()
+      }
+      for (const address of checkIntegrity(path).damagedRecords)
+        this.#warnings.push(`the record of ${address} is damaged: a runtime will rebuild it from its history`)
+    }
+    const [expected, found] = [this.#totals, sumOf(totals)].map(
+      ({ actors, checksums, entries }) =>
+        `${actors} actors with checksum ${checksums} and ${entries} entries`,
+    )
+    if (found !== expected)
+      throw new SetupError(
+        'JournalCorrupt',
+        `the restored journals are incomplete: expected ${expected}, found ${found}`,
+      )
+  }
+
+  /** Moves the groups by ordinary steps, so that their records stay folds of their entries. */
+  #lastCommit(journal: Journal, moves: readonly Command[], pending: Command[]): Commit {
+    const { clock, limits } = this.#deps
+    const first = journal.position + 1
+    const entries: JournalEntry[] = []
+    const records: RecordChange[] = []
+    for (const command of moves) {
+      const { record } = journal.read(command.target)!
+      const application = applyCommand(revive(record, this.#bindings.of(record)), command, {
+        position: first + entries.length,
+        // The journal may be in event time.
+        now: record.at,
+        limits,
+        bindings: this.#bindings,
+        format: CURRENT_FORMAT,
+        sendsMax: 0,
+        sendsBytesMax: 0,
+      })
+      // A quarantined group gets it at its release.
+      if (application.kind !== 'applied') pending.unshift({ ...command, unheard: true })
+      else {
+        const { entry, instance } = application
+        entries.push(entry)
+        records.push({ record: instance.record, index: indexOf(instance), persistSnapshot: false })
+      }
+    }
+    return {
+      first,
+      at: clock.now(),
+      entries,
+      records,
+      pending,
+      published: [],
+      deadLetters: [],
+      settledLetters: [],
+    }
+  }
+
+  #nextTurn(): Promise<void> {
+    return new Promise(resolve => this.#deps.clock.soon(resolve))
+  }
+
+  #builderOf(address: Address): JournalBuilder {
+    return this.#builders[shardOf(address, this.#builders.length)]!
+  }
+
+  /** To be called after each item. Returns a promise when the caller must pause. */
+  #pace(step: string, done: number, total?: number): Promise<void> | undefined {
+    if (++this.#items % ITEMS_PER_TURN !== 0) return this.#target.backpressure()
+    this.#deps.signal.throwIfAborted()
+    this.#deps.onProgress(step, done, total)
+    return this.#target.backpressure() ?? this.#nextTurn()
+  }
+}
+
+function sumOf(all: readonly JournalTotals[]): JournalTotals {
+  return all.reduce((sum, one) => ({
+    actors: sum.actors + one.actors,
+    checksums: sum.checksums + one.checksums,
+    entries: sum.entries + one.entries,
+  }))
+}

@@ -1,0 +1,143 @@
+/** One backup of a cluster under load, restored to other numbers of shards and to an embedded runtime. */
+import assert from 'node:assert/strict'
+import { rmSync } from 'node:fs'
+import { test } from 'node:test'
+import type { Runtime } from '../../../runtime/index.js'
+import { account, all, BackupWorld, OPENING, report, textsIn, transfer, vault } from '../../support/bank.js'
+import { isFull, isSoak } from '../../support/effort.js'
+import { serverFor } from '../../support/nats/nats-world.js'
+import { NEVER_MS } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const ACCOUNTS = isFull ? 1_000 : 100
+const TRANSFERS_BEFORE = isSoak ? 5_000 : isFull ? 300 : 60
+const SHARDS = isFull ? [5, 32] : [5]
+/** Everything that may be purged is purged within moments, unless the backup holds it. */
+const PURGING = {
+  imageEntriesMin: 100,
+  imageEntriesPerActor: 1,
+  imageLookMs: 300,
+  logPurgeSpan: 1,
+  commandsPurgeMs: 50,
+  commandsPurgeSpan: 1,
+}
+
+const inputOf = (number: number) => ({
+  from: `a${(number * 7) % ACCOUNTS}`,
+  to: `a${(number * 13 + 5) % ACCOUNTS}`,
+  cents: 1 + (number % 9),
+})
+
+test('transfers go on during a backup, and each ends once wherever it is restored', async t => {
+  const world = await BackupWorld.open(t, [account, transfer, vault])
+  const server = await serverFor(t)
+  const options = { cluster: { servers: server.url, shards: 4 }, limits: PURGING }
+  const [member] = await Promise.all([world.start('a', options), world.start('b', options)])
+
+  /** Idempotency keys by booking: of those that were acknowledged before the backup, and of all that were delivered. */
+  const [handled, keys] = [new Set<string>(), new Map<string, string>()]
+  let isBlocked = false
+  const group = await member.consumerGroup('audit', account)
+  group.consume(
+    async ({ event, idempotencyKey }) => {
+      keys.set(`${event.transfer} ${event.cents}`, idempotencyKey)
+      if (isBlocked) await new Promise(() => {})
+      handled.add(`${event.transfer} ${event.cents}`)
+    },
+    { attemptMs: NEVER_MS },
+  )
+  const statement = Array.from({ length: 400_000 }, (_, line) => line).join()
+  await member.actor(vault, 'v').send({ type: 'put', file: new Blob([statement]) })
+  const outputs = new Map<string, string>()
+  let [next, isLoading] = [0, true]
+  const load = Array.from({ length: 12 }, async () => {
+    while (isLoading) {
+      const key = `t${next}`
+      const handle = member.actor(transfer, key)
+      await handle.start(inputOf(next++))
+      outputs.set(key, await handle.output())
+    }
+  })
+  await until(() => (outputs.size >= TRANSFERS_BEFORE && handled.size > 0) || undefined)
+  isBlocked = true
+  await until(() => keys.size > handled.size || undefined)
+  const ended = new Map(outputs)
+  const history = await all(member.actor(transfer, 't0').history())
+
+  const backup = world.path('backup')
+  const saved = await report('backup', backup, '--nats', server.url)
+  assert.deepEqual(saved.warnings, [])
+  isLoading = false
+  await Promise.all(load)
+  await world.stopAll()
+  await server.stop()
+  for (const name of ['a', 'b']) rmSync(world.path(name), { recursive: true })
+
+  async function assertWhole(name: string, runtime: Runtime, entries: number): Promise<void> {
+    const delivered = new Map<string, string>()
+    const restored = await runtime.consumerGroup('audit', account)
+    restored.consume(({ event, idempotencyKey }) => {
+      delivered.set(`${event.transfer} ${event.cents}`, idempotencyKey)
+    })
+    // Of those that had not ended before the backup, some are in it, and the others are new here.
+    const transfers = [...outputs.keys()]
+    for (const key of transfers)
+      if (!ended.has(key)) await runtime.actor(transfer, key).start(inputOf(Number(key.slice(1))))
+    await until(
+      async () => (await runtime.count(transfer, { status: 'done' })) === transfers.length || undefined,
+    )
+    await until(async () => (await restored.status()).handled >= 2 * transfers.length || undefined)
+    const expected = new Map<string, number>()
+    for (const key of transfers) {
+      const { from, to, cents } = inputOf(Number(key.slice(1)))
+      for (const [owner, amount] of [
+        [from, -cents],
+        [to, cents],
+      ] as const) {
+        expected.set(owner, (expected.get(owner) ?? OPENING) + amount)
+        const booking = `${key} ${amount}`
+        assert.ok(handled.has(booking) || delivered.has(booking), `the group has missed ${booking}`)
+      }
+    }
+    const balanceOf = async (key: string) =>
+      [key, await runtime.actor(account, key).select('balance')] as const
+    const balances = new Map<string, number>()
+    for await (const { key } of runtime.list(account)) balances.set(...(await balanceOf(key)))
+    assert.deepEqual(balances, expected)
+    assert.deepEqual(await restored.status(), {
+      handled: 2 * transfers.length,
+      deadLettered: 0,
+      pending: 0,
+      retrying: 0,
+    })
+    for (const [booking, key] of keys) if (!handled.has(booking)) assert.equal(delivered.get(booking), key)
+    for (const [key, output] of ended) assert.equal(await runtime.actor(transfer, key).output(), output)
+    assert.deepEqual(await all(runtime.actor(transfer, 't0').history()), history)
+    assert.ok((await textsIn(runtime, 'v'))[0] === statement)
+    assert.equal((await runtime.stats()).deadLetters, 0)
+    await world.stopAll()
+    assert.ok(world.verify(name) > entries)
+  }
+
+  const { url } = await serverFor(t)
+  for (const shards of SHARDS)
+    await t.test(`a cluster of ${shards} shards`, async () => {
+      const name = `shards${shards}`
+      const restored = await report(
+        'restore',
+        backup,
+        '--nats',
+        url,
+        '--cluster-name',
+        name,
+        '--shards',
+        `${shards}`,
+      )
+      assert.deepEqual([restored.shards, restored.warnings], [shards, []])
+      await assertWhole(name, await world.start(name, { cluster: { servers: url, name } }), restored.entries)
+    })
+  await t.test('an embedded runtime', async () => {
+    const restored = await report('restore', backup, world.path('embedded'))
+    await assertWhole('embedded', await world.start('embedded'), restored.entries)
+  })
+})

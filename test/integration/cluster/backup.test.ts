@@ -1,0 +1,215 @@
+/** What a backup and a restore keep besides actors, and what they refuse. */
+import assert from 'node:assert/strict'
+import { hash } from 'node:crypto'
+import { appendFileSync, cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { Kvm } from '@nats-io/kv'
+import { Objm } from '@nats-io/obj'
+import { z } from 'zod'
+import { defineActor, type Runtime, workflow } from '../../../runtime/index.js'
+import { perdure } from '../../scenarios/cli/terminal.js'
+import { account, all, BackupWorld, OPENING, report, textsIn, vault } from '../../support/bank.js'
+import { connectionTo, jetstreamOf, managerOf, serverFor } from '../../support/nats/nats-world.js'
+import { NEVER_MS } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const list = defineActor({
+  type: 'list',
+  version: '1',
+  create: () => undefined,
+  keep: { entries: 3 },
+  schemas: { events: { add: z.object({ item: z.number() }) } },
+  store: {
+    context: { items: [] as number[] },
+    on: {
+      add: ({ items }, { item }: { item: number }) => {
+        if (item < 0) throw new Error('negative')
+        return { items: [...items, item] }
+      },
+    },
+  },
+})
+
+const notice = workflow({
+  type: 'notice',
+  version: '1',
+  retainMs: 1,
+  types: { emitted: {} as { type: 'posted'; text: string } },
+  *run({ emit, sleep }, text: string) {
+    yield* sleep(0)
+    emit({ type: 'posted', text })
+  },
+})
+
+const actors = [account, list, notice, vault]
+const book = (cents: number) => ({ type: 'book', transfer: 't', cents }) as const
+const itemsOf = async (runtime: Runtime) => (await runtime.actor(list, 'l').getSnapshot())?.context.items
+
+async function textsOf(runtime: Runtime, count: number): Promise<string[]> {
+  const texts: string[] = []
+  const consumer = (await runtime.consumerGroup('board', notice)).consume(
+    ({ event }) => void texts.push(event.text),
+  )
+  await until(() => texts.length >= count || undefined)
+  await consumer.stop()
+  return texts.sort()
+}
+
+test('an embedded runtime moves to a cluster and back with its timers, schedules, dead letters and groups', async t => {
+  const world = await BackupWorld.open(t, actors)
+  const { url } = await serverFor(t)
+  const first = await world.start('first')
+  await first.actor(account, 'ann').send(book(1), { id: 'once' })
+  await first.actor(account, 'ann').send(book(5), { delayMs: NEVER_MS })
+  await (await first.schedule('yearly', { cron: '0 0 1 1 *', start: account, input: {} as never })).pause(
+    'closed',
+  )
+  await assert.rejects(first.actor(list, 'l').send({ type: 'add', item: -1 }), { code: 'StepFailed' })
+  await first.actor(vault, 'v').send({ type: 'put', file: new Blob(['deed']) })
+  await first.consumerGroup('board', notice)
+  await first.actor(notice, 'read').start('read')
+  assert.deepEqual(await textsOf(first, 1), ['read'])
+  await first.actor(notice, 'unread').start('unread')
+  await first.actor(notice, 'unread').output()
+  const stateOf = async (runtime: Runtime) => ({
+    pending: await runtime.actor(account, 'ann').pending(),
+    history: await all(runtime.actor(account, 'ann').history()),
+    earlier: (await runtime.actor(account, 'ann').getSnapshot({ atSeq: 1 }))?.context,
+    files: await textsIn(runtime, 'v'),
+    schedules: await all(runtime.schedules()),
+    letters: (await all(runtime.deadLetters.list())).map(({ id: _, ...letter }) => letter),
+    isDuplicate: (await runtime.actor(account, 'ann').send(book(1), { id: 'once' })).duplicate,
+  })
+  const before = await stateOf(first)
+  assert.deepEqual([before.letters.length, before.isDuplicate], [1, true])
+  await report('backup', world.path('up'), '--path', world.path('first'))
+  await world.stopAll()
+
+  await report('restore', world.path('up'), '--nats', url, '--shards', '3')
+  const member = await world.start('member', { cluster: { servers: url } })
+  assert.deepEqual(await stateOf(member), before)
+  await member.actor(notice, 'new').start('new')
+  // The events of these actors stay in the cluster's event log, although retention removes the actors.
+  await until(async () => (await member.count(notice)) === 0 || undefined)
+  await report('backup', world.path('down'), '--nats', url)
+  await world.stopAll()
+
+  await report('restore', world.path('down'), world.path('last'))
+  const last = await world.start('last')
+  assert.deepEqual(await stateOf(last), before)
+  assert.deepEqual(await textsOf(last, 2), ['new', 'unread'])
+  const [letter] = await all(last.deadLetters.list())
+  await last.deadLetters.drop(letter!.id)
+  await last.actor(vault, 'v').erase()
+  assert.ok(!readFileSync(join(world.path('last'), 'journal.db')).includes('deed'))
+  await last.actor(account, 'ann').reset({ toSeq: 1, reason: 'a test' })
+  assert.equal(await last.actor(account, 'ann').select('balance'), OPENING)
+  await world.stopAll()
+  for (const name of ['member', 'last']) world.verify(name)
+  assert.deepEqual(world.errors, [])
+})
+
+test('commands that a stopped cluster has acknowledged are validated and applied once, in order', async t => {
+  const world = await BackupWorld.open(t, actors)
+  const { url } = await serverFor(t)
+  const member = await world.start('a', { cluster: { servers: url, shards: 2 } })
+  await member.actor(list, 'l').send({ type: 'add', item: 0 })
+  await member.actor(vault, 'first').send({ type: 'put', file: new Blob(['creates the object store']) })
+  await world.stopAll()
+  const js = jetstreamOf(await connectionTo(t, url))
+  const items = Array.from({ length: 1_200 }, (_, item) => item)
+  const bodies = [...items.slice(1), 'invalid'].map(item => JSON.stringify({ type: 'add', item }))
+  await Promise.all([...bodies, 'no JSON'].map(body => js.publish('perdure.cmd.list.l', body)))
+  const file = { $blob: hash('sha256', 'unread'), size: 6 }
+  await (await new Objm(js).open('perdure_blobs')).putBlob({ name: file.$blob }, Buffer.from('unread'))
+  await js.publish('perdure.cmd.vault.v', JSON.stringify({ type: 'put', file }))
+  const saved = await report('backup', world.path('backup'), '--nats', url)
+  assert.deepEqual([saved.commands, saved.warnings], [items.length + 2, []])
+
+  // No runtime has started on this directory, so its own backup must hold the commands too.
+  await report('restore', world.path('backup'), world.path('embedded'))
+  await report('backup', world.path('second'), '--path', world.path('embedded'))
+  await report('restore', world.path('second'), '--nats', url, '--cluster-name', 'copy', '--shards', '3')
+  const embedded = await world.start('embedded')
+  assert.deepEqual(await itemsOf(embedded), items)
+  await world.stopAll()
+  for (const runtime of [
+    await world.start('embedded'),
+    await world.start('b', { cluster: { servers: url, name: 'copy' } }),
+  ]) {
+    await until(async () => (await runtime.stats()).deadLetters === 2 || undefined)
+    assert.deepEqual(await itemsOf(runtime), items)
+    await until(async () => (await textsIn(runtime, 'v')).join() === 'unread' || undefined)
+  }
+})
+
+test('history that no copy has any more is reported, and the states are restored', async t => {
+  const world = await BackupWorld.open(t, actors)
+  const { url } = await serverFor(t)
+  const limits = { imageEntriesMin: 2, imageEntriesPerActor: 1, imageLookMs: 20 }
+  const member = await world.start('a', { cluster: { servers: url, shards: 1 }, limits })
+  const notes = await new Kvm(jetstreamOf(await connectionTo(t, url))).open('perdure_shards')
+  let balance = OPENING
+  await until(async () => {
+    await member.actor(account, 'ann').send(book(1))
+    balance++
+    return (await notes.get('floor.0')) ?? undefined
+  })
+  assert.deepEqual((await report('backup', world.path('running'), '--nats', url)).warnings, [])
+  assert.deepEqual(readdirSync(join(world.path('a'), 'transfers')), [])
+  await world.stopAll()
+  const saved = await report('backup', world.path('stopped'), '--nats', url)
+  const restored = await report('restore', world.path('stopped'), world.path('embedded'))
+  assert.match(
+    saved.warnings.join(),
+    /history of shard 0 before position \d+ is not in the backup: no running member/,
+  )
+  assert.match(restored.warnings.join(), /lacks the history of its shard 0/)
+  const embedded = await world.start('embedded')
+  await embedded.actor(account, 'ann').send(book(1))
+  assert.equal(await embedded.actor(account, 'ann').select('balance'), balance + 1)
+  await world.stopAll()
+  world.verify('embedded')
+})
+
+test('a restore refuses a damaged backup and an existing cluster, and leaves nothing behind', async t => {
+  const world = await BackupWorld.open(t, actors)
+  const { url } = await serverFor(t)
+  const connection = await connectionTo(t, url)
+  const { streams } = await managerOf(connection)
+  const member = await world.start('a', { cluster: { servers: url, shards: 2 } })
+  await member.actor(account, 'ann').send(book(1))
+  const backup = world.path('backup')
+  await report('backup', backup, '--nats', url)
+  const before = await all(streams.names())
+  const refused = async (pattern: RegExp, ...args: string[]) => {
+    const { code, stderr } = await perdure(undefined, 'restore', ...args)
+    assert.match(stderr, pattern)
+    assert.ok(code === 2 || code === 3)
+    assert.deepEqual(await all(streams.names()), before)
+  }
+  const elsewhere = ['--nats', url, '--cluster-name', 'copy']
+  await refused(/cluster 'perdure' already exists/, backup, '--nats', url)
+  await refused(/'--shards' is for a new cluster/, backup, world.path('new'), '--shards', '2')
+  await refused(/only one shard of a cluster/, join(backup, 'shard-1'), ...elsewhere)
+  const damaged = world.path('damaged')
+  cpSync(backup, damaged, { recursive: true })
+  appendFileSync(join(damaged, 'shard-1', 'journal.db'), 'x')
+  await refused(/shard-1.journal.db does not match the backup's manifest/, damaged, ...elsewhere)
+  rmSync(join(damaged, 'events'))
+  await refused(/events is damaged/, damaged, world.path('new'))
+  assert.ok(!existsSync(world.path('new')) && !existsSync(world.path('new.unfinished')))
+
+  // As a killed restore leaves it.
+  await report('restore', backup, ...elsewhere)
+  const notes = await new Kvm(jetstreamOf(connection)).open('copy_shards')
+  await notes.put('restore', JSON.stringify({ id: 'killed', expiresAt: 0 }))
+  const cluster = { servers: url, name: 'copy' }
+  await assert.rejects(world.start('b', { cluster }), /the restore of cluster 'copy' is not complete/)
+  await report('restore', backup, ...elsewhere)
+  assert.equal(
+    await (await world.start('b', { cluster })).actor(account, 'ann').select('balance'),
+    OPENING + 1,
+  )
+})
