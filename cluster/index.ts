@@ -9,16 +9,19 @@ export { CheckpointStore, ImageDamagedError } from './checkpoints/checkpoint-sto
 export { type LogFloor, LogFloors } from './checkpoints/log-floor.js'
 export { SentRetention } from './checkpoints/sent-retention.js'
 export { ClusterClient, type CommandOptions } from './client/cluster-client.js'
-export type { OwnerFeed, OwnerFeedListener } from './client/owners.js'
+export type { OwnerFeed, OwnerFeedListener, OwnerRequestOptions } from './client/owners.js'
 export {
   type ClusterConnection,
   clusterOptionsOf,
   connectCluster,
   type LongDisconnect,
+  logDenials,
+  startWithPermissions,
   watchDisconnect,
 } from './connection/connection.js'
 export type { ClusterOptions } from './connection/connection-settings.js'
 export { shardOf } from './connection/names.js'
+export { DeniedError, type NatsRole, permissionsOf } from './connection/permissions.js'
 export { StreamErasure, type StreamMarks } from './erasure.js'
 export { CommandsRetention } from './inbox/commands-retention.js'
 export { commandsFromStart, positionsAfterNewLog } from './inbox/read-position.js'

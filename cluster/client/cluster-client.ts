@@ -13,7 +13,7 @@ import {
   BlobsUnsupportedError,
   JournalFullError,
   OverloadedError,
-  PerdureError,
+  type PerdureError,
   TimeoutError,
   UnavailableError,
   ValueTooLargeError,
@@ -27,10 +27,15 @@ import type { EventPage } from '../../actors/ports/event-log.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import { onAbort } from '../../actors/util/on-abort.js'
 import { BLOBS_VERB, BlobBucket } from '../blobs/blob-bucket.js'
-import { type ClusterConnection, messagesAtOnce, StalledServer } from '../connection/connection.js'
-import { HEADER_RESERVE_BYTES } from '../connection/connection-settings.js'
-import { messageOf } from '../connection/message-of.js'
+import {
+  asUnavailable,
+  type ClusterConnection,
+  messagesAtOnce,
+  StalledServer,
+} from '../connection/connection.js'
+import { HEADER_RESERVE_BYTES, repliesOf } from '../connection/connection-settings.js'
 import { shardOf } from '../connection/names.js'
+import { DeniedError } from '../connection/permissions.js'
 import { HEADER } from '../log/log-message.js'
 import { Requests } from '../requests/requests.js'
 import { isFull, streamGone, streamInfo } from '../streams/check-streams.js'
@@ -93,7 +98,7 @@ export class ClusterClient {
     this.#stalledServer = new StalledServer(connection, limits.leaseMs, clock.elapsed())
     this.requests = new Requests({
       nc: connection.nc,
-      replyPrefix: `${layout.names.name}.r.${id}`,
+      replyPrefix: `${repliesOf(layout.names.name, connection.inbox)}.${id}`,
       clock,
       limits,
     })
@@ -106,6 +111,7 @@ export class ClusterClient {
     connection.onChange(state => {
       if (state === 'disconnected') this.requests.lose()
     })
+    connection.onDenied(denial => this.requests.deny(denial))
   }
 
   async #requestBlobBucket(): Promise<void> {
@@ -287,6 +293,7 @@ export class ClusterClient {
 
   /** No reply: the servers may be busy, or the stream does not exist. */
   async #noReply(thrown: unknown): Promise<PerdureError> {
+    if (thrown instanceof DeniedError) return thrown
     if ((await this.#info()) !== 'gone') return appendError(toErrorValue(thrown).message)
     return new UnavailableError(streamGone(this.#deps.layout.names.commandsStream), undefined, false)
   }
@@ -316,10 +323,7 @@ export class ClusterClient {
     onLost: (error: Error) => void = () => {},
   ): Promise<void> {
     const { connection, layout } = this.#deps
-    const unavailable = (error: unknown) =>
-      error instanceof PerdureError
-        ? error
-        : new UnavailableError(`stream ${layout.names.eventsStream}: ${messageOf(error)}`)
+    const unavailable = (error: unknown) => asUnavailable(`stream ${layout.names.eventsStream}`, error)
     assertConnected(connection)
     const messages = await this.#consumeEvents(address, listener, onlyNew).catch((error: unknown) => {
       throw unavailable(error)
@@ -342,7 +346,8 @@ export class ClusterClient {
     const published = new PublishedEvents(onlyNew ? await endOfLog(this.#deps) : undefined)
     const [type, key] = address.split('/')
     const consumer = await connection.js.consumers.get(layout.names.eventsStream, {
-      filter_subjects: [`${layout.names.name}.event.${type}.${key}.>`],
+      // A single filter is part of the request's subject, where permissions can limit it.
+      filter_subjects: `${layout.names.name}.event.${type}.${key}.>`,
       deliver_policy: DeliverPolicy.New,
     })
     // Waits until the consumer exists on the server, so that no event is missed after this resolves.

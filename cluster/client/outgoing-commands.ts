@@ -186,7 +186,7 @@ export class OutgoingCommands {
 
   readonly #send: Send = async ({ subject, headers, body }) => {
     const { connection, requests, clock, limits } = this.#deps
-    const ack = requests.expect('the command stream', limits.clusterAckMs)
+    const ack = requests.expect('the command stream', limits.clusterAckMs, subject)
     this.#sentAt ??= clock.elapsed()
     try {
       connection.nc.publish(subject, body, { headers: new EncodedHeaders(headers), reply: ack.subject })

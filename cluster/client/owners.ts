@@ -2,6 +2,9 @@
  * Requests to the owner of a shard, and the notices by which clients learn of a new owner. The owner subscribes to subjects
  * that contain the shard's number, so a client does not need to know any member. While a shard has no owner, requests wait
  * for the next one for a limited time.
+ *
+ * A request about one type of actors has that type in its subject, so that permissions can limit a client to its types. Owners
+ * before format 5 serve only the subject without it, which is tried when the first has no responder.
  */
 
 import type { NatsConnection, Subscription } from '@nats-io/transport-node'
@@ -11,6 +14,7 @@ import type { Clock } from '../../actors/ports/clock.js'
 import { ListenerList, type Slot } from '../../actors/util/listener-list.js'
 import type { ClusterConnection } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
+import { DeniedError } from '../connection/permissions.js'
 import type { Feed } from '../requests/pending-request.js'
 import { FEED_TOKEN, type Requests } from '../requests/requests.js'
 import type { ClusterLayout } from '../streams/stream-plans.js'
@@ -42,11 +46,40 @@ export interface OwnerFeed {
   leave(): void
 }
 
+interface Route {
+  readonly shard: number
+  readonly verb: string
+  readonly type: string | undefined
+  isTyped: boolean
+}
+
+export interface OwnerRequestOptions {
+  readonly timeoutMs: number
+  readonly isRead: boolean
+  /** The type that the request is about, as a token of an address. */
+  readonly type?: string | undefined
+}
+
 export class Owners {
   readonly #deps: OwnersDeps
+  /** Whether this client may not use subjects without a type. */
+  #isLimited = false
 
   constructor(deps: OwnersDeps) {
     this.#deps = deps
+  }
+
+  /** Sets the route for the next attempt, and says when to make it. Undefined if the error ends the request. */
+  #retryOn(error: unknown, hasNoResponder: boolean, route: Route): 'now' | 'later' | undefined {
+    const isFallback = route.type !== undefined && !route.isTyped
+    if (isFallback && error instanceof DeniedError) this.#isLimited = true
+    else if (!hasNoResponder) return undefined
+    route.isTyped = route.type !== undefined && (isFallback || this.#isLimited)
+    return route.type !== undefined && !route.isTyped ? 'now' : 'later'
+  }
+
+  #subjectOf({ shard, verb, type, isTyped }: Route): string {
+    return this.#deps.layout.names.owner(shard, verb, isTyped ? type : undefined)
   }
 
   /**
@@ -58,17 +91,17 @@ export class Owners {
     shard: number,
     verb: string,
     body: Uint8Array,
-    { timeoutMs, isRead }: { readonly timeoutMs: number; readonly isRead: boolean },
+    { timeoutMs, isRead, type }: OwnerRequestOptions,
   ): Promise<Uint8Array> {
-    const { clock, limits, layout } = this.#deps
-    const subject = layout.names.owner(shard, verb)
+    const { clock, limits } = this.#deps
+    const route: Route = { shard, verb, type, isTyped: type !== undefined }
     const startedMs = clock.elapsed()
-    for (let waitMs = limits.clusterRetryMs; ; waitMs *= 2) {
+    for (let waitMs = limits.clusterRetryMs; ; ) {
       assertConnected(this.#deps.connection)
       const tookMs = clock.elapsed() - startedMs
       const next = this.#nextOwner(shard)
       const expected = this.#deps.requests.ask(
-        subject,
+        this.#subjectOf(route),
         `the owner of shard ${shard}`,
         body,
         timeoutMs - tookMs,
@@ -81,9 +114,12 @@ export class Owners {
             `shard ${shard} moved to another member during '${verb}': retry the request`,
           )
       } catch (error) {
-        if (!expected.hasNoResponder || tookMs + waitMs >= Math.min(timeoutMs, limits.shardAwayMsMax))
-          throw error
+        const retry = this.#retryOn(error, expected.hasNoResponder, route)
+        if (retry === undefined) throw error
+        if (retry === 'now') continue
+        if (tookMs + waitMs >= Math.min(timeoutMs, limits.shardAwayMsMax)) throw noOwner(shard)
         await next.within(waitMs)
+        waitMs *= 2
       } finally {
         expected.cancel()
         next.forget()
@@ -127,9 +163,15 @@ export class Owners {
    * Subscribes to an actor at the owner of its shard. While the shard has no owner the next one is waited for, as in `ask`.
    * @throws UnavailableError when it cannot be asked.
    */
-  follow(shard: number, body: Uint8Array, timeoutMs: number, listener: OwnerFeedListener): OwnerFeed {
+  follow(
+    shard: number,
+    body: Uint8Array,
+    timeoutMs: number,
+    listener: OwnerFeedListener,
+    type?: string,
+  ): OwnerFeed {
     const { connection, layout, clock, limits } = this.#deps
-    const subject = layout.names.owner(shard, FEED_TOKEN)
+    const route: Route = { shard, verb: FEED_TOKEN, type, isTyped: type !== undefined }
     const startedMs = clock.elapsed()
     let feed: Feed | undefined
     let cancelRetry = () => {}
@@ -144,15 +186,23 @@ export class Owners {
     }
     const open = (waitMs: number) => {
       assertConnected(this.#deps.connection)
-      feed = this.#deps.requests.feed(subject, `the owner of shard ${shard}`, body, timeoutMs, {
-        next: message => listener.next(message),
-        lost: (error, hasNoResponder) => {
-          feed = undefined
-          if (!hasNoResponder || clock.elapsed() - startedMs + waitMs >= limits.shardAwayMsMax)
-            return lost(error)
-          cancelRetry = clock.after(waitMs, () => reopen(2 * waitMs))
+      feed = this.#deps.requests.feed(
+        this.#subjectOf(route),
+        `the owner of shard ${shard}`,
+        body,
+        timeoutMs,
+        {
+          next: message => listener.next(message),
+          lost: (error, hasNoResponder) => {
+            feed = undefined
+            const retry = this.#retryOn(error, hasNoResponder, route)
+            if (retry === undefined) return lost(error)
+            if (retry === 'now') return reopen(waitMs)
+            if (clock.elapsed() - startedMs + waitMs >= limits.shardAwayMsMax) return lost(noOwner(shard))
+            cancelRetry = clock.after(waitMs, () => reopen(2 * waitMs))
+          },
         },
-      })
+      )
     }
     const reopen = (waitMs: number) => {
       try {
@@ -178,6 +228,10 @@ export class Owners {
     }
     return { end, leave }
   }
+}
+
+function noOwner(shard: number): UnavailableError {
+  return new UnavailableError(`the owner of shard ${shard}: no responders`)
 }
 
 /** Fails at once instead of waiting for a reply that cannot come. */

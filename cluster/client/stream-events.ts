@@ -5,7 +5,7 @@
  */
 import { DeliverPolicy, type JsMsg, type StreamInfo } from '@nats-io/jetstream'
 import type { Input } from '../../actors/contract/contract.js'
-import { PerdureError, UnavailableError } from '../../actors/errors/errors.js'
+import { UnavailableError } from '../../actors/errors/errors.js'
 import { encodeToken, parentOf } from '../../actors/model/address.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import {
@@ -18,8 +18,7 @@ import {
 import { defined } from '../../actors/util/defined.js'
 import { onAbort } from '../../actors/util/on-abort.js'
 import { Wakeup } from '../../actors/util/wakeup.js'
-import { messagesAtOnce } from '../connection/connection.js'
-import { messageOf } from '../connection/message-of.js'
+import { asUnavailable, messagesAtOnce } from '../connection/connection.js'
 import { HEADER } from '../log/log-message.js'
 import type { LogDeps } from '../log/stream-reads.js'
 import { streamGone, streamInfo } from '../streams/check-streams.js'
@@ -58,9 +57,7 @@ async function* pages(request: Input<'eventLog'>, deps: Deps): AsyncGenerator<Ev
       }
     }
   } catch (error) {
-    throw error instanceof PerdureError
-      ? error
-      : new UnavailableError(`stream ${stream}: ${messageOf(error)}`)
+    throw asUnavailable(`stream ${stream}`, error)
   }
 }
 
@@ -84,7 +81,7 @@ async function* messagesAfter(
   { connection, layout: { names }, clock }: Deps,
 ): AsyncGenerator<readonly JsMsg[]> {
   const consumer = await connection.js.consumers.get(names.eventsStream, {
-    filter_subjects: [`${names.name}.event.${encodeToken(type)}.>`],
+    filter_subjects: `${names.name}.event.${encodeToken(type)}.>`,
     deliver_policy: DeliverPolicy.StartSequence,
     opt_start_seq: sequence + 1,
   })

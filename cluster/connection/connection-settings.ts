@@ -5,6 +5,7 @@ import { credsAuthenticator, type NodeConnectionOptions, nkeyAuthenticator } fro
 import { SetupError } from '../../actors/errors/errors.js'
 import type { Limits } from '../../actors/limits/limits.js'
 import { messageOf } from './message-of.js'
+import { namesOf } from './names.js'
 
 /** Pause between attempts to reach a server. */
 export const NATS_RECONNECT_MS = 100
@@ -14,10 +15,14 @@ export const NATS_PING_MS = 5_000
 export const HEADER_RESERVE_BYTES = 4 * 1024
 
 export interface ClusterOptions {
-  /** NATS servers as `nats://host:port`, in an array or separated by commas. `user:password@` or `token@` may precede the host. */
+  /** NATS servers as `nats://host:port` (or `tls://`, `ws://`, `wss://`), in an array or separated by commas. `user:password@` or `token@` may precede the host. */
   readonly servers: string | readonly string[]
   /** Name of the cluster, used as the prefix of its subjects, streams and buckets. Default: `perdure`. */
   readonly name?: string
+  /** The JetStream domain that holds the cluster's streams, if it is not that of the server, as behind a leaf node. */
+  readonly domain?: string
+  /** A name for the subjects on which this process gets replies, so that permissions can keep other clients from reading them. */
+  readonly inbox?: string
   readonly user?: string
   readonly password?: string
   readonly token?: string
@@ -91,7 +96,24 @@ export async function settingsOf(
     pingInterval: NATS_PING_MS,
     noAsyncTraces: true,
     ...given({ user, pass: password, token, authenticator, tls }),
+    ...(options.inbox !== undefined && { inboxPrefix: repliesOf(options.name, options.inbox) }),
   }
+}
+
+/** The beginning of the subjects on which a process gets replies. @throws SetupError `InvalidDefinition` for an invalid name */
+export function repliesOf(cluster: string | undefined, inbox: string | undefined): string {
+  const all = `${namesOf(cluster).name}.r`
+  return inbox === undefined ? all : `${all}.${subjectToken('inbox', inbox)}`
+}
+
+/** @throws SetupError `InvalidDefinition` */
+export function subjectToken(option: string, value: string): string {
+  if (typeof value === 'string' && /^[\w-]{1,64}$/.test(value)) return value
+  throw new SetupError(
+    'InvalidDefinition',
+    `${option}: expected at most 64 of A–Z a–z 0–9 _ -, found '${value}'`,
+    { [option]: value },
+  )
 }
 
 async function seedOf(nkeySeed: string): Promise<string> {

@@ -13,13 +13,13 @@ import {
 } from '@nats-io/jetstream'
 import {
   AuthorizationError,
-  connect,
   type NatsConnection,
   type NodeConnectionOptions,
+  PermissionViolationError,
   type ReconnectToServerHandler,
   TimeoutError,
 } from '@nats-io/transport-node'
-import { type PerdureError, SetupError, UnavailableError } from '../../actors/errors/errors.js'
+import { PerdureError, SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import { limits as defaultLimits, type Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import {
@@ -30,7 +30,9 @@ import {
   serversOf,
   settingsOf,
 } from './connection-settings.js'
+import { dial, isWebSocket } from './dial.js'
 import { messageOf } from './message-of.js'
+import { apiPrefixOf, type Denial, DeniedError, deniedAtStart } from './permissions.js'
 
 interface JetStreamClients {
   readonly js: JetStreamClient
@@ -44,6 +46,7 @@ export interface ClusterConnection extends JetStreamClients {
   readonly slow: JetStreamClients
   /** The name under which the servers list this connection. */
   readonly label: string
+  readonly inbox: ClusterOptions['inbox']
   /** Version of the server it is connected to now. */
   readonly serverVersion: string
   /** Bytes that a message may have, headers included. */
@@ -56,6 +59,9 @@ export interface ClusterConnection extends JetStreamClients {
   connected(): Promise<void>
   /** Calls the listener at every change, before anything arrives over a new connection. Returns a function that stops it. */
   onChange(listener: (state: 'connected' | 'disconnected' | 'closed') => void): () => void
+  readonly firstDenial: Denial | undefined
+  /** Calls the listener when the server denies the use of a subject. Returns a function that stops it. */
+  onDenied(listener: (denial: Denial) => void): () => void
   /** Reconnects to another server, if there is one: the current one responds but may be cut off from the leader. */
   switchServer(): void
   /** Sends first what was published. */
@@ -68,7 +74,7 @@ const SLOW_REQUEST_MS = 30_000
 
 /**
  * Options from the environment, with the variables of the `nats` command line: NATS_URL, NATS_USER, NATS_PASSWORD,
- * NATS_TOKEN, NATS_CREDS, NATS_NKEY, NATS_CA, NATS_CERT, NATS_KEY. Undefined without NATS_URL.
+ * NATS_TOKEN, NATS_CREDS, NATS_NKEY, NATS_CA, NATS_CERT, NATS_KEY; and PERDURE_NATS_DOMAIN, PERDURE_NATS_INBOX. Undefined without NATS_URL.
  */
 export function clusterOptionsOf(
   env: Readonly<Record<string, string | undefined>>,
@@ -83,6 +89,8 @@ export function clusterOptionsOf(
       token: env.NATS_TOKEN,
       credentialsFile: env.NATS_CREDS,
       nkeySeed: env.NATS_NKEY,
+      domain: env.PERDURE_NATS_DOMAIN,
+      inbox: env.PERDURE_NATS_INBOX,
     }),
     ...(Object.keys(tls).length === 0 ? {} : { tls }),
   }
@@ -100,9 +108,11 @@ export async function connectCluster(
 ): Promise<ClusterConnection> {
   const servers = serversOf(options.servers)
   const settings = await settingsOf(options, servers, label, limits)
+  const apiPrefix = apiPrefixOf(options.domain)
   const serverChoice = new ServerChoice()
-  const nc = await connect({ ...settings, reconnectToServer: serverChoice.next }).catch(
+  const nc = await dial({ ...settings, reconnectToServer: serverChoice.next }).catch(
     async (error: unknown) => {
+      if (error instanceof SetupError) throw error
       const reason = serverChoice.isExhausted ? await refusalOfGivenServers(settings) : undefined
       throw refusal(reason ?? error, servers.addresses, options)
     },
@@ -110,9 +120,13 @@ export async function connectCluster(
   serverChoice.connected()
   try {
     checkServer(nc, limits)
-    rememberAll(nc, servers.addresses)
-    await jetstreamManager(nc, { timeout: limits.clusterConnectMs }).catch((error: unknown) => {
-      const [expected, found] = ['JetStream for this account', messageOf(error)]
+    apiPrefixes.set(nc, apiPrefix)
+    if (!servers.addresses.some(isWebSocket)) rememberAll(nc, servers.addresses)
+    await jetstreamManager(nc, { apiPrefix, timeout: limits.clusterConnectMs }).catch((error: unknown) => {
+      const denial = denialIn(error)
+      if (denial !== undefined) throw deniedAtStart(denial)
+      const inDomain = options.domain === undefined ? '' : ` in the domain '${options.domain}'`
+      const [expected, found] = [`JetStream for this account${inDomain}`, messageOf(error)]
       // JetStream may be electing its leader.
       if (error instanceof TimeoutError)
         throw new UnavailableError(
@@ -121,21 +135,83 @@ export async function connectCluster(
       throw unsuitable(nc, expected, found, error)
     })
     const slow = await clientsOf(nc, Math.max(limits.clusterAckMs, SLOW_REQUEST_MS))
-    return wrap(nc, { ...(await clientsOf(nc, limits.clusterAckMs)), slow, label }, serverChoice)
+    return wrap(
+      nc,
+      { ...(await clientsOf(nc, limits.clusterAckMs)), slow, label, inbox: options.inbox },
+      serverChoice,
+    )
   } catch (error) {
     await nc.close()
     throw error
   }
 }
 
+const apiPrefixes = new WeakMap<NatsConnection, string>()
+
+/** The options that every client of JetStream on this connection needs, to reach the cluster's domain. */
+export function domainOf(nc: NatsConnection): { readonly apiPrefix: string } {
+  return { apiPrefix: apiPrefixes.get(nc) ?? apiPrefixOf(undefined) }
+}
+
+/** The missing permission that caused an error of the NATS client, if any. */
+export function denialIn(error: unknown): Denial | undefined {
+  if (error instanceof PermissionViolationError) return error
+  return error instanceof Error ? denialIn(error.cause) : undefined
+}
+
+/**
+ * Runs the start of a member, client or worker, which fails if a permission was missing meanwhile.
+ * @param undo stops what has started nevertheless
+ * @throws SetupError `ClusterRefused` that names the subject; what `start` throws
+ */
+export async function startWithPermissions<Started>(
+  connection: ClusterConnection,
+  start: () => Promise<Started>,
+  undo?: (started: Started) => Promise<void>,
+): Promise<Started> {
+  const started = await start().catch((error: unknown) => {
+    const denial = denialIn(error) ?? connection.firstDenial
+    throw denial === undefined ? error : deniedAtStart(denial)
+  })
+  const { firstDenial } = connection
+  if (firstDenial === undefined) return started
+  await undo?.(started)
+  throw deniedAtStart(firstDenial)
+}
+
+const DENIAL_LOG_MS = 10_000
+
+/** Logs missing permissions, since not every subject has a caller who gets the error. Denied work is retried, so few are logged. */
+export function logDenials(
+  connection: ClusterConnection,
+  {
+    clock,
+    logger,
+  }: { readonly clock: Clock; readonly logger: { error(fields: object, message: string): void } },
+): void {
+  let loggedAt = Number.NEGATIVE_INFINITY
+  connection.onDenied(denial => {
+    if (clock.elapsed() - loggedAt < DENIAL_LOG_MS) return
+    loggedAt = clock.elapsed()
+    logger.error({ subject: denial.subject }, new DeniedError(denial).message)
+  })
+}
+
+/** An error of the NATS client as that of a call. @param what failed, for the message */
+export function asUnavailable(what: string, error: unknown): PerdureError {
+  if (error instanceof PerdureError) return error
+  const denial = denialIn(error)
+  return denial === undefined ? new UnavailableError(`${what}: ${messageOf(error)}`) : new DeniedError(denial)
+}
+
 async function clientsOf(nc: NatsConnection, timeout: number): Promise<JetStreamClients> {
-  const js = jetstream(nc, { timeout })
+  const js = jetstream(nc, { ...domainOf(nc), timeout })
   return { js, jsm: await js.jetstreamManager(false) }
 }
 
 /** The client's own error is lost when `ServerChoice` ends its attempts, so the given servers are asked once more. */
 function refusalOfGivenServers(settings: NodeConnectionOptions): Promise<unknown> {
-  return connect({ ...settings, ignoreClusterUpdates: true }).then(
+  return dial({ ...settings, ignoreClusterUpdates: true }).then(
     nc => nc.close(),
     (error: unknown) => error,
   )
@@ -225,7 +301,7 @@ function unsuitable(nc: NatsConnection, expected: string, found: string, cause?:
 
 function wrap(
   nc: NatsConnection,
-  { js, jsm, slow, label }: Pick<ClusterConnection, 'js' | 'jsm' | 'slow' | 'label'>,
+  parts: Pick<ClusterConnection, 'js' | 'jsm' | 'slow' | 'label' | 'inbox'>,
   serverChoice: ServerChoice,
 ): ClusterConnection {
   const state = { isConnected: true, isClosed: false }
@@ -233,17 +309,29 @@ function wrap(
   let maxPayload = nc.info?.max_payload ?? 0
   const listeners = new Set<(state: 'connected' | 'disconnected' | 'closed') => void>()
   const notify = (next: 'connected' | 'disconnected' | 'closed'): void => {
+    // Over WebSocket the client reports every failed attempt to reconnect.
+    if (next !== 'closed' && state.isConnected === (next === 'connected')) return
     state.isConnected = next === 'connected'
     if (next === 'closed') state.isClosed = true
     for (const listener of [...listeners]) listener(next)
   }
-  void watch(nc, notify)
+  let firstDenial: Denial | undefined
+  const denialListeners = new Set([
+    (denial: Denial) => {
+      firstDenial ??= denial
+    },
+  ])
+  void watch(nc, notify, denialListeners)
   return {
     nc,
-    js,
-    jsm,
-    slow,
-    label,
+    ...parts,
+    get firstDenial() {
+      return firstDenial
+    },
+    onDenied(listener) {
+      denialListeners.add(listener)
+      return () => denialListeners.delete(listener)
+    },
     get serverVersion() {
       return nc.info?.version ?? ''
     },
@@ -260,7 +348,7 @@ function wrap(
           if (!state.isConnected && !state.isClosed) return
           listeners.delete(settle)
           if (state.isConnected) resolve()
-          else reject(new UnavailableError(`the connection '${label}' to NATS is closed`))
+          else reject(new UnavailableError(`the connection '${parts.label}' to NATS is closed`))
         }
         listeners.add(settle)
         settle()
@@ -286,10 +374,13 @@ function wrap(
 async function watch(
   nc: NatsConnection,
   notify: (next: 'connected' | 'disconnected' | 'closed') => void,
+  denialListeners: ReadonlySet<(denial: Denial) => void>,
 ): Promise<void> {
-  for await (const { type } of nc.status()) {
-    if (type === 'disconnect') notify('disconnected')
-    if (type === 'reconnect') notify('connected')
+  for await (const status of nc.status()) {
+    if (status.type === 'disconnect') notify('disconnected')
+    if (status.type === 'reconnect') notify('connected')
+    const denial = status.type === 'error' ? denialIn(status.error) : undefined
+    if (denial !== undefined) for (const listener of [...denialListeners]) listener(denial)
   }
   notify('closed')
 }

@@ -43,8 +43,8 @@ export interface Names {
   checkpointManifest(shard: number): string
   checkpointChunks(shard: number, checkpoint: string): string
   reply(client: string, token: string): string
-  /** A request that the owner of a shard answers. */
-  owner(shard: number, verb: string): string
+  /** A request that the owner of a shard answers. With a type, it is about actors of that type alone. */
+  owner(shard: number, verb: string, type?: string): string
   /** Where a new owner of a shard announces itself. */
   begins(shard: number | '*'): string
   /** Events that the running activities of an actor emit. Below `b`, where members may already publish. */
@@ -105,7 +105,7 @@ export function namesOf(name = 'perdure'): Names {
     checkpointManifest: shard => `${name}.image.${shard}.manifest`,
     checkpointChunks: (shard, checkpoint) => `${name}.image.${shard}.chunks.${checkpoint}`,
     reply: (client, token) => `${name}.r.${client}.${token}`,
-    owner: (shard, verb) => `${name}.o.${shard}.${verb}`,
+    owner: (shard, verb, type) => `${name}.o.${shard}.${type === undefined ? '' : `${type}.`}${verb}`,
     begins: shard => `${name}.b.${shard}`,
     live: address => `${name}.b.live.${rootTokens(address)}`,
     member: (id, verb) => `${name}.m.${id}.${verb}`,

@@ -10,7 +10,7 @@ import { createInbox, type Msg, nanos, type Subscription } from '@nats-io/transp
 import type { Limits } from '../../actors/limits/limits.js'
 import type { InboxPosition } from '../../actors/model/commit.js'
 import type { Clock } from '../../actors/ports/clock.js'
-import type { ClusterConnection } from '../connection/connection.js'
+import { type ClusterConnection, domainOf } from '../connection/connection.js'
 import { assertPosition, firstAfter } from './read-position.js'
 
 export interface SessionDeps {
@@ -120,7 +120,7 @@ export class StreamSession {
       expires: Math.min(expires, expiresMax || expires),
       idle_heartbeat: nanos(heartbeatMs),
     }
-    const subject = `$JS.API.CONSUMER.MSG.NEXT.${stream}.${this.#consumer}`
+    const subject = `${domainOf(connection.nc).apiPrefix}.CONSUMER.MSG.NEXT.${stream}.${this.#consumer}`
     this.#due = messages
     this.#requests++
     this.#hasReceived = true

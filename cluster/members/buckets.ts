@@ -6,6 +6,7 @@ import { JetStreamApiCodes, JetStreamApiError, jetstreamManager, type StreamInfo
 import { type KV, Kvm } from '@nats-io/kv'
 import type { NatsConnection } from '@nats-io/transport-node'
 import type { ClusterConnection } from '../connection/connection.js'
+import { domainOf } from '../connection/connection.js'
 import type { Names } from '../connection/names.js'
 import { accountCapacity, bucketSize } from '../streams/account-limits.js'
 import { bucketPlan } from '../streams/stream-plans.js'
@@ -15,17 +16,17 @@ export const REMOVED_FOR = '600s'
 
 /** Opens the bucket, after creating it if necessary. Several members may do so at once. */
 export async function openBucket(nc: NatsConnection, bucket: string, replicas: number): Promise<KV> {
-  const jsm = await jetstreamManager(nc, { checkAPI: false })
+  const jsm = await jetstreamManager(nc, { ...domainOf(nc), checkAPI: false })
   if ((await bucketInfo(nc, bucket)) === undefined) {
     const size = bucketSize(await accountCapacity(jsm, replicas))
     await jsm.streams.add(bucketPlan(bucket, { replicas, ...size }).config)
   }
-  return await new Kvm(nc).open(bucket, { allow_direct: true })
+  return await new Kvm(jsm.jetstream()).open(bucket, { allow_direct: true })
 }
 
 /** The stream behind the bucket; undefined when there is none. */
 export async function bucketInfo(nc: NatsConnection, bucket: string): Promise<StreamInfo | undefined> {
-  const jsm = await jetstreamManager(nc, { checkAPI: false })
+  const jsm = await jetstreamManager(nc, { ...domainOf(nc), checkAPI: false })
   try {
     return await jsm.streams.info(`KV_${bucket}`)
   } catch (error) {

@@ -44,6 +44,8 @@ export class PendingRequest implements Feed {
   /** Parts received of a reply that is sent in several; undefined while there are none. */
   parts: Uint8Array[] | undefined
   bytes = 0
+  /** The subject of the request, if it is known. */
+  sentTo: string | undefined
   cancelTimer = noop
   readonly #listener: FeedListener
   readonly #onEnd: (request: PendingRequest) => void

@@ -11,6 +11,7 @@ import { OverloadedError, TooLargeError, UnavailableError } from '../../actors/e
 import type { Limits } from '../../actors/limits/limits.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import { messageOf } from '../connection/message-of.js'
+import { type Denial, DeniedError } from '../connection/permissions.js'
 import {
   type AwaitedReply,
   type BatchedReply,
@@ -41,6 +42,8 @@ export interface RequestsDeps {
 export interface Requester {
   /** Where to send the reply; identifies the request. Empty when none is expected. */
   readonly subject: string
+  /** The subject of the request. */
+  readonly sentTo: string
   /** Sends a reply of a feed, which continues. */
   reply(body: Uint8Array): void
 }
@@ -59,6 +62,7 @@ export class Requests {
   /** Open requests that are feeds. Their number is limited by whoever opens them. */
   readonly #feeds = new Set<number>()
   #isClosed = false
+  #repliesDenied: Denial | undefined
 
   constructor(deps: RequestsDeps) {
     this.#deps = deps
@@ -72,8 +76,10 @@ export class Requests {
   }
 
   /** A subject for one reply, and the wait for it. The caller sends the request itself. @param what who is asked, for errors. */
-  expect(what: string, timeoutMs: number): AwaitedReply {
-    return this.#expectReply(what, timeoutMs)
+  expect(what: string, timeoutMs: number, sentTo?: string): AwaitedReply {
+    const expected = this.#expectReply(what, timeoutMs)
+    expected.feed.sentTo = sentTo
+    return expected
   }
 
   /**
@@ -110,6 +116,7 @@ export class Requests {
   }
 
   #ask(subject: string, body: Uint8Array, feed: PendingRequest): void {
+    feed.sentTo = subject
     try {
       this.#deps.nc.publish(subject, body, { reply: feed.subject })
     } catch (error) {
@@ -129,6 +136,7 @@ export class Requests {
 
   #open(what: string, timeoutMs: number | undefined, listener: FeedListener): PendingRequest {
     if (this.#isClosed) throw closed()
+    if (this.#repliesDenied !== undefined) throw new DeniedError(this.#repliesDenied)
     const { replyPrefix, clock } = this.#deps
     const slot = this.#freeSlots.pop() ?? this.#waiting.length
     const token = `${BATCH_TOKEN}${slot}-${(++this.#token).toString(36)}`
@@ -166,7 +174,7 @@ export class Requests {
         const reply = (body: Uint8Array) => {
           if (to !== '') this.sendReply(to, body)
         }
-        void handler(lastToken, message.data, { subject: to, reply })
+        void handler(lastToken, message.data, { subject: to, sentTo: message.subject, reply })
           .then(reply)
           .finally(() => {
             this.#inProgress -= weight
@@ -185,6 +193,14 @@ export class Requests {
   lose(): void {
     for (const waiting of [...this.#waiting])
       waiting?.lose(new UnavailableError('the connection to NATS was lost before the reply arrived'))
+  }
+
+  /** Fails the requests that cannot get a reply without that permission. */
+  deny(denial: Denial): void {
+    const isOfReplies = denial.subject === `${this.#deps.replyPrefix}.*`
+    if (isOfReplies) this.#repliesDenied = denial
+    for (const waiting of [...this.#waiting])
+      if (isOfReplies || waiting?.sentTo === denial.subject) waiting?.lose(new DeniedError(denial))
   }
 
   /** Fails all open requests, and later ones. */

@@ -2,8 +2,8 @@
  * Serves the public requests of a cluster as a NATS micro service: one endpoint for each verb, answered by any member, and
  * `$SRV.PING`, `INFO` and `STATS` for the usual tools. The replies are made elsewhere (`RequestHandler`).
  *
- * The service's own statistics measure only how fast requests are accepted. How many are in progress and how many were refused is in
- * the `data` of each endpoint.
+ * The service's processing times measure only how fast requests are accepted. How many are in progress is in the `data` of each
+ * endpoint. Refused requests count as its errors.
  */
 import { type Service, ServiceErrorCodeHeader, ServiceErrorHeader, Svcm } from '@nats-io/services'
 import { headers, type Msg, type MsgHdrs } from '@nats-io/transport-node'
@@ -51,6 +51,13 @@ type ServiceConnection = ConstructorParameters<typeof Svcm>[0]
 interface Count {
   answering: number
   refused: number
+  lastError?: string
+}
+
+/** The package counts only errors that a handler throws synchronously, so its counters are set before it reports them. */
+interface CountedEndpoint {
+  readonly subject: string
+  readonly stats?: { num_errors: number; last_error?: string }
 }
 
 export class PublicService {
@@ -73,7 +80,11 @@ export class PublicService {
       description: 'Send events to actors, and read their state and history',
       metadata: { member },
       queue: QUEUE,
-      statsHandler: ({ subject }) => Promise.resolve({ ...counts.get(subject) }),
+      statsHandler: async ({ subject, stats }: CountedEndpoint) => {
+        const { answering = 0, refused = 0, lastError } = counts.get(subject) ?? {}
+        Object.assign(stats ?? {}, { num_errors: refused, last_error: lastError })
+        return { answering, refused }
+      },
     })
     const open = new PublicService(deps, service)
     for (const verb of PUBLIC_VERBS) {
@@ -98,6 +109,7 @@ export class PublicService {
     const request = { verb, subject, headers: head, body }
     if (this.#inProgress.size >= limits.remoteRequestsMax) {
       count.refused++
+      count.lastError = 'Overloaded'
       const error = new OverloadedError(
         'the number of requests in progress on this member',
         limits.remoteRequestsMax,
@@ -108,6 +120,7 @@ export class PublicService {
     count.answering++
     const answering = handler.answer(request).then(answer => {
       if (answer.error !== undefined) count.refused++
+      count.lastError = answer.error?.code ?? count.lastError
       count.answering--
       this.#inProgress.delete(answering)
       respond(message, answer)

@@ -15,7 +15,7 @@ import { headers } from '@nats-io/transport-node'
 import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
 import { limits as defaultLimits, type Limits } from '../../actors/limits/limits.js'
 import { defined } from '../../actors/util/defined.js'
-import type { ClusterConnection } from '../connection/connection.js'
+import { type ClusterConnection, domainOf } from '../connection/connection.js'
 import { messageOf } from '../connection/message-of.js'
 import { journalSubject, type Names, namesOf } from '../connection/names.js'
 import {
@@ -82,7 +82,11 @@ export async function prepareStreams(
 ): Promise<ClusterLayout> {
   const names = namesOf(clusterName)
   // Creating a stream takes longer than other requests.
-  const jsm = await jetstreamManager(connection.nc, { timeout: limits.clusterConnectMs, checkAPI: false })
+  const jsm = await jetstreamManager(connection.nc, {
+    ...domainOf(connection.nc),
+    timeout: limits.clusterConnectMs,
+    checkAPI: false,
+  })
   const [existing, capacity] = await Promise.all([
     infoOf(jsm, names.commandsStream),
     accountCapacity(jsm, shape.replicas ?? DEFAULTS.replicas).catch(error => {
@@ -112,7 +116,9 @@ export async function prepareStreams(
       replicas: journal.config.num_replicas,
       sync: journal.config.persist_mode === 'async' ? 'asynchronous' : 'unknown',
     },
-    batchMessagesMax: await batchMessagesMax(connection, names, limits),
+    // Clients do not write to the log, and have no permission for the request.
+    batchMessagesMax:
+      shape.mustExist === true ? DEFAULT_BATCH_MESSAGES : await batchMessagesMax(connection, names, limits),
     warnings: [...accountWarnings, ...[...infos.values()].flatMap(info => warningsOf(info, shape, wanted))],
   }
 }

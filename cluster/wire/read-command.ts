@@ -183,7 +183,7 @@ function replyToOf(address: Address, { reply }: HeaderFields, { name }: ReadDeps
   const prefix = `${name}.r.`
   if (
     reply === undefined ||
-    (reply.startsWith(prefix) && /^[^\s.*>]+\.[^\s.*>]+$/.test(reply.slice(prefix.length)))
+    (reply.startsWith(prefix) && /^[^\s.*>]+(\.[^\s.*>]+){1,2}$/.test(reply.slice(prefix.length)))
   )
     return reply
   return new InvalidEventError(address, `a Perdure-Reply of ${prefix}<client>.<token>`, `'${reply}'`)

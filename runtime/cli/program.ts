@@ -19,6 +19,7 @@ import { getCommand } from './commands/get.js'
 import { historyCommand } from './commands/history.js'
 import { listCommand } from './commands/list.js'
 import { membersCommand } from './commands/members.js'
+import { permissionsCommand } from './commands/permissions.js'
 import { quarantineCommand, releaseCommand } from './commands/quarantine.js'
 import { forkCommand, resetCommand, upgradeCommand } from './commands/revisions.js'
 import { runCommand } from './commands/run.js'
@@ -62,7 +63,13 @@ const groups: Readonly<Record<string, () => readonly Command[]>> = {
     restoreCommand(),
     exportCommand(),
   ],
-  'Cluster:': () => [membersCommand(), shardsCommand(), drainCommand(), doctorCommand()],
+  'Cluster:': () => [
+    membersCommand(),
+    shardsCommand(),
+    drainCommand(),
+    doctorCommand(),
+    permissionsCommand(),
+  ],
 }
 
 /** @param isQuiet whether the caller prints argument errors instead of commander. */

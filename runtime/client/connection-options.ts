@@ -6,6 +6,8 @@ import type { ClusterOptions } from '../../cluster/index.js'
 export const CONNECTION_NAMES: Names<ClusterOptions> = {
   servers: true,
   name: true,
+  domain: true,
+  inbox: true,
   user: true,
   password: true,
   token: true,

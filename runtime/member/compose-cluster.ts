@@ -22,6 +22,7 @@ import {
   isHeldByBackup,
   LogFloors,
   LostTails,
+  logDenials,
   Membership,
   positionsAfterNewLog,
   SentRetention,
@@ -29,6 +30,7 @@ import {
   StreamInbox,
   sendThroughLog,
   shardOf,
+  startWithPermissions,
   surveyLog,
   verifyPosition,
   watchDisconnect,
@@ -133,13 +135,18 @@ async function compose(
   if (parts.versionsRequired) assertVersioned(bindings)
   const id = cluster.member ?? memberId(holder, parts.mintId())
   const connection = await connectCluster(cluster, id, limits)
-  try {
+  const start = async () => {
     const admitted = await admitDirectory({ ...parts, member: id, connection })
     const { layout } = admitted
     for (const warning of layout.warnings)
       logger.warn({ warning }, 'the stream settings differ from those requested')
     const within = fitLimitsToBatch(limits, layout)
     return await join(id, { ...parts, limits: within, bindings, own, connection, ...admitted }, release)
+  }
+  try {
+    const member = await startWithPermissions(connection, start, started => started.stop())
+    logDenials(connection, parts)
+    return member
   } catch (error) {
     await connection.close()
     throw error

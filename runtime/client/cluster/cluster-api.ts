@@ -41,12 +41,18 @@ import { replyToCall, replyWhen } from '../remote/retrying-api.js'
 import type { RemoteApi, StatesListener } from '../remote/watching.js'
 import { workerVerbs } from './cluster-queues.js'
 import { type FeedRequest, readFeedMessage } from './feed-messages.js'
-import { ShardRequests, type ShardWire } from './shard-requests.js'
+import { ShardRequests, type ShardWire, subjectTypeOf } from './shard-requests.js'
 
 /** The connection to a cluster, as this API needs it. */
 export interface ClusterWire extends ShardWire {
   /** Subscribes to an actor at the owner of a shard. @throws UnavailableError when it cannot be asked now */
-  follow(shard: number, body: Uint8Array, timeoutMs: number, listener: OwnerFeedListener): OwnerFeed
+  follow(
+    shard: number,
+    body: Uint8Array,
+    timeoutMs: number,
+    listener: OwnerFeedListener,
+    type?: string,
+  ): OwnerFeed
   /**
    * Appends a command to its shard's inbox and waits for the reply. The snapshot is plain data, without methods.
    * @throws PerdureError that the step ended in; TimeoutError with the id under which to ask again; UnavailableError, OverloadedError
@@ -159,7 +165,8 @@ function replyOf(address: Address, applied: AppliedCommand): StartReply {
 /** Feeds from the shard's owner, each of which ends after a while. */
 function feedsOf(wire: ClusterWire, { changesWaitMs, remoteReplyMsMax }: Limits, address: Address): OpenFeed {
   const shard = wire.shardOf(address)
-  return (request, listener) => wire.follow(shard, request, changesWaitMs + remoteReplyMsMax, listener)
+  const type = subjectTypeOf('follow', { address })
+  return (request, listener) => wire.follow(shard, request, changesWaitMs + remoteReplyMsMax, listener, type)
 }
 
 async function* events(
@@ -410,7 +417,7 @@ export function apiOf(
       shards: client.shards,
       shardOf: address => client.shardOf(address),
       ask: (shard, verb, body, how) => client.owners.ask(shard, verb, body, how),
-      follow: (shard, body, timeoutMs, listener) => client.owners.follow(shard, body, timeoutMs, listener),
+      follow: (...args) => client.owners.follow(...args),
       command: (command, options) => {
         if (tracing === undefined) return client.command(command, options)
         return tracing.sending(command, traced => client.command(traced, options))

@@ -14,7 +14,10 @@ import {
   type ClusterOptions,
   type ClusterShape,
   connectCluster,
+  DeniedError,
+  logDenials,
   prepareStreams,
+  startWithPermissions,
 } from '../../../cluster/index.js'
 import { Reconnecting } from '../remote/reconnecting.js'
 import { assertCompatibleDefinitions, RemoteClient } from '../remote/remote-client.js'
@@ -31,6 +34,7 @@ export type ConnectClusterParts = Omit<RemoteDeps, 'api'> & { readonly cluster: 
 export async function connectToCluster(parts: ConnectClusterParts): Promise<Client> {
   const { clock, limits, bindings } = parts
   const access = await openCluster(parts)
+  logDenials(access.connection, parts)
   try {
     const { api, service } = clientOf(access.client, parts)
     // Waits for members that are starting, and for shards that are moving.
@@ -71,7 +75,9 @@ export async function openCluster({
   const id = mintId()
   const connection = await connectCluster(cluster, `perdure-client-${id}`, limits)
   try {
-    const layout = await waitForStreams(connection, cluster.name, { mustExist: true }, { clock, limits })
+    const layout = await startWithPermissions(connection, () =>
+      waitForStreams(connection, cluster.name, { mustExist: true }, { clock, limits }),
+    )
     const client = new ClusterClient({ connection, layout, id, clock, limits })
     const close = async () => {
       client.close()
@@ -95,7 +101,10 @@ export function waitForStreams(
   shape: ClusterShape,
   deps: { readonly clock: Clock; readonly limits: Limits },
 ): Promise<ClusterLayout> {
-  return waitForServers(deps, () => prepareStreams(connection, name, shape))
+  return waitForServers(deps, () => {
+    if (connection.firstDenial !== undefined) throw new DeniedError(connection.firstDenial)
+    return prepareStreams(connection, name, shape)
+  })
 }
 
 /** Repeats requests to the servers in the same way. */

@@ -4,8 +4,10 @@ import { decode, encode } from '../../../actors/codec/codec.js'
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import { TIMEOUT_MS_MAX } from '../../../actors/limits/limits.js'
+import { encodeToken } from '../../../actors/model/address.js'
 import { readAttemptToken } from '../../../actors/model/attempt-token.js'
 import type { Clock } from '../../../actors/ports/clock.js'
+import type { OwnerRequestOptions } from '../../../cluster/index.js'
 import { errorIn } from '../../api/control/wire-reply.js'
 
 export interface ShardWire {
@@ -15,14 +17,24 @@ export interface ShardWire {
    * Asks the owner of a shard. A request that only reads may also be sent to the next owner.
    * @throws UnavailableError when the shard has no owner for a while, or does not respond in time
    */
-  ask(
-    shard: number,
-    verb: string,
-    body: Uint8Array,
-    how: { readonly timeoutMs: number; readonly isRead: boolean },
-  ): Promise<Uint8Array>
+  ask(shard: number, verb: string, body: Uint8Array, how: OwnerRequestOptions): Promise<Uint8Array>
   readonly clock: Clock
 }
+
+/** The one type of actors that a request reads or changes, as a token of an address. Undefined if it may concern others too. */
+export function subjectTypeOf(verb: string, input: unknown): string | undefined {
+  const { address, token, type } = (input ?? {}) as Readonly<Record<string, unknown>>
+  if (verb === 'list' || verb === 'count')
+    return typeof type === 'string' && type !== '' ? encodeToken(type) : undefined
+  if (verb !== FEED_VERB && verbOf(verb as VerbName)?.servedBy !== 'owner') return undefined
+  const actors = [address, typeof token === 'string' ? readAttemptToken(token).actor : undefined]
+  const [only, ...others] = new Set(
+    actors.filter(one => typeof one === 'string').map(one => one.split('/')[0]),
+  )
+  return others.length === 0 && only !== undefined && /^[^\s.*>]+$/.test(only) ? only : undefined
+}
+
+const FEED_VERB = 'follow'
 
 export class ShardRequests {
   readonly #wire: ShardWire
@@ -46,7 +58,7 @@ export class ShardRequests {
   }
 
   async of<Result>(shard: number, verb: VerbName, input: object): Promise<Result> {
-    const response = decode(await this.#send(shard, verb, encode(input)))
+    const response = decode(await this.#send(shard, verb, encode(input), subjectTypeOf(verb, input)))
     const { ok, result } = response as { ok: boolean; result: Result }
     if (!ok) throw errorIn(response)
     return result
@@ -56,14 +68,19 @@ export class ShardRequests {
    * An owner that does not respond for `leaseMs` may be frozen or cut off, and the shard may belong to another. Requests that only read are
    * then sent again; the first reply counts.
    */
-  async #send(shard: number, verb: VerbName, body: Uint8Array): Promise<Uint8Array> {
+  async #send(
+    shard: number,
+    verb: VerbName,
+    body: Uint8Array,
+    type: string | undefined,
+  ): Promise<Uint8Array> {
     const { leaseMs, remoteReplyMsMax } = this.#limits
     if (verbOf(verb).isLong)
-      return this.#wire.ask(shard, verb, body, { timeoutMs: TIMEOUT_MS_MAX, isRead: false })
+      return this.#wire.ask(shard, verb, body, { timeoutMs: TIMEOUT_MS_MAX, isRead: false, type })
     const isRead = verbOf(verb).isRead === true
     const pending: Promise<Uint8Array>[] = []
     for (let leftMs = remoteReplyMsMax; ; leftMs -= leaseMs) {
-      pending.push(this.#wire.ask(shard, verb, body, { timeoutMs: leftMs, isRead }))
+      pending.push(this.#wire.ask(shard, verb, body, { timeoutMs: leftMs, isRead, type }))
       if (!isRead || leftMs <= leaseMs) return Promise.race(pending)
       let cancel = () => {}
       const term = new Promise<undefined>(resolve => {

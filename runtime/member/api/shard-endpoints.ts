@@ -18,6 +18,7 @@ import { BLOBS_VERB, type ClusterClient } from '../../../cluster/index.js'
 import { type About, LiveApi, type LiveDeps } from '../../api/live-api.js'
 import { QUEUE_VERB } from '../../client/cluster/cluster-queues.js'
 import { END_MESSAGE, errorMessage, type FeedRequest } from '../../client/cluster/feed-messages.js'
+import { subjectTypeOf } from '../../client/cluster/shard-requests.js'
 import type { QueueMessage } from '../../engine/shared/queues.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { ShardQueues } from '../../features/queues/shard-queues.js'
@@ -83,8 +84,12 @@ export class ShardEndpoints {
     const stop = client.requests.serve(verbsOf(number), (verb, body, requester) =>
       verbs.handle(verb, body, requester),
     )
+    const stopTyped = client.requests.serve(`${verbsOf(number)}.*`, (verb, body, requester) =>
+      verbs.handle(verb, body, requester, requester.sentTo.split('.').at(-2)),
+    )
     this.#verbs.set(number, () => {
       stop()
+      stopTyped()
       verbs.end()
     })
     const taken = shard.journal.taken().find(one => one.inbox === 'commands')
@@ -138,9 +143,14 @@ class ShardVerbs {
     this.#deps = deps
   }
 
-  /** Never rejects. */
-  async handle(verb: string, body: Uint8Array, requester: Requester): Promise<Uint8Array> {
+  /** Never rejects. @param type the type in the request's subject, for which alone its sender has permission */
+  async handle(verb: string, body: Uint8Array, requester: Requester, type?: string): Promise<Uint8Array> {
     try {
+      if (type !== undefined && subjectTypeOf(verb, decode(body)) !== type)
+        throw new PerdureError(
+          'InvalidEvent',
+          `'${verb}' on the subject of the type '${type}' must be about that type`,
+        )
       if (verb === 'unfollow') return this.#unfollow(Buffer.from(body).toString('latin1'))
       if (verb === 'follow') return await this.#follow(decode(body) as FeedRequest, requester)
       return encode({ ok: true, result: await this.#result(verb, decode(body)) })

@@ -244,6 +244,12 @@ test('members share the requests, and service discovery finds each member', asyn
     counts.every(count => count > 0),
     `both answer: ${counts}`,
   )
+  await requested(nc, 'shared.ask.strict.s-6', { n: 1 })
+  const errors = (await found('STATS')).flatMap(stats => stats.endpoints as { num_errors: number }[])
+  assert.equal(
+    errors.reduce((sum, { num_errors }) => sum + num_errors, 0),
+    1,
+  )
   await one.retire()
   for (let n = 41; n <= 44; n++) {
     const { body } = await requested(nc, 'shared.ask.strict.s-6', { type: 'ADD', n: 1 })

@@ -1,0 +1,122 @@
+/** The permissions of NATS that members, clients and workers need, and the error for one that is missing. */
+import type { PermissionViolationError } from '@nats-io/transport-node'
+import { SetupError, UnavailableError } from '../../actors/errors/errors.js'
+import { encodeToken } from '../../actors/model/address.js'
+import { type ClusterOptions, repliesOf, subjectToken } from './connection-settings.js'
+import { namesOf } from './names.js'
+
+export type NatsRole = 'member' | 'client' | 'worker'
+
+export interface Permissions {
+  readonly publish: readonly string[]
+  readonly subscribe: readonly string[]
+}
+
+export interface PermissionsOptions extends Pick<ClusterOptions, 'name' | 'domain' | 'inbox'> {
+  /** Limits a client to the actors of these types. */
+  readonly types?: readonly string[]
+  /** Lets a limited client use blobs, which all types share. */
+  readonly largeValues?: boolean
+}
+
+/** @throws SetupError `InvalidDefinition` for an invalid name of a cluster, domain or inbox */
+export function permissionsOf(role: NatsRole, options: PermissionsOptions = {}): Permissions {
+  const names = namesOf(options.name)
+  const { name, eventsStream, shardsBucket, membersBucket, blobsBucket } = names
+  const api = apiPrefixOf(options.domain)
+  const replies =
+    options.inbox === undefined ? [`${name}.r.>`, '_INBOX.>'] : [`${repliesOf(name, options.inbox)}.>`]
+  const streams = [
+    names.commandsStream,
+    names.journalStream,
+    eventsStream,
+    names.checkpointsStream,
+    `KV_${membersBucket}`,
+    `KV_${shardsBucket}`,
+  ]
+  if (role === 'member') {
+    const writes = options.domain === undefined ? '' : `${api}.`
+    return {
+      publish: [
+        `${name}.>`,
+        ...[membersBucket, shardsBucket].map(bucket => `${writes}$KV.${bucket}.>`),
+        `$O.${blobsBucket}.>`,
+        `${api}.INFO`,
+        ...[...streams, `OBJ_${blobsBucket}`].flatMap(stream => [
+          `${api}.STREAM.*.${stream}`,
+          `${api}.STREAM.MSG.*.${stream}`,
+          `${api}.DIRECT.GET.${stream}`,
+          `${api}.DIRECT.GET.${stream}.>`,
+          `${api}.CONSUMER.*.${stream}`,
+          `${api}.CONSUMER.*.${stream}.>`,
+          `${api}.CONSUMER.MSG.NEXT.${stream}.*`,
+        ]),
+        '$JS.ACK.>',
+        '$JS.FC.>',
+        // Replies to clients that do not use the library.
+        '_INBOX.>',
+      ],
+      subscribe: [`${name}.>`, '_INBOX.>', '$SRV.>'],
+    }
+  }
+  const connecting = [
+    `${api}.INFO`,
+    ...streams.map(stream => `${api}.STREAM.INFO.${stream}`),
+    `${api}.STREAM.MSG.GET.KV_${shardsBucket}`,
+    `${api}.DIRECT.GET.KV_${shardsBucket}.>`,
+    `${name}.o.*.describe`,
+  ]
+  const blobs = [
+    `${name}.o.*.blobs`,
+    `$O.${blobsBucket}.>`,
+    ...['STREAM.INFO', 'STREAM.MSG.GET', 'STREAM.PURGE', 'DIRECT.GET'].map(
+      verb => `${api}.${verb}.OBJ_${blobsBucket}`,
+    ),
+  ]
+  if (role === 'worker')
+    return {
+      publish: [...connecting, ...blobs, `${name}.o.*.poll`, `${name}.o.*.report`],
+      subscribe: [...replies, `${name}.b.*`],
+    }
+  const types = options.types?.map(encodeToken) ?? ['*']
+  return {
+    publish: [
+      ...connecting,
+      ...(options.types === undefined || options.largeValues === true ? blobs : []),
+      ...(options.types === undefined
+        ? [`${name}.o.>`, `${name}.m.>`]
+        : [`${name}.o.*.unfollow`, ...types.map(type => `${name}.o.*.${type}.*`)]),
+      ...types.flatMap(type => [
+        `${name}.cmd.${type}.*`,
+        `${api}.CONSUMER.CREATE.${eventsStream}.*.${name}.event.${type}.>`,
+      ]),
+      ...['INFO', 'DELETE', 'MSG.NEXT'].map(verb => `${api}.CONSUMER.${verb}.${eventsStream}.*`),
+    ],
+    subscribe: [...replies, `${name}.b.*`, ...types.map(type => `${name}.b.live.${type}.*`)],
+  }
+}
+
+/** The beginning of the subjects of JetStream's API. */
+export function apiPrefixOf(domain: string | undefined): string {
+  return domain === undefined ? '$JS.API' : `$JS.${subjectToken('domain', domain)}.API`
+}
+
+/** A subject that the server did not let this connection use. */
+export type Denial = Pick<PermissionViolationError, 'operation' | 'subject'>
+
+function messageOfDenial({ operation, subject }: Denial): string {
+  const verb = operation === 'publish' ? 'publish' : 'subscribe'
+  return `this NATS user may not ${verb} to '${subject}': 'perdure permissions' prints what it needs`
+}
+
+/** For a call. Repeating it cannot help. */
+export class DeniedError extends UnavailableError {
+  constructor(denial: Denial) {
+    super(messageOfDenial(denial), undefined, false)
+  }
+}
+
+/** For the start of a member, client or worker. */
+export function deniedAtStart(denial: Denial): SetupError {
+  return new SetupError('ClusterRefused', messageOfDenial(denial), { subject: denial.subject })
+}

@@ -1,0 +1,193 @@
+/** A cluster on servers as companies run them: with permissions, behind a leaf node, and over WebSocket. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { type TestContext, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { connect as connectNats } from '@nats-io/transport-node'
+import { decode, encode } from '../../../actors/codec/codec.js'
+import { permissionsOf } from '../../../cluster/index.js'
+import { activity, connect, createRuntime, createWorker, workflow } from '../../../runtime/index.js'
+import type { ClusterSettings } from '../../../runtime/member/compose-cluster.js'
+import { freePort } from '../../../runtime/testing/nats-server/start-server.js'
+import { temporaryDirectory } from '../../support/journal-files.js'
+import { serverFor } from '../../support/nats/nats-world.js'
+import { testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const charge = activity(async ({ input }: { input: Blob }) => new Blob([`${await input.text()} paid`]), {
+  queue: 'payments',
+})
+const order = workflow({
+  type: 'order',
+  version: '1',
+  types: { events: {} as { type: 'PAY'; invoice: Blob }, emitted: {} as { type: 'paid' } },
+  actors: { charge },
+  *run({ receive, charge, emit }) {
+    const { invoice } = yield* receive('PAY')
+    const paid = yield* charge(invoice)
+    emit({ type: 'paid' })
+    return paid
+  },
+})
+const account = workflow({
+  type: 'account',
+  version: '1',
+  *run({ sleep }) {
+    yield* sleep(86_400_000)
+  },
+})
+
+const MAIN = fileURLToPath(new URL('../../../bundle/main.js', import.meta.url))
+
+async function printed(...args: string[]): Promise<string> {
+  return (await promisify(execFile)(process.execPath, [MAIN, 'permissions', ...args])).stdout
+}
+
+function usersOf(permissions: Record<string, string>): string {
+  const users = Object.entries(permissions).map(([user, of]) => `{ user: ${user}, password: p, ${of} }`)
+  return `authorization { users: [${users.join('\n')}] }`
+}
+
+async function memberOn(t: TestContext, cluster: ClusterSettings, errors: unknown[] = []) {
+  const { path, remove } = temporaryDirectory()
+  const member = await createRuntime({
+    actors: [order, account],
+    path,
+    control: false,
+    queues: 'elsewhere',
+    limits: { ...testLimits, imageEntriesMin: 1 },
+    cluster: { shards: 2, ...cluster },
+    logger: { warn() {}, error: (_: unknown, message: string) => void errors.push(message) },
+  }).catch(error => {
+    remove()
+    throw error
+  })
+  t.after(() => member.stop().then(remove))
+  return member
+}
+
+/** Commands, waits, reads, events, blobs and a queue. */
+async function assertWorks(of: Record<'client' | 'worker', ClusterSettings>) {
+  await using client = await connect({ actors: [order], limits: testLimits, ...of.client })
+  await using _ = await createWorker({
+    queue: 'payments',
+    activities: { charge },
+    limits: testLimits,
+    ...of.worker,
+  })
+  const one = client.actor(order, 'o-1')
+  let heard = 0
+  one.on('paid', () => void heard++)
+  await one.start(undefined)
+  const output = one.output()
+  await one.send({ type: 'PAY', invoice: new Blob(['900']) })
+  assert.equal(await (await output).text(), '900 paid')
+  await until(() => heard === 1 || undefined)
+  assert.equal(await client.count(order), 1)
+  for await (const { event } of one.events({ after: '0' })) {
+    assert.equal(event.type, 'paid')
+    break
+  }
+  await one.erase({ wait: true })
+  assert.equal(await one.getSnapshot(), undefined)
+}
+
+test('the printed permissions suffice, and limit a client to its types', async t => {
+  const [member, shop, worker] = await Promise.all([
+    printed('member'),
+    printed('client', '--type', 'order', '--inbox', 'shop', '--large-values'),
+    printed('worker'),
+  ])
+  const { url: servers } = await serverFor(t, { config: usersOf({ member, shop, worker }) })
+  const as = (user: string) => ({ servers, user, password: 'p' })
+  const errors: unknown[] = []
+  const first = await memberOn(t, as('member'), errors)
+  await first.actor(account, 'a-1').start(undefined)
+  await memberOn(t, as('member'), errors)
+  await assertWorks({ client: { ...as('shop'), inbox: 'shop' }, worker: as('worker') })
+  assert.deepEqual(errors, [])
+
+  const logger = { warn() {}, error() {} }
+  await using limited = await connect({ actors: [order, account], ...as('shop'), inbox: 'shop', logger })
+  const other = limited.actor(account, 'a-1')
+  const denied = (message: RegExp) => ({ code: 'Unavailable', retryable: false, message })
+  await assert.rejects(other.erase(), denied(/may not publish to 'perdure\.o\.\d\.account\.erase'/))
+  await assert.rejects(other.getSnapshot(), denied(/may not publish to 'perdure\.o\.\d\.account\.get'/))
+  await assert.rejects(other.output(), denied(/may not publish to 'perdure\.o\.\d\.account\.follow'/))
+  await assert.rejects(other.terminate('no'), denied(/may not publish to 'perdure\.cmd\.account\.a-1'/))
+
+  const nc = await connectNats({ servers, user: 'shop', pass: 'p', inboxPrefix: 'perdure.r.shop' })
+  t.after(() => nc.close())
+  for (const shard of [0, 1]) {
+    const reply = await until(() =>
+      nc.request(`perdure.o.${shard}.order.erase`, encode({ address: 'account/a-1' })),
+    )
+    assert.match(JSON.stringify(decode(reply.data)), /must be about that type/)
+  }
+  assert.equal((await first.actor(account, 'a-1').getSnapshot())?.status, 'active')
+})
+
+test('a missing permission fails the start with the subject', async t => {
+  const without = (role: 'member' | 'client', subject: string) => {
+    const { publish, subscribe } = permissionsOf(role)
+    const kept = (subjects: readonly string[]) => subjects.filter(one => one !== subject)
+    return `permissions: ${JSON.stringify({ publish: kept(publish), subscribe: kept(subscribe) })}`
+  }
+  const config = usersOf({
+    member: without('member', ''),
+    info: without('member', '$JS.API.INFO'),
+    service: without('member', '$SRV.>'),
+    stream: without('client', '$JS.API.STREAM.INFO.PERDURE_EVENTS'),
+    replies: without('client', 'perdure.r.>'),
+  })
+  const { url: servers } = await serverFor(t, { config })
+  const as = (user: string) => ({ servers, user, password: 'p' })
+  const refused = (message: RegExp) => ({ code: 'ClusterRefused', message })
+  await assert.rejects(memberOn(t, as('info')), refused(/may not publish to '\$JS\.API\.INFO'/))
+  await assert.rejects(
+    memberOn(t, { ...as('service'), name: 'perdure' }),
+    refused(/may not subscribe to '\$SRV\./),
+  )
+  await assert.rejects(
+    connect({ actors: [order], ...as('stream') }),
+    refused(/STREAM\.INFO\.PERDURE_EVENTS'/),
+  )
+  const logger = { warn() {}, error() {} }
+  await assert.rejects(
+    connect({ actors: [order], ...as('replies'), logger }),
+    /may not subscribe to 'perdure\.r\./,
+  )
+})
+
+test('a member, a client and a worker reach the JetStream domain of a hub through a leaf node', async t => {
+  const port = await freePort()
+  await serverFor(t, { name: 'hub', domain: 'hub', config: `leafnodes { listen: "127.0.0.1:${port}" }` })
+  const allowed = (role: 'member' | 'client' | 'worker') =>
+    `permissions: ${JSON.stringify(permissionsOf(role, { domain: 'hub' }))}`
+  const leaf = await serverFor(t, {
+    name: 'leaf',
+    domain: 'leaf',
+    config: `leafnodes { remotes: [{ url: "nats://127.0.0.1:${port}" }] }
+      ${usersOf({ member: allowed('member'), client: allowed('client'), worker: allowed('worker'), admin: '' })}`,
+  })
+  const as = (user: string) => ({ servers: leaf.url, user, password: 'p', domain: 'hub' })
+  const nc = await connectNats({ servers: leaf.url, user: 'admin', pass: 'p' })
+  t.after(() => nc.close())
+  await until(() => nc.request('$JS.hub.API.INFO'))
+  await memberOn(t, as('member'))
+  await assertWorks({ client: as('client'), worker: as('worker') })
+  assert.equal((await nc.request('$JS.leaf.API.INFO')).json<{ streams: number }>().streams, 0)
+  await assert.rejects(connect({ actors: [order], ...as('admin'), domain: 'hob' }), /in the domain 'hob'/)
+})
+
+test('a member, a client and a worker connect over WebSocket, also after the server has restarted', async t => {
+  const port = await freePort()
+  const server = await serverFor(t, { config: `websocket { listen: "127.0.0.1:${port}", no_tls: true }` })
+  const over = { servers: `ws://127.0.0.1:${port}` }
+  await memberOn(t, over)
+  await server.kill()
+  await server.start()
+  await server.ready()
+  await assertWorks({ client: over, worker: over })
+})
