@@ -34,7 +34,7 @@
  *    `Command.onlyIf`, the operation `retry`, the request `applyIf` between members, and `skipped` in the state of a batch.
  *    Events of a commit in several batches of the log (cluster/log/commit-log.ts).
  *    Requests to an owner with a type in their subject (cluster/client/owners.ts); reply subjects with the name of an inbox.
- *    Seeds of more than 32 bits in the rows of a workflow's state (machines/common/random.ts); values of the global `crypto` that depend on the actor.
+ *    Seeds of more than 32 bits in the rows of a workflow's state (machines/common/random.ts); values of `Math.random` and the global `crypto` that depend on the actor.
  *    Instances of users' classes (actors/codec/classes.ts). Older members keep them as they are, so they are written at once.
  *    `sentHash` of a start or message whose value a schema has changed (runtime/engine/step/parse-command.ts).
  *    References to blobs in values (actors/codec/blob.ts), the object store of blobs, and the request `blobs` between members.

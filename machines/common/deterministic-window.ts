@@ -27,7 +27,7 @@ import {
 export interface WindowContext {
   /** Milliseconds since 1970. */
   readonly at: number
-  /** An integer. `Math.random` and the global `crypto` use its lower 32 bits. */
+  /** An integer. Before format 5, `Math.random` and the global `crypto` use only its lower 32 bits. */
   readonly seed: number
   readonly formats?: FormatGate
 }
@@ -41,7 +41,7 @@ const platformCrypto = globalThis.crypto
 const platformPerformance = globalThis.performance
 let current: WindowContext | undefined
 let bits: RandomBits | undefined
-/** For `node:crypto`. */
+/** For `node:crypto`, and from format 5 on for `Math.random`. */
 let secondBits: RandomBits | undefined
 let actor: string | undefined
 
@@ -149,8 +149,14 @@ function nextIdBits(): RandomBits | undefined {
   return () => (next() ^ mask()) >>> 0
 }
 
+/** Whether the values depend on the actor, as they do from format 5 on. A workflow's seed contains its actor already. */
+function isPerActor(): boolean {
+  if (current === undefined) return false
+  return hasActor(current.seed) || (actor !== undefined && current.formats?.mayUse(5) === true)
+}
+
 function random(): number {
-  const next = nextBits()
+  const next = isPerActor() ? nextSecondBits() : nextBits()
   return next === undefined ? realRandom() : randomFraction(next)
 }
 

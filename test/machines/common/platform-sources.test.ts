@@ -54,13 +54,13 @@ test('a workflow has the same values after a crash and in a fork, and its activi
 })
 
 test('machines, stores and workflows replay, and actors at the same position and time get different ids', async () => {
-  const twoIds = () => `${randomUUID()} ${globalThis.crypto.randomUUID()}`
+  const threeIds = () => `${randomUUID()} ${globalThis.crypto.randomUUID()} ${Math.random()}`
   const machine = createMachine({
     id: 'machine',
     context: { id: '' },
-    entry: assign({ id: () => twoIds() }),
+    entry: assign({ id: () => threeIds() }),
   })
-  const store = { context: () => ({ id: twoIds() }), on: {} }
+  const store = { context: () => ({ id: threeIds() }), on: {} }
   const definitions = [
     defineActor({ machine, version: '1' }),
     defineActor({ type: 'store', version: '1', store }),
@@ -69,7 +69,7 @@ test('machines, stores and workflows replay, and actors at the same position and
       version: '1',
       context: { id: '' },
       *run({ context, sleep }) {
-        context.id = twoIds()
+        context.id = threeIds()
         yield* sleep(1)
       },
     }),
@@ -84,13 +84,14 @@ test('machines, stores and workflows replay, and actors at the same position and
     }
     assertRefolds(rt)
   }
-  assert.equal(ids.size, 12)
+  assert.equal(ids.size, 18)
 })
 
-test('a step of an older format has the values of the global crypto that it had', () => {
+test('a step of an older format has the values of the global crypto and Math.random that it had', () => {
   const formats = { mayUse: (format: number) => format <= 4, adoptsChange: () => false }
   const id = runDeterministically({ ...context, formats }, () => globalThis.crypto.randomUUID(), 'order/o')
   assert.equal(id, '275d943d-d9b9-4ab4-84a1-304e36411021')
+  assert.equal(runDeterministically({ ...context, formats }, () => Math.random(), 'order/o'), 0.15377165265745885)
 })
 
 test('node:crypto shifts no value of Math.random or the global crypto', () => {
