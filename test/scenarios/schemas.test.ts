@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { createStore } from '@xstate/store'
-import { asks, defineActor, each, ref, starts, workflow } from 'perdure'
+import { asks, createRuntime, defineActor, each, ref, starts, workflow } from 'perdure'
 import { createTestRuntime } from 'perdure/testing'
 import { assign, sendTo, setup } from 'xstate'
 import { z } from 'zod'
@@ -270,4 +273,62 @@ test("'schemas' only checks, and warns once that it drops a changed value", asyn
   assert.equal((await handle.ask({ type: 'add', by: '2' })).snapshot.context.last, '2')
   assert.equal(warnings.length, 1)
   assert.match(warnings[0]!, /schemas\.events\.add of 'sum' returned a changed value.*'events'/)
+})
+
+test('each version parses with its own schemas, and migrate gets the parsed input', async () => {
+  const older = workflow({
+    type: 'sum',
+    version: '1',
+    input: cents,
+    events: { ADD: z.object({ euros: cents }) },
+    context: { total: 0 },
+    *run({ receive, context }) {
+      for (;;) context.total += (yield* receive('ADD')).euros
+    },
+  })
+  const newer = workflow({
+    type: 'sum',
+    version: '2',
+    previous: [older],
+    input: cents,
+    events: { ADD: z.object({ price: cents }) },
+    context: { total: 0 },
+    migrate: old => old.input + old.context.total,
+    *run({ receive, context }, first) {
+      context.total = first
+      for (;;) context.total += (yield* receive('ADD')).price
+    },
+  })
+  const path = mkdtempSync(join(tmpdir(), 'perdure-schemas-'))
+  {
+    await using before = await createRuntime({ actors: [older], path })
+    await before.actor(older, 'a').start('1')
+  }
+  {
+    await using runtime = await createRuntime({ actors: [newer], path })
+    const handle = runtime.actor(newer, 'a')
+    await handle.send({ type: 'ADD', euros: '2' } as never)
+    await assert.rejects(handle.send({ type: 'ADD', price: '2' }), { code: 'InvalidEvent', message: /euros/ })
+    await handle.upgrade()
+    assert.equal((await handle.ask({ type: 'ADD', price: '3' })).snapshot.context.total, 600)
+  }
+  rmSync(path, { recursive: true })
+})
+
+test('a dead letter holds the event as it was sent, and its retry parses it once', async () => {
+  let isBroken = true
+  const box = defineActor({
+    type: 'box',
+    create: () => undefined,
+    events: { PUT: z.object({ price: cents }) },
+    store: {
+      context: { price: 0 },
+      on: { PUT: (_, { price }) => (isBroken ? assert.fail('broken') : { price }) },
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [box], logger: quiet })
+  await assert.rejects(runtime.actor(box, 'a').send({ type: 'PUT', price: '1' }), { code: 'StepFailed' })
+  isBroken = false
+  for await (const { id } of runtime.deadLetters.list()) await runtime.deadLetters.retry(id)
+  assert.equal((await runtime.actor(box, 'a').getSnapshot())!.context.price, 100)
 })

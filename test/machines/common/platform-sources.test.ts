@@ -91,7 +91,10 @@ test('a step of an older format has the values of the global crypto and Math.ran
   const formats = { mayUse: (format: number) => format <= 4, adoptsChange: () => false }
   const id = runDeterministically({ ...context, formats }, () => globalThis.crypto.randomUUID(), 'order/o')
   assert.equal(id, '275d943d-d9b9-4ab4-84a1-304e36411021')
-  assert.equal(runDeterministically({ ...context, formats }, () => Math.random(), 'order/o'), 0.15377165265745885)
+  assert.equal(
+    runDeterministically({ ...context, formats }, () => Math.random(), 'order/o'),
+    0.15377165265745885,
+  )
 })
 
 test('node:crypto shifts no value of Math.random or the global crypto', () => {

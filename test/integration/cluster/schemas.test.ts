@@ -1,0 +1,114 @@
+/** Schemas and defined classes between processes: through clients, HTTP, plain NATS messages, workers and the journal's thread. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { Decimal } from 'decimal.js'
+import {
+  activity,
+  type Client,
+  connect,
+  createRuntime,
+  createWorker,
+  defineClass,
+  type Runtime,
+  workflow,
+} from 'perdure'
+import { startNatsServer } from 'perdure/testing'
+import { z } from 'zod'
+import { listeningLogger } from '../../support/engine-world.js'
+import { RawNats } from '../../support/raw-nats.js'
+import { testLimits } from '../../support/timeouts.js'
+
+const server = await startNatsServer()
+const root = mkdtempSync(join(tmpdir(), 'perdure-schemas-'))
+after(async () => {
+  await server.stop()
+  rmSync(root, { recursive: true, force: true })
+})
+
+defineClass('Decimal', { is: Decimal.isDecimal, encode: String, decode: (text: string) => new Decimal(text) })
+
+/** Parsing its result again would fail. */
+const price = z.string().transform(text => new Decimal(text))
+const tax = activity(async ({ input }: { input: Decimal }) => input.times(2), { queue: 'tax' })
+const bill = workflow({
+  type: 'bill',
+  version: '1',
+  actors: { tax },
+  input: z.object({ fee: price }),
+  events: { ADD: z.object({ price }), CLOSE: z.object({ tip: price.refine(async tip => tip.gt(0)) }) },
+  *run({ tax, receive }, { fee }) {
+    for (let total = fee; ; ) {
+      const event = yield* receive(['ADD', 'CLOSE'])
+      if (event.type === 'CLOSE') return yield* tax(total.plus(event.tip))
+      total = total.plus(event.price)
+    }
+  },
+})
+
+const common = { limits: { ...testLimits, queueRefreshMs: 100 }, logger: listeningLogger() }
+const setup = { ...common, actors: [bill] }
+
+/** Adds 1.11 to a new bill, in parts that arrive in different ways. */
+async function addByClientAndHttp(runtime: Runtime, client: Client): Promise<void> {
+  const handle = client.actor(bill, 'a')
+  await handle.start({ fee: '1' })
+  await handle.send({ type: 'ADD', price: '0.1' }, { id: 'add' })
+  assert.equal((await handle.send({ type: 'ADD', price: '0.1' }, { id: 'add' })).duplicate, true)
+  const post = (price: string) =>
+    runtime.fetch(
+      new Request('http://localhost/actors/bill/a/ask?timeoutMs=1m', {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: JSON.stringify({ type: 'ADD', price }),
+      }),
+    )
+  assert.equal((await post('0.01')).status, 200)
+  const refused = await post('much')
+  assert.equal(refused.status, 400)
+  assert.match(await refused.text(), /schema threw .*DecimalError/)
+}
+
+async function close(client: Client): Promise<string> {
+  await client.actor(bill, 'a').send({ type: 'CLOSE', tip: '10' })
+  return (await client.actor(bill, 'a').output()).toFixed(3)
+}
+
+test('embedded', async () => {
+  const path = join(root, 'embedded')
+  {
+    await using runtime = await createRuntime({ ...setup, path, queues: 'elsewhere' })
+    await using client = await connect({ ...setup, path })
+    await using _worker = await createWorker({ ...common, path, queue: 'tax', activities: { tax } })
+    await addByClientAndHttp(runtime, client)
+    assert.equal(await close(client), '22.220')
+    const response = await runtime.fetch(new Request('http://localhost/actors/bill/a'))
+    assert.deepEqual(((await response.json()) as { actor: { output: unknown } }).actor.output, {
+      $class: 'Decimal',
+      value: '22.22',
+    })
+  }
+  await using restarted = await createRuntime({ ...setup, path })
+  const before = await restarted.actor(bill, 'a').fork('b', { atSeq: 2 })
+  assert.equal(before.snapshot.status, 'active')
+  assert.equal((await restarted.actor(bill, 'a').output()).toString(), '22.22')
+})
+
+test('in a cluster', async () => {
+  const cluster = { servers: server.url }
+  await using member = await createRuntime({
+    ...setup,
+    path: join(root, 'member'),
+    queues: 'elsewhere',
+    cluster: { ...cluster, shards: 2 },
+  })
+  await using client = await connect({ ...setup, ...cluster })
+  await using _worker = await createWorker({ ...common, ...cluster, queue: 'tax', activities: { tax } })
+  await addByClientAndHttp(member, client)
+  const nats = await RawNats.open(server.url)
+  await nats.request('perdure.ask.bill.a', '{"type":"ADD","price":"0.001"}', { 'Perdure-Timeout': '1m' })
+  await nats.close()
+  assert.equal(await close(client), '22.222')
+})
