@@ -164,9 +164,12 @@ export interface Parser {
   /** For a step. */
   input(input: unknown): Parsed
   event(event: ActorEvent): Parsed
-  /** Before a command is accepted. They return the problem, and may be asynchronous. */
-  checkInput(input: unknown): Promise<string | undefined> | string | undefined
-  checkEvent(event: ActorEvent): Promise<string | undefined> | string | undefined
+  /**
+   * Before a command is accepted. They return the problem, and may be asynchronous.
+   * @param isCopy whether the step will get an equal value instead of this one
+   */
+  checkInput(input: unknown, isCopy?: boolean): Promise<string | undefined> | string | undefined
+  checkEvent(event: ActorEvent, isCopy?: boolean): Promise<string | undefined> | string | undefined
   readonly isOfMachine?: boolean
 }
 

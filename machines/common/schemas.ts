@@ -9,7 +9,9 @@
 
 import { isDeepStrictEqual, types } from 'node:util'
 import type { StandardSchemaV1 } from '@standard-schema/spec'
+import { withBlobs } from '../../actors/codec/blob.js'
 import { copyKnown, toErrorValue } from '../../actors/codec/codec.js'
+import { digest } from '../../actors/codec/digest.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { Behavior } from '../../actors/model/definition.js'
@@ -27,8 +29,8 @@ export interface Schemas {
 
 const ASYNCHRONOUS: Parsed = {
   problem:
-    'a value on which the schema threw or returned a promise. Only a value from a client can be parsed asynchronously, ' +
-    "so make the schema synchronous, and move asynchronous checks to 'schemas'",
+    'a value on which the schema threw or returned a promise. A step cannot wait, so a schema for what actors send must be ' +
+    "synchronous: move asynchronous checks to 'schemas'",
 }
 
 /**
@@ -40,7 +42,7 @@ export function parserOf(schemas: Schemas, otherTypes?: readonly string[]): Pars
   if (input === undefined && events === undefined) return undefined
   const known = events && otherTypes && [...Object.keys(events), ...otherTypes]
   const inputs = new AwaitedResults((value: unknown) =>
-    input === undefined ? { value } : then(validate(input, copyKnown(value)), toParsed),
+    input === undefined ? { value } : then(validate(input, copyOf(value)), toParsed),
   )
   const messages = new AwaitedResults((event: ActorEvent) => {
     const schema = schemaFor(events, event.type)
@@ -54,36 +56,45 @@ export function parserOf(schemas: Schemas, otherTypes?: readonly string[]): Pars
   return {
     input: value => inputs.parse(value),
     event: event => messages.parse(event),
-    checkInput: value => inputs.check(value),
-    checkEvent: event => messages.check(event),
+    checkInput: (value, isCopy) => inputs.check(value, isCopy),
+    checkEvent: (event, isCopy) => messages.check(event, isCopy),
   }
 }
 
-/** Keeps the asynchronous results of `check` for `parse`, for as long as the checked object lives. */
+/** Keeps the asynchronous results of `check` for `parse`: with the checked object, or else under the value's digest. */
 class AwaitedResults<Value> {
   readonly #run: (value: Value) => MaybePromise<Parsed>
-  readonly #ofObjects = new WeakMap<object, Parsed>()
-  readonly #ofPrimitives = new BoundedMap<unknown, Parsed>(limits.inboxCommandsMax)
+  readonly #byObject = new WeakMap<object, Parsed>()
+  readonly #byDigest = new BoundedMap<string, Parsed | undefined>(limits.inboxCommandsMax)
 
   constructor(run: (value: Value) => MaybePromise<Parsed>) {
     this.#run = run
   }
 
-  check(value: Value): MaybePromise<string | undefined> {
+  check(value: Value, isCopy = false): MaybePromise<string | undefined> {
     const result = this.#run(value)
     if (!(result instanceof Promise)) return result.problem
     return result.then(parsed => {
-      if (isObject(value)) this.#ofObjects.set(value, parsed)
-      else this.#ofPrimitives.keep(value, parsed)
+      if (isObject(value) && !isCopy) this.#byObject.set(value, parsed)
+      else this.#byDigest.keep(digest(value), parsed)
       return parsed.problem
     })
   }
 
   parse(value: Value): Parsed {
-    const awaited = isObject(value) ? this.#ofObjects.get(value) : this.#ofPrimitives.get(value)
-    const result = awaited ?? this.#run(value)
-    return result instanceof Promise ? ASYNCHRONOUS : result
+    const result = (isObject(value) && this.#byObject.get(value)) || this.#run(value)
+    if (!(result instanceof Promise)) return result
+    const key = digest(value)
+    const awaited = this.#byDigest.get(key)
+    // An equal object in a later command must not get the same generated ids.
+    if (isObject(value)) this.#byDigest.keep(key, undefined)
+    return awaited ?? ASYNCHRONOUS
   }
+}
+
+/** A schema may change its argument. Blobs that are not stored yet pass through. */
+function copyOf<Value>(value: Value): Value {
+  return withBlobs(() => copyKnown(value)).result
 }
 
 /** Parses a value within a step. */
@@ -96,9 +107,9 @@ export function parseNow(schema: StandardSchemaV1, value: unknown): Parsed {
 
 /** A schema describes the fields besides `type`, so that it may be strict. One that asks for `type` gets it too. */
 function parseEvent(schema: StandardSchemaV1, event: ActorEvent): MaybePromise<Parsed> {
-  const { type, ...fields } = copyKnown(event)
+  const { type, ...fields } = copyOf(event)
   const result = then(validate(schema, fields), first =>
-    first.issues?.some(issue => pathOf(issue) === 'type') ? validate(schema, copyKnown(event)) : first,
+    first.issues?.some(issue => pathOf(issue) === 'type') ? validate(schema, copyOf(event)) : first,
   )
   return then(result, (last): Parsed => {
     if (last.issues !== undefined) return toParsed(last)

@@ -31,6 +31,7 @@ import { type ActorInstance, revive, snapshotOf } from '../engine/step/actor-ins
 import type { Bindings } from '../engine/step/bindings.js'
 import { isHeartbeat } from '../engine/step/external-attempts.js'
 import { foldTowards, instanceAfter, instanceAt } from '../engine/step/history.js'
+import { awaitSchemas } from '../engine/step/parse-command.js'
 import type { Load } from '../observe/load.js'
 import type { Tracing } from '../observe/tracing.js'
 import { eraseActor } from './erasure.js'
@@ -130,7 +131,9 @@ export class ShardService implements ActorService {
     // After a restart the blobs would no longer be pinned.
     const submit = (stored: Command) => (host.isOver ? Promise.reject(host.refusal) : this.#submitNow(stored))
     try {
-      return await this.#blobGate.send(command, this.blobs, submit)
+      return await this.#blobGate.send(command, this.blobs, submit, stored =>
+        awaitSchemas(stored, this.#deps.bindings, false),
+      )
     } catch (error) {
       throw host.isOver && !(error instanceof PerdureError) ? host.refusal : error
     }
@@ -154,6 +157,7 @@ export class ShardService implements ActorService {
   async resolveDeadLetter(order: DeadLetterOperation): Promise<LetterReceipt> {
     const letter = this.journal.deadLetter(order.letter)
     if (letter === undefined) throw new DeadLetterNotFoundError(order.letter)
+    if (order.type === 'redrive') await awaitSchemas(letter.command, this.#deps.bindings, true)
     const { target } = letter.command
     const command: Command = { kind: 'operator', commandId: this.mintId(), target, order }
     return this.#offer(command, outcome => 'letter' in outcome && outcome.letter)

@@ -320,7 +320,7 @@ test('a dead letter holds the event as it was sent, and its retry parses it once
   const box = defineActor({
     type: 'box',
     create: () => undefined,
-    events: { PUT: z.object({ price: cents }) },
+    events: { PUT: z.object({ price: cents.refine(async () => true) }) },
     store: {
       context: { price: 0 },
       on: { PUT: (_, { price }) => (isBroken ? assert.fail('broken') : { price }) },
@@ -331,4 +331,20 @@ test('a dead letter holds the event as it was sent, and its retry parses it once
   isBroken = false
   for await (const { id } of runtime.deadLetters.list()) await runtime.deadLetters.retry(id)
   assert.equal((await runtime.actor(box, 'a').getSnapshot())!.context.price, 100)
+})
+
+test('schemas get the blobs that are sent, and may read them', async () => {
+  const upload = workflow({
+    type: 'upload',
+    input: z.object({ file: z.instanceof(Blob) }),
+    events: { NOTE: z.object({ note: z.instanceof(Blob).transform(blob => blob.text()) }) },
+    *run({ receive }, { file }) {
+      return [file.size, (yield* receive('NOTE')).note]
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [upload] })
+  const handle = runtime.actor(upload, 'a')
+  await handle.start({ file: new Blob(['abc']) })
+  await handle.send({ type: 'NOTE', note: new Blob(['read me']) })
+  assert.deepEqual(await handle.output(), [3, 'read me'])
 })

@@ -183,6 +183,7 @@ export class BlobGate {
     command: Command,
     store: BlobStore,
     submit: (stored: Command) => Promise<Result>,
+    prepare?: (stored: Command) => Promise<void>,
   ): Promise<Result> {
     const root = rootOf(command.target)
     if (this.#waiting >= this.#limits.inboxCommandsMax)
@@ -190,8 +191,10 @@ export class BlobGate {
     const upload = new BlobUpload(command.target, store, this.#limits)
     const turn = async () => {
       await upload.retain(hashesInPoint(command))
+      const stored = await upload.store(command)
+      await prepare?.(stored)
       // Wrapped, so that the next command does not wait for the reply.
-      return { reply: submit(await upload.store(command)) }
+      return { reply: submit(stored) }
     }
     const sent = this.#last.get(root)?.then(turn) ?? turn()
     const done = () => {

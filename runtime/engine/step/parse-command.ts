@@ -8,10 +8,12 @@
 import { takePayload } from '../../../actors/codec/codec.js'
 import { InvalidEventError, TooLargeError, UnserialisableError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import { parentOf, typeOf } from '../../../actors/model/address.js'
 import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import type { Parsed } from '../../../actors/model/logic.js'
 import { runDeterministically, seedWithActor } from '../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
+import type { Bindings } from './bindings.js'
 
 /** Gives the schemas other random numbers than the step. */
 const SEED_MASK = 0x7f4a7c15
@@ -44,6 +46,21 @@ export function parseCommand(
   if (command.sender === target && command.ask === undefined && parser.isOfMachine) return command
   const { event } = command
   return { ...command, event: parsed(`'${event.type}'`, () => parser.event(event)) as ActorEvent }
+}
+
+/**
+ * Runs asynchronous schemas for the step of a command that was not checked in this form. Problems are left to the step.
+ * @param isCopy whether the step will get an equal command instead of this one
+ */
+export async function awaitSchemas(command: Command, bindings: Bindings, isCopy: boolean): Promise<void> {
+  const type = typeOf(command.target)
+  if (!bindings.has(type) || parentOf(command.target) !== undefined) return
+  const { parser, previous } = bindings.current(type)
+  const start = command.kind === 'message' ? command.start : command.kind === 'start' ? command : undefined
+  if (start !== undefined) await parser?.checkInput(start.input, isCopy)
+  if (command.kind !== 'message') return
+  for (const one of [parser, ...previous.map(older => older.parser)])
+    await one?.checkEvent(command.event, isCopy)
 }
 
 function storable(target: string, what: string, value: unknown, { payloadBytesMax }: Limits): unknown {
