@@ -32,4 +32,12 @@ export type { StoreActorLogic, StoreActorSnapshot, StoreConfig } from './store/s
 export { storeLogic } from './store/store-logic.js'
 export { isWorkflowMistake } from './workflow/steps.js'
 export { callsIn, endingIn } from './workflow/stored-workflow.js'
-export type { NoEvent, Step, StepRequest, Task, WorkflowLogic, WorkflowSteps } from './workflow/types.js'
+export type {
+  NoEvent,
+  ReplyFrom,
+  Step,
+  StepRequest,
+  Task,
+  WorkflowLogic,
+  WorkflowSteps,
+} from './workflow/types.js'

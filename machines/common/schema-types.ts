@@ -44,6 +44,11 @@ export type SchemaEvents<Schemas, Of extends Side, Declared extends EventObject>
     >
   : Declared
 
+/** One side of the schema of each event type. */
+export type SchemaTypes<Schemas, Of extends Side> = [Schemas] extends [AnySchemas]
+  ? { [Type in keyof Schemas]: SchemaType<Schemas[Type], Of, unknown> }
+  : Record<never, never>
+
 /** Constrains each schema to return an event that the machine declares. */
 export type SchemasFor<Schemas, Event extends EventObject> = {
   readonly [Type in keyof Schemas]: string extends Event['type']

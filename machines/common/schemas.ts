@@ -173,7 +173,7 @@ function isUnchanged(given: unknown, returned: unknown): boolean {
   return 'type' in given && isDeepStrictEqual({ ...given }, { type: given.type, ...returned })
 }
 
-function schemaFor(schemas: Schemas['events'], type: string): StandardSchemaV1 | undefined {
+export function schemaFor(schemas: Schemas['events'], type: string): StandardSchemaV1 | undefined {
   return schemas !== undefined && Object.hasOwn(schemas, type) ? schemas[type] : undefined
 }
 

@@ -7,9 +7,16 @@ import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import { behavior } from '../../actors/model/definition.js'
 import type { ActorLogic, ChildSource, Parser, Source } from '../../actors/model/logic.js'
-import { OptionNames } from '../../actors/options/option-names.js'
+import { OptionNames, suggestion } from '../../actors/options/option-names.js'
 import type { ActorDefinition, AnyDefinition } from '../common/definition-types.js'
-import type { AnySchema, AnySchemas, SchemaEvents, SchemaType, SentInput } from '../common/schema-types.js'
+import type {
+  AnySchema,
+  AnySchemas,
+  SchemaEvents,
+  SchemaType,
+  SchemaTypes,
+  SentInput,
+} from '../common/schema-types.js'
 import { parserOf, type Schemas } from '../common/schemas.js'
 import { tagged } from '../invoke/source-tag.js'
 import { sourceOf } from '../statechart/interpreter/sources.js'
@@ -75,6 +82,7 @@ export type WorkflowOptions<
   Previous extends readonly AnyDefinition[] = readonly AnyDefinition[],
   InputSchema = undefined,
   EventSchemas = undefined,
+  ReplySchemas = undefined,
 > = Omit<
   DefinitionOptions<
     NoInfer<SentInput<InputSchema, Input>>,
@@ -103,6 +111,8 @@ export type WorkflowOptions<
      * of a refused event gets `NotHandled`.
      */
     readonly accepts?: NoInfer<Accepts<SchemaEvents<EventSchemas, 'output', Event>, Context>>
+    /** For each event type, a schema that parses what the code passes to `reply`. It gives the type of `call`'s result. */
+    readonly replies?: ReplySchemas
     /** The attributes that `list` and `count` can search: strings, numbers, booleans, dates. */
     readonly attributes?: (snapshot: { readonly context: Context }) => Found
     run(
@@ -111,7 +121,8 @@ export type WorkflowOptions<
         SchemaType<InputSchema, 'output', Input>,
         SchemaEvents<EventSchemas, 'output', Event>,
         Context,
-        Emitted
+        Emitted,
+        SchemaTypes<ReplySchemas, 'input'>
       >,
       input: SchemaType<InputSchema, 'output', Input>,
     ): NotAsync & Generator<StepRequest, Output, unknown>
@@ -141,6 +152,7 @@ export const WORKFLOW_OPTIONS = new OptionNames<AnyOptions>(
     migrate: true,
     addedActors: true,
     accepts: true,
+    replies: true,
     selectors: true,
     attributes: true,
   },
@@ -165,6 +177,7 @@ export function workflow<
   const Previous extends readonly AnyDefinition[] = readonly AnyDefinition[],
   InputSchema extends AnySchema | undefined = undefined,
   EventSchemas extends AnySchemas | undefined = undefined,
+  ReplySchemas extends AnySchemas | undefined = undefined,
 >(
   options: WorkflowOptions<
     Actors,
@@ -177,7 +190,8 @@ export function workflow<
     Found,
     Previous,
     InputSchema,
-    EventSchemas
+    EventSchemas,
+    ReplySchemas
   >,
 ): ActorDefinition<
   WorkflowLogic<
@@ -185,14 +199,23 @@ export function workflow<
     Output,
     SchemaEvents<EventSchemas, 'input', Event>,
     Context,
-    Emitted
+    Emitted,
+    SchemaTypes<ReplySchemas, 'output'>
   >,
   Named,
   Found,
   SchemaType<InputSchema, 'output', unknown>
 > {
   WORKFLOW_OPTIONS.assertForSetup(options)
-  const { type, actors = {}, addedActors = [], context = {}, accepts, run } = options as UncheckedOptions
+  const {
+    type,
+    actors = {},
+    addedActors = [],
+    context = {},
+    accepts,
+    replies,
+    run,
+  } = options as UncheckedOptions
   checkOptions(type, options, 'workflow')
   const problems = new Problems(`workflow '${type}'`)
   if (typeof run !== 'function') problems.add('run', `expected a generator function, found ${typeof run}`)
@@ -207,10 +230,14 @@ export function workflow<
   for (const name of Object.keys(actors))
     if (Object.hasOwn(TOOLS, name))
       problems.add(`actors.${name}`, 'this is the name of a function that run gets: choose another name')
+  const { events, types: declared = {} } = options as UncheckedOptions
+  for (const name of events === undefined || 'events' in declared ? [] : Object.keys(replies ?? {}))
+    if (!Object.hasOwn(events!, name))
+      problems.add(`replies.${name}`, `expected a type under events${suggestion(name, Object.keys(events!))}`)
   problems.assertNone()
   const sources = new Map(Object.entries(actors).map(([name, actor]) => [name, sourceIn(type, name, actor)]))
   const sourceNames = [...sources.keys()]
-  const logic = Object.assign(new WorkflowActorLogic({ run, sources, context, accepts }), {
+  const logic = Object.assign(new WorkflowActorLogic({ run, sources, context, accepts, replies }), {
     sourceNames,
   }) as ActorLogic
   rememberMachine(logic, diagramOf(type, sourceNames))
@@ -247,6 +274,7 @@ type UncheckedOptions = DefinitionOptions<never, EventObject> &
     readonly addedActors?: readonly string[]
     readonly context?: object
     readonly accepts?: WorkflowDefinition['accepts']
+    readonly replies?: AnySchemas
     readonly selectors?: AnyDefinition['selectors']
     readonly attributes?: AnyDefinition['attributes']
     readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>

@@ -12,6 +12,10 @@ import { errorOf } from '../../actors/errors/wire-error.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { Effect, LogLine } from '../../actors/model/logic.js'
 import { Reference } from '../../actors/model/reference.js'
+import { runDeterministically } from '../common/deterministic-window.js'
+import { seedWithActor } from '../common/random.js'
+import type { AnySchemas } from '../common/schema-types.js'
+import { parseNow, schemaFor } from '../common/schemas.js'
 import { Join, type JoinRequest } from './join.js'
 import type { Claim, Mailbox } from './mailbox.js'
 import type { Outcome, Recorded, Rules } from './recorded-steps.js'
@@ -29,6 +33,7 @@ export type ActorKind = 'task' | 'awaited task' | 'start' | 'each start' | 'chil
 export interface BodyDefinition {
   readonly run: (steps: object, input: unknown) => Generator<StepRequest, unknown, unknown>
   readonly actors: ReadonlyMap<string, ActorKind>
+  readonly replies?: AnySchemas | undefined
 }
 
 export interface BodyStart {
@@ -128,6 +133,7 @@ export class Body {
   readonly context: unknown
   readonly mailbox: Mailbox
   readonly #actors: BodyDefinition['actors']
+  readonly #replies: BodyDefinition['replies']
   readonly #maker = new StepMaker()
   /** Pending waits by id, in the order in which they began. */
   readonly #waiting = new Map<string, Waiting>()
@@ -156,8 +162,12 @@ export class Body {
   /** The events that the code has received, each with the id of its call while that has no reply. */
   #received: WeakMap<object, string | undefined> | undefined
 
-  constructor({ run, actors }: BodyDefinition, { input, context, key, mailbox, patched }: BodyStart) {
+  constructor(
+    { run, actors, replies }: BodyDefinition,
+    { input, context, key, mailbox, patched }: BodyStart,
+  ) {
     this.#actors = actors
+    this.#replies = replies
     this.mailbox = mailbox
     this.context = context
     const steps = run(this.#stepsOf(key, patched), input)
@@ -647,7 +657,23 @@ export class Body {
     const call = this.#received.get(event)
     this.#received.set(event, undefined)
     if (call !== undefined && this.#replayed === undefined)
-      this.mailbox.calls.reply(call, stored(`the reply to '${event.type}'`, value))
+      this.mailbox.calls.reply(
+        call,
+        stored(`the reply to '${event.type}'`, this.#parseReply(event, call, value)),
+      )
+  }
+
+  #parseReply({ type }: ActorEvent, call: string, value: unknown): unknown {
+    const schema = schemaFor(this.#replies, type)
+    if (schema === undefined) return value
+    // A replay does not run the schema, so it must not use up the random numbers of the workflow's code.
+    const parsed = runDeterministically({ at: this.#at, seed: seedWithActor(0, call) }, () =>
+      parseNow(schema, value),
+    )
+    if (parsed.problem === undefined) return parsed.value
+    throw new WorkflowMistake(
+      `reply: expected the reply to '${type}' to match its schema, found ${parsed.problem}`,
+    )
   }
 
   #idOf(name: string): string {

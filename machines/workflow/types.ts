@@ -101,8 +101,23 @@ export interface WorkflowTools<Input, Event extends EventObject, Context, Emitte
   patched(change: string): boolean
 }
 
+type ReplyArgument<Replies, Type> = [Type & keyof Replies] extends [never]
+  ? [value?: unknown]
+  : undefined extends Replies[Type & keyof Replies]
+    ? [value?: Replies[Type & keyof Replies]]
+    : [value: Replies[Type & keyof Replies]]
+
+/** What `call` resolves with for an event type. `unknown` unless the workflow's `replies` has a schema for it. */
+export type ReplyFrom<Logic, Type> = Logic extends {
+  readonly root: { readonly meta?: { readonly replies: infer Replies } }
+}
+  ? Type extends keyof Replies
+    ? Replies[Type]
+    : unknown
+  : unknown
+
 /** Further tools of the body. An actor with one of these names replaces the tool. */
-interface ShadowableTools<Event extends EventObject> {
+interface ShadowableTools<Event extends EventObject, Replies> {
   /**
    * Begins work that runs beside the code, and returns at once. The task is stopped when the workflow, or the branch that
    * began it, ends. An error that no `yield* task` has thrown by then fails that branch.
@@ -111,7 +126,7 @@ interface ShadowableTools<Event extends EventObject> {
   /** Runs work that is never stopped: a cancellation, or the end of a `race`, waits until it has ended. */
   shield<Result>(work: Awaitable<Result> | (() => Step<Result>)): Step<Result>
   /** Gives `handle.call` its result. Only the first reply counts; for an event that was sent otherwise it does nothing. */
-  reply(event: Event, value?: unknown): void
+  reply<One extends Event>(event: One, ...value: ReplyArgument<Replies, One['type']>): void
   /** Logs with the workflow's id, once the step is committed. A replay logs nothing. */
   readonly log: Logger
 }
@@ -123,13 +138,14 @@ export type WorkflowSteps<
   Event extends EventObject = NoEvent,
   Context = Record<never, never>,
   Emitted extends EventObject = NoEvent,
+  Replies = Record<never, never>,
 > = { readonly [Name in keyof Actors]: StepOf<LogicOf<Actors[Name]>> } & WorkflowTools<
   Input,
   Event,
   Context,
   Emitted
 > &
-  Omit<ShadowableTools<Event>, keyof Actors>
+  Omit<ShadowableTools<Event, Replies>, keyof Actors>
 
 /** The type of a workflow's logic for XState: a machine whose states are the steps that it can wait for. */
 export type WorkflowLogic<
@@ -138,6 +154,7 @@ export type WorkflowLogic<
   Event extends EventObject = NoEvent,
   Context extends MachineContext = Record<never, never>,
   Emitted extends EventObject = NoEvent,
+  Replies = Record<never, never>,
 > = StateMachine<
   Context,
   Event,
@@ -151,6 +168,7 @@ export type WorkflowLogic<
   Input,
   Output,
   Emitted,
-  Record<never, never>,
+  // The type of the states' `meta` carries the types of the replies to handles.
+  [keyof Replies] extends [never] ? Record<never, never> : { readonly replies: Replies },
   Record<never, never>
 >

@@ -52,7 +52,7 @@ export interface WorkflowState {
   readonly data: WorkflowData
 }
 
-export interface WorkflowDefinition extends Pick<BodyDefinition, 'run'> {
+export interface WorkflowDefinition extends Pick<BodyDefinition, 'run' | 'replies'> {
   readonly sources: ReadonlyMap<string, Source>
   /** The initial context. */
   readonly context: unknown
@@ -98,7 +98,7 @@ export class WorkflowActorLogic implements ActorLogic<WorkflowState> {
   constructor(definition: WorkflowDefinition) {
     this.#definition = definition
     const kinds = [...definition.sources].map(([name, source]) => [name, kindOf(source)] as const)
-    this.#body = { run: definition.run, actors: new Map(kinds) }
+    this.#body = { run: definition.run, replies: definition.replies, actors: new Map(kinds) }
   }
 
   initial(input: unknown, context: StepContext): Step<WorkflowState> {

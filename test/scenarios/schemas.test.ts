@@ -348,3 +348,42 @@ test('schemas get the blobs that are sent, and may read them', async () => {
   await handle.send({ type: 'NOTE', note: new Blob(['read me']) })
   assert.deepEqual(await handle.output(), [3, 'read me'])
 })
+
+test('replies types and parses the result of call, which skips time', async () => {
+  const quotes = workflow({
+    type: 'quotes',
+    events: {
+      QUOTE: z.object({ euros: z.unknown(), id: z.number().default(() => ++items) }),
+      PING: z.object({}),
+    },
+    replies: { QUOTE: cents },
+    *run({ receive, reply, sleep }) {
+      for (;;) {
+        const event = yield* receive(['QUOTE', 'PING'])
+        if (event.type === 'PING') reply(event)
+        else if (typeof event.euros === 'string') {
+          yield* sleep('2d')
+          reply(event, event.euros)
+          // @ts-expect-error the code passes the schema's input type
+        } else reply(event, 1)
+      }
+    },
+  })
+  await using runtime = await createTestRuntime({ actors: [quotes], skipTime: true, logger: quiet })
+  const handle = runtime.actor(quotes, 'a')
+  await handle.start()
+  const quote = await handle.call({ type: 'QUOTE', euros: '2' }, { id: 'q' })
+  const pong = await handle.call({ type: 'PING' })
+  same<[typeof quote, typeof pong], [number, unknown]>(true)
+  assert.deepEqual([quote, pong], [200, undefined])
+  await runtime.crash()
+  assert.equal(await handle.call({ type: 'QUOTE', euros: '2' }, { id: 'q' }), 200)
+  await assert.rejects(handle.call({ type: 'QUOTE', euros: 2 }), {
+    code: 'StepFailed',
+    message: /reply to 'QUOTE' to match its schema/,
+  })
+  assert.throws(
+    () => workflow({ type: 'w', events: { QUOTE: cents }, replies: { QOUTE: cents }, *run() {} }),
+    /did you mean 'QUOTE'/,
+  )
+})

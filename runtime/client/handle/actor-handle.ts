@@ -134,7 +134,7 @@ export class LocalActorHandle<L extends AnyActorLogic, S> implements ActorHandle
 
   async call(event: EventFromLogic<L>, options: Wait & { id?: string; start?: InputFrom<L> } = {}) {
     this.#assertNames(callOptions.call, options)
-    return (await callWorkflow(this.#to, event, withStart(this.#to, options))).reply
+    return (await callWorkflow(this.#to, event, withStart(this.#to, options))).reply as never
   }
 
   /** Not async: a closure for each command would live as long as the command. */

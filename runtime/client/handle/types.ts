@@ -18,7 +18,7 @@ import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { WhereOf } from '../../../actors/model/attributes.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { Duration } from '../../../actors/options/duration.js'
-import type { ActorDefinition } from '../../../machines/index.js'
+import type { ActorDefinition, ReplyFrom } from '../../../machines/index.js'
 
 type SnapshotKey = 'value' | 'context' | 'status' | 'output' | 'error' | 'tags' | 'matches' | 'hasTag' | 'can'
 
@@ -129,10 +129,10 @@ export interface ActorHandle<L extends AnyActorLogic, S> {
    * @throws PerdureError as `send`; `NotHandled` when `accepts` refuses the event, or the workflow ends without a reply;
    * `Timeout`, whose details hold the id to call again with
    */
-  call(
-    event: Sendable<EventFromLogic<L>>,
+  call<Type extends EventFromLogic<L>['type']>(
+    event: Sendable<EventFromLogic<L>> & { type: Type },
     options?: Wait & { id?: string; start?: InputFrom<L> },
-  ): Promise<unknown>
+  ): Promise<ReplyFrom<L, Type>>
   /** Runs a selector of the definition on the current state. @throws PerdureError `NotFound` */
   select<K extends keyof S>(
     name: K,
