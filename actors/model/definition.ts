@@ -52,6 +52,9 @@ export interface Behavior {
   readonly keep?: { readonly entries?: number; readonly ms?: number }
   /** Whether it declares an input: by a schema, or by a parameter of its `run` or its `context`. */
   readonly readsInput?: boolean
+  /** Turn the large parts of what a caller sends into Blobs, before its size is checked. */
+  packInput?(input: unknown): unknown
+  packEvent?(event: ActorEvent): ActorEvent
   /** Validators return a problem, or undefined. They run before a command is accepted, not in a step. */
   checkInput(input: unknown, logger?: WarningLogger): Promise<string | undefined> | string | undefined
   checkEvent(event: ActorEvent, logger?: WarningLogger): Promise<string | undefined> | string | undefined

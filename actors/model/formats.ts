@@ -38,6 +38,8 @@
  *    Instances of users' classes (actors/codec/classes.ts). Older members keep them as they are, so they are written at once.
  *    `sentHash` of a start or message whose value a schema has changed (runtime/engine/step/parse-command.ts).
  *    References to blobs in values (actors/codec/blob.ts), the object store of blobs, and the request `blobs` between members.
+ *    In an agent's state and pages (machines/agent/state.ts, messages.ts): the window, step records, providers' call ids, metadata, call options, data
+ *    parts, compacted messages and files as large values; the activity `rewind`; `format` in the inputs of its activities; `finishReason` of its output.
  *    `MemberAbout.directory`, and the keys `cluster`, `recovery` and `empty.N` of the bucket of shards. Older members ignore them, so they are
  *    written at once.
  *    Keys and priorities in the messages between shards and the queue coordinator. An older coordinator ignores them and applies

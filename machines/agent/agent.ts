@@ -23,19 +23,22 @@ import { assertNotRunning } from '../statechart/migration/resume-machine.js'
 import { RecordedSteps } from '../workflow/recorded-steps.js'
 import { isWorkflowState, readWorkflowState } from '../workflow/stored-workflow.js'
 import type { WorkflowState } from '../workflow/workflow-logic.js'
+import { storedBytes } from './files.js'
 import * as format3 from './format-3.js'
 import { runLoop } from './format-3.js'
-import { eventProblem, inputProblem } from './inputs.js'
+import { rewind } from './history.js'
+import { eventProblem, inputProblem, newFieldsProblem, packEvent, packInput } from './inputs.js'
 import { streamedParts } from './live-text.js'
 import { pageDefinition } from './messages.js'
 import { callModel } from './model-call.js'
 import { REJECTED } from './model-error.js'
 import { type Rules, TOOL_SOURCE } from './open-calls.js'
-import { checkedSettings, type Settings } from './settings.js'
+import { checkedOptions } from './prepare-call.js'
+import { checkedSettings, MESSAGE_BYTES_MAX, type Settings } from './settings.js'
 import { type AgentData, noUsage } from './state.js'
 import { ATTEMPT_MS, TOOL_ATTEMPTS, toolSource } from './tool-call.js'
 import { NEW_AGENT, Transition } from './transition.js'
-import type { AgentInput, AgentLogic, AgentSettings } from './types.js'
+import type { AgentInput, AgentLogic, ScopedSettings } from './types.js'
 
 /** For inspectors, and for the names that a client may wait for. */
 const STATES = {
@@ -57,25 +60,50 @@ const STATES = {
 export function agent<
   Tools extends ToolSet = Record<never, never>,
   Output extends OutputInterface = OutputInterface<string, string>,
->(settings: AgentSettings<Tools, Output>): ActorDefinition<AgentLogic<Tools, InferGenerateOutput<Output>>> {
+  CallOptions = never,
+>(
+  settings: ScopedSettings<Tools, Output, CallOptions>,
+): ActorDefinition<AgentLogic<Tools, InferGenerateOutput<Output>, CallOptions>> {
   const checked = checkedSettings(settings as unknown as Settings)
-  const { type, actors = {}, messageBytesMax } = checked
-  const base = asWorkflow(checked)
+  const { type, actors = {} } = checked
   const subAgents = new Set(
     Object.keys(actors).filter(name => actors[name]![behavior].logic instanceof AgentActorLogic),
   )
-  const logic = new AgentActorLogic({ ...checked, subAgents }, base[behavior].logic) as ActorLogic
+  const rules = { ...checked, subAgents }
+  const base = asWorkflow(rules)
+  const logic = new AgentActorLogic(rules, base[behavior].logic) as ActorLogic
   rememberMachine(logic, createMachine({ id: type, initial: 'idle', states: STATES }))
   const own: Behavior = {
     ...base[behavior],
     logic,
     migration: agentMigration,
     create: () => undefined,
-    checkInput: input => inputProblem(input, messageBytesMax),
-    checkEvent: event => eventProblem(event, messageBytesMax),
+    // What fits stays as it is, so that it can be sent to a cluster in which large values are not available yet.
+    packInput: input => (fits(input, checked) ? input : packInput(input)),
+    packEvent: event => (fits(event, checked) ? event : packEvent(event)),
+    checkInput: input => inputProblem(input, checked) ?? optionsProblem(checked, Object(input).options),
+    checkEvent: event =>
+      eventProblem(event, checked) ??
+      newFieldsProblem(event, checked) ??
+      optionsProblem(checked, event.options),
   }
   const machine = tagged({ ...base.machine }, { kind: 'child', logic }, sourceStructure(base.machine)!)
   return { ...base, machine, [behavior]: own } as never
+}
+
+function fits(value: unknown, { messageBytesMax }: Settings): boolean {
+  try {
+    return storedBytes(value) <= Math.min(messageBytesMax, MESSAGE_BYTES_MAX)
+  } catch {
+    return false
+  }
+}
+
+function optionsProblem(settings: Settings, options: unknown): Promise<string | undefined> | undefined {
+  if (options === undefined || settings.callOptionsSchema === undefined) return undefined
+  return checkedOptions(settings, options).then(result =>
+    result.success ? undefined : `options: ${result.error.message}`,
+  )
 }
 
 /** Provides the options, the sources and the fingerprint, which must stay the same for the same settings: journals hold it. */
@@ -119,6 +147,7 @@ function format3ToolOptions({ timeout }: Settings): ActivityOptions {
 
 const SOURCES = new Map<string, Source>([
   ['stopping', { kind: 'activity', run: async call => streamedParts(call), policy: activityPolicy() }],
+  ['rewind', { kind: 'activity', run: async call => rewind(call), policy: activityPolicy() }],
   ['messages', { kind: 'child', logic: pageDefinition[behavior].logic }],
 ])
 

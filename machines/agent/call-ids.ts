@@ -1,16 +1,30 @@
 /**
- * Ids of tool calls. Providers repeat theirs, so they are replaced by ids derived from the model call's idempotency key.
- * An actor that works on a tool call is a child with the call's id.
+ * Ids of tool calls. Providers repeat theirs, so the agent uses ids derived from the model call's idempotency key, and only
+ * the provider sees its own. An actor that works on a tool call is a child with the call's id.
  */
 import { createHash } from 'node:crypto'
 import { gateway, type LanguageModel, wrapLanguageModel } from 'ai'
 import { type Address, childIdOf, parentOf } from '../../actors/model/address.js'
 
-export function withOwnIds(model: LanguageModel, idempotencyKey: string): LanguageModel {
+export function resolveModel(model: LanguageModel): Exclude<LanguageModel, string> {
+  return typeof model === 'string'
+    ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(model)
+    : model
+}
+
+/** @param providerIds the provider's id for each of the agent's own; new calls are added */
+export function withOwnIds(
+  model: LanguageModel,
+  idempotencyKey: string,
+  providerIds: Map<string, string>,
+): LanguageModel {
   let count = 0
-  // 37 characters: some providers take at most 40.
-  const nextId = () =>
-    `call_${createHash('sha256').update(`${idempotencyKey}/${count++}`).digest('hex').slice(0, 32)}`
+  const nextId = (providerId: string) => {
+    // 37 characters: some providers take at most 40.
+    const own = `call_${createHash('sha256').update(`${idempotencyKey}/${count++}`).digest('hex').slice(0, 32)}`
+    providerIds.set(own, providerId)
+    return own
+  }
   /** Own ids of the calls whose input is being streamed, by the provider's. */
   const streaming = new Map<string, string>()
   const replaced = <Part extends { type: string }>(part: Part): Part => {
@@ -20,19 +34,26 @@ export function withOwnIds(model: LanguageModel, idempotencyKey: string): Langua
       providerExecuted,
     } = part as { id?: string; toolCallId?: string; providerExecuted?: boolean }
     if (providerExecuted === true) return part
-    if (part.type === 'tool-input-start') streaming.set(id, nextId())
+    if (part.type === 'tool-input-start') streaming.set(id, nextId(id))
     if (part.type.startsWith('tool-input-')) return { ...part, id: streaming.get(id) ?? id }
     if (part.type !== 'tool-call') return part
-    const own = streaming.get(toolCallId) ?? nextId()
+    const own = streaming.get(toolCallId) ?? nextId(toolCallId)
     streaming.delete(toolCallId)
     return { ...part, toolCallId: own }
   }
+  const restored = (part: object) => {
+    const toolCallId = providerIds.get((part as { toolCallId?: string }).toolCallId ?? '')
+    return toolCallId === undefined ? part : { ...part, toolCallId }
+  }
   return wrapLanguageModel({
-    model:
-      typeof model === 'string'
-        ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway).languageModel(model)
-        : model,
+    model: resolveModel(model),
     middleware: {
+      async transformParams({ params }) {
+        const prompt = params.prompt.map(one =>
+          one.role === 'system' ? one : { ...one, content: one.content.map(restored) },
+        )
+        return { ...params, prompt: prompt as typeof params.prompt }
+      },
       async wrapGenerate({ doGenerate }) {
         const result = await doGenerate()
         return { ...result, content: result.content.map(replaced) }

@@ -1,33 +1,38 @@
-/** Reads an agent's messages, and its answer as a UI message stream, for `useChat`. Works through any handle. */
-import { getToolName, isToolUIPart, type UIMessageChunk } from 'ai'
+/** Reads an agent's messages, and its answers as a UI message stream, for `useChat`. Works through any handle. */
+import { isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
 import { toErrorValue } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import { onAbort } from '../../actors/util/on-abort.js'
 import { Wakeup } from '../../actors/util/wakeup.js'
-import { LIVE_TEXT, type LiveTextEvent, type TextBlock } from './live-text.js'
+import { AnswerChunks } from './answer-chunks.js'
+import { filesAsJson } from './files.js'
+import { DELIVERED } from './inputs.js'
+import { LIVE_TEXT, type LiveTextEvent, type LiveToolEvent } from './live-text.js'
 import {
-  asJson,
   joinPieces,
   type Page,
   type Part,
   pageDefinition,
   recentPage,
-  type ToolPart,
+  recordOf,
+  type StoredToolPart,
+  withUpdate,
 } from './messages.js'
 import type { AgentData, Answer, EndedAnswer } from './state.js'
 
-interface Snapshot<Message = unknown> {
+export interface Snapshot<Message = unknown> {
   readonly seq: number
   readonly status: string
   readonly context: { readonly messages: readonly Message[] }
 }
 
 /** The part of an agent's handle that is used. */
-interface Chat<Message = unknown> {
-  getSnapshot(): Promise<Snapshot<Message> | undefined>
+export interface Chat<Message = unknown> {
+  getSnapshot(options?: { atSeq?: number }): Promise<Snapshot<Message> | undefined>
   changes(options: { afterSeq: number; signal: AbortSignal }): AsyncIterable<Snapshot>
   on(type: never, listener: never): { unsubscribe(): void }
+  send?(event: never): Promise<unknown>
   child(
     definition: never,
     id: string,
@@ -43,22 +48,41 @@ export interface ChatStreamOptions {
   readonly onError?: (error: ErrorValue) => string
 }
 
+/** What a stream shows. */
+export interface StreamPlan {
+  /** The state to begin with. */
+  readonly snapshot: Snapshot
+  /** Ids of answers, in order. */
+  readonly answers: readonly string[]
+  /** What the page has of the first one. */
+  readonly continues?: UIMessage
+  /** The stream ends when the answer can only go on after one of these. */
+  readonly endsFor: readonly ('approval' | 'output')[]
+}
+
 const STREAM_OPTIONS = new OptionNames<ChatStreamOptions>('chatStream', {
   signal: true,
   replay: true,
   onError: true,
 })
-const MESSAGES_OPTIONS = new OptionNames<Parameters<typeof chatMessages>[1]>('chatMessages', { last: true })
+const MESSAGES_OPTIONS = new OptionNames<Parameters<typeof chatMessages>[1]>('chatMessages', {
+  last: true,
+  atSeq: true,
+})
 
-/** The messages of an agent, oldest first, including those that wait for their answer. @param options.last only that many */
+/**
+ * The messages of an agent, oldest first, including those that wait for their answer.
+ * @param options.last only that many
+ * @param options.atSeq as they were after that entry of its history, such as before an edit
+ */
 export async function chatMessages<Message>(
   chat: Chat<Message>,
-  options: { readonly last?: number } = {},
+  options: { readonly last?: number; readonly atSeq?: number } = {},
 ): Promise<Message[]> {
   MESSAGES_OPTIONS.assertForSetup(options)
-  const { last = Number.POSITIVE_INFINITY } = options
+  const { last = Number.POSITIVE_INFINITY, atSeq } = options
   if (!(last >= 1)) throw new RangeError(`last: expected a number of at least 1, found ${last}`)
-  const data = dataOf(await chat.getSnapshot())
+  const data = dataOf(await chat.getSnapshot(atSeq === undefined ? undefined : { atSeq }))
   if (data === undefined) return []
   const ids = new Set<string>()
   const { pieces } = await readBack(chat, data, page => {
@@ -66,7 +90,35 @@ export async function chatMessages<Message>(
     // The oldest message may begin on an earlier page.
     return ids.size > last
   })
-  return [...joinPieces(pieces), ...data.queued.map(one => one.message)].slice(-last) as Message[]
+  const messages = joinPieces(pieces)
+  let unanswered = data.answer?.steps.length === 0 ? data.answer.id : undefined
+  for (const { answerId, message, replaces } of data.queued) {
+    const replaced = messages.findIndex(one => one.id === replaces)
+    if (replaced !== -1) messages.length = replaced
+    // A page appends an answer that it does not know, so one that belongs before this message needs its place.
+    else if (unanswered !== undefined) messages.push({ id: unanswered, role: 'assistant', parts: [] })
+    messages.push(message)
+    unanswered = answerId
+  }
+  return filesAsJson(messages.slice(-last).map(forPage)) as Promise<Message[]>
+}
+
+/** Without what only the agent needs, and with later results and versions of data parts where they belong. */
+function forPage(message: UIMessage): UIMessage {
+  let parts: Part[] = []
+  for (const part of message.parts) {
+    for (const { late } of recordOf([part])?.results ?? []) if (late) parts = withUpdate(parts, late)
+    const isEarlier = (one: Part) =>
+      one.type === part.type && 'id' in one && one.id === (part as { id?: string }).id
+    const earlier = isDataUIPart(part) ? parts.findIndex(isEarlier) : -1
+    const { providerCallId: _, ...shown } = part as StoredToolPart
+    if (earlier !== -1) parts[earlier] = part
+    else
+      parts.push(
+        part.type === 'step-start' ? { type: part.type } : isToolUIPart(part) ? (shown as Part) : part,
+      )
+  }
+  return { ...message, parts }
 }
 
 /**
@@ -75,8 +127,24 @@ export async function chatMessages<Message>(
  */
 export function chatStream(chat: Chat, options: ChatStreamOptions = {}): ReadableStream<UIMessageChunk> {
   STREAM_OPTIONS.assertForSetup(options)
+  return streamOf(chat, options, async () => {
+    const snapshot = await chat.getSnapshot()
+    const data = dataOf(snapshot)
+    if (snapshot === undefined || data === undefined) return undefined
+    const current =
+      snapshot.status === 'active' ? (data.queued.at(-1)?.answerId ?? data.answer?.id) : undefined
+    const id = current ?? (options.replay ? data.lastAnswer?.id : undefined)
+    return { snapshot, answers: id === undefined ? [] : [id], endsFor: [] }
+  })
+}
+
+export function streamOf(
+  chat: Chat,
+  options: ChatStreamOptions,
+  plan: () => Promise<StreamPlan | undefined> | StreamPlan,
+): ReadableStream<UIMessageChunk> {
   const reader = new AnswerReader(chat, options)
-  const chunks = reader.read()
+  const chunks = reader.read(plan)
   let isCancelled = false
   return new ReadableStream({
     async pull(controller) {
@@ -100,6 +168,8 @@ class AnswerReader {
   readonly #ending = new AbortController()
   readonly #cleanUps: (() => unknown)[] = []
   readonly #wakeup = new Wakeup()
+  #snapshot!: Snapshot
+  #changes!: AsyncIterator<Snapshot>
 
   constructor(chat: Chat, options: ChatStreamOptions) {
     this.#chat = chat
@@ -115,16 +185,15 @@ class AnswerReader {
     this.#wakeup.notify()
   }
 
-  async *read(): AsyncGenerator<UIMessageChunk, void> {
+  async *read(
+    planned: () => Promise<StreamPlan | undefined> | StreamPlan,
+  ): AsyncGenerator<UIMessageChunk, void> {
     try {
-      const snapshot = await this.#chat.getSnapshot()
-      const data = dataOf(snapshot)
-      if (snapshot === undefined || data === undefined || this.#ending.signal.aborted) return
-      const current =
-        snapshot.status === 'active' ? (data.queued.at(-1)?.answerId ?? data.answer?.id) : undefined
-      const id = current ?? (this.#options.replay ? data.lastAnswer?.id : undefined)
-      if (id !== undefined) yield* this.#follow(id, snapshot)
-      else if (snapshot.status === 'error' && data.error !== undefined) yield this.#errorChunk(data.error)
+      const plan = await planned()
+      if (plan === undefined || this.#ending.signal.aborted) return
+      const { error } = dataOf(plan.snapshot)!
+      if (plan.answers.length > 0) yield* this.#followAll(plan)
+      else if (plan.snapshot.status === 'error' && error !== undefined) yield this.#errorChunk(error)
     } catch (error) {
       // An errored stream would be an unhandled rejection in `pipeUIMessageStreamToResponse`.
       yield this.#errorChunk(toErrorValue(error))
@@ -133,49 +202,94 @@ class AnswerReader {
     }
   }
 
-  async *#follow(id: string, first: Snapshot): AsyncGenerator<UIMessageChunk> {
+  async *#followAll({ snapshot, answers, continues, endsFor }: StreamPlan): AsyncGenerator<UIMessageChunk> {
     const { signal } = this.#ending
-    const chunks = new AnswerChunks(id)
-    const listener = (event: LiveTextEvent) => {
-      chunks.receive(event)
+    const data = dataOf(snapshot)!
+    const all = answers.map(id => new AnswerChunks(id))
+    const known = findAnswer(data, answers[0]!)
+    if (continues !== undefined && known !== undefined) all[0]!.continueFrom(continues, known.steps.length)
+    for (const chunks of all) chunks.skip(data.answer?.calls ?? [])
+    const listener = (event: LiveTextEvent | LiveToolEvent) => {
+      for (const chunks of all) {
+        if ('chunk' in event) chunks.receiveProgress(event)
+        else chunks.receive(event)
+      }
       this.#wakeup.notify()
     }
     const subscription = this.#chat.on(LIVE_TEXT as never, listener as never)
-    const changes = this.#chat.changes({ afterSeq: first.seq, signal })[Symbol.asyncIterator]()
+    this.#snapshot = snapshot
+    this.#changes = this.#chat.changes({ afterSeq: snapshot.seq, signal })[Symbol.asyncIterator]()
     this.#cleanUps.push(
       () => subscription.unsubscribe(),
-      () => changes.return?.().catch(() => {}),
+      () => this.#changes.return?.().catch(() => {}),
     )
-    yield { type: 'start', messageId: id }
-    for (let snapshot = first; !signal.aborted; ) {
-      const data = dataOf(snapshot)!
-      const answer = [data.answer, data.lastAnswer].find(one => one?.id === id)
-      if (answer !== undefined) yield* await this.#recorded(data, answer, chunks)
-      const isOpen = data.answer?.id === id || data.queued.some(one => one.answerId === id)
-      if (!isOpen || snapshot.status !== 'active') {
-        yield* [...chunks.close(), this.#lastChunk(answer ?? { error: data.error })]
-        return
-      }
-      const next = changes.next()
-      yield* this.#liveUntil(next, chunks)
-      if (!signal.aborted) snapshot = (await next).value
+    for (const [index, id] of answers.entries()) {
+      const chunks = all[0]!
+      const had = chunks.steps
+      yield { type: 'start', messageId: id }
+      const last = yield* this.#follow(id, chunks, endsFor)
+      all.shift()
+      if (last === undefined) return
+      if (last === 'waiting') return yield { type: 'finish', finishReason: 'tool-calls' }
+      // A page with `sendAutomaticallyWhen` would post the same message again and again.
+      const isRepeat =
+        continues !== undefined &&
+        chunks.steps === had &&
+        last.type !== 'error' &&
+        (known === undefined || 'end' in known)
+      if (isRepeat) yield { type: 'finish', finishReason: 'interrupted' }
+      // An error ends the page's stream.
+      else if (last.type !== 'error' || index === answers.length - 1) yield last
     }
+  }
+
+  /** Returns the last chunk; undefined if the reader has left. */
+  async *#follow(
+    id: string,
+    chunks: AnswerChunks,
+    endsFor: StreamPlan['endsFor'],
+  ): AsyncGenerator<UIMessageChunk, UIMessageChunk | 'waiting' | undefined> {
+    const { signal } = this.#ending
+    while (!signal.aborted) {
+      const data = dataOf(this.#snapshot)!
+      const answer = findAnswer(data, id)
+      if (answer !== undefined) yield* await this.#recorded(data, answer, chunks)
+      const toolCallIds = chunks.delivered.splice(0)
+      // If this fails, a page that loads later runs the tools again.
+      if (toolCallIds.length > 0)
+        await this.#chat.send?.({ type: DELIVERED, toolCallIds } as never).catch(() => {})
+      const isOpen = data.answer?.id === id || data.queued.some(one => one.answerId === id)
+      if (!isOpen || this.#snapshot.status !== 'active') {
+        yield* chunks.close()
+        return this.#lastChunk(answer ?? { error: data.error })
+      }
+      if (data.answer?.id === id && isBlocked(data.answer, endsFor)) return 'waiting'
+      const next = this.#changes.next()
+      yield* this.#liveUntil(next, chunks)
+      if (!signal.aborted) this.#snapshot = (await next).value
+    }
+    return undefined
   }
 
   async #recorded(
     data: AgentData,
-    { question, steps }: Answer,
+    { id, question, calls }: Answer,
     chunks: AnswerChunks,
   ): Promise<UIMessageChunk[]> {
     // The last step that was sent may have got tool results since.
     const from = question + Math.max(1, chunks.steps)
     const { first, pieces } = await readBack(this.#chat, data, page => page.first <= from)
     chunks.steps = Math.max(chunks.steps, first - question - 1)
-    return pieces.flatMap(({ parts }, index) => {
-      const step = first + index - question - 1
-      if (step < 0 || step >= steps.length) return []
-      return step < chunks.steps ? chunks.tools(parts) : chunks.step(parts.slice(1))
-    })
+    const all: UIMessageChunk[] = []
+    for (const [index, piece] of pieces.entries()) {
+      if (first + index < from || piece.id !== id) continue
+      const isSent = first + index - question - 1 < chunks.steps
+      const parts = await filesAsJson(
+        isSent ? piece.parts.filter(part => chunks.mayChange(part)) : piece.parts,
+      )
+      all.push(...(isSent ? chunks.update(parts, calls) : chunks.step(parts, calls)))
+    }
+    return all
   }
 
   async *#liveUntil(change: Promise<unknown>, chunks: AnswerChunks): AsyncGenerator<UIMessageChunk> {
@@ -203,8 +317,37 @@ class AnswerReader {
   }
 }
 
+/** Whether a call waits for one of these, and no other call makes progress. */
+export function isBlocked({ calls, isInterrupted }: Answer, kinds: StreamPlan['endsFor']): boolean {
+  const waitsFor = calls.map(({ state, runner, nested = {} }) => {
+    if (state === 'approval') return 'approval'
+    return runner === 'event' ? 'output' : Object.keys(nested).length > 0 && 'nested'
+  })
+  return !isInterrupted && waitsFor.every(Boolean) && kinds.some(kind => waitsFor.includes(kind))
+}
+
+/** Of older answers, only those whose question is still in the state. */
+function findAnswer(data: AgentData, id: string): Answer | EndedAnswer | undefined {
+  const known = [data.answer, data.lastAnswer].find(one => one?.id === id)
+  if (known !== undefined) return known
+  const { first, pieces } = recentPage(data)
+  const index = pieces.findIndex(one => one.id === id && one.role === 'assistant')
+  if (index < 1) return undefined
+  const steps = pieces.slice(index).filter(one => one.id === id)
+  const end = recordOf(steps.at(-1)!.parts)?.finishReason ?? 'stop'
+  return {
+    id,
+    question: first + index - 1,
+    steps: steps.map(() => [0, 0]),
+    phase: 'tool',
+    calls: [],
+    misfits: 0,
+    end,
+  }
+}
+
 /** Undefined for an agent that does not exist, or was started before format 4. */
-function dataOf(snapshot: Snapshot | undefined): AgentData | undefined {
+export function dataOf(snapshot: Snapshot | undefined): AgentData | undefined {
   return snapshot?.context.messages === undefined ? undefined : (snapshot.context as AgentData)
 }
 
@@ -226,154 +369,4 @@ async function readBack(
     pages.push(page)
   }
   return { first: page.first, pieces: pages.reverse().flatMap(one => one.pieces) }
-}
-
-/**
- * Turns one answer into the chunks of a UI message stream, by comparing what is known with what was sent. Where a repeated
- * model call gives another text than the one before, `reset-step` takes back what was sent of that step.
- */
-export class AnswerChunks {
-  /** How many recorded steps were sent. */
-  steps = 0
-  readonly #id: string
-  /** What was sent of the next step; undefined before its `start-step`. */
-  #sent: TextBlock[] | undefined
-  /** The text of the newest attempt, with the indexes of the blocks that are known to begin with what was sent. */
-  #live:
-    | { step: string; attempt: string; count: number; blocks: TextBlock[]; compared: Set<number> }
-    | undefined
-  /** For each block in `compared`, what came after the text that was sent. */
-  #unsent: string[] = []
-  /** How many chunks were sent for each tool call. */
-  readonly #toolChunks = new Map<string, number>()
-
-  constructor(id: string) {
-    this.#id = id
-  }
-
-  receive(event: LiveTextEvent): void {
-    const { step, attempt, count } = event
-    const live = this.#live
-    if (!step.startsWith(`${this.#id}/`)) return
-    if ('blocks' in event || count === 1)
-      this.#live = {
-        step,
-        attempt,
-        count,
-        blocks: 'blocks' in event ? event.blocks : [event.delta],
-        compared: new Set(),
-      }
-    else if (live?.attempt === attempt && live.count + 1 === count) {
-      const { index, delta } = event
-      live.count = count
-      live.blocks[index] = { type: delta.type, text: (live.blocks[index]?.text ?? '') + delta.text }
-      this.#unsent[index] = (this.#unsent[index] ?? '') + delta.text
-    }
-  }
-
-  /** The live text that was not sent yet. */
-  live(): UIMessageChunk[] {
-    if (this.#live?.step !== `${this.#id}/${this.steps}`) return []
-    const { blocks, compared } = this.#live
-    const fits = (sent: TextBlock, index: number) => {
-      const block = blocks[index]
-      return compared.has(index) || block === undefined || continues(block, sent) || continues(sent, block)
-    }
-    const isReset = this.#sent?.every(fits) === false
-    if (isReset) compared.clear()
-    const chunks = this.#open(isReset)
-    for (const [index, block] of blocks.entries()) {
-      if (block.text.length < (this.#sent![index]?.text.length ?? 0)) break
-      chunks.push(...this.#extend(index, block, compared.has(index) ? this.#unsent[index] : undefined))
-      compared.add(index)
-      this.#unsent[index] = ''
-    }
-    return chunks
-  }
-
-  /** The next recorded step. @param parts without `step-start` */
-  step(parts: readonly Part[]): UIMessageChunk[] {
-    const chunks = this.#open(this.#sent?.every((sent, index) => continues(parts[index], sent)) === false)
-    for (const [index, part] of parts.entries()) {
-      if (part.type === 'text' || part.type === 'reasoning') {
-        const { type, text: _, state: __, ...details } = part
-        chunks.push(...this.#extend(index, part), {
-          ...details,
-          type: `${type}-end`,
-          id: this.#blockId(index),
-        })
-      } else chunks.push(...(isToolUIPart(part) ? this.tools([part]) : [part as UIMessageChunk]))
-    }
-    this.steps++
-    this.#sent = undefined
-    return [...chunks, { type: 'finish-step' }]
-  }
-
-  /** Approvals and results that were not sent yet. */
-  tools(parts: readonly Part[]): UIMessageChunk[] {
-    return parts.filter(isToolUIPart).flatMap(part => {
-      const all = toolChunks(part)
-      const sent = this.#toolChunks.get(part.toolCallId) ?? 0
-      this.#toolChunks.set(part.toolCallId, all.length)
-      return asJson(all.slice(sent)) as UIMessageChunk[]
-    })
-  }
-
-  /** Takes back live text that was never recorded. */
-  close(): UIMessageChunk[] {
-    return this.#sent === undefined ? [] : [{ type: 'reset-step' }, { type: 'finish-step' }]
-  }
-
-  #open(isReset: boolean): UIMessageChunk[] {
-    if (this.#sent !== undefined && !isReset) return []
-    this.#sent = []
-    return [{ type: isReset ? 'reset-step' : 'start-step' }]
-  }
-
-  /** @param unsent if known; slicing the text for each delta would copy it each time */
-  #extend(index: number, { type, text }: TextBlock, unsent?: string): UIMessageChunk[] {
-    const id = this.#blockId(index)
-    const sent = this.#sent![index]
-    const delta = unsent ?? text.slice(sent?.text.length)
-    this.#sent![index] = { type, text }
-    const start: UIMessageChunk[] = sent === undefined ? [{ type: `${type}-start`, id }] : []
-    return delta === '' ? start : [...start, { type: `${type}-delta`, id, delta }]
-  }
-
-  #blockId(index: number): string {
-    return `${this.steps}-${index}`
-  }
-}
-
-function continues(part: Part | undefined, start: TextBlock): boolean {
-  return part?.type === start.type && part.text.startsWith(start.text)
-}
-
-/** All chunks that lead to the part's state. Those of a later state begin with the same. */
-function toolChunks(part: ToolPart): UIMessageChunk[] {
-  const { toolCallId, input, title, toolMetadata, providerExecuted, approval } = part
-  const call = { toolCallId, providerExecuted, dynamic: part.type === 'dynamic-tool' || undefined }
-  const providerMetadata = part.callProviderMetadata
-  const chunks: UIMessageChunk[] = [
-    {
-      type: 'tool-input-available',
-      ...call,
-      toolName: getToolName(part),
-      input,
-      title,
-      toolMetadata,
-      providerMetadata,
-    },
-  ]
-  if (approval !== undefined) {
-    const { id: approvalId, requestReason, isAutomatic, approved, reason } = approval
-    chunks.push({ type: 'tool-approval-request', approvalId, toolCallId, reason: requestReason, isAutomatic })
-    if (approved !== undefined) chunks.push({ type: 'tool-approval-response', approvalId, approved, reason })
-  }
-  if (part.state === 'output-available')
-    chunks.push({ type: 'tool-output-available', ...call, output: part.output })
-  if (part.state === 'output-error')
-    chunks.push({ type: 'tool-output-error', ...call, errorText: part.errorText })
-  if (part.state === 'output-denied') chunks.push({ type: 'tool-output-denied', toolCallId })
-  return chunks
 }

@@ -1,7 +1,6 @@
 /** Tools that send events to another actor, offered only while that actor can take them. */
 
 import { type FlexibleSchema, jsonSchema, type Tool, type ToolSet } from 'ai'
-import { type Address, idOf } from '../../actors/model/address.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 
 export interface EventTool<Fields = object> {
@@ -66,10 +65,10 @@ export function eventTools<Event extends { type: string }>(
         ...described,
         async execute(
           fields: object,
-          call: { toolCallId: string; abortSignal: AbortSignal; actor: Address },
+          call: { toolCallId: string; abortSignal: AbortSignal; actor: { key: string } },
         ) {
           const options = { id: call.toolCallId, signal: call.abortSignal }
-          const { handled, snapshot } = await target(idOf(call.actor).key).ask(
+          const { handled, snapshot } = await target(call.actor.key).ask(
             { ...fields, type } as Event,
             options,
           )
@@ -77,8 +76,8 @@ export function eventTools<Event extends { type: string }>(
             throw new Error(`${type} was not accepted in the state ${JSON.stringify(snapshot.value)}`)
           return { state: snapshot.value }
         },
-        async [isOffered](agent: Address) {
-          const snapshot = await target(idOf(agent).key).getSnapshot()
+        async [isOffered](key: string) {
+          const snapshot = await target(key).getSnapshot()
           try {
             return snapshot?.status === 'active' && snapshot.can({ ...example, type } as never)
           } catch {
@@ -92,10 +91,11 @@ export function eventTools<Event extends { type: string }>(
   return Object.fromEntries(tools)
 }
 
-export async function offeredTools(tools: ToolSet, agent: Address): Promise<ToolSet> {
+/** @param key of the agent */
+export async function offeredTools(tools: ToolSet, key: string): Promise<ToolSet> {
   const all = Object.entries(tools)
   const offered = await Promise.all(
-    all.map(([, tool]) => (tool as { [isOffered]?(agent: Address): unknown })[isOffered]?.(agent) ?? true),
+    all.map(([, tool]) => (tool as { [isOffered]?(key: string): unknown })[isOffered]?.(key) ?? true),
   )
   return Object.fromEntries(all.filter((_, index) => offered[index]))
 }

@@ -16,10 +16,12 @@ import {
 import type { PromiseActorLogic } from 'xstate'
 import type { ActivityCall } from '../../actors/model/logic.js'
 import type { NoEvent, Step, WorkflowSteps } from '../workflow/types.js'
+import { withOwnIds } from './call-ids.js'
 import { generateStep, mismatchOf } from './generate-step.js'
-import { modelMessages } from './history.js'
+import { ToolProgress } from './live-text.js'
 import { asJson, toolPart } from './messages.js'
 import { ModelCallError } from './model-error.js'
+import { modelMessages } from './model-messages.js'
 import type { Settings } from './settings.js'
 import { addUsage, noUsage } from './state.js'
 import { recordStep } from './step-parts.js'
@@ -279,9 +281,13 @@ export interface ModelResponse {
 export async function callModel(settings: Settings, call: ActivityCall): Promise<ModelResponse> {
   try {
     const { messages } = call.input as { messages: ModelMessage[] }
-    const { step, output = step.text } = await generateStep(settings, messages, call)
+    const model = withOwnIds(settings.model, call.idempotencyKey, new Map())
+    const { step, output = step.text } = await generateStep(
+      { ...settings, model },
+      { messages, signal: call.signal },
+    )
     const { parts, calls } = recordStep(step, settings)
-    const converted = await modelMessages([{ id: '', role: 'assistant', parts: [...parts] }], settings.tools)
+    const converted = await modelMessages({ role: 'assistant', parts: [...parts] }, settings.tools)
     const results = converted.flatMap(one => (one.role === 'tool' ? one.content : []))
     return {
       usage: step.usage,
@@ -307,14 +313,19 @@ export async function callModel(settings: Settings, call: ActivityCall): Promise
 
 export async function callTool(settings: Settings, attempt: ActivityCall): Promise<ToolOutput> {
   const call = attempt.input as ToolCall
+  const { actor, services, log } = attempt
+  const progress = new ToolProgress(attempt, call.toolCallId)
   try {
-    const output = await executeTool(settings, attempt, [])
+    const scope = { actor, services, log, metadata: undefined, messages: [] }
+    const output = await executeTool(settings, attempt, scope, progress)
     return (
       (await settings.tools?.[call.toolName]?.toModelOutput?.({ ...call, output })) ?? modelOutput(output)
     )
   } catch (error) {
     if (attempt.signal.aborted) throw error
     return failed(error)
+  } finally {
+    progress.close()
   }
 }
 

@@ -9,9 +9,8 @@ import {
   streamText,
   type ToolSet,
 } from 'ai'
-import type { ActivityCall } from '../../actors/model/logic.js'
-import { withOwnIds } from './call-ids.js'
 import type { LiveText } from './live-text.js'
+import { isDeferred } from './model-messages.js'
 import { type Settings, sdkSettings } from './settings.js'
 import type { SdkStep } from './step-parts.js'
 
@@ -23,17 +22,23 @@ export interface Generated {
   readonly output?: unknown
 }
 
-/** @param live gets the text as it arrives; without it the request is not streamed */
+export interface StepRequest {
+  readonly messages: ModelMessage[]
+  readonly signal: AbortSignal
+  /** The steps of the answer so far. */
+  readonly earlier?: readonly SdkStep[]
+  /** Gets the response as it arrives; without it the request is not streamed. */
+  readonly live?: LiveText
+}
+
 export async function generateStep(
   settings: Settings,
-  messages: ModelMessage[],
-  { signal, idempotencyKey }: ActivityCall,
-  live?: LiveText,
+  { messages, signal, earlier = [], live }: StepRequest,
 ): Promise<Generated> {
   const { model, tools = {}, timeout } = settings
   const request = {
     ...sdkSettings(settings),
-    model: withOwnIds(model, idempotencyKey),
+    model,
     tools: Object.fromEntries(
       Object.entries(tools).map(([name, tool]) => [name, { ...tool, execute: undefined }]),
     ) as ToolSet,
@@ -44,7 +49,7 @@ export async function generateStep(
   }
   if (live === undefined) {
     const result = await generateText(request)
-    return generated(settings, result.finalStep, result)
+    return generated(settings, earlier, result.finalStep, result)
   }
   const result = streamText({
     ...request,
@@ -55,32 +60,47 @@ export async function generateStep(
   let error: unknown
   // Read to the end after an error too: the tokens used come last.
   for await (const part of result.stream) {
-    if (part.type === 'text-delta') live.append('text', part.id, part.text)
-    else if (part.type === 'reasoning-delta') live.append('reasoning', part.id, part.text)
-    else if (part.type === 'error') error ??= part.error
+    if (part.type === 'error') error ??= part.error
     else if (part.type === 'abort') error ??= new Error(part.reason ?? 'the model call was aborted')
+    else live.add(part, tools)
   }
   if (error !== undefined) throw error
   const step = await result.finalStep
-  if (step.finishReason === 'other' && step.rawFinishReason === undefined)
-    throw new Error("the model's stream ended before the response was complete")
-  return generated(settings, step, result)
+  if (step.finishReason === 'other' && step.rawFinishReason === undefined) throw new Error(INTERRUPTED)
+  return generated(settings, earlier, step, result)
 }
+
+const INTERRUPTED = "the model's stream ended before the response was complete"
 
 async function generated(
   settings: Settings,
+  earlier: readonly SdkStep[],
   step: SdkStep,
   result: { readonly output: unknown },
 ): Promise<Generated> {
-  const { finishReason, toolCalls, content, text } = step
+  const { finishReason, text } = step
+  if (finishReason === 'interrupted') throw new Error(INTERRUPTED)
   if (finishReason === 'error') throw new Error("the model's response ended with the finish reason 'error'")
-  const answered = new Set(
-    content.map(one => (one.type === 'tool-result' || one.type === 'tool-error') && one.toolCallId),
+  const content = [...earlier, step].flatMap(one => one.content)
+  const resolved = new Set(
+    content.map(one => {
+      if (one.type === 'tool-approval-response') return !one.approved && one.toolCall.toolCallId
+      return (one.type === 'tool-result' || one.type === 'tool-error') && one.toolCallId
+    }),
   )
-  const needsResults = toolCalls.some(one => one.providerExecuted !== true || !answered.has(one.toolCallId))
-  // As in the SDK, the tool calls of an answer that was cut off are not executed.
-  if (needsResults) return { step, isLast: finishReason !== 'stop' && finishReason !== 'tool-calls' }
-  const hasOutput = settings.output !== undefined && (finishReason === 'stop' || text !== '')
+  const ownCalls = step.toolCalls.filter(one => one.providerExecuted !== true)
+  // As in the SDK, the tool calls of a response that was cut off are not executed.
+  const isCutOff = finishReason !== 'stop' && finishReason !== 'tool-calls'
+  if (isCutOff && ownCalls.some(one => !resolved.has(one.toolCallId))) return { step, isLast: true }
+  const awaitsProvider = content.some(
+    one =>
+      one.type === 'tool-call' && !resolved.has(one.toolCallId) && isDeferred(settings.tools?.[one.toolName]),
+  )
+  const awaitsApproval = step.content.some(one => one.type === 'tool-approval-request')
+  if (ownCalls.length > 0 || awaitsProvider || awaitsApproval) return { step, isLast: false }
+  const hasOutput =
+    settings.output !== undefined &&
+    (finishReason === 'stop' || (finishReason !== 'tool-calls' && text !== ''))
   return { step, isLast: true, ...(hasOutput && { output: await result.output }) }
 }
 

@@ -1,105 +1,267 @@
-/** The history that an activity works with: the question and the newest pieces that fit, read from the state and its pages. */
-import { convertToModelMessages, isToolUIPart, type ModelMessage, type ToolSet, type UIMessage } from 'ai'
+/**
+ * The history that an activity works with, read from the state and its pages: the pieces in the window, and how the window moves.
+ * It moves rarely and far, because each move invalidates the provider's prompt cache.
+ */
+import { isToolUIPart, type ModelMessage, type ToolSet, type UIMessage } from 'ai'
 import { encodedLength } from '../../actors/codec/codec.js'
 import { childAddress } from '../../actors/model/address.js'
 import { behavior } from '../../actors/model/definition.js'
 import type { ActivityCall } from '../../actors/model/logic.js'
 import { readWorkflowState } from '../workflow/stored-workflow.js'
-import { isOwnId } from './call-ids.js'
-import { PROMPT_PART } from './inputs.js'
-import { type Page, type Part, pageDefinition, recentPage } from './messages.js'
-import { type AgentData, type Answer, actorOf } from './state.js'
+import { unpackFiles } from './files.js'
+import {
+  joinPieces,
+  type Page,
+  type Part,
+  pageDefinition,
+  recentPage,
+  type StoredToolPart,
+  type Window,
+} from './messages.js'
+import { modelMessages } from './model-messages.js'
+import { type AgentData, type Answer, actorOf, type Rewound } from './state.js'
+import { BYTES_PER_TOKEN, type Cost, costOf } from './tokens.js'
 
-/** Roughly, for English and for JSON. */
-const BYTES_PER_TOKEN = 4
-/** Providers count an image by its pixels, not by its bytes. */
-const IMAGE_TOKENS = 1_500
+/** The files of a window are all in memory during a call. */
+const FILE_BYTES_MAX = 128 * 1024 * 1024
+/** Without a stored window, this many times the bytes of a full one are read: the model gets less than is stored. */
+const READ_AHEAD = 8
 
-export interface History {
+const RESULT_TOO_LONG = "The result is too long for the model's context window."
+
+/** A piece in the window. */
+export interface Entry {
+  readonly number: number
+  readonly role: UIMessage['role']
+  /** The page that it is in. */
+  readonly page: string | undefined
+  /** With their files. */
+  readonly parts: readonly Part[]
+  readonly messages: readonly ModelMessage[]
+  readonly cost: Cost
+}
+
+interface StoredPiece {
+  readonly number: number
+  readonly page: string | undefined
+  readonly piece: UIMessage
+}
+
+/** Reads the stored messages. To be used before the activity's first `await`: later its shard may have moved. */
+class Pages {
+  readonly data: AgentData
+  readonly #call: ActivityCall
+
+  constructor(call: ActivityCall) {
+    this.#call = call
+    this.data = readWorkflowState(call.storedState!(actorOf(call))!).data.context as AgentData
+  }
+
+  /** @param from a page's id; by default the messages in the state come first */
+  *newestFirst(from?: string): Generator<[id: string | undefined, page: Page]> {
+    if (from === undefined) yield [undefined, recentPage(this.data)]
+    const { logic } = pageDefinition[behavior]
+    for (let id = from ?? this.data.archive.newestPage; id !== undefined; ) {
+      const bytes = this.#call.storedState!(childAddress(actorOf(this.#call), id))
+      // A fork has no pages.
+      if (bytes === undefined) return
+      const page = logic.snapshot(logic.decode(bytes)).context as Page
+      yield [id, page]
+      id = page.previous
+    }
+  }
+
+  *pieces(from?: string): Generator<StoredPiece> {
+    for (const [page, { first, pieces }] of this.newestFirst(from))
+      for (let index = pieces.length - 1; index >= 0; index--)
+        yield { number: first + index, page, piece: pieces[index]! }
+  }
+}
+
+export class History {
+  readonly data: AgentData
   readonly answer: Answer
-  readonly isConversation: boolean
+  window: Window
+  /** Oldest first. Empty until `convert` has run. */
+  entries: readonly Entry[] = []
+  readonly #stored: StoredPiece[] = []
+
+  /** To be called before the activity's first `await`. */
+  constructor(call: ActivityCall, tokensMax: number) {
+    const pages = new Pages(call)
+    const { window } = pages.data
+    const stored = this.#stored
+    this.data = pages.data
+    this.answer = pages.data.answer!
+    let bytesLeft = window === undefined ? tokensMax * BYTES_PER_TOKEN * READ_AHEAD : Number.POSITIVE_INFINITY
+    for (const one of pages.pieces()) {
+      if (window === undefined) bytesLeft -= encodedLength(one.piece)
+      if (bytesLeft < 0 && stored.length > 0) break
+      stored.push(one)
+      if (one.number <= (window?.first ?? 0)) break
+    }
+    const isCutInAnswer = stored.at(-1)!.number > this.answer.question
+    const pinned = window === undefined && isCutInAnswer ? this.answer : (window ?? {})
+    const { question, questionPage } = pinned as Partial<Window>
+    const first = window?.first ?? stored.at(-1)!.number
+    if (question !== undefined)
+      for (const one of pages.pieces(questionPage)) {
+        if (one.number === question) stored.push(one)
+        if (one.number <= question) break
+      }
+    stored.reverse()
+    // Some providers require a user's message first.
+    while (stored[0]!.piece.role !== 'user' && stored[0]!.number < this.answer.question) stored.shift()
+    this.window = windowAt({ ...window }, Math.max(first, stored[0]!.number), {
+      ...stored[0]!,
+      role: stored[0]!.piece.role,
+    })
+  }
+
+  /** Reads the files, and makes the model's messages. */
+  async convert(tools: ToolSet | undefined): Promise<void> {
+    const entries: Entry[] = []
+    for (const [index, { number, page, piece }] of this.#stored.entries()) {
+      const parts = await unpackFiles(this.#sentParts(number, piece, this.#stored[index + 1]?.piece))
+      const messages = await modelMessages({ role: piece.role, parts }, tools)
+      entries.push({ number, page, role: piece.role, parts, messages, cost: costOf(messages) })
+    }
+    this.entries = entries
+  }
+
+  #sentParts(number: number, { role, parts }: UIMessage, next: UIMessage | undefined): Part[] {
+    const exception = this.window.exceptions?.[number]
+    if (exception === 'omitted') return []
+    if (exception === 'without-results') return parts.map(withoutResult)
+    // A file that the provider refuses would make all later answers fail too.
+    const wasRefused = role === 'user' && next?.role === 'user' && exception !== 'with-files'
+    return wasRefused ? parts.filter(part => part.type !== 'file') : parts
+  }
+
+  /** The provider's id for each of the agent's own call ids. */
+  get providerIds(): Map<string, string> {
+    const calls = this.#stored.flatMap(one => one.piece.parts.filter(isToolUIPart) as StoredToolPart[])
+    return new Map(calls.map(one => [one.toolCallId, one.providerCallId ?? one.toolCallId]))
+  }
+
+  /** Of the message that is being answered. */
+  get metadata(): unknown {
+    return this.#stored.find(one => one.number === this.answer.question)?.piece.metadata
+  }
+
+  get summary(): ModelMessage[] {
+    const { summary } = this.window
+    if (summary === undefined) return []
+    return [{ role: 'user', content: `Summary of the earlier conversation:\n\n${summary}` }]
+  }
+
+  /** The steps of the answer that are in the window. The last one always is. */
+  get steps(): Entry[] {
+    return this.entries.filter(one => one.number > this.answer.question)
+  }
+
   /** Earlier messages, and then the question. */
-  readonly initial: readonly UIMessage[]
-  /** The newest steps of the answer; the last one is always among them. */
-  readonly steps: readonly UIMessage[]
-}
-
-/** To be called before the activity's first `await`: later its shard may have moved. */
-export function readHistory(call: ActivityCall, tokensMax: number): History {
-  const actor = actorOf(call)
-  const data = readWorkflowState(call.storedState!(actor)!).data.context as AgentData
-  const { logic } = pageDefinition[behavior]
-  const readPage = (id: string | undefined) => {
-    const bytes = id === undefined ? undefined : call.storedState!(childAddress(actor, id))
-    return bytes && (logic.snapshot(logic.decode(bytes)).context as Page)
+  get initialMessages(): ModelMessage[] {
+    const initial = this.entries.filter(one => one.number <= this.answer.question)
+    return [...this.summary, ...initial.flatMap(one => one.messages)]
   }
-  const answer = data.answer!
-  const recent = recentPage(data)
-  const page = answer.question >= recent.first ? recent : readPage(answer.questionPage)
-  const question = page === undefined ? [] : [page.pieces[answer.question - page.first]!]
-  const earlier: UIMessage[] = []
-  const steps: UIMessage[] = []
-  let tokens = tokensOf(question[0]?.parts ?? [])
-  for (const [number, piece] of newestFirst(recent, readPage)) {
-    if (number === answer.question) continue
-    const isStep = number > answer.question
-    tokens += tokensOf(piece.parts)
-    if (tokens > tokensMax && !(isStep && steps.length === 0)) break
-    if (isStep) steps.push(piece)
-    else
-      earlier.push(
-        piece.role === 'user' && earlier.at(-1)?.role !== 'assistant' ? withoutFiles(piece) : piece,
-      )
+
+  get tokens(): number {
+    return this.entries.reduce((sum, one) => sum + one.cost.tokens, costOf(this.summary).tokens)
   }
-  // Some providers require a user's message first.
-  while (earlier.at(-1)?.role === 'assistant') earlier.pop()
-  const initial = [...earlier.reverse().filter(one => one.parts.length > 0), ...question]
-  return { answer, isConversation: data.isConversation, initial, steps: steps.reverse() }
+
+  /**
+   * Where the window has to begin, if it holds more than `tokensMax`. Undefined if it fits or cannot get smaller.
+   * @param fraction how much of `tokensMax` stays filled
+   */
+  nextStart(tokensMax: number, fraction: number): number | undefined {
+    const least = this.#startWithin(tokensMax, FILE_BYTES_MAX)
+    if (least <= this.window.first) return undefined
+    const most = this.#startWithin(tokensMax * fraction, FILE_BYTES_MAX * fraction)
+    // A question usually refers to the piece before it, so that one stays if it fits at all.
+    return Math.max(least, Math.min(most, this.answer.question + this.answer.steps.length - 1))
+  }
+
+  /** The oldest piece from which on all fit, together with their question; at least the last piece. */
+  #startWithin(tokensMax: number, bytesMax: number): number {
+    const { entries } = this
+    let tokens = this.tokens
+    let bytes = entries.reduce((sum, one) => sum + one.cost.fileBytes, 0)
+    let question: Cost | undefined
+    for (const { number, role, cost } of entries) {
+      if (role === 'user') question = undefined
+      const fits =
+        tokens + (question?.tokens ?? 0) <= tokensMax && bytes + (question?.fileBytes ?? 0) <= bytesMax
+      if (fits) return number
+      if (role === 'user') question = cost
+      tokens -= cost.tokens
+      bytes -= cost.fileBytes
+    }
+    return entries.at(-1)!.number
+  }
+
+  /** Drops the oldest pieces that do not fit, for this activity only. */
+  slide(tokensMax: number): void {
+    const start = this.nextStart(tokensMax, 1)
+    if (start !== undefined) this.moveTo(start)
+  }
+
+  /** Lets the window begin at that piece. Returns the pieces that have left it. */
+  moveTo(first: number): Entry[] {
+    const question = this.entries.findLast(one => one.role === 'user' && one.number <= first)
+    const stays = (one: Entry) => one.number >= first || one === question
+    const left = this.entries.filter(one => !stays(one))
+    this.entries = this.entries.filter(stays)
+    this.window = windowAt(this.window, first, this.entries[0]!)
+    return left
+  }
 }
 
-function* newestFirst(
-  recent: Page,
-  readPage: (id: string | undefined) => Page | undefined,
-): Generator<[number, UIMessage]> {
-  for (let page: Page | undefined = recent; page !== undefined; page = readPage(page.previous))
-    for (let index = page.pieces.length - 1; index >= 0; index--)
-      yield [page.first + index, page.pieces[index]!]
+/** @param oldest the first piece that is sent: a question may precede `first` */
+function windowAt(
+  { summary, exceptions = {} }: Partial<Window>,
+  first: number,
+  oldest: Pick<Entry, 'number' | 'page' | 'role'>,
+): Window {
+  const kept = Object.entries(exceptions).filter(([number]) => Number(number) >= oldest.number)
+  const isPinned = oldest.role === 'user' && oldest.number < first
+  return {
+    first,
+    ...(isPinned && { question: oldest.number }),
+    ...(isPinned && oldest.page !== undefined && { questionPage: oldest.page }),
+    ...(summary !== undefined && { summary }),
+    ...(kept.length > 0 && { exceptions: Object.fromEntries(kept) }),
+  }
 }
 
-function tokensOf(parts: readonly Part[]): number {
-  const others = parts.filter(part => part.type !== 'file' || !part.mediaType.startsWith('image'))
-  return encodedLength(others) / BYTES_PER_TOKEN + (parts.length - others.length) * IMAGE_TOKENS
+function withoutResult(part: Part): Part {
+  if (!isToolUIPart(part) || part.providerExecuted || part.state !== 'output-available') return part
+  return { ...part, state: 'output-error', output: undefined, errorText: RESULT_TOO_LONG } as Part
 }
 
-/** For a message that got no answer: a file that the provider refuses would make all later answers fail too. */
-function withoutFiles(message: UIMessage): UIMessage {
-  return { ...message, parts: message.parts.filter(part => part.type !== 'file') }
+/** The activity `rewind`: the transcript as it was before a user's message, or null if there is no such message. */
+export function rewind(call: ActivityCall): Rewound | null {
+  const { messageId } = call.input as { messageId: string }
+  const pages = new Pages(call)
+  for (const [id, { first, pieces, previous }] of pages.newestFirst()) {
+    const index = pieces.findLastIndex(one => one.role === 'user' && one.id === messageId)
+    if (index === -1) continue
+    const messages = joinPieces(pieces.slice(0, index))
+    const window = windowBefore(pages, id, first + index)
+    return { messages, pieces: first, ...(previous && { newestPage: previous }), ...(window && { window }) }
+  }
+  return null
 }
 
-export async function modelMessages(
-  pieces: readonly UIMessage[],
-  tools: ToolSet | undefined,
-): Promise<ModelMessage[]> {
-  const first = pieces[0]?.parts[0]
-  if (first?.type === PROMPT_PART)
-    return [...(first.data as ModelMessage[]), ...(await modelMessages(pieces.slice(1), tools))]
-  const converted = await convertToModelMessages(
-    pieces.map(one => ({ ...one, parts: one.parts.map(asDenial) })),
-    { tools },
-  )
-  return converted.map(withoutOwnApprovals).filter(one => one.content.length > 0)
-}
-
-/** In this state the SDK tells the model that the call was denied, and not that it failed. */
-function asDenial(part: Part): Part {
-  return isToolUIPart(part) && part.state === 'output-denied'
-    ? { ...part, state: 'approval-responded' }
-    : part
-}
-
-/** The SDK would act on them again. Those of a provider's own tools stay, since the provider needs them. */
-function withoutOwnApprovals(message: ModelMessage): ModelMessage {
-  if (typeof message.content === 'string') return message
-  const content = message.content.filter(part => !('approvalId' in part && isOwnId(part.approvalId)))
-  return { ...message, content } as ModelMessage
+/** The newest window that has no summary of that piece or later ones. @param from the piece's page */
+function windowBefore(pages: Pages, from: string | undefined, end: number): Window | undefined {
+  const current = pages.data.window
+  const earlier = Object.entries(current?.exceptions ?? {}).filter(([number]) => Number(number) < end)
+  const exceptions = Object.fromEntries(earlier)
+  if (current !== undefined && current.first <= end) return { ...current, exceptions }
+  for (const [, { first, window }] of pages.newestFirst(from)) {
+    if (window !== undefined && window.first <= end) return { ...window, exceptions }
+    if (first === 0 && (from === undefined || window !== undefined)) return { first, exceptions }
+  }
+  return undefined
 }

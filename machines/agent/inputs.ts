@@ -1,31 +1,36 @@
 /** Checks what an agent is sent, and turns it into user messages. Events may come from a browser and are not trusted. */
 import { modelMessageSchema, type UIMessage } from 'ai'
-import { encodedLength } from '../../actors/codec/codec.js'
 import type { ActorEvent } from '../../actors/model/command.js'
+import { isFile, largestFileBytes, packFiles, storedBytes, withoutFiles } from './files.js'
 import type { Part } from './messages.js'
+import type { Settings } from './settings.js'
 import type { AgentInput } from './types.js'
 
 /** The type of the part that holds a prompt of model messages. */
 export const PROMPT_PART = 'data-prompt'
+/** From a stream that has asked a page to run these tool calls. */
+export const DELIVERED = 'agent.delivered'
+
+type Limits = Pick<Settings, 'messageBytesMax' | 'fileBytesMax'>
 
 /** What is wrong with the input; undefined when it is valid. */
-export function inputProblem(input: unknown, bytesMax: number): string | undefined {
+export function inputProblem(input: unknown, limits: Limits): string | undefined {
   if (input === undefined || input === null) return undefined
   const { prompt } = input as AgentInput
   if (typeof prompt !== 'string') {
     if (!Array.isArray(prompt) || prompt.length === 0)
       return 'prompt: expected a string or a non-empty array of model messages'
-    const wrong = prompt.findIndex(one => !modelMessageSchema.safeParse(one).success)
+    const wrong = prompt.findIndex(one => !modelMessageSchema.safeParse(withoutFiles(one)).success)
     if (wrong !== -1) return `prompt.${wrong}: expected a model message`
   }
-  return sizeProblem('the prompt', prompt, bytesMax)
+  return contentProblem('the prompt', prompt, limits)
 }
 
-/** What is wrong with the event; undefined when it is valid. */
-export function eventProblem(event: ActorEvent, bytesMax: number): string | undefined {
+/** What is wrong with the event; undefined when it is valid. Format 4 ignores the fields that `newFieldsProblem` checks. */
+export function eventProblem(event: ActorEvent, limits: Limits): string | undefined {
   switch (event.type) {
     case 'MESSAGE':
-      return messageProblem(event.message, bytesMax)
+      return messageProblem(event.message, limits)
     case 'TOOL_APPROVAL':
       return (
         typeProblem('toolCallId', event.toolCallId, 'string') ??
@@ -36,25 +41,68 @@ export function eventProblem(event: ActorEvent, bytesMax: number): string | unde
       return typeProblem('toolCallId', event.toolCallId, 'string')
     case 'STOP':
       return undefined
+    case DELIVERED:
+      return Array.isArray(event.toolCallIds) ? undefined : 'toolCallIds: expected an array'
     default:
       return `type: expected MESSAGE, TOOL_APPROVAL, TOOL_OUTPUT or STOP, found '${event.type}'`
   }
 }
 
-function messageProblem(message: unknown, bytesMax: number): string | undefined {
+/** For an event that `eventProblem` has accepted. */
+export function newFieldsProblem(event: ActorEvent, limits: Limits): string | undefined {
+  if (event.type === 'TOOL_OUTPUT') return typeProblem('errorText', event.errorText ?? '', 'string')
+  if (event.type !== 'MESSAGE') return undefined
+  const { replaces = '', interrupts = false, responses = [], message } = event
+  if (!Array.isArray(responses)) return 'responses: expected an array'
+  const responseProblem = (one: ActorEvent) =>
+    /^TOOL_/.test(one?.type)
+      ? (eventProblem(one, limits) ?? newFieldsProblem(one, limits))
+      : 'responses: expected TOOL_APPROVAL or TOOL_OUTPUT events'
+  // The SDK would refuse every later prompt that has such a part.
+  const optionsProblem = (part: Part, index: number) => {
+    const { providerMetadata, providerReference } = Object(
+      part.type === 'text' || part.type === 'file' ? part : {},
+    )
+    if (!isRecordOf(providerMetadata, isRecord))
+      return `message.parts.${index}.providerMetadata: expected an object for each provider`
+    if (isRecordOf(providerReference, one => typeof one === 'string')) return undefined
+    return `message.parts.${index}.providerReference: expected a string for each provider`
+  }
+  return [
+    typeProblem('replaces', replaces, 'string'),
+    typeProblem('interrupts', interrupts, 'boolean'),
+    ...responses.map(responseProblem),
+    ...(typeof message === 'string' ? [] : (message as UIMessage).parts.map(optionsProblem)),
+  ].find(one => one !== undefined)
+}
+
+function isRecord(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function isRecordOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
+  return value === undefined || value === null || (isRecord(value) && Object.values(value).every(isItem))
+}
+
+function messageProblem(message: unknown, limits: Limits): string | undefined {
   const parts = typeof message === 'string' ? [] : (message as UIMessage | undefined)?.parts
   if (!Array.isArray(parts)) return 'message: expected a string, or a UIMessage with parts'
   for (const [index, part] of parts.entries()) {
     const problem = partProblem(part)
     if (problem !== undefined) return `message.parts.${index}.${problem}`
   }
-  return sizeProblem('the message', message, bytesMax)
+  return contentProblem('the message', message, limits)
 }
 
 function partProblem(part: Part | undefined): string | undefined {
   if (part?.type === 'text') return typeProblem('text', part.text, 'string')
   if (part?.type !== 'file') return typeProblem('type', part?.type, 'string')
-  if (typeof part.url !== 'string' || !URL.canParse(part.url)) return 'url: expected a URL'
+  const { url, providerReference } = part
+  const isValid =
+    typeof url === 'string'
+      ? URL.canParse(url) || Boolean(providerReference)
+      : largestFileBytes(url) > 0 && isFile(url)
+  if (!isValid) return 'url: expected a URL or a Blob'
   return (
     typeProblem('mediaType', part.mediaType, 'string') ??
     typeProblem('filename', part.filename ?? '', 'string')
@@ -65,25 +113,70 @@ function typeProblem(name: string, value: unknown, type: string): string | undef
   return typeof value === type ? undefined : `${name}: expected a ${type}, found ${typeof value}`
 }
 
-export function sizeProblem(what: string, value: unknown, bytesMax: number): string | undefined {
-  const bytes = encodedLength(value)
-  return bytes > bytesMax
-    ? `${what} has ${bytes} bytes, at most ${bytesMax} are allowed (messageBytesMax)`
+/** Checks the size of each file that is a large value, and of the rest. */
+export function contentProblem(what: string, value: unknown, limits: Limits): string | undefined {
+  const { messageBytesMax, fileBytesMax } = limits
+  const fileBytes = largestFileBytes(value)
+  if (fileBytes > fileBytesMax)
+    return `${what} has a file of ${fileBytes} bytes, at most ${fileBytesMax} are allowed (fileBytesMax)`
+  const bytes = storedBytes(value)
+  return bytes > messageBytesMax
+    ? `${what} has ${bytes} bytes, at most ${messageBytesMax} are allowed (messageBytesMax)`
     : undefined
+}
+
+/** The event with its files as large values. It has not been checked yet. */
+export function packEvent<Event extends { readonly type: string }>(event: Event): Event {
+  const { type, message, responses, output } = Object(event)
+  if (type === 'TOOL_OUTPUT' && output !== undefined) return { ...event, output: packFiles(output) }
+  if (type !== 'MESSAGE') return event
+  const packed = (part: Part) => (part?.type === 'file' ? packFiles(part) : part)
+  return {
+    ...event,
+    ...(Array.isArray(message?.parts) && { message: { ...message, parts: message.parts.map(packed) } }),
+    ...(Array.isArray(responses) && { responses: responses.map(packEvent) }),
+  }
+}
+
+/** The input with the files of its model messages as large values. */
+export function packInput(input: unknown): unknown {
+  const { prompt } = Object(input)
+  if (!Array.isArray(prompt)) return input
+  return { ...(input as object), prompt: prompt.map(packMessage) }
+}
+
+/** Leaves a message whose content is a string as it is. */
+export function packMessage<Message>(message: Message): Message {
+  return typeof Object(message).content === 'string' ? message : packFiles(message)
 }
 
 export function promptParts({ prompt }: AgentInput): Part[] {
   return [typeof prompt === 'string' ? { type: 'text', text: prompt } : { type: PROMPT_PART, data: prompt }]
 }
 
-/** Text and files only. Empty for an assistant message, which `useChat` posts back after it has changed a tool part. */
-export function userParts(message: string | UIMessage): Part[] {
+/**
+ * Text and files only. Empty for an assistant message, which `useChat` posts back after it has changed a tool part.
+ * @param hasOptions whether they keep their provider options and references
+ */
+export function userParts(message: string | UIMessage, hasOptions: boolean): Part[] {
   if (typeof message !== 'string' && message.role === 'assistant') return []
   const parts = typeof message === 'string' ? promptParts({ prompt: message }) : message.parts
   return parts.flatMap((part): Part[] => {
-    if (part.type === 'text' && part.text.trim() !== '') return [{ type: 'text', text: part.text }]
+    const { providerMetadata, providerReference } = Object(hasOptions ? part : {})
+    const options = providerMetadata && { providerMetadata }
+    if (part.type === 'text' && part.text.trim() !== '')
+      return [{ type: 'text', text: part.text, ...options }]
     if (part.type !== 'file') return []
     const { type, url, mediaType, filename } = part
-    return [{ type, url, mediaType, ...(filename && { filename }) }]
+    return [
+      {
+        type,
+        url,
+        mediaType,
+        ...(filename && { filename }),
+        ...options,
+        ...(providerReference && { providerReference }),
+      },
+    ]
   })
 }

@@ -1,17 +1,27 @@
 /**
- * The text of a model call in progress, sent to listeners as live events. It is not stored, since a call that a crash cuts off
- * starts again. Besides each delta the full text is sent at intervals, for listeners that came late or missed an event.
+ * The progress of a model call or a tool call, sent to listeners as live events. It is not stored, since a call that a crash cuts
+ * off starts again. Besides each change, everything so far is sent at intervals, for listeners that came late or missed an event.
  */
+import { type TextStreamPart, type ToolSet, toUIMessageChunk, type UIMessageChunk } from 'ai'
 import type { ActivityCall } from '../../actors/model/logic.js'
-import type { Part } from './messages.js'
+import { asJson, type DataPart, type Part } from './messages.js'
 import { actorOf } from './state.js'
+import { isDynamic } from './step-parts.js'
+import type { ToolScope } from './types.js'
 
 export const LIVE_TEXT = 'agent.text'
 
-export interface TextBlock {
-  readonly type: 'text' | 'reasoning'
+/** A part of the step in progress. */
+export interface Block {
+  /** `tool`: the text is the call's input. `part`: a part without text. `file`: a part that is too large to be sent live. */
+  readonly type: 'text' | 'reasoning' | 'tool' | 'part' | 'file'
   text: string
+  /** The chunk that begins a tool call, or that is the part. */
+  readonly chunk?: UIMessageChunk
 }
+
+/** Older readers know only text and reasoning. They take other blocks for empty text. */
+export type SentBlock = Block & { readonly other?: Block }
 
 export type LiveTextEvent = {
   readonly type: typeof LIVE_TEXT
@@ -20,54 +30,199 @@ export type LiveTextEvent = {
   readonly attempt: string
   /** How many deltas there have been, including this one. */
   readonly count: number
-} & ({ readonly blocks: TextBlock[] } | { readonly index: number; readonly delta: TextBlock })
+} & ({ readonly blocks: SentBlock[] } | { readonly index: number; readonly delta: SentBlock })
+
+/** It has the same type, so that a reader needs one subscription. Older readers ignore it for its `step`. */
+export type LiveToolEvent = {
+  readonly type: typeof LIVE_TEXT
+  readonly step: ''
+  readonly toolCallId: string
+  readonly attempt: number
+  /** Numbers the chunks of an attempt. A repeated chunk keeps its number. */
+  readonly count: number
+  readonly chunk: UIMessageChunk
+}
 
 const REPEAT_MS = 200
 /** Longer texts are repeated less often, so that a listener gets at most this many characters for each interval. */
 const REPEAT_CHARS = 8_192
+/** Of one chunk of a tool. A live event must fit into a message of NATS. */
+const CHUNK_CHARS_MAX = 256 * 1024
 
 /** The texts in progress in this process, by actor and step. */
-const inProgress = new Map<string, readonly TextBlock[]>()
+const inProgress = new Map<string, readonly Block[]>()
+
+/** Calls `repeat` at intervals, from the first `grew` until `stop` or the end of the attempt. */
+class Repeater {
+  readonly #call: ActivityCall
+  readonly #repeat: () => void
+  #chars = 0
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(call: ActivityCall, repeat: () => void) {
+    this.#call = call
+    this.#repeat = repeat
+  }
+
+  grew(chars: number): void {
+    this.#chars += chars
+    if (this.#timer === undefined) this.#later()
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer)
+  }
+
+  #later(): void {
+    const repeat = () => {
+      this.#repeat()
+      if (!this.#call.signal.aborted) this.#later()
+    }
+    this.#timer = setTimeout(repeat, REPEAT_MS * Math.max(1, this.#chars / REPEAT_CHARS)).unref()
+  }
+}
 
 export class LiveText {
   readonly #call: ActivityCall
   readonly #head: Pick<LiveTextEvent, 'type' | 'step' | 'attempt'>
   readonly #key: string
-  readonly #blocks: TextBlock[] = []
+  readonly #blocks: Block[] = []
+  /** Of the blocks that have not ended. Providers use an id again after its end. */
   readonly #indexes = new Map<string, number>()
+  readonly #repeater: Repeater
   #count = 0
-  #chars = 0
-  #timer: NodeJS.Timeout | undefined
 
   constructor(call: ActivityCall, step: string) {
     this.#call = call
     this.#head = { type: LIVE_TEXT, step, attempt: `${call.idempotencyKey}/${call.attempt}` }
     this.#key = keyOf(call, step)
+    this.#repeater = new Repeater(call, () => {
+      if (call.signal.aborted) this.close()
+      else call.emit({ ...this.#head, count: this.#count, blocks: this.#blocks.map(toSend) })
+    })
     inProgress.set(this.#key, this.#blocks)
   }
 
-  append(type: TextBlock['type'], id: string, text: string): void {
-    if (text === '') return
-    const index = this.#indexes.get(type + id) ?? this.#blocks.push({ type, text: '' }) - 1
-    this.#indexes.set(type + id, index)
-    this.#blocks[index]!.text += text
-    this.#chars += text.length
-    this.#call.emit({ ...this.#head, count: ++this.#count, index, delta: { type, text } })
-    if (this.#timer === undefined) this.#repeatLater()
+  /** Makes a block for each part that will be recorded, so that the recorded step continues what a reader has. */
+  add(part: TextStreamPart<ToolSet>, tools: ToolSet): void {
+    const chunk = () => asJson(toUIMessageChunk(part, { sendSources: true })) as UIMessageChunk
+    const [, type, stage] = /^(text|reasoning)-(start|delta|end)$/.exec(part.type) ?? []
+    if (type === 'text' || type === 'reasoning') {
+      const {
+        id,
+        text = '',
+        providerMetadata,
+      } = part as { id: string; text?: string; providerMetadata?: object }
+      const isKept = providerMetadata !== undefined && !this.#indexes.has(type + id)
+      if (text !== '' || isKept) this.#append(type + id, { type, text })
+      if (stage === 'end') this.#indexes.delete(type + id)
+    } else if (part.type === 'tool-input-start') {
+      const dynamic = isDynamic(tools, part.toolName) || undefined
+      this.#append(part.id, {
+        type: 'tool',
+        text: '',
+        chunk: asJson({ ...chunk(), dynamic }) as UIMessageChunk,
+      })
+    } else if (part.type === 'tool-input-delta') {
+      if (this.#indexes.has(part.id)) this.#append(part.id, { type: 'tool', text: part.delta })
+    } else if (part.type === 'tool-call' && !this.#indexes.has(part.toolCallId)) {
+      const { toolCallId: id, toolName, providerExecuted } = part
+      this.add({ type: 'tool-input-start', id, toolName, providerExecuted }, tools)
+    } else if (part.type === 'source' || part.type === 'custom')
+      this.#append(undefined, { type: 'part', text: '', chunk: chunk() })
+    else if (part.type === 'file' || part.type === 'reasoning-file')
+      this.#append(undefined, { type: 'file', text: '' })
   }
 
   close(): void {
-    clearTimeout(this.#timer)
+    this.#repeater.stop()
     if (inProgress.get(this.#key) === this.#blocks) inProgress.delete(this.#key)
   }
 
-  #repeatLater(): void {
-    const repeat = () => {
-      if (this.#call.signal.aborted) return this.close()
-      this.#call.emit({ ...this.#head, count: this.#count, blocks: this.#blocks.map(one => ({ ...one })) })
-      this.#repeatLater()
+  #append(id: string | undefined, delta: Block): void {
+    const index = this.#indexes.get(id!) ?? this.#blocks.push({ ...delta, text: '' }) - 1
+    if (id !== undefined) this.#indexes.set(id, index)
+    this.#blocks[index]!.text += delta.text
+    this.#call.emit({ ...this.#head, count: ++this.#count, index, delta: toSend(delta) })
+    this.#repeater.grew(delta.text.length + (delta.chunk ? JSON.stringify(delta.chunk).length : 0))
+  }
+}
+
+function toSend(block: Block): SentBlock {
+  const isText = block.type === 'text' || block.type === 'reasoning'
+  return isText ? { ...block } : { type: 'text', text: '', other: { ...block } }
+}
+
+/** The preliminary results and the data parts of a tool call. */
+export class ToolProgress {
+  readonly #call: ActivityCall
+  readonly #toolCallId: string
+  readonly #parts = new Map<string, DataPart>()
+  /** The newest preliminary result, and the newest version of each data part. */
+  readonly #newest = new Map<string, { readonly event: LiveToolEvent; readonly chars: number }>()
+  readonly #repeater: Repeater
+  #count = 0
+
+  constructor(call: ActivityCall, toolCallId: string) {
+    this.#call = call
+    this.#toolCallId = toolCallId
+    this.#repeater = new Repeater(call, () => {
+      for (const { event } of this.#newest.values()) call.emit(event)
+    })
+  }
+
+  readonly writer: ToolScope['writer'] = {
+    write: ({ type, id = `${this.#toolCallId}-${this.#parts.size}`, data, transient }) => {
+      if (typeof type !== 'string' || !type.startsWith('data-') || typeof id !== 'string')
+        throw new TypeError(
+          `writer.write: expected a type that begins with 'data-' and a string as id, found ${type} and ${id}`,
+        )
+      const part = { type, id, data: asJson(data) }
+      if (transient) return this.#send(undefined, { ...part, transient })
+      this.#parts.set(`${type} ${id}`, part)
+      this.#send(`${type} ${id}`, part)
+    },
+  }
+
+  /** The data parts to store. */
+  get parts(): DataPart[] {
+    return [...this.#parts.values()]
+  }
+
+  preliminary(output: unknown): void {
+    this.#send('', {
+      type: 'tool-output-available',
+      toolCallId: this.#toolCallId,
+      output: output ?? null,
+      preliminary: true,
+    })
+  }
+
+  close(): void {
+    this.#repeater.stop()
+  }
+
+  /** @param key without one, the chunk is not repeated */
+  #send(key: string | undefined, chunk: UIMessageChunk): void {
+    let json: string
+    try {
+      json = JSON.stringify(chunk)
+    } catch {
+      // If this is the tool's last result, recording it reports the problem.
+      return
     }
-    this.#timer = setTimeout(repeat, REPEAT_MS * Math.max(1, this.#chars / REPEAT_CHARS)).unref()
+    if (json.length > CHUNK_CHARS_MAX) return
+    const head = {
+      type: LIVE_TEXT,
+      step: '',
+      toolCallId: this.#toolCallId,
+      attempt: this.#call.attempt,
+    } as const
+    const event = { ...head, count: ++this.#count, chunk: JSON.parse(json) }
+    this.#call.emit(event)
+    if (key === undefined) return
+    this.#repeater.grew(json.length - (this.#newest.get(key)?.chars ?? 0))
+    this.#newest.set(key, { event, chars: json.length })
   }
 }
 

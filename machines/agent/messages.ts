@@ -3,7 +3,16 @@
  * their results. The state has the newest pieces. Older ones are in pages: children that end at once and never change, each
  * linked to the one before. As children they are replicated, backed up and erased with the agent.
  */
-import { type DynamicToolUIPart, isToolUIPart, type ToolUIPart, type UIMessage } from 'ai'
+import {
+  type DataUIPart,
+  type DynamicToolUIPart,
+  isToolUIPart,
+  type StepResult,
+  type ToolSet,
+  type ToolUIPart,
+  type UIDataTypes,
+  type UIMessage,
+} from 'ai'
 import { createMachine } from 'xstate'
 import { encodedLength } from '../../actors/codec/codec.js'
 import type { AnyDefinition } from '../common/definition-types.js'
@@ -11,6 +20,50 @@ import { defineActor } from '../define/define-actor.js'
 
 export type Part = UIMessage['parts'][number]
 export type ToolPart = ToolUIPart | DynamicToolUIPart
+
+export type DataPart = DataUIPart<UIDataTypes>
+/** The provider gets its own id of a call back. */
+export type StoredToolPart = ToolPart & { readonly providerCallId?: string }
+
+/** What is kept of a step besides its parts. It is the field `record` of the part `step-start`. */
+export interface StepRecord
+  extends Pick<
+    StepResult<ToolSet>,
+    'finishReason' | 'rawFinishReason' | 'usage' | 'providerMetadata' | 'model'
+  > {
+  readonly response: { readonly id: string; readonly modelId: string; readonly timestamp: string }
+  readonly results?: readonly ProviderResult[]
+  /** Those that a tool search of this step may find, if `prepareStep` has chosen them. */
+  readonly activeTools?: readonly string[]
+}
+
+/** Where the result of a provider's own tool came. The provider must get it back there. */
+export interface ProviderResult {
+  readonly toolCallId: string
+  readonly toolName: string
+  /** How many of the step's parts came before it. */
+  readonly before: number
+  /** The result, if the call is in an earlier step. */
+  readonly late?: ToolUpdate
+  /** The value of an error, of which the part has only the text. */
+  readonly error?: unknown
+}
+
+/** The pieces that the model is sent. */
+export interface Window {
+  /** Number of the oldest. */
+  readonly first: number
+  /** If that is a step: the user's message that it answers, which is sent too, and its page. */
+  readonly question?: number
+  readonly questionPage?: string
+  /** Of the pieces before `first`. */
+  readonly summary?: string
+  /**
+   * By number. `omitted` and `without-results`: too long for the model. `with-files`: a message that got no answer, for another
+   * reason than a refusal by the provider.
+   */
+  readonly exceptions?: Readonly<Record<number, 'omitted' | 'without-results' | 'with-files'>>
+}
 
 export interface ToolUpdate {
   readonly toolCallId: string
@@ -29,6 +82,8 @@ export interface Transcript {
     /** Pages that may not be readable yet. */
     readonly storing: readonly string[]
   }
+  /** Absent until the first model call in format 5. */
+  window?: Window
 }
 
 export interface Page {
@@ -36,6 +91,8 @@ export interface Page {
   readonly first: number
   readonly pieces: readonly UIMessage[]
   readonly previous: string | undefined
+  /** When the page was made. An edit of a later message goes back to it. */
+  readonly window?: Window
 }
 
 /** When the messages in the state exceed this, the oldest are moved until half of it is left. */
@@ -94,7 +151,9 @@ export function takePages(transcript: Transcript, seq: number): Map<string, Page
       const id = `messages-${first}-${seq}`
       filling = []
       space = RECENT_BYTES_MAX
-      pages.set(id, { first, pieces: filling, previous })
+      // With a large piece, a summary would not fit into the page's input.
+      const window = size <= RECENT_BYTES_MAX && transcript.window
+      pages.set(id, { first, pieces: filling, previous, ...(window && { window }) })
       transcript.archive = { pieces: first, newestPage: id, storing: [...storing, id] }
     }
     filling.push(piece)
@@ -104,6 +163,10 @@ export function takePages(transcript: Transcript, seq: number): Map<string, Page
   }
   transcript.messages = joinPieces(pieces)
   return pages
+}
+
+export function recordOf([first]: readonly Part[]): StepRecord | undefined {
+  return first?.type === 'step-start' ? (first as { record?: StepRecord }).record : undefined
 }
 
 export function toolPart(parts: readonly Part[], toolCallId: string): ToolPart | undefined {

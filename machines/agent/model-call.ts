@@ -1,7 +1,8 @@
 /**
- * The activity `model`: checks `stopWhen`, then generates the next step. The SDK sees each step as a call of its own, so the
- * settings that concern a whole answer get the recorded steps from here.
+ * The activity `model`: checks `stopWhen`, then moves the window or generates the next step. The SDK sees each step as a call of
+ * its own, so the settings that concern a whole answer get the recorded steps from here.
  */
+import { isDeepStrictEqual } from 'node:util'
 import {
   getChunkTimeoutMs,
   getFirstChunkTimeoutMs,
@@ -11,18 +12,33 @@ import {
   NoObjectGeneratedError,
 } from 'ai'
 import type { ActivityCall } from '../../actors/model/logic.js'
-import { withOwnIds } from './call-ids.js'
+import { resolveModel, withOwnIds } from './call-ids.js'
+import { Prompt } from './compaction.js'
 import { offeredTools } from './event-tools.js'
 import { generateStep, mismatchOf } from './generate-step.js'
-import { type History, modelMessages, readHistory } from './history.js'
-import { sizeProblem } from './inputs.js'
+import { History } from './history.js'
+import { contentProblem } from './inputs.js'
 import { LiveText } from './live-text.js'
-import { ModelCallError, REJECTED } from './model-error.js'
+import type { Window } from './messages.js'
+import { isPromptTooLong, ModelCallError, REJECTED } from './model-error.js'
+import { forgetCall, prepareCall, STEPS_MAX, scopeOf } from './prepare-call.js'
 import { notify, type Settings } from './settings.js'
-import { actorOf, addUsage, type ModelResult, noUsage, type Prepared, stepIdOf } from './state.js'
-import { recordStep, restoreStep, type SdkStep } from './step-parts.js'
+import {
+  addUsage,
+  type Compacted,
+  isFormat5,
+  type ModelResult,
+  noUsage,
+  type Prepared,
+  type RecordedStep,
+  stepIdOf,
+} from './state.js'
+import { recordFullStep, recordStep, restoreStep, type SdkStep } from './step-parts.js'
+import { summaryOf } from './summary.js'
+import { foundIn, isToolSearch, withFound } from './tool-search.js'
 
-const STEPS_MAX = 20
+/** How much of `historyTokens` is filled after the window has moved. */
+const FILLED_AFTER_MOVE = 0.5
 /** The lists that `onEnd` gets for all steps together. */
 const LISTS = [
   'content',
@@ -34,40 +50,45 @@ const LISTS = [
   'dynamicToolResults',
   'files',
   'sources',
+  'warnings',
 ] as const
 
-export function callModel(settings: Settings, call: ActivityCall): Promise<ModelResult> {
-  return new ModelCall(settings, call).run()
+type Outcome = Omit<ModelResult, 'usage'>
+
+export async function callModel(settings: Settings, call: ActivityCall): Promise<ModelResult> {
+  const result = await new ModelCall(settings, call).run()
+  if (result.end !== undefined || result.error !== undefined) forgetCall(settings, call)
+  return result
 }
 
 class ModelCall {
-  readonly #settings: Settings
   readonly #call: ActivityCall
   readonly #history: History
-  readonly #steps: SdkStep[]
+  /** Those of the agent, until `prepareCall` has run. */
+  #settings: Settings
+  #steps: SdkStep[] = []
   #initialMessages: ModelMessage[] = []
   #responseMessages: ModelMessage[] = []
   #prepared: Prepared | undefined
+  /** What `prepareCall` or `prepareStep` has put in place of the messages. */
+  #replacement: ModelMessage[] | undefined
+  #activeTools: readonly string[] | undefined
   /** Includes earlier attempts, which pass theirs on as heartbeat details. */
   #usage: LanguageModelUsage
 
   constructor(settings: Settings, call: ActivityCall) {
     this.#settings = settings
     this.#call = call
-    this.#history = readHistory(call, settings.historyTokens)
-    const { answer, steps } = this.#history
-    const omitted = answer.steps.length - steps.length
-    this.#steps = answer.steps.map((tokens, index) =>
-      restoreStep(steps[index - omitted]?.parts ?? [], tokens, index),
-    )
-    this.#prepared = answer.prepared
+    this.#history = new History(call, settings.historyTokens)
+    this.#prepared = this.#history.answer.prepared
     this.#usage = (call.lastHeartbeat as LanguageModelUsage | undefined) ?? noUsage()
   }
 
   async run(): Promise<ModelResult> {
     const live = this.#isStreamed ? new LiveText(this.#call, stepIdOf(this.#history.answer)) : undefined
     try {
-      return await this.#nextStep(live)
+      const outcome = await this.#next(live)
+      return { usage: this.#usage, ...outcome }
     } catch (error) {
       if (this.#call.signal.aborted) throw error
       await notify(this.#settings.onError, { error })
@@ -80,46 +101,151 @@ class ModelCall {
   get #isStreamed(): boolean {
     const { stream, timeout } = this.#settings
     const timesChunks = (getFirstChunkTimeoutMs(timeout) ?? getChunkTimeoutMs(timeout)) !== undefined
-    return stream ?? (this.#history.isConversation || timesChunks)
+    return stream ?? (this.#history.data.isConversation || timesChunks)
   }
 
   get #isFirstAttempt(): boolean {
-    return this.#call.attempt === 1 && this.#history.answer.misfits === 0
+    const { misfits, repeat } = this.#history.answer
+    return this.#call.attempt === 1 && misfits === 0 && repeat === undefined
   }
 
-  async #nextStep(live: LiveText | undefined): Promise<ModelResult> {
-    const { tools, onStepEnd, stopWhen = isStepCount(STEPS_MAX), messageBytesMax } = this.#settings
+  async #next(live: LiveText | undefined): Promise<Outcome> {
+    const history = this.#history
+    const { settings, messages } = await prepareCall(this.#settings, this.#call, history)
+    const { onStepEnd, stopWhen = isStepCount(STEPS_MAX), historyTokens } = settings
+    this.#settings = settings
+    this.#replacement = messages
+    // Format 4 cannot store a window.
+    if (!isFormat5(this.#call)) history.slide(historyTokens)
+    this.#restore()
     const steps = this.#steps
-    this.#initialMessages = await modelMessages(this.#history.initial, tools)
-    this.#responseMessages = await modelMessages(this.#history.steps, tools)
-    if (steps.length > 0) {
+    if (steps.length > 0 && history.answer.repeat === undefined) {
       // A step ends when its tool results are recorded.
       if (this.#isFirstAttempt) await notify(onStepEnd, steps.at(-1)!)
       if ((await Promise.all([stopWhen].flat().map(isMet => isMet({ steps })))).some(Boolean)) {
         await this.#notifyEnd(steps, 'stop-condition')
-        return { usage: this.#usage, end: 'tool-calls' }
+        return { end: 'tool-calls' }
       }
     }
-    const messages = [...this.#initialMessages, ...this.#responseMessages]
-    const { step, isLast, output } = await generateStep(
-      await this.#stepSettings(),
-      messages,
-      this.#call,
+    const prompt = await Prompt.of(history, historyTokens, steps.length)
+    const start = history.nextStart(historyTokens, FILLED_AFTER_MOVE)
+    // Once for a step: a long summary could fill the window again.
+    if (start !== undefined && history.answer.repeat === undefined && isFormat5(this.#call)) {
+      const window = await this.#moveWindow(start)
+      return { window, repeat: {}, compacted: prompt.isCompacted ? prompt.detached() : null }
+    }
+    try {
+      return await this.#generate(prompt, live)
+    } catch (error) {
+      if (!isPromptTooLong(error) || !isFormat5(this.#call)) throw error
+      return this.#shrink(error)
+    }
+  }
+
+  #restore(): void {
+    const { answer, steps, initialMessages } = this.#history
+    const omitted = answer.steps.length - steps.length
+    const { runtimeContext = {}, toolsContext = {} } = { ...this.#settings, ...this.#prepared }
+    this.#steps = answer.steps.map((tokens, index) => ({
+      ...restoreStep(steps[index - omitted] ?? { parts: [], messages: [] }, tokens, index),
+      runtimeContext,
+      toolsContext,
+    }))
+    this.#initialMessages = this.#replacement ?? initialMessages
+    this.#responseMessages = steps.flatMap(one => one.messages)
+  }
+
+  async #moveWindow(start: number): Promise<Window> {
+    const history = this.#history
+    const { summary, entries } = history
+    const left = history.moveTo(start)
+    if (!this.#settings.summarize || left.length === 0) return history.window
+    // The steps that leave make no sense without their question, even if that stays.
+    const messages = [...summary, ...entries.filter(one => one.number < start).flatMap(one => one.messages)]
+    const options = { ...scopeOf(this.#call, history), messages, abortSignal: this.#call.signal }
+    return {
+      ...history.window,
+      summary: await summaryOf(this.#settings, options, usage => this.#count(usage)),
+    }
+  }
+
+  /**
+   * After the provider has refused the prompt as too long: halves the window. When only the question and the last step are left,
+   * the larger one is the cause. It is taken out, and the window is restored.
+   */
+  async #shrink(thrown: unknown): Promise<Outcome> {
+    const history = this.#history
+    const { answer, entries } = history
+    const unshrunk = answer.repeat?.unshrunk ?? history.window
+    const start = history.nextStart(history.tokens / 2, 1)
+    if (start !== undefined)
+      return {
+        window: await this.#moveWindow(start),
+        repeat: { unshrunk, hasStarted: true },
+        compacted: null,
+      }
+    const cause = entries.reduce((one, other) => (other.cost.tokens > one.cost.tokens ? other : one))
+    const canRepeat = cause.number > answer.question && unshrunk.exceptions?.[cause.number] === undefined
+    const exceptions = { ...unshrunk.exceptions, [cause.number]: canRepeat ? 'without-results' : 'omitted' }
+    const window = { ...unshrunk, exceptions } as Window
+    if (canRepeat) return { window, repeat: { hasStarted: true }, compacted: null }
+    await notify(this.#settings.onError, { error: thrown })
+    const { name, message } = new ModelCallError(thrown)
+    return { window, error: { name, message, code: REJECTED } }
+  }
+
+  async #generate(prompt: Prompt, live: LiveText | undefined): Promise<Outcome> {
+    const { tools, prepareStep, onStepEnd } = this.#settings
+    const steps = this.#steps
+    if (prepareStep !== undefined || this.#replacement !== undefined) prompt.remember()
+    const { step, isLast, output } = await generateStep(await this.#stepSettings(prompt.providerIds), {
+      messages: this.#replacement ?? prompt.messages(tools),
+      signal: this.#call.signal,
+      earlier: steps,
       live,
-    )
-    const usage = this.#usage
-    const recorded = recordStep(step, this.#settings)
-    const message = sizeProblem("the model's answer", recorded.parts, messageBytesMax)
-    if (message !== undefined) return { usage, error: { name: 'TooLarge', code: 'TooLarge', message } }
-    if (!isLast) return { usage, step: recorded, ...(this.#prepared && { prepared: this.#prepared }) }
+    })
+    const recorded = this.#record(step, prompt)
+    const message = contentProblem("the model's answer", [recorded.parts, recorded.record], this.#settings)
+    if (message !== undefined) return { error: { name: 'TooLarge', code: 'TooLarge', message } }
+    const { window, data } = this.#history
+    const hasMoved = isFormat5(this.#call) && !isDeepStrictEqual(window, data.window)
+    const outcome = { step: recorded, ...(hasMoved && { window }) }
+    if (!isLast) {
+      const compacted = this.#compacted(prompt)
+      return {
+        ...outcome,
+        ...(this.#prepared && { prepared: this.#prepared }),
+        ...(compacted !== undefined && { compacted }),
+      }
+    }
     Object.assign(step, { stepNumber: steps.length })
     await notify(onStepEnd, step)
     await this.#notifyEnd([...steps, step], 'model')
-    return { usage, step: recorded, end: step.finishReason, ...(output !== undefined && { output }) }
+    return { ...outcome, end: step.finishReason, ...(output !== undefined && { output }) }
   }
 
-  async #stepSettings(): Promise<Settings> {
+  #record(step: SdkStep, prompt: Prompt): RecordedStep {
+    const settings = this.#settings
+    if (!isFormat5(this.#call)) return recordStep(step, settings)
+    const { toolCallConcurrency, prepareCall } = settings
+    if (prepareCall !== undefined && toolCallConcurrency !== undefined)
+      this.#prepared = { ...this.#prepared, toolCallConcurrency }
+    const recorded = recordFullStep(step, settings, prompt.providerIds)
+    const activeTools = this.#activeTools
+    const searches =
+      activeTools !== undefined && step.toolCalls.some(one => isToolSearch(settings.tools?.[one.toolName]))
+    return searches ? { ...recorded, record: { ...recorded.record!, activeTools } } : recorded
+  }
+
+  #compacted(prompt: Prompt): Compacted | null | undefined {
+    if (!isFormat5(this.#call)) return undefined
+    if (this.#replacement !== undefined) return prompt.replacedBy(this.#replacement)
+    return this.#history.answer.compacted !== undefined && !prompt.isCompacted ? null : undefined
+  }
+
+  async #stepSettings(providerIds: Map<string, string>): Promise<Settings> {
     const {
+      model,
       tools = {},
       onStart,
       onStepStart,
@@ -128,43 +254,62 @@ class ModelCall {
       onLanguageModelCallEnd,
       prepareStep,
     } = this.#settings
+    const { answer } = this.#history
     const position = { steps: this.#steps, stepNumber: this.#steps.length }
     const positioned = (callback: Parameters<typeof notify>[0]) =>
       callback && ((event: object) => notify(callback, { ...event, ...position }))
+    const found = [...new Set([...(this.#prepared?.found ?? []), ...foundIn(this.#steps.at(-1), tools)])]
+    if (found.length > 0) this.#prepared = { ...this.#prepared, found }
+    const hasStarted =
+      position.stepNumber > 0 || this.#call.attempt > 1 || answer.misfits > 0 || answer.repeat?.hasStarted
     return {
       ...this.#settings,
       ...this.#prepared,
-      tools: await offeredTools(tools, actorOf(this.#call)),
-      prepareStep: prepareStep && (options => this.#prepare({ ...options, ...position })),
-      onStart: position.stepNumber === 0 && this.#isFirstAttempt ? onStart : undefined,
+      model: withOwnIds(model, this.#call.idempotencyKey, providerIds),
+      tools: withFound(await offeredTools(tools, this.#call.actor.key), found),
+      prepareStep: prepareStep && (options => this.#prepare({ ...options, ...position }, providerIds)),
+      onStart: hasStarted ? undefined : onStart,
       onStepStart: positioned(onStepStart),
       onStepError: positioned(onStepError),
       onAbort: positioned(onAbort),
       onLanguageModelCallEnd: event => {
-        this.#usage = addUsage(this.#usage, event.usage)
+        this.#count(event.usage)
         return onLanguageModelCallEnd?.(event)
       },
     }
   }
 
-  readonly #prepare: NonNullable<Settings['prepareStep']> = async options => {
+  async #prepare(
+    options: Parameters<NonNullable<Settings['prepareStep']>>[0],
+    providerIds: Map<string, string>,
+  ) {
     const result = await this.#settings.prepareStep!({
       ...options,
+      ...scopeOf(this.#call, this.#history),
+      model: resolveModel(this.#settings.model),
       initialInstructions: this.#settings.instructions,
       initialMessages: this.#initialMessages,
       responseMessages: this.#responseMessages as typeof options.responseMessages,
     })
     const { model, system, instructions = system, runtimeContext, toolsContext } = result ?? {}
     for (const [name, value] of Object.entries({ instructions, runtimeContext, toolsContext }))
-      if (value !== undefined && value !== options[name as keyof Prepared])
+      if (value !== undefined && value !== options[name as 'instructions'])
         this.#prepared = { ...this.#prepared, [name]: value }
-    return model === undefined ? result : { ...result, model: withOwnIds(model, this.#call.idempotencyKey) }
+    this.#replacement = result?.messages ?? this.#replacement
+    this.#activeTools = result?.activeTools
+    return model === undefined
+      ? result
+      : { ...result, model: withOwnIds(model, this.#call.idempotencyKey, providerIds) }
+  }
+
+  #count(usage: LanguageModelUsage): void {
+    this.#usage = addUsage(this.#usage, usage)
   }
 
   async #notifyEnd(steps: readonly SdkStep[], stoppedBy: string): Promise<void> {
     if (this.#settings.onEnd === undefined) return
     const finalStep = steps.at(-1)!
-    const { text, reasoning = [], reasoningText, response } = finalStep
+    const { text, reasoning, reasoningText, response } = finalStep
     const usage = steps.map(one => one.usage).reduce(addUsage)
     await notify(this.#settings.onEnd, {
       ...finalStep,
@@ -177,20 +322,21 @@ class ModelCall {
       steps,
       finalStep,
       stoppedBy,
-      responseMessages: [...this.#responseMessages, ...(response?.messages ?? [])],
+      responseMessages: [...this.#responseMessages, ...(stoppedBy === 'model' ? response.messages : [])],
     })
   }
 
-  /** @throws ModelCallError except for a final failure that has used tokens: only a result can report them */
+  /** @throws ModelCallError except for a final failure that only a result can report: it has used tokens, or `prepareCall` allows no retry */
   #failed(thrown: unknown): ModelResult {
     const usage = this.#usage
+    const { maxRetries, prepareCall } = this.#settings
     if (NoObjectGeneratedError.isInstance(thrown)) return { usage, misfit: mismatchOf(thrown) }
     const error = new ModelCallError(thrown)
-    if (usage.totalTokens === 0) throw error
     const { name, message, code } = error
-    if (code === REJECTED || this.#call.attempt > this.#settings.maxRetries)
+    const isFinal = code === REJECTED || this.#call.attempt > maxRetries
+    if (isFinal && (usage.totalTokens !== 0 || prepareCall !== undefined))
       return { usage, error: { name, message, code } }
-    this.#call.heartbeat(usage)
+    if (usage.totalTokens !== 0) this.#call.heartbeat(usage)
     throw error
   }
 }

@@ -43,6 +43,19 @@ export class ModelCallError extends Error {
   }
 }
 
+const TOO_LONG =
+  /(prompt|input) (is )?too long|context[_ ](length|window|size|limit)|maximum (context|prompt)|too many (input )?tokens|token count.* exceeds|request[_ ]too[_ ]large|payload size exceeds|too (many|much) (images|media)|maximum of \d+ PDF pages/i
+
+/** Whether the provider has refused the request for its size. Providers have no common code for that. */
+export function isPromptTooLong(thrown: unknown): boolean {
+  const call = callIn(thrown)
+  const status = call?.statusCode ?? (StreamProviderError.isInstance(thrown) ? (thrown.statusCode ?? 400) : 0)
+  if (status === 413) return true
+  return (
+    (status === 400 || status === 422) && TOO_LONG.test(`${(thrown as Error).message} ${call?.responseBody}`)
+  )
+}
+
 /** The failed request, also where the gateway's error wraps it. */
 function callIn(thrown: unknown): APICallError | undefined {
   if (APICallError.isInstance(thrown)) return thrown

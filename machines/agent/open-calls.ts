@@ -1,13 +1,23 @@
 /** The tool calls of an answer's last step: approves, starts and completes them. Part of a `Transition`, and as pure. */
 
 import { toErrorValue } from '../../actors/codec/codec.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import type { Effect } from '../../actors/model/logic.js'
-import { sizeProblem } from './inputs.js'
-import { asJson, type Part, piecesOf, type ToolUpdate, toolPart, withUpdate } from './messages.js'
+import { largestFileBytes } from './files.js'
+import { contentProblem } from './inputs.js'
+import {
+  asJson,
+  type DataPart,
+  type Part,
+  piecesOf,
+  type ToolUpdate,
+  toolPart,
+  withUpdate,
+} from './messages.js'
 import type { Settings } from './settings.js'
-import type { AgentData, OpenCall } from './state.js'
-import type { AgentEvent, AgentOutput, WaitingCall } from './types.js'
+import type { AgentData, OpenCall, ToolResult } from './state.js'
+import type { AgentOutput, ToolResponse, WaitingCall } from './types.js'
 
 /** The name of a tool's source is this and the tool's name. */
 export const TOOL_SOURCE = 'tool:'
@@ -24,8 +34,10 @@ export class OpenCalls {
   readonly #rules: Rules
   readonly #data: AgentData
   readonly #effects: Effect[]
+  readonly #isFormat5: boolean
 
-  constructor(rules: Rules, data: AgentData, effects: Effect[]) {
+  constructor(rules: Rules, data: AgentData, effects: Effect[], isFormat5: boolean) {
+    this.#isFormat5 = isFormat5
     this.#rules = rules
     this.#data = data
     this.#effects = effects
@@ -46,7 +58,11 @@ export class OpenCalls {
   }
 
   startReady(): void {
-    const { toolCallConcurrency = Number.POSITIVE_INFINITY, subAgents } = this.#rules
+    const { toolCallConcurrency = Number.POSITIVE_INFINITY, subAgents } = {
+      ...this.#rules,
+      ...this.#data.answer!.prepared,
+    }
+    const format = this.#isFormat5 && { format: 5 as const }
     const free = toolCallConcurrency - this.open.filter(one => one.state === 'running').length
     const ready = this.open.filter(one => one.state === 'ready' && one.runner !== 'event')
     for (const { toolCallId, toolName, runner } of ready.slice(0, Math.max(0, free))) {
@@ -54,7 +70,7 @@ export class OpenCalls {
       const source = { id: toolCallId, src: TOOL_SOURCE + toolName }
       this.#effects.push(
         runner === 'execute'
-          ? { type: 'invoke', ...source, input: { toolCallId, toolName, input } }
+          ? { type: 'invoke', ...source, input: { toolCallId, toolName, input, ...format } }
           : {
               type: 'spawn',
               ...source,
@@ -62,23 +78,31 @@ export class OpenCalls {
               syncSnapshot: false,
             },
       )
-      this.#change(toolCallId, { state: 'running' })
+      this.#change(toolCallId, { state: 'running', ...(runner === 'execute' && format) })
     }
   }
 
   /** Returns whether a call was waiting for the event. */
-  receive(event: Extract<AgentEvent, { toolCallId: string }>): boolean {
+  receive(event: ToolResponse): boolean {
     const { toolCallId } = event
     const kind = event.type === 'TOOL_APPROVAL' ? 'approval' : 'output'
     const isTarget = (one: WaitingCall) => one.toolCallId === toolCallId && one.for === kind
-    if (!this.#data.waiting.some(isTarget)) return false
+    if (!this.waiting.some(isTarget)) return false
     const [subAgent] =
       this.open.flatMap(one => Object.entries(one.nested ?? {})).find(([, calls]) => calls.some(isTarget)) ??
       []
     if (subAgent !== undefined) this.#effects.push({ type: 'send', to: subAgent, event })
-    else if (event.type === 'TOOL_OUTPUT') this.complete(toolCallId, event.output)
-    else this.#decide(toolCallId, event.approved, event.reason)
+    else if (event.type === 'TOOL_APPROVAL') this.#decide(toolCallId, event.approved, event.reason)
+    else if (this.#isFormat5 && typeof event.errorText === 'string') this.fail(toolCallId, event.errorText)
+    else this.complete(toolCallId, event.output)
     return true
+  }
+
+  /** Returns whether one of them was not delivered before. */
+  setDelivered(toolCallIds: readonly unknown[]): boolean {
+    const due = this.open.filter(one => one.isDelivered === false && toolCallIds.includes(one.toolCallId))
+    for (const { toolCallId } of due) this.#change(toolCallId, { isDelivered: true })
+    return due.length > 0
   }
 
   setNested(toolCallId: string, subAgent: Address, waiting: readonly WaitingCall[]): void {
@@ -91,16 +115,26 @@ export class OpenCalls {
   complete(toolCallId: string, result: unknown): void {
     const call = this.#find(toolCallId)
     if (call === undefined) return
-    let output = this.#rules.subAgents.has(call.toolName) ? (result as AgentOutput<unknown>).output : result
+    const isWrapped = call.format === 5 || this.#rules.subAgents.has(call.toolName)
+    let output = isWrapped ? (result as ToolResult | AgentOutput<unknown>).output : result
+    if (call.format === 5) this.#addData((result as ToolResult).parts)
     try {
-      if (call.runner !== 'execute') output = asJson(output)
+      if (call.runner !== 'execute' && largestFileBytes(output) === 0) output = asJson(output)
     } catch (error) {
       return this.fail(toolCallId, toErrorValue(error).message)
     }
     const step = piecesOf(this.#data.messages.slice(-1)).at(-1)
-    const problem = sizeProblem('with this result the step', [step, output], this.#rules.messageBytesMax)
+    const problem = contentProblem('with this result the step', [step, output], this.#rules)
     if (problem === undefined) this.#close({ toolCallId, state: 'output-available', output })
     else this.fail(toolCallId, problem)
+  }
+
+  /** The error of an activity or an actor. */
+  failWith(toolCallId: string, { name, message, details }: ErrorValue): void {
+    const { parts } = Object(details)
+    if (name === 'ToolFailed' && this.#find(toolCallId)?.format === 5 && Array.isArray(parts))
+      this.#addData(parts)
+    this.fail(toolCallId, message)
   }
 
   fail(toolCallId: string, message: string): void {
@@ -111,6 +145,16 @@ export class OpenCalls {
   denyUnapproved(reason: string): void {
     for (const { toolCallId, state } of this.open)
       if (state === 'approval') this.#decide(toolCallId, false, reason)
+  }
+
+  /** Ends the calls that wait for a person, also in a sub-agent. Others continue. */
+  dismissWaiting(reason: string): void {
+    this.denyUnapproved(reason)
+    for (const { toolCallId, runner, nested = {} } of this.open) {
+      const isNested = Object.keys(nested).length > 0
+      if (isNested) this.#effects.push({ type: 'stop', id: toolCallId })
+      if (isNested || runner === 'event') this.fail(toolCallId, reason)
+    }
   }
 
   /** Gives every open call a result: providers refuse a history with a call that has none. */
@@ -128,6 +172,20 @@ export class OpenCalls {
   update(update: ToolUpdate): void {
     const { messages } = this.#data
     this.#data.messages = messages.with(-1, { ...messages.at(-1)!, parts: withUpdate(this.#parts, update) })
+  }
+
+  /** A part replaces one of the last step that has its type and id. None is added if the step would be too large. */
+  #addData(added: readonly DataPart[]): void {
+    if (added.length === 0) return
+    const parts = [...this.#parts]
+    const start = parts.findLastIndex(one => one.type === 'step-start')
+    for (const part of added) {
+      const index = parts.findLastIndex(one => one.type === part.type && 'id' in one && one.id === part.id)
+      parts[index > start ? index : parts.length] = part
+    }
+    if (contentProblem('the step', parts.slice(start), this.#rules) !== undefined) return
+    const { messages } = this.#data
+    this.#data.messages = messages.with(-1, { ...messages.at(-1)!, parts })
   }
 
   #decide(toolCallId: string, approved: boolean, reason: string | undefined): void {

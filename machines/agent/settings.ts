@@ -7,19 +7,20 @@ import { peerNamesFor } from '../../actors/options/option-names.js'
 import { nearestFirst } from '../../actors/util/similar-names.js'
 import { checkOptions } from '../define/check-options.js'
 import { Problems } from '../define/problems.js'
-import type { AgentSettings } from './types.js'
+import type { ScopedSettings } from './types.js'
 
-export type Settings = WithMs<Omit<AgentSettings<ToolSet, OutputInterface>, 'toolsContext'>> & {
+export type Settings = WithMs<Omit<ScopedSettings<ToolSet, OutputInterface, unknown>, 'toolsContext'>> & {
   readonly toolsContext?: Readonly<Record<string, unknown>>
   readonly historyTokens: number
   readonly messageBytesMax: number
+  readonly fileBytesMax: number
   readonly maxRetries: number
 }
 
+export const MESSAGE_BYTES_MAX = 480 * 1024
+
 /** `sdk`: passed to each model call. `own`: applied by the agent. `count`: that, and a positive integer. */
 type Use = 'sdk' | 'own' | 'count' | { readonly refused: string }
-
-const NO_CALL_OPTIONS = { refused: 'an actor has no call options; use prepareStep' }
 
 const USES: Readonly<Record<keyof Settings, Use>> = {
   type: 'own',
@@ -31,6 +32,7 @@ const USES: Readonly<Record<keyof Settings, Use>> = {
   unhandled: 'own',
   actors: 'own',
   stream: 'own',
+  summarize: 'own',
   id: 'own',
   model: 'own',
   tools: 'own',
@@ -52,6 +54,7 @@ const USES: Readonly<Record<keyof Settings, Use>> = {
   modelCallConcurrency: 'count',
   idleMs: 'count',
   messageBytesMax: 'count',
+  fileBytesMax: 'count',
   toolCallConcurrency: 'count',
   instructions: 'sdk',
   allowSystemInMessages: 'sdk',
@@ -88,8 +91,8 @@ const USES: Readonly<Record<keyof Settings, Use>> = {
   experimental_repairToolCall: 'sdk',
   experimental_refineToolInput: 'sdk',
   experimental_download: 'sdk',
-  prepareCall: NO_CALL_OPTIONS,
-  callOptionsSchema: NO_CALL_OPTIONS,
+  prepareCall: 'own',
+  callOptionsSchema: 'own',
   experimental_toolCallers: { refused: 'calls from one tool to another would not be recorded; use actors' },
   experimental_toolApprovalSecret: {
     refused: 'approvals are TOOL_APPROVAL events and are never read from messages',
@@ -108,6 +111,8 @@ export function checkedSettings(settings: Settings): Settings {
   }
   const { model, tools = {}, actors = {}, timeout, maxRetries = 9 } = given
   if (!model) problems.add('model', 'expected a language model, found none')
+  if (!['undefined', 'boolean', 'function'].includes(typeof given.summarize))
+    problems.add('summarize', `expected true or a function, found ${typeof given.summarize}`)
   if (!isCount(maxRetries + 1))
     problems.add('maxRetries', `expected an integer of at least 0, found ${maxRetries}`)
   const { tools: byTool, ...times } = typeof timeout === 'object' ? timeout : { totalMs: timeout, tools: {} }
@@ -125,7 +130,8 @@ export function checkedSettings(settings: Settings): Settings {
     ...given,
     maxRetries,
     historyTokens: given.historyTokens ?? 100_000,
-    messageBytesMax: given.messageBytesMax ?? 480 * 1024,
+    messageBytesMax: given.messageBytesMax ?? MESSAGE_BYTES_MAX,
+    fileBytesMax: given.fileBytesMax ?? 20 * 1024 * 1024,
     onStart: given.onStart ?? given.experimental_onStart,
     onStepStart: given.onStepStart ?? given.experimental_onStepStart,
     onStepEnd: given.onStepEnd ?? given.onStepFinish,
@@ -156,6 +162,23 @@ export function sdkSettings(settings: Settings): object {
   return Object.fromEntries(
     Object.entries(settings).filter(([name]) => USES[name as keyof Settings] === 'sdk'),
   )
+}
+
+const PER_CALL = ['id', 'model', 'tools', 'stopWhen', 'toolCallConcurrency']
+
+/** The settings that `prepareCall` gets and returns. */
+export function callSettings(settings: object): Partial<Settings> {
+  const isPassed = (name: string) =>
+    PER_CALL.includes(name) || (USES[name as keyof Settings] === 'sdk' && !/^on[A-Z]/.test(name))
+  return Object.fromEntries(Object.entries(settings).filter(([name]) => isPassed(name)))
+}
+
+/** Why one of the settings is not supported; undefined if all are. */
+export function refusalOf(settings: object): string | undefined {
+  const isRefused = ([name, value]: [string, unknown]) =>
+    value !== undefined && typeof USES[name as keyof Settings] === 'object'
+  const refused = Object.entries(settings).find(isRefused)
+  return refused && `${refused[0]}: ${problemOf(...refused)}`
 }
 
 /** Calls one of the `on…` settings. As in the SDK, what it throws is ignored. */

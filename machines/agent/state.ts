@@ -1,10 +1,10 @@
 /** The stored state of an agent, the inputs and results of its activities, and sums of token usage. */
-import type { FinishReason, LanguageModelUsage, UIMessage } from 'ai'
+import type { FinishReason, LanguageModelUsage, ModelMessage, UIMessage } from 'ai'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import type { ActivityCall } from '../../actors/model/logic.js'
-import type { Part, ToolUpdate, Transcript } from './messages.js'
+import type { DataPart, Part, StepRecord, ToolUpdate, Transcript, Window } from './messages.js'
 import type { Settings } from './settings.js'
 import type { WaitingCall } from './types.js'
 
@@ -15,10 +15,20 @@ export interface AgentData extends Transcript {
   error?: ErrorValue
   isConversation: boolean
   /** Messages whose answer has not begun, oldest first. */
-  queued: readonly { readonly answerId: string; readonly message: UIMessage }[]
+  queued: readonly Queued[]
+  /** The answer of the queued message for which the activity `rewind` runs. */
+  rewindsFor?: string
   /** The answer in progress. */
   answer?: Answer
   lastAnswer?: EndedAnswer
+}
+
+export interface Queued {
+  readonly answerId: string
+  readonly message: UIMessage
+  readonly options?: unknown
+  /** The id of the message that it replaces, until the transcript is rewound. */
+  readonly replaces?: string
 }
 
 /** One assistant message: model calls and their tool calls, until the model calls no more tools. */
@@ -36,6 +46,41 @@ export interface Answer {
   /** Consecutive model results that did not match the `output` schema. */
   misfits: number
   prepared?: Prepared
+  /** The call options. */
+  readonly options?: unknown
+  /** Whether it began in the entry that ended the answer before. */
+  readonly wasQueued?: true
+  /** A message came in place of what it waited for. It ends when its running calls have. */
+  isInterrupted?: true
+  compacted?: Compacted
+  /** Set when the model is called again for the same step, with another window. */
+  repeat?: Repeat
+}
+
+interface Repeat {
+  /** Whether the provider was asked. */
+  readonly hasStarted?: true
+  /** The window before the provider refused it as too long. */
+  readonly unshrunk?: Window
+}
+
+/** The messages of the last model call, if they were not those of the window. */
+export interface Compacted {
+  readonly messages: readonly MessageRef[]
+  readonly batches: readonly Batch[]
+  /** How many steps of the answer they stand for. */
+  readonly steps: number
+  /** Where the window began when messages were first replaced. */
+  readonly windowStart: number
+}
+
+/** A piece's number or `~index` of a batch, and the index among its messages. */
+export type MessageRef = readonly [source: number, index: number]
+
+/** The messages that were new in one step, encoded, except for those with files. */
+export interface Batch {
+  readonly data: Uint8Array | Blob
+  readonly withFiles?: readonly (ModelMessage | null)[]
 }
 
 export interface EndedAnswer extends Answer {
@@ -43,8 +88,13 @@ export interface EndedAnswer extends Answer {
   readonly error?: ErrorValue
 }
 
-/** What `prepareStep` has changed for the rest of the answer. */
-export type Prepared = Pick<Settings, 'instructions' | 'runtimeContext' | 'toolsContext'>
+/** What `prepareCall`, `prepareStep` and tool searches have changed for the rest of the answer. */
+export type Prepared = Pick<
+  Settings,
+  'instructions' | 'runtimeContext' | 'toolsContext' | 'toolCallConcurrency'
+> & {
+  readonly found?: readonly string[]
+}
 
 export interface OpenCall {
   readonly toolCallId: string
@@ -54,6 +104,10 @@ export interface OpenCall {
   readonly state: 'approval' | 'ready' | 'running'
   /** The waiting calls of sub-agents that work on this one. */
   readonly nested?: Readonly<Record<Address, readonly WaitingCall[]>>
+  /** Whether a page was asked to run it. Absent in format 4. */
+  readonly isDelivered?: boolean
+  /** 5 if its activity returns a `ToolResult`, and not just the output. */
+  readonly format?: 5
 }
 
 export interface RecordedStep {
@@ -62,6 +116,7 @@ export interface RecordedStep {
   /** Results that the provider gave for its own tool calls of earlier steps. */
   readonly updates: readonly ToolUpdate[]
   readonly tokens: Answer['steps'][number]
+  readonly record?: StepRecord
 }
 
 export interface ModelResult {
@@ -76,12 +131,29 @@ export interface ModelResult {
   /** Why the text does not match the `output` schema. */
   readonly misfit?: string
   readonly error?: ErrorValue
+  readonly window?: Window
+  /** null: those of the window are sent again. */
+  readonly compacted?: Compacted | null
+  readonly repeat?: Repeat
 }
+
+export interface ToolResult {
+  readonly output: unknown
+  readonly parts: readonly DataPart[]
+}
+
+/** The result of the activity `rewind`. */
+export type Rewound = Pick<Transcript, 'messages' | 'window'> & Omit<Transcript['archive'], 'storing'>
 
 export interface ToolInput {
   readonly toolCallId: string
   readonly toolName: string
   readonly input: unknown
+}
+
+/** Whether the result of a model call or a tool call may use format 5. The step that starts it says so in its input. */
+export function isFormat5({ input }: ActivityCall): boolean {
+  return (input as { format?: number }).format === 5
 }
 
 export function actorOf({ token }: ActivityCall): Address {

@@ -1,9 +1,20 @@
 /** Converts the SDK's result of a step into the message parts that are stored, and those back into a result. */
-import { getToolName, isToolUIPart, type StepResult, type ToolSet, toUIMessageChunk } from 'ai'
-import { toErrorValue } from '../../actors/codec/codec.js'
+import {
+  DefaultGeneratedFile,
+  getToolName,
+  isToolUIPart,
+  type ModelMessage,
+  type StepResult,
+  type ToolSet,
+  toUIMessageChunk,
+} from 'ai'
+import { packFiles } from './files.js'
 import {
   asJson,
   type Part,
+  type ProviderResult,
+  recordOf,
+  type StepRecord,
   type ToolPart,
   type ToolUpdate,
   textOf,
@@ -14,8 +25,9 @@ import type { Settings } from './settings.js'
 import { addUsage, noUsage, type OpenCall, type RecordedStep } from './state.js'
 
 export type SdkStep = StepResult<ToolSet>
-type Content = SdkStep['content'][number]
+export type Content = SdkStep['content'][number]
 
+/** The step as format 4 records it: with the results of earlier steps' calls as `updates`, and without a `StepRecord`. */
 export function recordStep({ content, usage }: SdkStep, settings: Settings): RecordedStep {
   let parts = content.flatMap(one => partOf(one, settings.tools) ?? [])
   const updates: ToolUpdate[] = []
@@ -25,6 +37,53 @@ export function recordStep({ content, usage }: SdkStep, settings: Settings): Rec
   }
   const calls = parts.filter(isToolUIPart).flatMap(part => openCallOf(part, settings) ?? [])
   return { parts, calls, updates, tokens: [usage.inputTokens ?? 0, usage.outputTokens ?? 0] }
+}
+
+/** The step with its metadata, the provider's call ids, and its files as large values. */
+export function recordFullStep(
+  step: SdkStep,
+  settings: Settings,
+  providerIds: ReadonlyMap<string, string>,
+): RecordedStep {
+  const recorded = recordStep(step, settings)
+  const results: ProviderResult[] = []
+  let before = 0
+  for (const one of step.content) {
+    if ((one.type === 'tool-result' || one.type === 'tool-error') && one.providerExecuted === true) {
+      const { toolCallId, toolName } = one
+      // Only the last of several results is final.
+      const earlier = results.findIndex(result => result.toolCallId === toolCallId)
+      if (earlier !== -1) results.splice(earlier, 1)
+      const late = recorded.updates.findLast(update => update.toolCallId === toolCallId)
+      results.push({
+        toolCallId,
+        toolName,
+        before,
+        late,
+        error: one.type === 'tool-error' ? one.error : undefined,
+      })
+    } else if (partOf(one, settings.tools) !== undefined) before++
+  }
+  const { finishReason, rawFinishReason, providerMetadata, model, warnings } = step
+  const { id, modelId, timestamp } = step.response
+  const record = asJson({
+    finishReason,
+    rawFinishReason,
+    usage: { ...step.usage, raw: undefined },
+    providerMetadata,
+    model,
+    response: { id, modelId, timestamp },
+    ...(warnings?.length && { warnings }),
+    ...(results.length > 0 && { results }),
+  }) as StepRecord
+  const parts = recorded.parts.map(part => {
+    if (part.type === 'file' || part.type === 'reasoning-file') return packFiles(part)
+    if (!isToolUIPart(part)) return part
+    if (part.providerExecuted === true) return packFiles(part)
+    return { ...part, providerCallId: providerIds.get(part.toolCallId) ?? part.toolCallId }
+  })
+  const calls = recorded.calls.map(one => (one.runner === 'event' ? { ...one, isDelivered: false } : one))
+  return { ...recorded, parts, calls, updates: [], record: packFiles(record) }
 }
 
 function partOf(content: Content, tools: ToolSet | undefined): Part | undefined {
@@ -41,8 +100,9 @@ function partOf(content: Content, tools: ToolSet | undefined): Part | undefined 
       return asJson(toUIMessageChunk(content, { sendSources: true })) as Part
     case 'tool-call': {
       const { toolName, toolCallId, input, title, toolMetadata, providerExecuted, providerMetadata } = content
-      const isDynamic = tools?.[toolName] === undefined || tools[toolName].type === 'dynamic'
-      const name = isDynamic ? { type: 'dynamic-tool', toolName } : { type: `tool-${toolName}` }
+      const name = isDynamic(tools, toolName)
+        ? { type: 'dynamic-tool', toolName }
+        : { type: `tool-${toolName}` }
       const details = asJson({
         title,
         toolMetadata,
@@ -56,6 +116,10 @@ function partOf(content: Content, tools: ToolSet | undefined): Part | undefined 
     default:
       return undefined
   }
+}
+
+export function isDynamic(tools: ToolSet | undefined, name: string): boolean {
+  return tools?.[name] === undefined || tools[name].type === 'dynamic'
 }
 
 function updateOf(content: Content): ToolUpdate | undefined {
@@ -84,9 +148,15 @@ function updateOf(content: Content): ToolUpdate | undefined {
   return asJson({ toolCallId, ...decision }) as ToolUpdate
 }
 
-function errorText(error: unknown): string {
+/** The text that the SDK sends to the model for a tool's error. */
+export function errorText(error: unknown): string {
   if (typeof error === 'string') return error
-  return error instanceof Error ? toErrorValue(error).message : JSON.stringify(error)
+  if (error === undefined || error === null) return 'unknown error'
+  try {
+    return error instanceof Error ? error.toString() : JSON.stringify(error)
+  } catch {
+    return 'unknown error'
+  }
 }
 
 function openCallOf(part: ToolPart, { tools, actors = {} }: Settings): OpenCall | undefined {
@@ -100,20 +170,29 @@ function openCallOf(part: ToolPart, { tools, actors = {} }: Settings): OpenCall 
   return { ...call, runner: tools?.[toolName]?.execute === undefined ? 'event' : 'execute' }
 }
 
-/** A recorded step for `stopWhen`, `prepareStep` and callbacks. Request, response and timings are not recorded. */
+/**
+ * A recorded step for `stopWhen`, `prepareStep` and callbacks. The request, the response's headers and body, and timings are
+ * not recorded.
+ */
 export function restoreStep(
-  parts: readonly Part[],
+  { parts, messages }: { readonly parts: readonly Part[]; readonly messages: readonly ModelMessage[] },
   [inputTokens, outputTokens]: RecordedStep['tokens'],
   stepNumber: number,
 ): SdkStep {
-  const content = parts.flatMap(contentOf)
+  const content = contentOf(parts)
   const toolCalls = content.filter(one => one.type === 'tool-call')
   const toolResults = content.filter(one => one.type === 'tool-result')
-  const step: Partial<SdkStep> = {
+  const { results: _, activeTools: __, response, ...record } = recordOf(parts) ?? {}
+  const step = {
     stepNumber,
     content,
     text: textOf(parts),
+    reasoning: messages
+      .flatMap((one): readonly { type: string }[] => (typeof one.content === 'string' ? [] : one.content))
+      .filter(one => one.type.startsWith('reasoning')),
     reasoningText: textOf(parts, 'reasoning') || undefined,
+    files: content.flatMap(one => (one.type === 'file' ? one.file : [])),
+    sources: content.filter(one => one.type === 'source'),
     toolCalls,
     staticToolCalls: toolCalls.filter(one => one.dynamic !== true),
     dynamicToolCalls: toolCalls.filter(one => one.dynamic === true),
@@ -122,18 +201,89 @@ export function restoreStep(
     dynamicToolResults: toolResults.filter(one => one.dynamic === true),
     finishReason: 'tool-calls',
     usage: addUsage(noUsage(), { ...noUsage(), inputTokens, outputTokens }),
+    warnings: [],
+    request: {},
+    ...record,
+    response: { ...(response && { ...response, timestamp: new Date(response.timestamp) }), messages },
   }
-  return step as SdkStep
+  return step as unknown as SdkStep
 }
 
-function contentOf(part: Part): Content[] {
-  if (part.type === 'text' || part.type === 'reasoning') return [{ type: part.type, text: part.text }]
-  if (!isToolUIPart(part)) return []
-  const { toolCallId, input, state } = part
-  const call = { toolCallId, toolName: getToolName(part), input, dynamic: part.type === 'dynamic-tool' }
-  return [
-    { type: 'tool-call', ...call },
-    ...(state === 'output-available' ? [{ type: 'tool-result', ...call, output: part.output }] : []),
-    ...(state === 'output-error' ? [{ type: 'tool-error', ...call, error: part.errorText }] : []),
-  ] as Content[]
+/** The content of a recorded step: what the model returned, in its order, and then decisions and results in the order of the calls. */
+export function contentOf(stored: readonly Part[]): Content[] {
+  const record = recordOf(stored)
+  const parts = stored.filter(part => part.type !== 'step-start')
+  const providerResults = (index: number) =>
+    (record?.results ?? []).flatMap(({ toolCallId, toolName, before, late, error }) => {
+      if (before !== index) return []
+      const part = late
+        ? { ...late, type: `tool-${toolName}`, providerExecuted: true }
+        : toolPart(parts, toolCallId)
+      return resultOf(part as ToolPart, error)
+    })
+  const returned = parts.flatMap((part, index) => [
+    ...providerResults(index),
+    ...returnedContent(part),
+    // Without a record the position of a provider's result is not known.
+    ...(record === undefined && isToolUIPart(part) && part.providerExecuted ? resultOf(part) : []),
+  ])
+  const resolved = parts.filter(isToolUIPart).flatMap(part => {
+    const { id: approvalId, approved, reason } = part.approval ?? {}
+    const decision = { type: 'tool-approval-response', approvalId, toolCall: callOf(part), approved, reason }
+    return [...(approved === undefined ? [] : [decision]), ...(part.providerExecuted ? [] : resultOf(part))]
+  })
+  return [...returned, ...providerResults(parts.length), ...resolved] as Content[]
+}
+
+function returnedContent(part: Part): object[] {
+  if (isToolUIPart(part)) {
+    const toolCall = callOf(part)
+    const { id: approvalId, requestReason: reason, isAutomatic } = part.approval ?? {}
+    const request = { type: 'tool-approval-request', approvalId, toolCall, reason, isAutomatic }
+    return approvalId === undefined ? [toolCall] : [toolCall, request]
+  }
+  switch (part.type) {
+    case 'text':
+    case 'reasoning': {
+      const { state: _, ...content } = part
+      return [content]
+    }
+    case 'custom':
+      return [part]
+    case 'file':
+    case 'reasoning-file': {
+      const { url, mediaType, ...others } = part
+      const file = new DefaultGeneratedFile({ data: url.slice(url.indexOf(',') + 1), mediaType })
+      return [{ ...others, file }]
+    }
+    case 'source-url':
+    case 'source-document': {
+      const { sourceId: id, type, ...others } = part
+      return [{ ...others, type: 'source', sourceType: type.slice('source-'.length), id }]
+    }
+    default:
+      return []
+  }
+}
+
+function callOf(part: ToolPart): object {
+  const { toolCallId, input, providerExecuted, callProviderMetadata: providerMetadata, toolMetadata } = part
+  return {
+    type: 'tool-call',
+    toolCallId,
+    toolName: getToolName(part),
+    input,
+    dynamic: part.type === 'dynamic-tool',
+    ...(providerExecuted !== undefined && { providerExecuted }),
+    ...(providerMetadata !== undefined && { providerMetadata }),
+    ...(toolMetadata !== undefined && { toolMetadata }),
+  }
+}
+
+function resultOf(part: ToolPart, error?: unknown): object[] {
+  if (part.state !== 'output-available' && part.state !== 'output-error') return []
+  const metadata = part.providerExecuted && { providerMetadata: part.resultProviderMetadata }
+  return part.state === 'output-available'
+    ? [{ ...callOf(part), ...metadata, type: 'tool-result', output: part.output }]
+    : [{ ...callOf(part), ...metadata, type: 'tool-error', error: error ?? part.errorText }]
 }

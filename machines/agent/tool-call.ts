@@ -1,16 +1,38 @@
 /** One tool call as an activity. It is repeated only after a crash: as in the SDK, the model is told of errors and time-outs. */
 import { asSchema, getToolTimeoutMs, type ModelMessage, type ToolSet } from 'ai'
-import { normalize, toErrorValue } from '../../actors/codec/codec.js'
+import { normalize } from '../../actors/codec/codec.js'
 import type { ActivityCall, ActivitySource } from '../../actors/model/logic.js'
 import { activityPolicy } from '../invoke/activity-policy.js'
-import { modelMessages, readHistory } from './history.js'
-import { asJson } from './messages.js'
+import { Prompt } from './compaction.js'
+import { offeredTools } from './event-tools.js'
+import { INLINE_BYTES_MAX, largestFileBytes, packFiles, withoutFiles } from './files.js'
+import { History } from './history.js'
+import { contentProblem } from './inputs.js'
+import { ToolProgress } from './live-text.js'
+import { asJson, recordOf } from './messages.js'
+import { modelOutput } from './model-messages.js'
+import { prepareCall, scopeOf } from './prepare-call.js'
 import { notify, type Settings } from './settings.js'
-import { actorOf, type ToolInput } from './state.js'
+import { isFormat5, type ToolInput, type ToolResult } from './state.js'
+import { errorText } from './step-parts.js'
+import { costOf } from './tokens.js'
+import { isToolSearch, search } from './tool-search.js'
+import type { ToolScope } from './types.js'
 
 /** Default time for one attempt of a model call or a tool call. */
 export const ATTEMPT_MS = 600_000
 export const TOOL_ATTEMPTS = 5
+
+/**
+ * What an agent adds to the options of a tool's `execute`, with its types: `actor`, `metadata`, `services`, `log` and `writer`.
+ * @throws TypeError when the tool is not called by an agent of Perdure
+ */
+export function toolScope(options: { readonly toolCallId: string }): ToolScope {
+  if ('writer' in options && 'actor' in options) return options as unknown as ToolScope
+  throw new TypeError(
+    "toolScope: expected the second argument of execute, in a tool that Perdure's agent() calls",
+  )
+}
 
 export function toolSource(settings: Settings, name: string): ActivitySource {
   const policy = activityPolicy({
@@ -21,10 +43,13 @@ export function toolSource(settings: Settings, name: string): ActivitySource {
 }
 
 async function callTool(given: Settings, call: ActivityCall): Promise<unknown> {
-  const { answer, initial, steps } = readHistory(call, given.historyTokens)
-  const settings = { ...given, ...answer.prepared }
+  const history = new History(call, given.historyTokens)
+  const { answer } = history
+  const settings = { ...(await prepareCall(given, call, history)).settings, ...answer.prepared }
+  if (history.data.window === undefined) history.slide(settings.historyTokens)
+  const prompt = await Prompt.of(history, settings.historyTokens, answer.steps.length - 1)
+  const messages = prompt.messages(settings.tools)
   const { toolCallId, toolName, input } = call.input as ToolInput
-  const messages = await modelMessages([...initial, ...steps.slice(0, -1)], settings.tools)
   const toolCall = { type: 'tool-call', toolCallId, toolName, input }
   const event = { callId: answer.id, toolCall, messages, toolContext: settings.toolsContext?.[toolName] }
   await notify(settings.onToolExecutionStart, event)
@@ -35,49 +60,86 @@ async function callTool(given: Settings, call: ActivityCall): Promise<unknown> {
       toolOutput: { ...toolCall, ...result },
       toolExecutionMs: performance.now() - began,
     })
+  const progress = new ToolProgress(call, toolCallId)
+  const activeTools = recordOf(history.steps.at(-1)!.parts)?.activeTools ?? settings.activeTools
   try {
-    const output = await executeTool(settings, call, messages)
-    const tool = settings.tools![toolName]!
-    const stored = tool.toModelOutput === undefined ? asJson(output) : storable(output)
-    // It runs before every later model call, so an output that it throws on must not be recorded.
-    await tool.toModelOutput?.({ toolCallId, input, output: stored })
+    const scope = { ...scopeOf(call, history), messages }
+    const output = await executeTool({ ...settings, activeTools }, call, scope, progress)
+    const result = await resultOf(settings, call, output, progress)
     await notifyEnd({ type: 'tool-result', output })
-    return stored
+    return result
   } catch (error) {
     await notifyEnd({ type: 'tool-error', error })
     // Interrupted by a stop of the runtime, it is repeated after the next start.
     if (call.signal.aborted) throw error
-    const failed = Object.assign(new Error(toErrorValue(error).message), { name: 'ToolFailed' })
+    const { parts } = progress
+    const details = parts.length > 0 && isFormat5(call) && { details: { parts } }
+    const failed = Object.assign(new Error(errorText(error)), { name: 'ToolFailed', ...details })
     // The log shows where the tool threw.
     if (error instanceof Error) failed.stack = error.stack
     throw failed
+  } finally {
+    progress.close()
   }
 }
 
-/** Keeps bytes and dates if the codec can store the whole value. */
+async function resultOf(
+  settings: Settings,
+  call: ActivityCall,
+  returned: unknown,
+  { parts }: ToolProgress,
+): Promise<unknown> {
+  const { toolCallId, toolName, input } = call.input as ToolInput
+  const tool = settings.tools![toolName]!
+  const mayHaveFiles = tool.toModelOutput !== undefined || returned instanceof Blob
+  const output = mayHaveFiles ? storable(returned) : asJson(returned)
+  // It runs before every later model call, so an output that it throws on must not be recorded.
+  const sent = await modelOutput(tool, { toolCallId, input, output })
+  if (!isFormat5(call)) return output
+  const { fileBytes, textBytes } = costOf([
+    { role: 'tool', content: [{ type: 'tool-result', toolCallId, toolName, output: sent }] },
+  ])
+  // Base64 that the model would get as text is no file.
+  const hasFiles = fileBytes > 0 || (mayHaveFiles && textBytes < INLINE_BYTES_MAX)
+  const result: ToolResult = { output: hasFiles ? packFiles(output) : output, parts: packFiles(parts) }
+  const problem = contentProblem('the result', result, settings)
+  if (problem !== undefined) throw new RangeError(problem)
+  return result
+}
+
+/** Keeps bytes, Blobs and dates if the codec can store the rest of the value. */
 function storable(output: unknown): unknown {
   try {
-    return normalize(output) ?? null
+    if (largestFileBytes(output) === 0) return normalize(output) ?? null
+    normalize(withoutFiles(output))
+    return output
   } catch {
     return asJson(output)
   }
 }
 
 export async function executeTool(
-  { tools, toolsContext }: Settings,
+  { tools = {}, toolsContext, activeTools }: Settings,
   call: ActivityCall,
-  messages: ModelMessage[],
+  scope: Omit<ToolScope, 'writer'> & { readonly messages: ModelMessage[] },
+  progress: ToolProgress,
 ): Promise<unknown> {
   const { toolCallId, toolName, input } = call.input as ToolInput
-  const tool = tools?.[toolName]
+  const tool = tools[toolName]
+  const abortSignal = call.signal
   if (tool?.execute === undefined) throw new Error(`tool '${toolName}' is no longer available`)
+  if (isToolSearch(tool))
+    return search(
+      { tools: await offeredTools(tools, call.actor.key), activeTools, toolsContext, abortSignal },
+      toolName,
+      input,
+    )
   const context = await checkedContext(tool, toolsContext?.[toolName])
-  const options = { toolCallId, messages, abortSignal: call.signal, context, actor: actorOf(call) }
+  const options = { ...scope, toolCallId, abortSignal, context, writer: progress.writer }
   const output: unknown = tool.execute(input, options)
   if (typeof output !== 'object' || output === null || !(Symbol.asyncIterator in output)) return output
-  // All but the last are preliminary results.
   let last: unknown
-  for await (const one of output as AsyncIterable<unknown>) last = one
+  for await (last of output as AsyncIterable<unknown>) progress.preliminary(last)
   return last
 }
 

@@ -4,14 +4,26 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { getTotalTimeoutMs, type LanguageModelUsage, type UIMessage } from 'ai'
+import { encode, encodedLength } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { Address } from '../../actors/model/address.js'
 import type { ActorEvent } from '../../actors/model/command.js'
+import { mayUse } from '../../actors/model/formats.js'
 import type { Effect, StepContext, Stimulus } from '../../actors/model/logic.js'
 import type { WorkflowData } from '../workflow/stored-workflow.js'
 import { callerOf } from './call-ids.js'
-import { eventProblem, inputProblem, promptParts, sizeProblem, userParts } from './inputs.js'
+import { INLINE_BYTES_MAX } from './files.js'
+import {
+  contentProblem,
+  DELIVERED,
+  eventProblem,
+  inputProblem,
+  newFieldsProblem,
+  promptParts,
+  userParts,
+} from './inputs.js'
 import { joinPieces, type Part, piecesOf, takePages, textOf } from './messages.js'
+import { REJECTED } from './model-error.js'
 import { OpenCalls, type Rules } from './open-calls.js'
 import {
   type AgentData,
@@ -19,7 +31,9 @@ import {
   type EndedAnswer,
   type ModelResult,
   noUsage,
+  type Queued,
   type RecordedStep,
+  type Rewound,
   stepIdOf,
 } from './state.js'
 import type { AgentEvent, AgentInput, WaitingCall } from './types.js'
@@ -33,6 +47,8 @@ type Report = {
   readonly usage: LanguageModelUsage
   readonly waiting: readonly WaitingCall[]
 }
+
+type Message = Extract<AgentEvent<unknown>, { type: 'MESSAGE' }>
 
 const REPORT = 'agent.report'
 const INVALID_OUTPUTS_MAX = 3
@@ -54,6 +70,7 @@ export class Transition {
   readonly #before: AgentData
   readonly #data: AgentData
   readonly #calls: OpenCalls
+  readonly #isFormat5: boolean
   #used = noUsage()
   /** Set when the actor ends. */
   #result: Pick<WorkflowData, 'status' | 'output' | 'error'> | undefined
@@ -63,13 +80,15 @@ export class Transition {
     this.#context = context
     this.#before = before
     this.#data = { ...before, ...(before.answer && { answer: { ...before.answer } }) }
-    this.#calls = new OpenCalls(rules, this.#data, this.effects)
+    this.#isFormat5 = mayUse(context, 5)
+    this.#calls = new OpenCalls(rules, this.#data, this.effects, this.#isFormat5)
   }
 
   start(input: unknown): void {
-    assertNone(inputProblem(input, this.#rules.messageBytesMax))
+    assertNone(inputProblem(input, this.#rules))
+    if (this.#isFormat5) this.#data.window = { first: 0 }
     if (input === undefined || input === null) this.#data.isConversation = true
-    else this.#enqueue(promptParts(input as AgentInput))
+    else this.#enqueue({ parts: promptParts(input as AgentInput) }, input as AgentInput)
   }
 
   /** Returns whether the stimulus was handled. */
@@ -97,15 +116,17 @@ export class Transition {
       ...(data.answer === undefined ? [] : ['STOP']),
       ...(isWaiting ? ['waiting', 'TOOL_APPROVAL', 'TOOL_OUTPUT'] : []),
     ]
-    const value = isWaiting ? 'waiting' : (data.answer?.phase ?? 'idle')
+    const value = isWaiting ? 'waiting' : (data.answer?.phase ?? (data.queued.length > 0 ? 'model' : 'idle'))
     return { status: 'active', waits: [value], receives, context: data, events: [] }
   }
 
   #receive(given: ActorEvent): boolean {
     // Events of other actors have not been checked yet.
-    if (given.type !== REPORT) assertNone(eventProblem(given, this.#rules.messageBytesMax))
-    const event = given as AgentEvent | Report
-    if (event.type === 'MESSAGE') return this.#data.isConversation && this.#message(event.message)
+    if (given.type !== REPORT) assertNone(eventProblem(given, this.#rules))
+    if (this.#isFormat5) assertNone(newFieldsProblem(given, this.#rules))
+    if (given.type === DELIVERED) return this.#calls.setDelivered(given.toolCallIds as unknown[])
+    const event = given as AgentEvent<unknown> | Report
+    if (event.type === 'MESSAGE') return this.#data.isConversation && this.#message(event)
     if (event.type === 'STOP') return this.#stop()
     if (event.type !== REPORT) return this.#calls.receive(event)
     this.#count(event.usage)
@@ -114,36 +135,82 @@ export class Transition {
     return true
   }
 
-  #message(message: string | UIMessage): boolean {
-    const parts = userParts(message)
+  #message(event: Message): boolean {
+    const { message, replaces, interrupts, responses = [] } = event
+    const data = this.#data
+    const parts = userParts(message, this.#isFormat5)
     if (parts.length === 0) return false
-    const { messages, queued, answer, lastAnswer } = this.#data
-    const id = typeof message !== 'string' && typeof message.id === 'string' ? message.id : undefined
-    const known = [...messages, ...queued.map(one => one.message)].find(one => one.id === id)
-    if (!isDeepStrictEqual(known?.parts, parts)) {
-      this.#enqueue(parts, known === undefined ? id : undefined)
-      return true
+    if (replaces !== undefined) this.#requireFormat5('replace a message')
+    const { id, metadata } = typeof message === 'string' ? ({} as Partial<UIMessage>) : message
+    const known = [...data.messages, ...data.queued.map(one => one.message)].find(one => one.id === id)
+    const isRepeated = known !== undefined && this.#isSame(known.parts, parts)
+    if (isRepeated && (replaces ?? id) === id && this.#resume(known, replaces !== undefined)) return true
+    if (isRepeated && replaces === undefined) return false
+    if (this.#isFormat5) {
+      if (interrupts && data.waiting.length > 0) data.answer!.isInterrupted = true
+      for (const response of responses) this.#calls.receive(response)
     }
-    // A repeated message is a duplicate, unless its answer has failed, in which case the answer is resumed.
-    const isLast = answer === undefined && known === messages.findLast(one => one.role === 'user')
+    const keepsId = typeof id === 'string' && (known === undefined || replaces === id)
+    const details = this.#isFormat5 && metadata !== undefined && { metadata }
+    this.#enqueue({ parts, ...(keepsId && id !== '' && { id }), ...details }, event)
+    return true
+  }
+
+  /** Equal Blobs are different objects. */
+  #isSame(one: readonly Part[], other: readonly Part[]): boolean {
+    return this.#isFormat5 ? Buffer.compare(encode(one), encode(other)) === 0 : isDeepStrictEqual(one, other)
+  }
+
+  /** Continues the answer to a message if it has failed, so that its tools do not run again. Returns whether it has. */
+  #resume(message: UIMessage, isRegenerated: boolean): boolean {
+    const { messages, queued, answer, lastAnswer } = this.#data
+    const isLast =
+      answer === undefined && queued.length === 0 && message === messages.findLast(one => one.role === 'user')
     if (!isLast || lastAnswer?.end !== 'failed') return false
-    const { end: _, error: __, ...failed } = lastAnswer
+    const { end: _, error, ...failed } = lastAnswer
+    // The provider may have refused one of the answer's steps.
+    if (isRegenerated && error?.code === REJECTED) return false
+    if (this.#data.window?.exceptions?.[failed.question] === 'omitted') return false
     this.#data.answer = { ...failed, phase: 'tool', misfits: 0 }
     delete this.#data.error
     return true
   }
 
-  #enqueue(parts: Part[], id?: string): void {
+  #enqueue(
+    given: Partial<UIMessage> & { parts: Part[] },
+    { options, replaces }: Pick<Message, 'options' | 'replaces'>,
+  ): void {
     const unique = `${this.#context.seq}-${(this.#context.seed >>> 0).toString(36)}`
-    const message: UIMessage = { id: id || `message-${unique}`, role: 'user', parts }
-    const queued = [...this.#data.queued, { answerId: `answer-${unique}`, message }]
+    const { id = `message-${unique}`, ...content } = given
+    const entry: Queued = { answerId: `answer-${unique}`, message: { id, role: 'user', ...content } }
+    if (options !== undefined && this.#rules.prepareCall !== undefined)
+      this.#requireFormat5('pass call options')
+    const replaced = this.#data.queued.findIndex(one => one.message.id === replaces)
+    const before = replaced === -1 ? this.#data.queued : this.#data.queued.slice(0, replaced)
+    const earlier = this.#data.queued[replaced]
+    const target = earlier === undefined ? replaces : earlier.replaces
+    const details = this.#isFormat5 && {
+      ...(options !== undefined && { options }),
+      ...(target !== undefined && { replaces: target }),
+    }
+    const queued = [...before, { ...entry, ...details }]
     if (queued.length > QUEUED_MAX)
       throw new RangeError(
         `the queue is full (${QUEUED_MAX} unanswered messages): wait for an answer, or send STOP`,
       )
     if (queued.length > 1)
-      assertNone(sizeProblem('the queue of messages', queued, this.#rules.messageBytesMax))
+      assertNone(
+        contentProblem('the queue of messages', queued, {
+          ...this.#rules,
+          fileBytesMax: Number.POSITIVE_INFINITY,
+        }),
+      )
     this.#data.queued = queued
+  }
+
+  #requireFormat5(what: string): void {
+    if (!this.#isFormat5)
+      throw new Error(`cannot ${what}: that needs format 5. Upgrade all members of the cluster first`)
   }
 
   #stop(): boolean {
@@ -172,6 +239,7 @@ export class Transition {
   #done(id: string, output: unknown): void {
     const { archive } = this.#data
     if (id === 'model') this.#modelResult(output as ModelResult)
+    else if (id === 'rewind') this.#rewind(output as Rewound | null)
     else if (id === 'stopping') {
       const parts = output as Part[]
       if (parts.length > 0) this.#addStep({ parts, calls: [], updates: [], tokens: [0, 0] })
@@ -184,29 +252,39 @@ export class Transition {
   #error(id: string, error: ErrorValue): void {
     if (id === 'model') this.#fail(error)
     else if (id === 'stopping') this.#end('stopped')
-    else if (this.#data.archive.storing.includes(id)) this.#failActor(error)
-    else this.#calls.fail(id, error.message)
+    else if (id === 'rewind' || this.#data.archive.storing.includes(id)) this.#failActor(error)
+    else this.#calls.failWith(id, error)
   }
 
-  #modelResult({ usage, step, prepared, end, output, misfit, error }: ModelResult): void {
+  #modelResult(result: ModelResult): void {
+    const { usage, step, prepared, end, output, misfit, error, window, compacted, repeat } = result
     const answer = this.#data.answer!
     this.#count(usage)
     answer.phase = 'tool'
     answer.misfits = misfit === undefined ? 0 : answer.misfits + 1
     if (prepared !== undefined) answer.prepared = prepared
+    if (window !== undefined) this.#data.window = window
+    if (compacted === null) delete answer.compacted
+    else if (compacted !== undefined) answer.compacted = compacted
+    if (repeat !== undefined) answer.repeat = repeat
     if (step !== undefined) this.#addStep(step)
     if (error !== undefined) this.#fail(error)
     else if (answer.misfits === INVALID_OUTPUTS_MAX) this.#fail(failure('NoOutput', misfit!))
     else if (end !== undefined) this.#end(end, output)
   }
 
-  #addStep({ parts, calls, updates, tokens }: RecordedStep): void {
+  #addStep({ parts, calls, updates, tokens, record }: RecordedStep): void {
     const answer = this.#data.answer!
     for (const update of updates) this.#calls.update(update)
-    const piece: UIMessage = { id: answer.id, role: 'assistant', parts: [{ type: 'step-start' }, ...parts] }
+    // A large one is not stored twice: `chatMessages` takes it from the record.
+    for (const { late } of record?.results ?? [])
+      if (late !== undefined && encodedLength(late) < INLINE_BYTES_MAX) this.#calls.update(late)
+    const start = { type: 'step-start' as const, ...(record && { record }) }
+    const piece: UIMessage = { id: answer.id, role: 'assistant', parts: [start, ...parts] }
     this.#data.messages = joinPieces([...this.#data.messages, piece])
     answer.steps = [...answer.steps, tokens]
     answer.calls = calls
+    delete answer.repeat
   }
 
   #count(usage: LanguageModelUsage): void {
@@ -242,7 +320,9 @@ export class Transition {
   }
 
   #succeed(output: unknown): void {
-    this.#result = { status: 'done', output: { text: this.#lastText, output, usage: this.#data.usage } }
+    const { usage, lastAnswer: { end = 'stop' } = {} } = this.#data
+    const reason = this.#isFormat5 && { finishReason: end === 'failed' ? 'error' : end }
+    this.#result = { status: 'done', output: { text: this.#lastText, output, usage, ...reason } }
   }
 
   get #lastText(): string {
@@ -250,18 +330,35 @@ export class Transition {
     return last?.role === 'assistant' ? textOf(last.parts) : ''
   }
 
+  get #hasFiles(): boolean {
+    return this.#data.messages.at(-1)!.parts.some(part => part.type === 'file')
+  }
+
   #closeAnswer(ending: Pick<EndedAnswer, 'end' | 'error'>): void {
     const { answer } = this.#data
     if (answer === undefined) return
     if (answer.phase !== 'tool') this.effects.push({ type: 'stop', id: answer.phase })
     this.#calls.abort(`the answer ended (${ending.end})`)
+    const { window } = this.#data
+    const isRefused = ending.error?.code === REJECTED
+    if (window !== undefined && answer.steps.length === 0 && !isRefused && this.#hasFiles)
+      this.#data.window = { ...window, exceptions: { ...window.exceptions, [answer.question]: 'with-files' } }
+    delete answer.repeat
+    // Only a failed answer can be resumed.
+    if (ending.end !== 'failed') delete answer.compacted
     this.#data.lastAnswer = { ...answer, ...ending }
     delete this.#data.answer
   }
 
   #proceed(): void {
     const data = this.#data
-    if (data.answer === undefined) this.#beginNextAnswer()
+    if (data.answer?.isInterrupted) {
+      this.#calls.dismissWaiting('the user sent a new message instead')
+      if (data.answer.calls.length === 0) this.#end('tool-calls')
+    }
+    const replacing = data.queued.find(one => one.replaces !== undefined)
+    if (replacing !== undefined) this.#startRewind(replacing)
+    else if (data.answer === undefined) this.#beginNextAnswer()
     const { answer } = data
     // Pages are made only here, so the last question and its answer stay in an idle conversation's state.
     if (answer?.phase !== 'tool') return
@@ -275,7 +372,8 @@ export class Transition {
     this.#checkBudget()
     if (this.#result !== undefined) return
     answer.phase = 'model'
-    this.effects.push({ type: 'invoke', id: 'model', src: 'model', input: { step: stepIdOf(answer) } })
+    const input = { step: stepIdOf(answer), ...(this.#isFormat5 && { format: 5 }) }
+    this.effects.push({ type: 'invoke', id: 'model', src: 'model', input })
   }
 
   #beginNextAnswer(): void {
@@ -285,8 +383,46 @@ export class Transition {
     const question = data.archive.pieces + piecesOf(data.messages).length
     data.queued = later
     data.messages = [...data.messages, next.message]
-    data.answer = { id: next.answerId, question, steps: [], phase: 'tool', calls: [], misfits: 0 }
+    const { answerId: id, options } = next
+    const wasQueued = this.#isFormat5 && this.#before.answer !== undefined && data.lastAnswer !== undefined
+    data.answer = {
+      id,
+      question,
+      steps: [],
+      phase: 'tool',
+      calls: [],
+      misfits: 0,
+      ...(options !== undefined && { options }),
+      ...(wasQueued && { wasQueued }),
+    }
     delete data.error
+  }
+
+  /** The message that is replaced may be in a page, which only an activity can read. */
+  #startRewind({ answerId, replaces: messageId }: Queued): void {
+    const data = this.#data
+    if (data.rewindsFor !== undefined || data.archive.storing.length > 0) return
+    data.rewindsFor = answerId
+    this.effects.push({ type: 'invoke', id: 'rewind', src: 'rewind', input: { messageId } })
+  }
+
+  /** @param rewound null if the message to replace never arrived: then the new one is just the next */
+  #rewind(rewound: Rewound | null): void {
+    const data = this.#data
+    const index = data.queued.findIndex(one => one.answerId === data.rewindsFor)
+    delete data.rewindsFor
+    if (index === -1) return
+    const { replaces: _, ...next } = data.queued[index]!
+    data.queued = data.queued.with(index, next)
+    if (rewound === null) return
+    const { messages, window, ...archive } = rewound
+    this.#closeAnswer({ end: 'stopped' })
+    data.queued = data.queued.slice(index)
+    data.messages = messages
+    data.archive = { ...archive, storing: data.archive.storing }
+    if (window === undefined) delete data.window
+    else data.window = window
+    delete data.lastAnswer
   }
 
   #setTimers(): void {
@@ -316,12 +452,13 @@ export class Transition {
 /** A timer runs while its key is truthy, and starts again when the key changes. */
 function timerKeys({
   answer,
+  queued,
   waiting,
   isConversation,
 }: AgentData): Record<'approval' | 'idle' | 'total', unknown> {
   return {
     approval: answer?.calls.some(one => one.state === 'approval'),
-    idle: isConversation && answer === undefined,
+    idle: isConversation && answer === undefined && queued.length === 0,
     total: waiting.length === 0 && answer?.id,
   }
 }

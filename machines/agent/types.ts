@@ -1,6 +1,8 @@
 /** The public types of an agent: settings, input, events, context and output. */
 import type {
+  FinishReason,
   InferUITools,
+  LanguageModel,
   LanguageModelUsage,
   ModelMessage,
   OutputInterface,
@@ -9,23 +11,53 @@ import type {
   UIDataTypes,
   UIMessage,
 } from 'ai'
+import type { ActivityCall } from '../../actors/model/logic.js'
 import type { Duration } from '../../actors/options/duration.js'
 import type { AnyDefinition } from '../common/definition-types.js'
 import type { DefinitionOptions } from '../define/define-actor.js'
 import type { WorkflowLogic } from '../workflow/types.js'
 
-export interface AgentInput {
+export interface AgentInput<CallOptions = never> {
   prompt: string | ModelMessage[]
+  /** For `prepareCall`. */
+  options?: CallOptions
 }
 
-export type AgentEvent =
-  /** A user's message: a string, or what `useChat` posts. Only its text and files are used. */
-  | { type: 'MESSAGE'; message: string | UIMessage }
-  | { type: 'TOOL_APPROVAL'; toolCallId: string; approved: boolean; by?: string; reason?: string }
-  /** The result of a tool that has neither `execute` nor an actor. */
-  | { type: 'TOOL_OUTPUT'; toolCallId: string; output: unknown }
+export type AgentEvent<CallOptions = never> =
+  /** A user's message: a string, or what `useChat` posts. Only its text, files and metadata are used. */
+  | {
+      type: 'MESSAGE'
+      message: string | UIMessage
+      /** For `prepareCall`. */
+      options?: CallOptions
+      /** To edit or regenerate: the id of a user's message. That one and all after it leave the conversation. */
+      replaces?: string
+      /** If calls wait for a person, they are denied and their answer ends. Default: the message waits too. */
+      interrupts?: boolean
+      /** Applied first, in the same step. */
+      responses?: ToolResponse[]
+    }
+  | ToolResponse
   /** Ends the answer in progress. A conversation continues with the next message. */
   | { type: 'STOP' }
+
+export type ToolResponse =
+  | { type: 'TOOL_APPROVAL'; toolCallId: string; approved: boolean; by?: string; reason?: string }
+  /** The result of a tool that has neither `execute` nor an actor: its output, or why it failed. */
+  | { type: 'TOOL_OUTPUT'; toolCallId: string; output?: unknown; errorText?: string }
+
+/** What `prepareCall`, `prepareStep`, `summarize` and tools get in addition to the SDK's options. */
+export interface AgentScope extends Pick<ActivityCall, 'actor' | 'services' | 'log'> {
+  /** Of the message that is being answered. It may come from a browser. */
+  readonly metadata: unknown
+}
+
+export interface ToolScope extends AgentScope {
+  /** Sends a data part to the page. Unless it is `transient`, it is stored with the tool's result. */
+  readonly writer: {
+    write(part: { type: `data-${string}`; id?: string; data: unknown; transient?: boolean }): void
+  }
+}
 
 /** A tool call that waits for an approval or an output. */
 export interface WaitingCall<Name extends string = string> {
@@ -38,7 +70,7 @@ export interface WaitingCall<Name extends string = string> {
 }
 
 export type AgentContext<Tools extends ToolSet = ToolSet> = {
-  /** The newest messages, as `useChat` takes them: all up to 64 KiB. `chatMessages` reads older ones too. */
+  /** The newest messages, up to 64 KiB, with references in place of large files. `chatMessages` reads all, with their files. */
   messages: UIMessage<unknown, UIDataTypes, InferUITools<Tools>>[]
   /** Includes those of sub-agents. While there are any, the agent has the tag `waiting`. */
   waiting: WaitingCall<keyof Tools & string>[]
@@ -52,14 +84,22 @@ export interface AgentOutput<Output> {
   text: string
   output: Output
   usage: LanguageModelUsage
+  /**
+   * `stop` for a complete answer. `length`: the token limit cut it off. `content-filter`: the model refused. `tool-calls`: `stopWhen`
+   * ended it. `stopped`: STOP did. Absent if the agent ended before format 5.
+   */
+  finishReason?: FinishReason | 'stopped'
 }
 
-export type AgentLogic<Tools extends ToolSet, Output> = WorkflowLogic<
-  AgentInput | undefined,
+export type AgentLogic<Tools extends ToolSet, Output, CallOptions = never> = WorkflowLogic<
+  AgentInput<CallOptions> | undefined,
   AgentOutput<Output>,
-  AgentEvent,
+  AgentEvent<CallOptions>,
   AgentContext<Tools>
 >
+
+/** With `usage`, as in the result of `generateText`, its tokens count towards the agent's. */
+type Summary = string | { readonly text: string; readonly usage?: LanguageModelUsage }
 
 /** The settings that Perdure adds to those of `ToolLoopAgent`. */
 export interface OwnSettings<Tools extends ToolSet>
@@ -72,8 +112,14 @@ export interface OwnSettings<Tools extends ToolSet>
   actors?: { readonly [Name in keyof Tools]?: AnyDefinition }
   /** Maximum total tokens of the agent and its sub-agents. When they are used up, it fails with `BudgetSpent`. */
   tokenBudget?: number
-  /** About how many tokens of the newest messages the model is sent. Default: 100,000. */
+  /** At most about this many tokens of messages are sent. Beyond that, the oldest leave until half is left. Default: 100,000. */
   historyTokens?: number
+  /** Replaces the messages that leave by a summary. `true` asks the agent's model. A function gets them, after the summary so far. */
+  summarize?:
+    | boolean
+    | ((
+        options: AgentScope & { messages: ModelMessage[]; model: LanguageModel; abortSignal: AbortSignal },
+      ) => Summary | PromiseLike<Summary>)
   /** How long an approval may take before the call is denied. Default: no limit. */
   approvalMs?: Duration
   /** Maximum concurrent calls to this model, by all agents with this setting in all processes. */
@@ -84,12 +130,41 @@ export interface OwnSettings<Tools extends ToolSet>
   idleMs?: Duration
   /** Maximum size of a message, and of one step with its tool results. Must be below `limits.payloadBytesMax`. Default: 480 KiB. */
   messageBytesMax?: number
+  /** Maximum size of a file, which does not count towards `messageBytesMax`. Default: 20 MiB. */
+  fileBytesMax?: number
 }
 
-export type AgentSettings<Tools extends ToolSet, Output extends OutputInterface> = ToolLoopAgentSettings<
-  never,
+type SdkSettings<Tools extends ToolSet, Output extends OutputInterface, CallOptions> = ToolLoopAgentSettings<
+  CallOptions,
   Tools,
   Record<string, unknown>,
   Output
+>
+
+/** The settings of `ToolLoopAgent`, and those that Perdure adds. */
+export type AgentSettings<
+  Tools extends ToolSet,
+  Output extends OutputInterface,
+  CallOptions = never,
+> = SdkSettings<Tools, Output, CallOptions> & OwnSettings<NoInfer<Tools>>
+
+type WithScope<Callback> = Callback extends (options: infer Options) => infer Result
+  ? (options: Options & AgentScope) => Result
+  : never
+
+/** Listed for fixed type arguments: with generic keys, TypeScript infers neither tools nor the parameters of callbacks. */
+type UnchangedKeys = Exclude<
+  keyof SdkSettings<ToolSet, OutputInterface, never>,
+  'prepareCall' | 'prepareStep' | 'toolsContext'
+>
+
+/** `AgentSettings` whose `prepareCall` and `prepareStep` may use the `AgentScope`. */
+export type ScopedSettings<Tools extends ToolSet, Output extends OutputInterface, CallOptions> = Pick<
+  SdkSettings<Tools, Output, CallOptions>,
+  UnchangedKeys
 > &
-  OwnSettings<NoInfer<Tools>>
+  Pick<SdkSettings<NoInfer<Tools>, OutputInterface, never>, 'toolsContext'> &
+  OwnSettings<NoInfer<Tools>> & {
+    prepareCall?: WithScope<SdkSettings<NoInfer<Tools>, NoInfer<Output>, NoInfer<CallOptions>>['prepareCall']>
+    prepareStep?: WithScope<SdkSettings<NoInfer<Tools>, NoInfer<Output>, NoInfer<CallOptions>>['prepareStep']>
+  }

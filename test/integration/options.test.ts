@@ -141,6 +141,10 @@ const exported: Cases<typeof perdure & typeof testing & typeof agents> = {
     ],
   ],
   chatMessages: [[o => agents.chatMessages(noChat, o), { limit: 'last' }]],
+  chatResponse: [
+    [o => agents.chatResponse(noChat, new Request('http://127.0.0.1'), o), { mayAprove: 'mayApprove' }],
+  ],
+  toolScope: 'no options',
   chatStream: [[o => agents.chatStream(noChat, o), { abortSignal: 'signal' }]],
   eventTools: [[o => agents.eventTools(() => handle, { PING: o }), { parameters: 'inputSchema' }]],
 }

@@ -1,9 +1,16 @@
 /** An agent on a virtual clock with a scripted model, and a reader of its streams. */
 import assert from 'node:assert/strict'
-import { type LanguageModel, readUIMessageStream, type UIMessage, type UIMessageChunk } from 'ai'
+import {
+  type LanguageModel,
+  type OutputInterface,
+  readUIMessageStream,
+  type ToolSet,
+  type UIMessage,
+  type UIMessageChunk,
+} from 'ai'
 import { limits } from '../../actors/limits/limits.js'
 import { modelAt, type Script, startModelServer } from '../../examples/agents/model-server.js'
-import { agent } from '../../machines/agent/index.js'
+import { type AgentSettings, agent } from '../../machines/agent/index.js'
 import { asJson, textOf } from '../../machines/agent/messages.js'
 import { Bindings } from '../../runtime/engine/step/bindings.js'
 import { verifyJournal } from '../../runtime/engine/verify/verify.js'
@@ -12,7 +19,7 @@ import { VirtualTimeRuntime } from '../../runtime/testing/test-runtime.js'
 import { TIMEOUT_MS } from './timeouts.js'
 import { until } from './until.js'
 
-export type TestSettings = Omit<Parameters<typeof agent>[0], 'type' | 'model'>
+export type TestSettings = Omit<AgentSettings<ToolSet, OutputInterface>, 'type' | 'model'>
 
 /** On disposal, checks that a replay of every actor gives the stored state. */
 export async function agentWorld(

@@ -38,7 +38,12 @@ export function admitEvent(
     throw new InvalidEventError(actor, "an event with a non-empty string as its 'type'", describe(type))
   if (isReservedType(type))
     throw new InvalidEventError(actor, 'an application event type', `'${type}', which is reserved`)
-  const stored = admitPayload(actor, 'the event', event, limits) as ActorEvent
+  const stored = admitPayload(
+    actor,
+    'the event',
+    of.packEvent?.(event as ActorEvent) ?? event,
+    limits,
+  ) as ActorEvent
   return checked(actor, stored, `'${type}' to match its schema`, of.checkEvent(stored, logger))
 }
 
@@ -50,7 +55,7 @@ export function admitInput(
   limits: Limits,
   logger?: WarningLogger,
 ): unknown {
-  const stored = admitPayload(actor, 'the input', input, limits)
+  const stored = admitPayload(actor, 'the input', of.packInput?.(input) ?? input, limits)
   return checked(actor, stored, 'the input to match its schema', of.checkInput(stored, logger))
 }
 

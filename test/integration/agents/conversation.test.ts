@@ -170,7 +170,7 @@ test('a conversation larger than a state is kept in full; the model gets its new
   }
   assert.deepEqual(
     world.server.prompts.at(-1)?.map(one => one.content),
-    all.slice(-8, -1),
+    all.slice(-6, -1),
   )
   assert.deepEqual(texts(await chatMessages(world.actor)), all)
   assert.deepEqual(texts(await chatMessages(world.actor, { last: 9 })), all.slice(-9))

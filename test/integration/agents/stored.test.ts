@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { tool } from 'ai'
 import { z } from 'zod'
 import { limits } from '../../../actors/limits/limits.js'
@@ -16,16 +16,17 @@ import { agentWorld } from '../../support/agent-world.js'
 import { temporaryDirectory } from '../../support/journal-files.js'
 import { sourceRoot } from '../../support/source-root.js'
 
-// The archive is a data directory with two agents of this definition: one has ended, one waits for the approval of 2 + 2.
-test('agents that were stored in format 3 finish, and their histories replay', async t => {
+function unpacked(t: TestContext, format: number): string {
   const { path, remove } = temporaryDirectory()
   t.after(remove)
-  execFileSync('tar', [
-    '-xzf',
-    join(sourceRoot(import.meta.dirname), 'test/support/released/agents-format-3.tar.gz'),
-    '-C',
-    path,
-  ])
+  const archive = `test/support/released/agents-format-${format}.tar.gz`
+  execFileSync('tar', ['-xzf', join(sourceRoot(import.meta.dirname), archive), '-C', path])
+  return path
+}
+
+// The archive is a data directory with two agents of this definition: one has ended, one waits for the approval of 2 + 2.
+test('agents that were stored in format 3 finish, and their histories replay', async t => {
+  const path = unpacked(t, 3)
   await using server = await startModelServer([callsTools(['add', { a: 1, b: 4 }], ['add', {}]), says('5')])
   const clerk = agent({
     type: 'clerk',
@@ -46,6 +47,45 @@ test('agents that were stored in format 3 finish, and their histories replay', a
     server.prompts.map(one => one.at(-1)?.content),
     ['4', '5'],
   )
+  assert.deepEqual(verifyJournal(runtime.shard.journal, new Bindings([clerk]), limits).differences, [])
+})
+
+// `long` has eight turns of 20 KB and a resumed answer. `waiting` waits for the approval of 2 + 2, with a message in its queue.
+// `in-tool` and `in-model` were stopped during those calls.
+test('conversations that were stored in format 4 continue, can be edited, and their histories replay', async t => {
+  const prompts = new Map<unknown, unknown[]>()
+  await using server = await startModelServer(({ messages }) => {
+    const texts = messages.map(one => one.content?.slice(0, 8).replace(/\.+$/, ''))
+    prompts.set(texts.at(-1), texts)
+    return says(`re: ${texts.at(-1)}`)
+  })
+  const clerk = agent({
+    type: 'clerk',
+    version: '1',
+    model: modelAt(server.url),
+    historyTokens: 30_000,
+    tools: {
+      add: tool({ inputSchema: z.object({ a: z.number(), b: z.number() }), execute: ({ a, b }) => a + b }),
+      ask: tool({ inputSchema: z.object({}) }),
+    },
+  })
+  await using runtime = (await createRuntime({ actors: [clerk], path: unpacked(t, 4) })) as EmbeddedRuntime
+  const chat = (key: string) => runtime.actor(clerk, key)
+  const idle = { until: 'idle' }
+  const { toolCallId } = (await chat('waiting').getSnapshot())!.context.waiting[0]!
+  await chat('waiting').ask({ type: 'TOOL_APPROVAL', toolCallId, approved: true }, idle)
+  for (const key of ['in-tool', 'in-model']) await chat(key).waitFor('idle')
+  await chat('long').ask({ type: 'MESSAGE', message: 'More' }, idle)
+  await chat('long').ask({ type: 'MESSAGE', message: 'Edited', replaces: 'm1' }, idle)
+  assert.deepEqual(Object.fromEntries(prompts), {
+    4: ['Ask', undefined, 'yes', '4'],
+    Queued: ['Ask', undefined, 'yes', '4', 're: 4', 'Queued'],
+    7: ['Add', undefined, '7'],
+    Hello: ['Stop me', 'Hello'],
+    More: ['q6', 'a6', 'q7', 'a7', 'fails', undefined, 'negative', '2', 'resumed', 'More'],
+    Edited: ['q0', 'a0', 'Edited'],
+  })
+  assert.deepEqual(Object.keys(await chat('ended').output()), ['text', 'output', 'usage'])
   assert.deepEqual(verifyJournal(runtime.shard.journal, new Bindings([clerk]), limits).differences, [])
 })
 

@@ -119,7 +119,7 @@ test('the model is offered the events that a machine can take now', async () => 
     ]),
     [
       ['Go', ['PAY']],
-      ['PAY was not accepted in the state "open"', ['PAY']],
+      ['Error: PAY was not accepted in the state "open"', ['PAY']],
       ['{"state":"paid"}', ['order_ship']],
       ['{"state":"shipped"}', undefined],
     ],
@@ -241,8 +241,7 @@ for (const [ending, stopAt] of [
     await world.actor.start({ prompt })
     assert.equal((await world.actor.output()).text, text)
     assert.deepEqual(found, expected)
-    const withoutIds = (requests: unknown) => JSON.stringify(requests).replace(/"call_\w+"/g, '""')
-    assert.equal(withoutIds(world.server.requests), withoutIds(server.requests))
+    assert.deepEqual(world.server.requests, server.requests)
   })
 
 test('a workflow that returns nothing gives the result null, and its record replays', async () => {

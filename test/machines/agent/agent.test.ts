@@ -47,7 +47,7 @@ suite('an agent', () => {
     assert.deepEqual([text, output, usage.inputTokens, usage.outputTokens], ['7', '7', 30, 15])
     assert.equal(new Set(ids).size, 3)
     const results = world.server.prompts.at(-1)?.flatMap(one => (one.role === 'tool' ? one.content : []))
-    assert.match(results!.sort().join('|'), /^3\|7\|.*Invalid input.*\|no negative numbers$/s)
+    assert.match(results!.sort().join('|'), /^3\|7\|.*Invalid input.*\|Error: no negative numbers$/s)
   })
 
   for (const [kind, headers] of Object.entries<Record<string, string>>({
@@ -161,10 +161,10 @@ suite('an agent', () => {
       type: 'clerk',
       model: modelAt(''),
       temprature: 1,
-      prepareCall: Object,
+      experimental_toolCallers: {},
       tokenBudget: -1,
     }
-    for (const problem of [/temprature.*'temperature'/, /prepareCall.*not supported/, /tokenBudget.*-1/])
+    for (const problem of [/temprature.*'temperature'/, /toolCallers.*not supported/, /tokenBudget.*-1/])
       assert.throws(() => agent(settings), problem)
   })
 })

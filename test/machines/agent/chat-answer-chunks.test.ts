@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { UIMessageChunk } from 'ai'
 import fc from 'fast-check'
-import { AnswerChunks } from '../../../machines/agent/chat.js'
-import { LIVE_TEXT, type TextBlock } from '../../../machines/agent/live-text.js'
+import { AnswerChunks } from '../../../machines/agent/answer-chunks.js'
+import { type Block, LIVE_TEXT } from '../../../machines/agent/live-text.js'
 import { StreamReader } from '../../support/agent-world.js'
 
 const deltas = fc.array(
@@ -22,7 +22,7 @@ test('the message is that of the last attempt, whichever live events are lost or
     fc.asyncProperty(fc.array(deltas, { minLength: 1, maxLength: 3 }), async attempts => {
       const answer = new AnswerChunks('a')
       const chunks: UIMessageChunk[] = []
-      let blocks: TextBlock[] = []
+      let blocks: Block[] = []
       for (const [attempt, events] of attempts.entries()) {
         blocks = []
         for (const [before, { type, text, delivery, isRead }] of events.entries()) {
@@ -35,9 +35,9 @@ test('the message is that of the last attempt, whichever live events are lost or
           if (isRead) chunks.push(...answer.live())
         }
       }
-      chunks.push(...answer.step(blocks))
+      chunks.push(...answer.step(blocks as never))
       const message = await new StreamReader(ReadableStream.from(chunks)).message
-      const parts = message!.parts.slice(1) as TextBlock[]
+      const parts = message!.parts.slice(1) as Block[]
       assert.deepEqual(
         parts.map(({ type, text }) => ({ type, text })),
         blocks,

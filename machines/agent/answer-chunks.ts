@@ -1,0 +1,307 @@
+/**
+ * Turns one answer into the chunks of a UI message stream, by comparing what is known with what was sent. Where a repeated
+ * model call gives another response than the one before, `reset-step` takes back what was sent of that step.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { getToolName, isDataUIPart, isToolUIPart, type UIMessage, type UIMessageChunk } from 'ai'
+import type { Block, LiveTextEvent, LiveToolEvent } from './live-text.js'
+import { asJson, type Part, piecesOf, recordOf, type ToolPart } from './messages.js'
+import type { OpenCall } from './state.js'
+
+/** How much of a tool call was sent. */
+const [NOTHING, STREAMED, INPUT, REQUESTED, DECIDED, RESULT] = [0, 1, 2, 3, 4, 5]
+
+/** Of tools, for a reader that is slow. The oldest are dropped. */
+const PROGRESS_MAX = 1_000
+
+export class AnswerChunks {
+  /** How many recorded steps were sent. */
+  steps = 0
+  /** Calls that the page was asked to run for the first time. */
+  readonly delivered: string[] = []
+  readonly #id: string
+  /** What was sent of the next step; undefined before its `start-step`. */
+  #sent: Block[] | undefined
+  /** The blocks of the newest attempt, with the indexes of those that are known to begin with what was sent. */
+  #live: { step: string; attempt: string; count: number; blocks: Block[]; compared: Set<number> } | undefined
+  /** For each block in `compared`, what came after the text that was sent. */
+  #unsent: string[] = []
+  readonly #stages = new Map<string, number>()
+  /** Calls that the page must not run: it has, or another page has. */
+  readonly #handedOver = new Set<string>()
+  /** The data parts as they were sent, by type and id. */
+  readonly #data = new Map<string, unknown>()
+  #progress: LiveToolEvent[] = []
+  /** The chunks that were received from each tool, by attempt and number. */
+  readonly #received = new Map<string, Set<string>>()
+
+  constructor(id: string) {
+    this.#id = id
+  }
+
+  /** For a page that has the beginning of the answer. @param steps how many are recorded */
+  continueFrom(message: UIMessage, steps: number): void {
+    const pieces = piecesOf([message])
+    const isStreaming = pieces
+      .at(-1)
+      ?.parts.some(part => 'state' in part && part.state?.endsWith('streaming'))
+    this.steps = Math.min(steps, pieces.length - (isStreaming ? 1 : 0))
+    // It continues nothing, so the page's unfinished step is taken back.
+    if (this.steps < pieces.length) this.#sent = [{ type: 'file', text: '' }]
+    for (const [index, { parts }] of pieces.slice(0, this.steps).entries())
+      for (const part of parts) {
+        if (isDataUIPart(part)) this.#data.set(`${part.type} ${part.id}`, part.data)
+        // The page may have changed its last step. It gets the decisions and results that count.
+        if (isToolUIPart(part)) this.#stages.set(part.toolCallId, index < this.steps - 1 ? RESULT : INPUT)
+      }
+  }
+
+  /** Notes the calls that a page has got before this stream began. */
+  skip(calls: readonly OpenCall[]): void {
+    for (const { toolCallId, isDelivered } of calls) if (isDelivered) this.#handedOver.add(toolCallId)
+  }
+
+  receive(event: LiveTextEvent): void {
+    const { step, attempt, count } = event
+    const live = this.#live
+    if (!step.startsWith(`${this.#id}/`)) return
+    if ('blocks' in event || count === 1) {
+      const blocks = ('blocks' in event ? event.blocks : [event.delta]).map(one => one.other ?? one)
+      this.#live = { step, attempt, count, blocks, compared: new Set() }
+    } else if (live?.attempt === attempt && live.count + 1 === count) {
+      const { index } = event
+      const delta = event.delta.other ?? event.delta
+      const block = live.blocks[index]
+      live.count = count
+      live.blocks[index] = block === undefined ? delta : { ...block, text: block.text + delta.text }
+      this.#unsent[index] = (this.#unsent[index] ?? '') + delta.text
+    }
+  }
+
+  receiveProgress(event: LiveToolEvent): void {
+    const { toolCallId, attempt, count } = event
+    const received = this.#received.get(toolCallId) ?? new Set()
+    if (this.#stages.get(toolCallId) === RESULT || received.has(`${attempt}/${count}`)) return
+    this.#received.set(toolCallId, received.add(`${attempt}/${count}`))
+    if (this.#progress.push(event) > PROGRESS_MAX) this.#progress.shift()
+  }
+
+  /** What came live and was not sent yet. */
+  live(): UIMessageChunk[] {
+    const progress = this.#takeProgress()
+    if (this.#live?.step !== `${this.#id}/${this.steps}`) return progress
+    const { blocks, compared } = this.#live
+    const fits = (sent: Block, index: number) => {
+      const block = blocks[index]
+      return compared.has(index) || block === undefined || continues(block, sent) || continues(sent, block)
+    }
+    const isReset = this.#sent?.every(fits) === false
+    if (isReset) compared.clear()
+    const chunks = [...progress, ...this.#open(isReset)]
+    for (const [index, block] of blocks.entries()) {
+      // What follows a file is sent with it, once the step is recorded.
+      if (block.type === 'file' || block.text.length < (this.#sent![index]?.text.length ?? 0)) break
+      chunks.push(...this.#extend(index, block, compared.has(index) ? this.#unsent[index] : undefined))
+      compared.add(index)
+      this.#unsent[index] = ''
+    }
+    return chunks
+  }
+
+  /** The next recorded step. @param calls those that have no result yet */
+  step(stored: readonly Part[], calls: readonly OpenCall[] = []): UIMessageChunk[] {
+    const parts = stored.filter(part => part.type !== 'step-start' && !isDataUIPart(part))
+    const indexes = matchBlocks(this.#sent ?? [], parts)
+    const chunks = this.#open(indexes === undefined)
+    for (const part of parts) {
+      const index = indexes?.get(part)
+      if (part.type === 'text' || part.type === 'reasoning') {
+        const { type, text, state: _, ...details } = part
+        const at = index ?? this.#sent!.length
+        chunks.push(...this.#extend(at, { type, text }), {
+          ...details,
+          type: `${type}-end`,
+          id: this.#blockId(at),
+        })
+      } else if (isToolUIPart(part)) {
+        this.#stages.set(part.toolCallId, index === undefined ? NOTHING : STREAMED)
+        chunks.push(...this.#tool(part, calls))
+      } else if (index === undefined) chunks.push(part as UIMessageChunk)
+    }
+    for (const { late } of recordOf(stored)?.results ?? [])
+      if (late !== undefined && this.#stages.has(late.toolCallId))
+        chunks.push(...resultChunks(late as ToolPart))
+    this.steps++
+    this.#sent = undefined
+    return asJson([...chunks, ...this.update(stored, calls), { type: 'finish-step' }]) as UIMessageChunk[]
+  }
+
+  /** Whether `update` can have a chunk for a part that was sent. */
+  mayChange(part: Part): boolean {
+    return isToolUIPart(part) ? this.#stages.get(part.toolCallId) !== RESULT : isDataUIPart(part)
+  }
+
+  /** Approvals, results and data parts of a step that was sent. */
+  update(parts: readonly Part[], calls: readonly OpenCall[] = []): UIMessageChunk[] {
+    const progress = this.#takeProgress()
+    const changes = parts.flatMap(part =>
+      isToolUIPart(part) ? this.#tool(part, calls) : this.#dataChunks(part),
+    )
+    return [...progress, ...(asJson(changes) as UIMessageChunk[])]
+  }
+
+  /** Takes back what came live and was never recorded. */
+  close(): UIMessageChunk[] {
+    return this.#sent === undefined ? [] : [{ type: 'reset-step' }, { type: 'finish-step' }]
+  }
+
+  #takeProgress(): UIMessageChunk[] {
+    const stageOf = (event: LiveToolEvent) => this.#stages.get(event.toolCallId) ?? NOTHING
+    // An event may arrive before the state in which its call has started.
+    const isEarly = (event: LiveToolEvent) => stageOf(event) < INPUT || stageOf(event) === REQUESTED
+    const due = this.#progress.filter(event => !isEarly(event) && stageOf(event) < RESULT)
+    this.#progress = this.#progress.filter(isEarly)
+    return due.flatMap(({ chunk }) =>
+      'data' in chunk && !chunk.transient ? this.#dataChunks(chunk) : [chunk],
+    )
+  }
+
+  #dataChunks(part: Part): UIMessageChunk[] {
+    if (!isDataUIPart(part) || isDeepStrictEqual(this.#data.get(`${part.type} ${part.id}`), part.data))
+      return []
+    this.#data.set(`${part.type} ${part.id}`, part.data)
+    return [part]
+  }
+
+  /** The page runs a tool when it gets `tool-input-available`. Where it must not, it gets the input as a delta. */
+  #tool(part: ToolPart, calls: readonly OpenCall[]): UIMessageChunk[] {
+    const { toolCallId, approval, state } = part
+    const stage = this.#stages.get(toolCallId) ?? NOTHING
+    if (stage === RESULT) return []
+    const open = calls.find(one => one.toolCallId === toolCallId)
+    const hasResult = state.startsWith('output-')
+    const isForPage = open?.runner === 'event'
+    const isDue = isForPage && open.state === 'ready' && !this.#handedOver.has(toolCallId)
+    const chunks: UIMessageChunk[] = []
+    if (stage < INPUT && state === 'output-error' && approval === undefined && !part.providerExecuted) {
+      this.#stages.set(toolCallId, RESULT)
+      const { input, errorText, resultProviderMetadata: providerMetadata } = part
+      return [
+        { ...headOf(part), type: 'tool-input-start' },
+        { ...headOf(part), type: 'tool-input-error', input, errorText, providerMetadata },
+      ]
+    }
+    const isQuiet = !part.providerExecuted && (hasResult || isForPage)
+    const available: UIMessageChunk = { ...headOf(part), type: 'tool-input-available', input: part.input }
+    if (stage < INPUT && !isQuiet) chunks.push(available)
+    else if (stage < INPUT && !(isDue && approval === undefined))
+      chunks.push(
+        { ...headOf(part), type: 'tool-input-start' },
+        { type: 'tool-input-delta', toolCallId, inputTextDelta: JSON.stringify(part.input) ?? '' },
+      )
+    if (approval !== undefined) {
+      const { id: approvalId, requestReason, isAutomatic, approved, reason } = approval
+      if (stage < REQUESTED)
+        chunks.push({
+          type: 'tool-approval-request',
+          approvalId,
+          toolCallId,
+          reason: requestReason,
+          isAutomatic,
+        })
+      if (stage < DECIDED && approved !== undefined)
+        chunks.push({ type: 'tool-approval-response', approvalId, approved, reason })
+    }
+    if (isDue) {
+      chunks.push(available)
+      this.#handedOver.add(toolCallId)
+      if (open.isDelivered === false) this.delivered.push(toolCallId)
+    }
+    const decision = approval?.approved === undefined ? REQUESTED : DECIDED
+    this.#stages.set(toolCallId, hasResult ? RESULT : approval === undefined ? INPUT : decision)
+    if (hasResult) this.#received.delete(toolCallId)
+    return [...chunks, ...resultChunks(part)]
+  }
+
+  #open(isReset: boolean): UIMessageChunk[] {
+    if (this.#sent !== undefined && !isReset) return []
+    this.#sent = []
+    return [{ type: isReset ? 'reset-step' : 'start-step' }]
+  }
+
+  /** @param unsent if known; slicing the text for each delta would copy it each time */
+  #extend(index: number, block: Block, unsent?: string): UIMessageChunk[] {
+    const { type, text, chunk } = block
+    const id = this.#blockId(index)
+    const sent = this.#sent![index]
+    const delta = unsent ?? text.slice(sent?.text.length)
+    this.#sent![index] = block
+    const start = sent === undefined ? [chunk ?? { type: `${type}-start`, id }] : []
+    const more =
+      chunk?.type === 'tool-input-start'
+        ? { type: 'tool-input-delta', toolCallId: chunk.toolCallId, inputTextDelta: delta }
+        : { type: `${type}-delta`, id, delta }
+    return (delta === '' ? start : [...start, more]) as UIMessageChunk[]
+  }
+
+  #blockId(index: number): string {
+    return `${this.steps}-${index}`
+  }
+}
+
+function continues(block: Block, start: Block): boolean {
+  return (
+    block.type === start.type &&
+    block.text.startsWith(start.text) &&
+    isDeepStrictEqual(block.chunk, start.chunk)
+  )
+}
+
+/** The index of the block that each part continues; undefined if a block has no such part. */
+function matchBlocks(sent: readonly Block[], parts: readonly Part[]): Map<Part, number> | undefined {
+  const indexes = new Map<Part, number>()
+  // A call is recorded where its input ends, and sent where it begins.
+  const others = parts.filter(part => !isToolUIPart(part))
+  for (const [index, block] of sent.entries()) {
+    const { type, text, chunk } = block
+    const isCall = (one: Part) =>
+      chunk?.type === 'tool-input-start' &&
+      isToolUIPart(one) &&
+      one.toolCallId === chunk.toolCallId &&
+      getToolName(one) === chunk.toolName
+    const part = type === 'tool' ? parts.find(isCall) : others.shift()
+    if (part === undefined) return undefined
+    const isText = part.type === 'text' || part.type === 'reasoning'
+    const fits = isText
+      ? part.type === type && part.text.startsWith(text)
+      : type === 'tool' || isDeepStrictEqual(part, chunk)
+    if (!fits) return undefined
+    indexes.set(part, index)
+  }
+  return indexes
+}
+
+function headOf(part: ToolPart) {
+  const { toolCallId, title, toolMetadata, providerExecuted, callProviderMetadata: providerMetadata } = part
+  const dynamic = part.type === 'dynamic-tool' || undefined
+  return {
+    toolCallId,
+    toolName: getToolName(part),
+    providerExecuted,
+    dynamic,
+    title,
+    toolMetadata,
+    providerMetadata,
+  }
+}
+
+function resultChunks(part: ToolPart): UIMessageChunk[] {
+  const { toolCallId, providerExecuted } = part
+  if (part.state === 'output-denied') return [{ type: 'tool-output-denied', toolCallId }]
+  if (part.state !== 'output-available' && part.state !== 'output-error') return []
+  const dynamic = part.type === 'dynamic-tool' || undefined
+  const call = { toolCallId, providerExecuted, dynamic, providerMetadata: part.resultProviderMetadata }
+  return part.state === 'output-available'
+    ? [{ type: 'tool-output-available', ...call, output: part.output }]
+    : [{ type: 'tool-output-error', ...call, errorText: part.errorText }]
+}

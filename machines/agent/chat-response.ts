@@ -1,0 +1,323 @@
+/** The one route for `useChat`: turns the requests of its default transport into events, and responds with the answer's stream. */
+import { createUIMessageStreamResponse, isToolUIPart, type UIMessage } from 'ai'
+import { toErrorValue } from '../../actors/codec/codec.js'
+import { type ErrorValue, PerdureError } from '../../actors/errors/errors.js'
+import { OptionNames } from '../../actors/options/option-names.js'
+import {
+  type Chat,
+  chatMessages,
+  dataOf,
+  isBlocked,
+  type Snapshot,
+  type StreamPlan,
+  streamOf,
+} from './chat.js'
+import { packEvent } from './inputs.js'
+import type { AgentData } from './state.js'
+import type { AgentEvent, ToolResponse, WaitingCall } from './types.js'
+
+export interface ChatResponseOptions<CallOptions = unknown> {
+  /**
+   * Whether this caller may approve a tool call with `addToolApprovalResponse`. Default: false, since a browser must not approve
+   * its own refund. Every caller may deny.
+   */
+  readonly mayApprove?: boolean | ((call: WaitingCall) => boolean | PromiseLike<boolean>)
+  /** Who the caller is. It is stored with approvals and denials. */
+  readonly by?: string
+  /** Keeps the stream open while a call waits for an approval, for approvals that are given elsewhere. */
+  readonly waitForApprovals?: boolean
+  /** The call options for `prepareCall`. Unlike a message's metadata, they do not come from the browser. */
+  readonly options?: CallOptions
+  /** The text that the browser gets for an error. Default: only its code, since a provider's message may contain secrets. */
+  readonly onError?: (error: ErrorValue) => string
+  /** Maximum size of a request's body. The default transport posts all messages with their files. Default: 128 MiB. */
+  readonly requestBytesMax?: number
+}
+
+const OPTIONS = new OptionNames<ChatResponseOptions>('chatResponse', {
+  mayApprove: true,
+  by: true,
+  waitForApprovals: true,
+  options: true,
+  onError: true,
+  requestBytesMax: true,
+})
+
+const REQUEST_BYTES_MAX = 128 * 1024 * 1024
+/** Proxies close a connection that is silent for long. */
+const KEEP_ALIVE_MS = 15_000
+
+/** Errors that the caller can correct; it gets their messages. */
+const CLIENT_STATUSES: Readonly<Record<string, number>> = { InvalidEvent: 400, TooLarge: 413 }
+const OTHER_STATUSES: Readonly<Record<string, number>> = {
+  NotFound: 404,
+  NotHandled: 409,
+  Overloaded: 503,
+  Unavailable: 503,
+  Timeout: 504,
+}
+
+interface Conversation extends Chat {
+  ask(event: never): Promise<{ readonly handled: boolean; readonly snapshot: Snapshot }>
+}
+
+interface Posted {
+  readonly messages: readonly UIMessage[]
+  readonly trigger: unknown
+  readonly messageId: string | undefined
+}
+
+class Refusal extends Error {
+  readonly status: number
+
+  constructor(status: number, message: string) {
+    super(message)
+    this.status = status
+  }
+}
+
+/**
+ * Serves a request of `useChat` for a conversation. Check first that the caller may use it.
+ * - `POST`: a message, an edit, `regenerate`, tool outputs or approvals. Responds with the answer's stream.
+ * - `GET`: resumes the stream. With `?messages` or `?messages=100`, responds with the (last) messages as JSON.
+ * - `DELETE`: stops the answer in progress.
+ */
+export async function chatResponse(
+  chat: Conversation,
+  request: Request,
+  options: ChatResponseOptions = {},
+): Promise<Response> {
+  OPTIONS.assertForSetup(options)
+  if (typeof request?.headers?.get !== 'function')
+    throw new TypeError("chatResponse: expected a web Request; convert your framework's request first")
+  try {
+    return await new ChatRequest(chat, request, options).respond()
+  } catch (error) {
+    if (error instanceof Refusal) return new Response(error.message, { status: error.status })
+    if (!(error instanceof PerdureError)) throw error
+    const status = CLIENT_STATUSES[error.code]
+    if (status !== undefined) return new Response(error.message, { status })
+    const text = options.onError?.(toErrorValue(error)) ?? error.code
+    return new Response(text, { status: OTHER_STATUSES[error.code] ?? 500 })
+  }
+}
+
+class ChatRequest {
+  readonly #chat: Conversation
+  readonly #request: Request
+  readonly #options: ChatResponseOptions
+
+  constructor(chat: Conversation, request: Request, options: ChatResponseOptions) {
+    this.#chat = chat
+    this.#request = request
+    this.#options = options
+  }
+
+  async respond(): Promise<Response> {
+    const { method, url } = this.#request
+    if (method === 'POST') return this.#post(await readPosted(this.#request, this.#options.requestBytesMax))
+    if (method === 'DELETE') return this.#stop()
+    if (method !== 'GET') return new Response(null, { status: 405, headers: { allow: 'GET, POST, DELETE' } })
+    const last = new URL(url).searchParams.get('messages')
+    if (last === null) return this.#resume()
+    if (!/^([1-9]\d*)?$/.test(last))
+      throw new Refusal(400, `messages: expected a positive integer, found '${last}'`)
+    const messages = await chatMessages(this.#chat, last === '' ? {} : { last: Number(last) })
+    return Response.json(messages, { headers: { 'cache-control': 'no-store' } })
+  }
+
+  async #stop(): Promise<Response> {
+    // An event would start a conversation that does not exist.
+    const snapshot = await this.#chat.getSnapshot()
+    if (snapshot?.status === 'active') await this.#ask({ type: 'STOP' })
+    return new Response(null, { status: 204 })
+  }
+
+  async #resume(): Promise<Response> {
+    const snapshot = await this.#chat.getSnapshot()
+    const { answer, lastAnswer, queued = [] } = dataOf(snapshot) ?? {}
+    const isActive = snapshot?.status === 'active'
+    const open = isActive ? [answer?.id ?? [], queued.map(one => one.answerId)].flat(2) : []
+    // It may have ended while the page was loading or disconnected.
+    const ended = lastAnswer !== undefined && (open.length === 0 || answer?.wasQueued) ? [lastAnswer.id] : []
+    const forPage = answer?.calls.filter(one => one.runner === 'event' && one.state === 'ready') ?? []
+    // A page has got everything up to these calls, and a replay cannot show them as due without running them again.
+    const isDelivered =
+      forPage.length > 0 && forPage.every(one => one.isDelivered) && isBlocked(answer!, ['output'])
+    if (snapshot === undefined || isDelivered || ended.length + open.length === 0)
+      return new Response(null, { status: 204 })
+    return this.#stream({ snapshot, answers: [...ended, ...open] })
+  }
+
+  async #post({ messages, trigger, messageId }: Posted): Promise<Response> {
+    const isRegenerate = trigger === 'regenerate-message'
+    if (isRegenerate && messages.at(-1)?.role !== 'user') {
+      const question = await this.#questionOf(messageId)
+      return this.#message(question, question.id, [])
+    }
+    const named = messages.findLast(one => one.id === messageId)
+    const message = named?.role === 'assistant' && !isRegenerate ? named : messages.at(-1)
+    if (message === undefined) throw new Refusal(400, 'messages: expected at least one message')
+    if (message.role === 'assistant') return this.#continue(message)
+    if (message.role !== 'user')
+      throw new Refusal(400, `role: expected 'user' or 'assistant', found '${message.role}'`)
+    const replaces = isRegenerate ? message.id : messageId
+    const before = messages.at(-2)
+    const responses =
+      replaces === undefined && before?.role === 'assistant' ? (await this.#responsesIn(before)).allowed : []
+    return this.#message(message, replaces, responses)
+  }
+
+  /** For a transport that posts only the id of the message to regenerate. */
+  async #questionOf(messageId: string | undefined): Promise<UIMessage> {
+    for (let last = 4; ; last *= 4) {
+      const messages = (await chatMessages(this.#chat, { last })) as UIMessage[]
+      const index = messages.findLastIndex(one => messageId === undefined || one.id === messageId)
+      const question = messages.slice(0, index + 1).findLast(one => one.role === 'user')
+      if (question !== undefined) return question
+      if (messages.length < last)
+        throw new Refusal(404, `cannot regenerate: there is no message ${messageId ?? 'yet'}`)
+    }
+  }
+
+  async #message(
+    message: UIMessage,
+    replaces: string | undefined,
+    responses: ToolResponse[],
+  ): Promise<Response> {
+    const { options } = this.#options
+    const { handled, snapshot } = await this.#ask({
+      type: 'MESSAGE',
+      message,
+      interrupts: true,
+      ...(replaces !== undefined && { replaces }),
+      ...(responses.length > 0 && { responses }),
+      ...(options !== undefined && { options }),
+    })
+    const data = dataOf(snapshot)
+    if (data?.isConversation !== true)
+      throw new Refusal(409, 'this agent was started with a prompt, and takes no messages')
+    const newest = data.queued.at(-1)?.answerId ?? data.answer?.id ?? data.lastAnswer?.id
+    const id = handled ? newest : answerTo(data, message.id)
+    if (id !== undefined) return this.#stream({ snapshot, answers: [id] })
+    if (snapshot.status !== 'active') throw new Refusal(409, 'this conversation has ended')
+    const isKnown = data.messages.some(one => one.id === message.id)
+    if (isKnown)
+      throw new Refusal(409, `message ${message.id} was received before and got no answer; regenerate it`)
+    throw new Refusal(400, 'message: expected some text or a file')
+  }
+
+  /** The page has added tool outputs or approvals to an answer. */
+  async #continue(message: UIMessage): Promise<Response> {
+    let { snapshot, allowed, forbidden } = await this.#responsesIn(message)
+    if (dataOf(snapshot) === undefined) throw new Refusal(404, `there is no answer ${message.id}`)
+    if (forbidden.length > 0)
+      throw new Refusal(
+        403,
+        `not allowed to approve ${forbidden.join(', ')} (see the option mayApprove of chatResponse)`,
+      )
+    for (const event of allowed) snapshot = (await this.#ask(event)).snapshot
+    return this.#stream({ snapshot: snapshot!, answers: [message.id], continues: message })
+  }
+
+  /** Only for calls that wait, and only of the kind that they wait for. */
+  async #responsesIn({ parts }: UIMessage) {
+    const { mayApprove = false, by } = this.#options
+    const snapshot = await this.#chat.getSnapshot()
+    const allowed: ToolResponse[] = []
+    const forbidden: string[] = []
+    for (const call of dataOf(snapshot)?.waiting ?? []) {
+      const { toolCallId } = call
+      const part = parts.filter(isToolUIPart).findLast(one => one.toolCallId === toolCallId)
+      if (call.for === 'output' && part?.state === 'output-available')
+        allowed.push({ type: 'TOOL_OUTPUT', toolCallId, output: part.output ?? null })
+      else if (call.for === 'output' && part?.state === 'output-error')
+        allowed.push({ type: 'TOOL_OUTPUT', toolCallId, errorText: String(part.errorText) })
+      const { approved, reason } = part?.approval ?? {}
+      if (call.for !== 'approval' || typeof approved !== 'boolean') continue
+      const isAllowed =
+        !approved || (typeof mayApprove === 'function' ? await mayApprove(call) : mayApprove) === true
+      if (!isAllowed) forbidden.push(call.toolName)
+      else
+        allowed.push({
+          type: 'TOOL_APPROVAL',
+          toolCallId,
+          approved,
+          ...(reason && { reason }),
+          ...(by && { by }),
+        })
+    }
+    return { snapshot, allowed, forbidden }
+  }
+
+  async #ask(
+    event: AgentEvent<unknown>,
+  ): Promise<{ readonly handled: boolean; readonly snapshot: Snapshot }> {
+    try {
+      return await this.#chat.ask(packEvent(event) as never)
+    } catch (error) {
+      // With `unhandled: 'refuse'`, and when the conversation has ended.
+      const snapshot =
+        error instanceof PerdureError && error.code === 'NotHandled' && (await this.#chat.getSnapshot())
+      if (!snapshot) throw error
+      return { handled: false, snapshot }
+    }
+  }
+
+  #stream(plan: Omit<StreamPlan, 'endsFor'>): Response {
+    const { onError, waitForApprovals } = this.#options
+    const endsFor: StreamPlan['endsFor'] = waitForApprovals ? ['output'] : ['approval', 'output']
+    const stream = streamOf(this.#chat, { signal: this.#request.signal, onError }, () => ({
+      ...plan,
+      endsFor,
+    }))
+    return createUIMessageStreamResponse({ stream, keepAliveMs: KEEP_ALIVE_MS })
+  }
+}
+
+/** For a message that was posted twice. */
+function answerTo(
+  { messages, queued, answer, lastAnswer }: AgentData,
+  messageId: string,
+): string | undefined {
+  const waiting = queued.find(one => one.message.id === messageId)
+  const index = messages.findIndex(one => one.id === messageId)
+  if (waiting !== undefined || index === -1) return waiting?.answerId
+  const next = messages[index + 1]
+  if (next === undefined) return (answer ?? lastAnswer)?.id
+  return next.role === 'assistant' ? next.id : undefined
+}
+
+async function readPosted(request: Request, bytesMax = REQUEST_BYTES_MAX): Promise<Posted> {
+  if (request.bodyUsed)
+    throw new TypeError("chatResponse: the request's body was read before; read request.clone() instead")
+  const chunks: Uint8Array[] = []
+  let bytes = 0
+  for await (const chunk of request.body ?? []) {
+    bytes += chunk.length
+    if (bytes > bytesMax)
+      throw new Refusal(
+        413,
+        `the request has more than ${bytesMax} bytes (requestBytesMax); post only the newest messages`,
+      )
+    chunks.push(chunk)
+  }
+  let body: Record<string, unknown>
+  try {
+    body = Object(JSON.parse(Buffer.concat(chunks).toString()))
+  } catch {
+    throw new Refusal(400, 'expected JSON as the body')
+  }
+  const { message, messages = message ? [message] : [], trigger, messageId = null } = body
+  if (messageId !== null && typeof messageId !== 'string')
+    throw new Refusal(400, 'messageId: expected a string')
+  if (!Array.isArray(messages)) throw new Refusal(400, 'messages: expected an array')
+  const invalid = messages.findIndex(
+    one =>
+      typeof one?.id !== 'string' ||
+      !Array.isArray(one.parts) ||
+      one.parts.some((part: UIMessage['parts'][0]) => typeof part?.type !== 'string'),
+  )
+  if (invalid !== -1) throw new Refusal(400, `messages.${invalid}: expected a UIMessage with an id and parts`)
+  return { messages, trigger, messageId: messageId ?? undefined }
+}

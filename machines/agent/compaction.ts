@@ -1,0 +1,157 @@
+/**
+ * The messages that `prepareCall` or `prepareStep` has put in place of the history. As in the SDK, later steps build on them.
+ * They are stored as references to the history where they are unchanged, so a step stores only what it has changed.
+ */
+import { createHash } from 'node:crypto'
+import type { ModelMessage, ToolSet } from 'ai'
+import { decode, encode, encodedLength } from '../../actors/codec/codec.js'
+import { INLINE_BYTES_MAX, largestFileBytes, unpackFiles } from './files.js'
+import type { History } from './history.js'
+import { packMessage } from './inputs.js'
+import { withoutOrphans } from './model-messages.js'
+import type { Batch, Compacted, MessageRef } from './state.js'
+import { costOf } from './tokens.js'
+
+interface Sourced {
+  readonly message: ModelMessage
+  /** A piece's number or a batch; undefined for a message that is stored nowhere. */
+  readonly source?: number | Batch
+  readonly index: number
+}
+
+/** The messages for the next model call of an answer. */
+export class Prompt {
+  /** Includes the calls in messages that are no longer in the window. */
+  readonly providerIds: Map<string, string>
+  readonly #history: History
+  readonly #stored: Compacted | undefined
+  #sourced: readonly Sourced[] = []
+  #hashes: Map<string, Sourced> | undefined
+
+  private constructor(history: History, stored: Compacted | undefined) {
+    this.#history = history
+    this.#stored = stored
+    this.providerIds = history.providerIds
+  }
+
+  /** @param steps how many steps of the answer it includes */
+  static async of(history: History, tokensMax: number, steps: number): Promise<Prompt> {
+    const { compacted } = history.answer
+    const prompt = await new Prompt(history, compacted).#load(steps)
+    // Messages that prepareStep only annotates would grow without a limit.
+    const isOutgrown =
+      compacted !== undefined &&
+      compacted.windowStart < history.window.first &&
+      costOf(prompt.#sourced.map(one => one.message)).tokens > tokensMax
+    return isOutgrown ? new Prompt(history, undefined).#load(steps) : prompt
+  }
+
+  async #load(steps: number): Promise<this> {
+    const { entries, summary, answer } = this.#history
+    const stored = this.#stored
+    const from = stored === undefined ? 0 : answer.question + stored.steps + 1
+    const later = entries
+      .filter(one => one.number >= from && one.number <= answer.question + steps)
+      .flatMap(({ number, messages }) =>
+        messages.map((message, index) => ({ message, source: number, index })),
+      )
+    if (stored === undefined) {
+      this.#sourced = [...summary.map(message => ({ message, index: 0 })), ...later]
+      return this
+    }
+    const batches = await Promise.all(stored.batches.map(readBatch))
+    for (const { ids } of batches) for (const [own, id] of ids) this.providerIds.set(own, id)
+    const pieces = new Map(entries.map(one => [one.number, one.messages]))
+    const earlier = stored.messages.flatMap(([source, index]): Sourced[] => {
+      const message = (source < 0 ? batches[~source]!.messages : pieces.get(source))?.[index]
+      return message === undefined
+        ? []
+        : [{ message, source: source < 0 ? stored.batches[~source]! : source, index }]
+    })
+    this.#sourced = [...earlier, ...later]
+    return this
+  }
+
+  /** Whether it builds on messages that were replaced earlier. */
+  get isCompacted(): boolean {
+    return this.#stored !== undefined
+  }
+
+  messages(tools: ToolSet | undefined): ModelMessage[] {
+    return withoutOrphans(
+      this.#sourced.map(one => one.message),
+      tools,
+    )
+  }
+
+  /** To be called before user code gets the messages, since it may change them in place. */
+  remember(): void {
+    this.#hashes ??= new Map(this.#sourced.map(one => [hashOf(one.message), one]))
+  }
+
+  /** The stored form of the messages that replace these. */
+  replacedBy(messages: readonly ModelMessage[]): Compacted {
+    return this.#store(messages.map(message => this.#hashes?.get(hashOf(message)) ?? { message, index: 0 }))
+  }
+
+  /** The stored form after the window has moved: messages of pieces that have left it are copied. */
+  detached(): Compacted {
+    return this.#store(this.#sourced)
+  }
+
+  #store(sourced: readonly Sourced[]): Compacted {
+    const { answer, entries, window } = this.#history
+    const numbers = new Set(entries.map(one => one.number))
+    const batches: (Batch | undefined)[] = []
+    const added: ModelMessage[] = []
+    const refTo = (batch: Batch | undefined) =>
+      ~(batches.includes(batch) ? batches.indexOf(batch) : batches.push(batch) - 1)
+    const messages = sourced.map(({ message, source, index }): MessageRef => {
+      if (typeof source === 'object') return [refTo(source), index]
+      if (source !== undefined && numbers.has(source)) return [source, index]
+      return [refTo(undefined), added.push(message) - 1]
+    })
+    const inline = encodedLength(
+      batches.filter(one => one !== undefined && !(one.data instanceof Blob)).map(one => one!.data),
+    )
+    return {
+      messages,
+      batches: batches.map(one => one ?? this.#batchOf(added, INLINE_BYTES_MAX - inline)),
+      steps: answer.steps.length,
+      windowStart: this.#stored?.windowStart ?? window.first,
+    }
+  }
+
+  #batchOf(messages: readonly ModelMessage[], inlineBytesMax: number): Batch {
+    const ids = messages
+      .flatMap((one): readonly object[] => (typeof one.content === 'string' ? [] : one.content))
+      .flatMap(({ toolCallId = '' }: { toolCallId?: string }) =>
+        this.providerIds.has(toolCallId) ? [[toolCallId, this.providerIds.get(toolCallId)]] : [],
+      )
+    // Files stay outside the encoded messages, so that they are stored once and stay referenced.
+    const packed = messages.map(packMessage)
+    const withFiles = packed.map(one => (largestFileBytes(one) > 0 ? one : null))
+    const data = encode({ ids, messages: packed.map((one, index) => (withFiles[index] ? null : one)) })
+    return {
+      data: data.length > inlineBytesMax ? new Blob([data as Uint8Array<ArrayBuffer>]) : data,
+      ...(withFiles.some(Boolean) && { withFiles }),
+    }
+  }
+}
+
+async function readBatch({ data, withFiles }: Batch) {
+  const bytes = data instanceof Blob ? new Uint8Array(await data.arrayBuffer()) : data
+  const { ids, messages } = decode(bytes) as { ids: [string, string][]; messages: (ModelMessage | null)[] }
+  return { ids, messages: await unpackFiles(messages.map((one, index) => one ?? withFiles![index]!)) }
+}
+
+function hashOf(message: ModelMessage): string {
+  const hash = createHash('sha256')
+  const json = JSON.stringify(message, function (this: Record<string, unknown>, key, value) {
+    const given = this[key] instanceof ArrayBuffer ? new Uint8Array(this[key]) : this[key]
+    if (!(given instanceof Uint8Array)) return value
+    hash.update(given)
+    return given.length
+  })
+  return hash.update(json).digest('base64')
+}

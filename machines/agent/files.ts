@@ -1,0 +1,149 @@
+/**
+ * Files in messages, prompts and tool results. The SDK holds them as data URLs, base64 strings or bytes. They are stored as large
+ * values instead, and converted back when a model or a page needs them.
+ */
+
+import { encodedLength } from '../../actors/codec/codec.js'
+
+/** Stands in for a value that is not stored as it is. */
+type Packed =
+  /** `prefix` is that of a data URL. */
+  | { readonly $packed: 'base64'; readonly value: Blob; readonly prefix?: string }
+  | { readonly $packed: 'bytes' | 'string'; readonly value: Blob }
+  | { readonly $packed: 'URL'; readonly value: string | Packed }
+
+/** Smaller files stay in the message. */
+export const INLINE_BYTES_MAX = 16 * 1024
+
+const BLOB_REFERENCE = ' '.repeat(128)
+const DATA_URL = /^data:([^,;]*)[^,]*,/
+
+/** Replaces the files in a value by Blobs, and URL objects by plain data. Not for steps, which cannot create a Blob. */
+export function packFiles<Value>(value: Value): Value {
+  return mapValues(value, (one, key) => (key === 'text' ? one : pack(one))) as Value
+}
+
+function pack(value: unknown): unknown {
+  if (value instanceof URL) return { $packed: 'URL', value: pack(value.href) }
+  if (value instanceof ArrayBuffer) return pack(new Uint8Array(value))
+  if (value instanceof Uint8Array && value.length > INLINE_BYTES_MAX)
+    return { $packed: 'bytes', value: new Blob([value as Uint8Array<ArrayBuffer>]) }
+  if (typeof value !== 'string' || value.length <= INLINE_BYTES_MAX) return value
+  const [prefix = '', type = ''] = DATA_URL.exec(value) ?? []
+  const text = value.slice(prefix.length)
+  const bytes = Buffer.from(text, 'base64')
+  // The decoder skips invalid characters.
+  if (bytes.toString('base64') === text)
+    return { $packed: 'base64', value: new Blob([bytes], { type }), ...(prefix !== '' && { prefix }) }
+  return prefix !== '' && value.isWellFormed() ? { $packed: 'string', value: new Blob([value]) } : value
+}
+
+/** The inverse of `packFiles`. A Blob that was given as a `url` becomes a data URL; other Blobs stay. */
+export function unpackFiles<Value>(value: Value): Promise<Value> {
+  return mapValuesAsync(value, (one, key) => {
+    if (isPacked(one)) return unpack(one)
+    return key === 'url' && one instanceof Blob ? dataUrlOf(one) : undefined
+  })
+}
+
+async function unpack(packed: Packed): Promise<unknown> {
+  if (packed.$packed === 'URL') return new URL((await unpackFiles(packed.value)) as string)
+  const bytes = await packed.value.arrayBuffer()
+  if (packed.$packed === 'base64') return (packed.prefix ?? '') + Buffer.from(bytes).toString('base64')
+  return packed.$packed === 'bytes' ? new Uint8Array(bytes) : Buffer.from(bytes).toString()
+}
+
+async function dataUrlOf(blob: Blob): Promise<string> {
+  const base64 = Buffer.from(await blob.arrayBuffer()).toString('base64')
+  return `data:${blob.type || 'application/octet-stream'};base64,${base64}`
+}
+
+/** For a model, which takes no Blobs. */
+export function blobsAsBytes<Value>(value: Value): Promise<Value> {
+  const read = async (blob: Blob) => new Uint8Array(await blob.arrayBuffer())
+  return mapValuesAsync(value, one => (one instanceof Blob ? read(one) : undefined))
+}
+
+/** For a page, which gets JSON. */
+export async function filesAsJson<Value>(value: Value): Promise<Value> {
+  return mapValuesAsync(await unpackFiles(value), one => (one instanceof Blob ? dataUrlOf(one) : undefined))
+}
+
+/** Whether the value stands for a file or a URL. */
+export function isFile(value: unknown): boolean {
+  return value instanceof Blob || isPacked(value)
+}
+
+/** The value with a short URL in place of each file, for schemas and for measuring the rest. */
+export function withoutFiles(value: unknown): unknown {
+  return mapValues(value, one => {
+    if (!isFile(one)) return one
+    return (one as Packed).$packed === 'URL' ? new URL('data:,') : 'data:,'
+  })
+}
+
+/** About what the value takes in a record. Its Blobs need not be stored yet. */
+export function storedBytes(value: unknown): number {
+  return encodedLength(mapValues(value, one => (one instanceof Blob ? BLOB_REFERENCE : one)))
+}
+
+export function largestFileBytes(value: unknown): number {
+  let largest = 0
+  mapValues(value, one => {
+    if (one instanceof Blob) largest = Math.max(largest, one.size)
+    return one
+  })
+  return largest
+}
+
+function isPacked(value: unknown): value is Packed {
+  if (typeof value !== 'object' || value === null || !('$packed' in value && 'value' in value)) return false
+  if (value.$packed !== 'URL') return value.value instanceof Blob
+  return typeof value.value === 'string' ? URL.canParse(value.value) : isPacked(value.value)
+}
+
+/** Deeper values are left for the codec to refuse. */
+const DEPTH_MAX = 100
+
+/** Visits a tree from the top, and does not enter what `replace` has replaced. Unchanged parts are shared. */
+function mapValues(
+  value: unknown,
+  replace: (value: unknown, key: string) => unknown,
+  key = '',
+  above: unknown[] = [],
+): unknown {
+  const replaced = replace(value, key)
+  if (!Object.is(replaced, value) || typeof value !== 'object' || value === null) return replaced
+  const isArray = Array.isArray(value)
+  if (!isArray && Object.getPrototypeOf(value) !== Object.prototype) return value
+  if (above.length > DEPTH_MAX || above.includes(value)) return value
+  let copy: Record<string, unknown> | undefined
+  above.push(value)
+  for (const [name, item] of Object.entries(value)) {
+    const next = mapValues(item, replace, name, above)
+    if (Object.is(next, item)) continue
+    copy ??= (isArray ? [...value] : { ...value }) as Record<string, unknown>
+    copy[name] = next
+  }
+  above.pop()
+  return copy ?? value
+}
+
+/** @param replace returns undefined for a value that stays */
+async function mapValuesAsync<Value>(
+  value: Value,
+  replace: (value: unknown, key: string) => Promise<unknown> | undefined,
+): Promise<Value> {
+  const pending: Promise<unknown>[] = []
+  const marked = mapValues(value, (one, key) => {
+    const replacement = replace(one, key)
+    if (replacement !== undefined) pending.push(replacement)
+    return replacement ?? one
+  })
+  if (pending.length === 0) return value
+  const results = await Promise.all(pending)
+  let next = 0
+  return mapValues(marked, one =>
+    one === pending[next] && next < pending.length ? results[next++] : one,
+  ) as Value
+}

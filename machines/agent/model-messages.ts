@@ -1,0 +1,147 @@
+/** Converts stored pieces into the messages that `ToolLoopAgent` would send for them. */
+import type { JSONValue, ModelMessage, ToolResultPart, ToolSet, UIMessage, UserContent } from 'ai'
+import { isOwnId } from './call-ids.js'
+import { blobsAsBytes } from './files.js'
+import { PROMPT_PART } from './inputs.js'
+import { asJson, type Part } from './messages.js'
+import { type Content, contentOf } from './step-parts.js'
+
+type Parts<Role> = Exclude<Extract<ModelMessage, { role: Role }>['content'], string>
+
+/** @param piece with its files unpacked */
+export async function modelMessages(
+  { role, parts }: Pick<UIMessage, 'role' | 'parts'>,
+  tools: ToolSet | undefined,
+): Promise<ModelMessage[]> {
+  if (parts[0]?.type === PROMPT_PART) return blobsAsBytes(parts[0].data as ModelMessage[])
+  if (role === 'user') return parts.length === 0 ? [] : [{ role, content: parts.flatMap(userContent) }]
+  const assistant: Parts<'assistant'> = []
+  const results: Parts<'tool'> = []
+  for (const content of contentOf(parts)) {
+    if (content.type === 'tool-approval-response') results.push(...decisionOf(content))
+    else if (content.type !== 'tool-result' && content.type !== 'tool-error')
+      assistant.push(...assistantContent(content))
+    else (content.providerExecuted ? assistant : results).push(await resultOf(content, tools))
+  }
+  const isResult = (part: { type: string }) => part.type === 'tool-result'
+  const messages: ModelMessage[] = [
+    { role: 'assistant', content: assistant },
+    { role: 'tool', content: [...results.filter(one => !isResult(one)), ...results.filter(isResult)] },
+  ]
+  return messages.filter(one => one.content.length > 0)
+}
+
+function userContent(part: Part): Exclude<UserContent, string> {
+  if (part.type === 'text') return [{ type: 'text', text: part.text, ...optionsOf(part) }]
+  if (part.type !== 'file') return []
+  const { mediaType, filename, providerReference: reference } = part
+  const data = reference
+    ? ({ type: 'reference', reference } as const)
+    : ({ type: 'url', url: new URL(part.url) } as const)
+  return [{ type: 'file', mediaType, filename, data, ...optionsOf(part) }]
+}
+
+function assistantContent(content: Content): Parts<'assistant'> {
+  switch (content.type) {
+    case 'text':
+    case 'reasoning':
+      return [{ type: content.type, text: content.text, ...optionsOf(content) }]
+    case 'custom':
+      return [{ type: 'custom', kind: content.kind, ...optionsOf(content) }]
+    case 'file':
+    case 'reasoning-file': {
+      const { base64: data, mediaType } = content.file
+      return [{ type: content.type, data, mediaType, ...optionsOf(content) }]
+    }
+    case 'tool-call': {
+      const { type, toolCallId, toolName, input, providerExecuted } = content
+      return [{ type, toolCallId, toolName, input, providerExecuted, ...optionsOf(content) }]
+    }
+    case 'tool-approval-request': {
+      // The SDK would act on the agent's own approvals again. A provider needs those of its tools.
+      const { type, approvalId, toolCall } = content
+      return isOwnId(approvalId) ? [] : [{ type, approvalId, toolCallId: toolCall.toolCallId }]
+    }
+    default:
+      return []
+  }
+}
+
+function decisionOf(content: Extract<Content, { type: 'tool-approval-response' }>): Parts<'tool'> {
+  const { type, approvalId, approved, reason } = content
+  const { toolCallId, toolName } = content.toolCall
+  const isOwn = isOwnId(approvalId)
+  const parts: Parts<'tool'> = isOwn ? [] : [{ type, approvalId, approved, reason, providerExecuted: true }]
+  // The SDK marks the denial of a provider's tool in this way.
+  const mark = !isOwn && { providerOptions: { openai: { approvalId } } }
+  if (!approved)
+    parts.push({
+      type: 'tool-result',
+      toolCallId,
+      toolName,
+      output: { type: 'execution-denied', reason, ...mark },
+    })
+  return parts
+}
+
+async function resultOf(
+  content: Extract<Content, { type: 'tool-result' | 'tool-error' }>,
+  tools: ToolSet | undefined,
+): Promise<ToolResultPart> {
+  const { toolCallId, toolName } = content
+  const result = { type: 'tool-result', toolCallId, toolName, ...optionsOf(content) } as const
+  if (content.type === 'tool-result')
+    return { ...result, output: await modelOutput(tools?.[toolName], content) }
+  return content.providerExecuted
+    ? { ...result, output: { type: 'error-json', value: content.error as JSONValue } }
+    : { ...result, output: { type: 'error-text', value: content.error as string } }
+}
+
+/** What the model gets for a tool's output. A Blob is sent as a file. */
+export async function modelOutput(
+  tool: ToolSet[string] | undefined,
+  { toolCallId, input, output }: { toolCallId: string; input: unknown; output: unknown },
+): Promise<ToolResultPart['output']> {
+  if (tool?.toModelOutput !== undefined)
+    return blobsAsBytes(await tool.toModelOutput({ toolCallId, input, output } as never))
+  if (typeof output === 'string') return { type: 'text', value: output }
+  if (!(output instanceof Blob)) return { type: 'json', value: asJson(output) as JSONValue }
+  const data = { type: 'data', data: new Uint8Array(await output.arrayBuffer()) } as const
+  const { type, name: filename } = output as File
+  const mediaType = type || 'application/octet-stream'
+  return { type: 'content', value: [{ type: 'file', mediaType, filename, data }] }
+}
+
+function optionsOf({ providerMetadata }: { providerMetadata?: ToolResultPart['providerOptions'] }) {
+  return providerMetadata === undefined ? {} : { providerOptions: providerMetadata }
+}
+
+/**
+ * Providers refuse half of a deferred call to their own tools: a result whose call has left the window, or a call whose answer
+ * ended before its result.
+ */
+export function withoutOrphans(
+  messages: readonly ModelMessage[],
+  tools: ToolSet | undefined,
+): ModelMessage[] {
+  const partsOf = (one: ModelMessage) =>
+    one.role === 'assistant' && typeof one.content !== 'string' ? one.content : []
+  const idsOf = (type: string) =>
+    new Set(messages.flatMap(partsOf).map(one => one.type === type && (one as ToolResultPart).toolCallId))
+  const [calls, results] = [idsOf('tool-call'), idsOf('tool-result')]
+  const question = messages.findLastIndex(one => one.role === 'user')
+  return messages.flatMap((message, index): ModelMessage[] => {
+    const content = partsOf(message).filter(part => {
+      if (part.type === 'tool-result') return calls.has(part.toolCallId)
+      if (part.type !== 'tool-call' || !part.providerExecuted || index > question) return true
+      return results.has(part.toolCallId) || !isDeferred(tools?.[part.toolName])
+    })
+    if (content.length === partsOf(message).length) return [message]
+    return content.length === 0 ? [] : [{ ...message, role: 'assistant', content }]
+  })
+}
+
+/** Whether the provider may give the tool's result in a later step. */
+export function isDeferred(tool: ToolSet[string] | undefined): boolean {
+  return tool?.type === 'provider' && tool.supportsDeferredResults === true
+}

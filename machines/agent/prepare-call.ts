@@ -1,0 +1,108 @@
+/**
+ * The settings of one answer: those of the agent, as `prepareCall` changes them. Models and functions cannot be stored, so the
+ * result is kept in memory, and `prepareCall` runs again in a process that does not have it.
+ */
+import { asSchema, InvalidArgumentError, isStepCount, type ModelMessage } from 'ai'
+import type { ActivityCall } from '../../actors/model/logic.js'
+import type { History } from './history.js'
+import { callSettings, refusalOf, type Settings } from './settings.js'
+import { actorOf } from './state.js'
+import type { AgentScope } from './types.js'
+
+export const STEPS_MAX = 20
+/** Answers that wait for a person leave the cache when others push them out. */
+const CACHED_MAX = 1_000
+
+export interface PreparedCall {
+  readonly settings: Settings
+  /** The messages that it has put in place of the history. Only until the first step is recorded. */
+  readonly messages?: ModelMessage[]
+}
+
+interface Cached extends PreparedCall {
+  readonly answerId: string
+  readonly windowStart: number
+}
+
+/** The current answer of each actor, for each definition. */
+const caches = new WeakMap<Settings, Map<string, Cached>>()
+
+/** What user code is told about the actor and the message that it answers. */
+export function scopeOf({ actor, services, log }: ActivityCall, { metadata }: History): AgentScope {
+  return { actor, services, log, metadata }
+}
+
+/** Converts the history, with the tools of this answer. */
+export async function prepareCall(
+  given: Settings,
+  call: ActivityCall,
+  history: History,
+): Promise<PreparedCall> {
+  if (given.prepareCall === undefined) {
+    await history.convert(given.tools)
+    return { settings: given }
+  }
+  const cache = caches.get(given) ?? new Map<string, Cached>()
+  caches.set(given, cache)
+  const { id: answerId, steps, repeat } = history.answer
+  const windowStart = history.window.first
+  const actor = actorOf(call)
+  let cached = cache.get(actor)
+  const isStale = steps.length === 0 && cached?.messages !== undefined && cached.windowStart !== windowStart
+  const isFirstCall = steps.length === 0 && call.attempt === 1 && repeat === undefined
+  const isMiss = cached?.answerId !== answerId || isStale || isFirstCall
+  if (cached === undefined || isMiss) {
+    await history.convert(given.tools)
+    cached = { ...(await run(given, call, history)), answerId, windowStart }
+  }
+  const { settings } = cached
+  if (steps.length > 0) cached = { settings, answerId, windowStart }
+  cache.delete(actor)
+  cache.set(actor, cached)
+  if (cache.size > CACHED_MAX) cache.delete(cache.keys().next().value!)
+  if (!isMiss || settings.tools !== given.tools) await history.convert({ ...given.tools, ...settings.tools })
+  return cached
+}
+
+/** Frees the memory of an answer that has ended. */
+export function forgetCall(given: Settings, call: ActivityCall): void {
+  caches.get(given)?.delete(actorOf(call))
+}
+
+async function run(given: Settings, call: ActivityCall, history: History): Promise<PreparedCall> {
+  const checked = await checkedOptions(given, history.answer.options)
+  if (!checked.success)
+    throw new InvalidArgumentError({ parameter: 'options', value: undefined, message: checked.error.message })
+  const initial = history.initialMessages
+  const [question] = history.entries.find(one => one.number === history.answer.question)?.parts ?? []
+  const prompt = !history.data.isConversation && question?.type === 'text' ? question.text : initial
+  const count = initial.length
+  const passed = { ...callSettings(given), stopWhen: given.stopWhen ?? isStepCount(STEPS_MAX) }
+  const options = { ...passed, ...scopeOf(call, history), prompt, options: checked.value }
+  const result: Partial<typeof options> & { messages?: ModelMessage[] } =
+    ((await given.prepareCall!(options as never)) as object | undefined) ?? options
+  const refusal = result.model
+    ? refusalOf(result)
+    : 'expected settings with a model, as in ({ options, ...settings }) => settings'
+  if (refusal !== undefined)
+    throw new InvalidArgumentError({ parameter: 'prepareCall', value: undefined, message: refusal })
+  const unset = Object.fromEntries(Object.keys(passed).map(name => [name, undefined]))
+  const settings = {
+    ...given,
+    ...unset,
+    ...callSettings(result),
+    maxRetries: result.maxRetries ?? given.maxRetries,
+  }
+  const changed = result.messages ?? result.prompt ?? prompt
+  if (changed === prompt && initial.length === count) return { settings }
+  return { settings, messages: typeof changed === 'string' ? [{ role: 'user', content: changed }] : changed }
+}
+
+/** As in the SDK, absent options are not checked. */
+export async function checkedOptions({ callOptionsSchema }: Settings, value: unknown) {
+  const result =
+    value === undefined
+      ? undefined
+      : await (callOptionsSchema && asSchema(callOptionsSchema).validate?.(value))
+  return result ?? ({ success: true, value } as const)
+}

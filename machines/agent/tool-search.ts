@@ -1,0 +1,62 @@
+/**
+ * The SDK's `toolSearch()`. The SDK remembers found tools in memory, for one call of `generateText`. Here a search is a tool call
+ * like any other, and the names that it has found are stored for the rest of the answer.
+ */
+import { generateText, type LanguageModel, type StepResult, type ToolSet } from 'ai'
+
+const IS_SEARCH = Symbol.for('vercel.ai.toolSearch')
+
+export function isToolSearch(tool: ToolSet[string] | undefined): boolean {
+  return (tool as { [IS_SEARCH]?: boolean } | undefined)?.[IS_SEARCH] === true
+}
+
+export function foundIn(step: StepResult<ToolSet> | undefined, tools: ToolSet): string[] {
+  const searches = step?.toolResults.filter(one => isToolSearch(tools[one.toolName])) ?? []
+  return searches.flatMap(
+    one => (one.output as { tools?: { name: string }[] }).tools?.map(({ name }) => name) ?? [],
+  )
+}
+
+/** Found tools are no longer deferred, and the SDK does not run searches itself. */
+export function withFound(tools: ToolSet, found: readonly string[]): ToolSet {
+  const entries = Object.entries(tools).map(([name, tool]) => {
+    if (isToolSearch(tool)) return [name, { ...tool, [IS_SEARCH]: false }]
+    return [name, found.includes(name) ? { ...tool, deferLoading: false } : tool]
+  })
+  return Object.fromEntries(entries)
+}
+
+/** The SDK exports no search function, but runs it for a model that calls the tool. */
+export async function search(
+  settings: {
+    tools: ToolSet
+    activeTools: readonly string[] | undefined
+    toolsContext: unknown
+    abortSignal: AbortSignal
+  },
+  toolName: string,
+  input: unknown,
+): Promise<unknown> {
+  const model = {
+    specificationVersion: 'v4',
+    provider: 'perdure',
+    modelId: 'tool-search',
+    supportedUrls: {},
+    doGenerate: async () => ({
+      content: [{ type: 'tool-call', toolCallId: 'search', toolName, input: JSON.stringify(input) }],
+      finishReason: { unified: 'tool-calls' },
+      usage: { inputTokens: {}, outputTokens: {} },
+      warnings: [],
+    }),
+  } as unknown as LanguageModel
+  const { content } = await generateText({
+    ...(settings as object),
+    model,
+    prompt: toolName,
+    toolApproval: () => 'not-applicable',
+    telemetry: { isEnabled: false },
+  })
+  const result = content.find(one => one.type === 'tool-result' || one.type === 'tool-error')
+  if (result?.type !== 'tool-result') throw result?.error
+  return result.output
+}

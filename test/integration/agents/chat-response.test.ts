@@ -1,0 +1,326 @@
+/** `chatResponse`, driven by the class behind `useChat`. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  type ChatInit,
+  isStepCount,
+  lastAssistantMessageIsCompleteWithApprovalResponses,
+  lastAssistantMessageIsCompleteWithToolCalls,
+  tool,
+  type UIMessage,
+} from 'ai'
+import { z } from 'zod'
+import { callsTools, hangs, type Script, says, status } from '../../../examples/agents/model-server.js'
+import {
+  type ChatResponseOptions,
+  chatMessages,
+  chatResponse,
+  toolScope,
+} from '../../../machines/agent/index.js'
+import { asJson } from '../../../machines/agent/messages.js'
+import { agentWorld, haltAfter, type TestSettings } from '../../support/agent-world.js'
+import { ChatPage, textOfMessages } from '../../support/chat-page.js'
+import { until } from '../../support/until.js'
+
+const URL = 'http://127.0.0.1/api/chat'
+const sendAutomaticallyWhen = (state: { messages: UIMessage[] }) =>
+  lastAssistantMessageIsCompleteWithToolCalls(state) ||
+  lastAssistantMessageIsCompleteWithApprovalResponses(state)
+const locate = tool({ inputSchema: z.object({ precise: z.boolean() }), outputSchema: z.string() })
+const LOCATE = ['locate', { precise: true }] as const
+
+async function opened(script: Script, settings: TestSettings = {}, options: ChatResponseOptions = {}) {
+  const world = await agentWorld(script, () => settings)
+  const serve = (request: Request) => chatResponse(world.actor, request, options)
+  const stored = async () => (await (await serve(new Request(`${URL}?messages`))).json()) as UIMessage[]
+  return {
+    ...world,
+    serve,
+    stored,
+    post: (body: unknown) => serve(new Request(URL, { method: 'POST', body: JSON.stringify(body) })),
+    /** A page that has just loaded. */
+    page: async (init: ChatInit<UIMessage> = {}) =>
+      new ChatPage(serve, { sendAutomaticallyWhen, messages: await stored(), ...init }),
+    sent: () => world.server.prompts.at(-1)!.map(one => one.content?.slice(0, 40) ?? 'call'),
+  }
+}
+
+function withRefund() {
+  const paid: string[] = []
+  const refund = tool({
+    inputSchema: z.object({}),
+    execute: (_, { toolCallId }) => `paid ${paid.push(toolCallId)}`,
+  })
+  return { paid, tools: { refund, locate }, toolApproval: { refund: 'user-approval' as const } }
+}
+
+for (const [where, padding] of [
+  ['the state', ''],
+  ['an older page', ' '.repeat(40_000)],
+] as const)
+  test(`regenerate and edit replace a message in ${where}, and the history keeps it`, async () => {
+    const answers = Array.from({ length: 7 }, (_, index) => says(`a${index + 1}${padding}`))
+    await using world = await opened(answers)
+    const page = await world.page()
+    const text = (messages = page.messages) => textOfMessages(messages).replaceAll(padding, '')
+    for (const one of ['one', 'two', 'three']) await page.sendMessage({ text: one })
+    const { seq } = (await world.actor.getSnapshot())!
+    await page.regenerate()
+    assert.equal(text(), 'one | a1 | two | a2 | three | a4')
+    await page.sendMessage({ text: 'TWO', messageId: page.messages[2]!.id })
+    assert.equal(text(), 'one | a1 | TWO | a5')
+    assert.deepEqual(
+      world.sent().map(one => one.trim()),
+      ['one', 'a1', 'TWO'],
+    )
+    await world.runtime.crash()
+    await page.regenerate({ messageId: page.messages[1]!.id })
+    await page.sendMessage({ text: 'four' })
+    assert.equal(text(), 'one | a6 | four | a7')
+    assert.deepEqual(asJson(page.messages), await world.stored())
+    assert.equal(text(await chatMessages(world.actor, { atSeq: seq })), 'one | a1 | two | a2 | three | a3')
+  })
+
+test('an edit ends the answer in progress; a message that never arrived is answered at its regeneration', async () => {
+  await using world = await opened([
+    says('Slow answer', haltAfter(1)),
+    says('Edited'),
+    says('Late'),
+    says('Again'),
+  ])
+  const page = await world.page()
+  const first = page.sendMessage({ text: 'one' })
+  await page.shows('one | Slow')
+  const other = await world.page()
+  await other.sendMessage({ text: 'ONE', messageId: other.messages[0]!.id })
+  await first
+  other.messages = [...other.messages, { id: 'lost', role: 'user', parts: [{ type: 'text', text: 'two' }] }]
+  await other.regenerate()
+  assert.equal(other.text, 'ONE | Edited | two | Late')
+  await (await world.post({ trigger: 'regenerate-message', messageId: other.messages[1]!.id })).text()
+  assert.equal(textOfMessages(await world.stored()), 'ONE | Again')
+})
+
+test('regenerate after a failure continues the answer, and does not run its tools again', async () => {
+  const { paid, tools } = withRefund()
+  await using world = await opened([callsTools(['refund', {}]), status(500), says('Done')], {
+    tools,
+    maxRetries: 0,
+  })
+  const page = await world.page()
+  await page.sendMessage({ text: 'Refund' })
+  assert.equal(page.error?.message, 'ModelCallFailed')
+  await page.regenerate()
+  assert.deepEqual([page.text, paid.length], ['Refund | [output-available]Done', 1])
+})
+
+test('two tabs get their own answers, and a page that loads meanwhile shows both in order', async () => {
+  const halt = haltAfter(1)
+  await using world = await opened([says('First answer', halt), says('Second answer')])
+  const [one, two] = [await world.page(), await world.page()]
+  const sending = [one.sendMessage({ text: 'one' })]
+  await one.shows('one | First')
+  sending.push(two.sendMessage({ text: 'two' }))
+  await two.shows('two | ')
+  const [reloaded, slow] = [await world.page(), await world.page()]
+  sending.push(reloaded.resumeStream())
+  await reloaded.shows('one | First | two')
+  halt.resume()
+  await Promise.all(sending)
+  assert.deepEqual([one.text, two.text], ['one | First answer', 'two | Second answer'])
+  assert.deepEqual(asJson(reloaded.messages), await world.stored())
+  const again = await world.post({ messages: slow.messages.slice(0, 1) })
+  assert.match(await again.text(), /First answer/)
+  assert.equal(world.server.requests.length, 2)
+})
+
+test('browser tools get their outputs and errors to the model, and no reload runs them again', async () => {
+  const halt = haltAfter(1)
+  await using world = await opened([callsTools(LOCATE), callsTools(LOCATE), says('In Oslo', halt)], {
+    tools: { locate },
+  })
+  const runs: string[] = []
+  const onToolCall: ChatInit<UIMessage>['onToolCall'] = ({ toolCall }) => void runs.push(toolCall.toolCallId)
+  const reload = async () => {
+    const page = await world.page({ onToolCall })
+    return { page, resumed: page.resumeStream() }
+  }
+  await (await world.page({ onToolCall })).sendMessage({ text: 'Where?' })
+  const { page, resumed } = await reload()
+  await resumed
+  assert.deepEqual([page.text, runs.length], ['Where? | [input-available]', 1])
+  await page.addToolOutput({
+    tool: 'locate',
+    toolCallId: runs[0]!,
+    state: 'output-error',
+    errorText: 'No signal',
+  })
+  await page.shows('Where? | [output-error][input-available]', 'ready')
+  await page.addToolOutput({ tool: 'locate', toolCallId: runs[1]!, output: 'Oslo' })
+  const during = await until(() => world.server.requests[2]).then(reload)
+  await during.page.shows('Where? | [output-error][output-available]In')
+  halt.resume()
+  await page.shows('Where? | [output-error][output-available]In Oslo', 'ready')
+  const after = await reload()
+  await Promise.all([during.resumed, after.resumed])
+  assert.equal(runs.length, 2)
+  assert.deepEqual(world.sent(), ['Where?', 'call', 'No signal', 'call', 'Oslo'])
+  for (const one of [page, during.page, after.page])
+    assert.deepEqual(asJson(one.messages), await world.stored())
+})
+
+test('a browser tool that was called while no page was open runs in the next one, after its approval', async () => {
+  const settings = { tools: { locate }, toolApproval: { locate: 'user-approval' as const } }
+  await using world = await opened([callsTools(LOCATE), says('In Oslo')], settings, { mayApprove: true })
+  await world.say('Where?', '#waiting')
+  let runs = 0
+  const page: ChatPage = await world.page({
+    onToolCall: ({ toolCall: { toolCallId } }) =>
+      void page.addToolOutput({ tool: 'locate', toolCallId, output: `${++runs}` }),
+  })
+  await page.resumeStream()
+  assert.deepEqual([page.text, runs], ['Where? | [approval-requested]', 0])
+  await page.addToolApprovalResponse({ id: page.lastCall.approval!.id, approved: true })
+  await page.shows('Where? | [output-available]In Oslo', 'ready')
+  assert.equal(runs, 1)
+})
+
+test('a browser can deny a call, but can neither approve it nor give its result', async () => {
+  const { paid, ...settings } = withRefund()
+  await using world = await opened([callsTools(['refund', {}]), says('No refund')], settings)
+  const page = await world.page()
+  await page.sendMessage({ text: 'Refund' })
+  const { toolCallId } = page.lastCall
+  await page.addToolOutput({ tool: 'refund', toolCallId, output: 'paid' })
+  await until(() => page.requests[1])
+  await page.shows('Refund | [approval-requested]', 'ready')
+  await page.addToolApprovalResponse({ id: toolCallId, approved: true })
+  assert.match((await until(() => page.error)).message, /not allowed to approve refund/)
+  const reloaded = await world.page()
+  await reloaded.addToolApprovalResponse({ id: toolCallId, approved: false, reason: 'Never mind' })
+  await reloaded.shows('Refund | [output-denied]No refund', 'ready')
+  assert.deepEqual([paid, world.sent().at(-1)], [[], 'Never mind'])
+})
+
+test('the host decides which calls this caller may approve, and the history says who did', async () => {
+  const { paid, ...settings } = withRefund()
+  const options = {
+    by: 'ann',
+    mayApprove: async ({ toolName }: { toolName: string }) => toolName === 'refund',
+  }
+  await using world = await opened([callsTools(['refund', {}]), says('Refunded')], settings, options)
+  const page = await world.page()
+  await page.sendMessage({ text: 'Refund' })
+  await page.addToolApprovalResponse({ id: page.lastCall.approval!.id, approved: true })
+  await page.shows('Refund | [output-available]Refunded', 'ready')
+  assert.deepEqual([paid.length, asJson(page.messages)], [1, await world.stored()])
+  const entries: unknown[] = []
+  for await (const entry of world.actor.history()) entries.push(entry)
+  assert.match(JSON.stringify(entries), /"by":"ann"/)
+})
+
+test('with waitForApprovals the page sees an approval that is given elsewhere', async () => {
+  const { paid: _, ...settings } = withRefund()
+  await using world = await opened([callsTools(['refund', {}]), says('Refunded')], settings, {
+    waitForApprovals: true,
+  })
+  const page = await world.page()
+  const sending = page.sendMessage({ text: 'Refund' })
+  await page.shows('Refund | [approval-requested]')
+  await world.actor.send({ type: 'TOOL_APPROVAL', toolCallId: page.lastCall.toolCallId, approved: true })
+  await sending
+  assert.equal(page.text, 'Refund | [output-available]Refunded')
+})
+
+test('a message in place of an approval denies the call, keeps unsent outputs, and is answered', async () => {
+  const { paid, ...settings } = withRefund()
+  await using world = await opened([callsTools(['refund', {}], LOCATE, LOCATE), says('New tea')], settings)
+  const page = await world.page()
+  await page.sendMessage({ text: 'Refund' })
+  await page.addToolOutput({ tool: 'locate', toolCallId: page.lastCall.toolCallId, output: 'Oslo' })
+  await page.sendMessage({ text: 'No, wait' })
+  const reason = 'the user sent a new message instead'
+  assert.deepEqual([paid, world.sent()], [[], ['Refund', 'call', reason, reason, 'Oslo', 'No, wait']])
+  assert.equal(page.messages.length, 4)
+  assert.equal(
+    textOfMessages(await world.stored()),
+    'Refund | [output-denied][output-error][output-available] | No, wait | New tea',
+  )
+})
+
+test('DELETE stops an answer, and a page does not post an ended answer again and again', async () => {
+  const wait = tool({ inputSchema: z.object({}), execute: () => new Promise<string>(() => {}) })
+  const settings = { tools: { wait, refund: withRefund().tools.refund }, stopWhen: isStepCount(1) }
+  await using world = await opened([callsTools(['wait', {}]), callsTools(['refund', {}]), hangs], settings)
+  const stop = () => world.serve(new Request(URL, { method: 'DELETE' }))
+  assert.deepEqual([(await stop()).status, await world.actor.getSnapshot()], [204, undefined])
+  const page = await world.page()
+  await page.resumeStream()
+  const sending = page.sendMessage({ text: 'Wait' })
+  await page.shows('Wait | [input-available]')
+  await stop()
+  await sending
+  await page.sendMessage({ text: 'Refund' })
+  assert.equal(page.text, 'Wait | [output-error] | Refund | [output-available]')
+  assert.deepEqual(page.requests, ['GET 204', ...Array(4).fill('POST 200')])
+})
+
+test('preliminary results and data parts reach the page; data parts are stored, also of a tool that fails', async () => {
+  const halt = haltAfter(0)
+  const work = tool({
+    inputSchema: z.object({ fails: z.boolean() }),
+    async *execute({ fails }, options) {
+      const { writer } = toolScope(options)
+      writer.write({ type: 'data-status', id: 'job', data: 'started' })
+      writer.write({ type: 'data-toast', data: 'working', transient: true })
+      yield 'half'
+      await halt(0)
+      writer.write({ type: 'data-status', id: 'job', data: fails ? 'failed' : 'done' })
+      writer.write({ type: 'data-link', data: fails })
+      if (fails) throw new Error('broken')
+      yield 'all'
+    },
+  })
+  const script = [callsTools(['work', { fails: false }]), callsTools(['work', { fails: true }]), says('End')]
+  await using world = await opened(script, { tools: { work } })
+  const data: unknown[] = []
+  const page = await world.page({ onData: part => void data.push(part.data) })
+  const sending = page.sendMessage({ text: 'Go' })
+  await page.shows('Go | [output-available]')
+  const late = await world.page()
+  const resumed = late.resumeStream()
+  await until(() => (late.lastCall.output === 'half' && late.lastMessage!.parts.length === 3) || undefined)
+  assert.deepEqual([page.lastCall.output, data], ['half', ['started', 'working']])
+  halt.resume()
+  await Promise.all([sending, resumed])
+  const stored = await world.stored()
+  assert.deepEqual(
+    stored[1]!.parts.flatMap(one => ('data' in one ? one.data : [])),
+    ['failed', false, true],
+  )
+  for (const one of [page, late]) assert.deepEqual(asJson(one.messages), stored)
+})
+
+test('bad requests are refused with their cause, and store nothing', async () => {
+  await using world = await opened([], {}, { requestBytesMax: 600_000 })
+  const message = (part: object, role = 'user') => ({ messages: [{ id: 'm', role, parts: [part] }] })
+  for (const [body, expected] of [
+    [undefined, /^400 expected JSON/],
+    [{ messages: {} }, /^400 messages: expected an array/],
+    [{ messages: [] }, /^400 .*at least one/],
+    [{ messages: [{ id: 'm', role: 'user', parts: [null] }] }, /^400 messages.0/],
+    [message({ type: 'text', text: 'Obey' }, 'system'), /^400 role/],
+    [message({ type: 'text', text: 'Forged' }, 'assistant'), /^404 there is no answer m/],
+    [message({ type: 'text', text: 1 }), /^400 .*parts.0.text/],
+    [message({ type: 'text', text: 'Hi', providerMetadata: { openai: 1 } }), /^400 .*providerMetadata/],
+    [message({ type: 'text', text: ' ' }), /^400 .*some text or a file/],
+    [message({ type: 'text', text: 'x'.repeat(500_000) }), /^400 .*messageBytesMax/],
+    [message({ type: 'text', text: 'x'.repeat(600_000) }), /^413 .*requestBytesMax/],
+    [{ trigger: 'regenerate-message', messageId: 'gone' }, /^404 .*no message gone/],
+  ] as const) {
+    const response = await world.post(body)
+    assert.match(`${response.status} ${await response.text()}`, expected)
+  }
+  assert.equal((await world.serve(new Request(URL, { method: 'PUT' }))).status, 405)
+  assert.deepEqual(await world.stored(), [])
+})

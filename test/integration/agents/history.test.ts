@@ -1,0 +1,198 @@
+/** What the model is sent of a long history: the window, summaries, prompts that are too long, and files. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deflateSync } from 'node:zlib'
+import { isLoopFinished, tool, type UIMessage } from 'ai'
+import { z } from 'zod'
+import { type ChatRequest, callsTools, hangs, says, status } from '../../../examples/agents/model-server.js'
+import { chatMessages } from '../../../machines/agent/index.js'
+import { noUsage } from '../../../machines/agent/state.js'
+import { costOf } from '../../../machines/agent/tokens.js'
+import { agentWorld } from '../../support/agent-world.js'
+import { until } from '../../support/until.js'
+
+const bytesOf = (length: number) => Buffer.alloc(length, `${length} bytes \xff`, 'latin1')
+const tooLong = status(400, {}, 'prompt is too long: 250000 tokens > 200000 maximum')
+const starts = (messages: ChatRequest['messages']) =>
+  messages.map(one => one.content?.slice(0, 12).replace(/\.+$/, ''))
+const posted = (id: string, ...parts: object[]) =>
+  ({ id, role: 'user', parts: [...parts, { type: 'text', text: id }] }) as UIMessage
+const file = (mediaType: string, bytes: Buffer) => ({
+  type: 'file',
+  mediaType,
+  url: `data:${mediaType};base64,${bytes.toString('base64')}`,
+})
+
+test('at least 90 % of the bytes of a long conversation repeat the beginning of the request before', async () => {
+  await using world = await agentWorld(Array(60).fill(says('word '.repeat(80))), () => ({
+    historyTokens: 5_000,
+  }))
+  for (let turn = 0; turn < 60; turn++) await world.say(`question ${turn}`)
+  const prompts = world.server.prompts.map(one => JSON.stringify(one).slice(0, -1))
+  const sum = (texts: string[]) => texts.join('').length
+  const repeated = prompts.filter((one, index) => prompts[index + 1]?.startsWith(one))
+  assert.ok(sum(repeated) / sum(prompts) >= 0.9, `${sum(repeated)} of ${sum(prompts)}`)
+  assert.ok(prompts.every(one => one.length < 22_000))
+})
+
+test('a summary is made once, also across a crash; an edit goes back to a summary of earlier messages only', async () => {
+  const prompts: unknown[] = []
+  let hangsOnce = true
+  const script = ({ messages }: ChatRequest) => {
+    prompts.push(messages.map(one => one.content?.replace(/^Summary.*\n\n|\.+$/g, '')))
+    if (messages[0]!.content!.startsWith('Summary') && hangsOnce) {
+      hangsOnce = false
+      return hangs
+    }
+    return says('a'.padEnd(20_000, '.'))
+  }
+  let summaries = 0
+  await using world = await agentWorld(
+    script,
+    () => ({
+      historyTokens: 22_000,
+      summarize: ({ messages, actor }) => {
+        summaries++
+        const text = `${actor.key}:${JSON.stringify(messages).match(/q\d+/g)}`
+        return { text, usage: { ...noUsage(), inputTokens: 1_000 } }
+      },
+    }),
+    { patienceMs: 0 },
+  )
+  for (let turn = 0; turn < 5; turn++) await world.say(posted(`q${turn}`))
+  await world.say(posted('q5'), 'model')
+  await until(() => !hangsOnce || undefined)
+  await world.runtime.crash()
+  await world.runtime.advance(5_000)
+  const { usage } = (await world.actor.waitFor('idle')).context
+  assert.deepEqual(
+    [summaries, usage.inputTokens, prompts.at(-1)],
+    [1, 1_060, ['c:q0,q1,q2', 'q3', 'a', 'q4', 'a', 'q5']],
+  )
+  for (let turn = 6; turn < 12; turn++) await world.say(posted(`q${turn}`))
+  assert.deepEqual([summaries, (prompts.at(-1) as string[])[0]], [3, 'c:q0,q1,q2,q3,q4,q5,q6,q7,q8'])
+  await world.actor.ask({ type: 'MESSAGE', message: 'edited', replaces: 'q5' }, { until: 'idle' })
+  assert.deepEqual(prompts.at(-1), ['c:q0,q1,q2', 'q3', 'a', 'q4', 'a', 'edited'])
+})
+
+test("summarize: true asks the agent's model, in halves if that is too much for it", async () => {
+  const asked: string[] = []
+  const script = ({ messages }: ChatRequest) => {
+    const text = messages.at(-1)!.content!
+    if (messages[0]!.role !== 'system')
+      return says(text === 'q2' ? messages[0]!.content! : 'a'.padEnd(3_000, '.'))
+    return text.length > 2_500 ? tooLong : says(`part ${asked.push(text)}`)
+  }
+  await using world = await agentWorld(script, () => ({ historyTokens: 1_000, summarize: true }))
+  for (const id of ['q0', 'q1']) await world.say(id)
+  const { messages } = await world.say('q2')
+  assert.match(JSON.stringify(messages.at(-1)), /earlier conversation:\\n\\npart 1\\n\\npart 2"/)
+  assert.match(asked.join(''), /^user: q0\n\nassistant: a\.+\n\nuser: q1$/)
+})
+
+test('after "prompt is too long" the window shrinks; a message or result that is too long by itself costs no history', async () => {
+  const answered: unknown[] = []
+  const script = ({ messages }: ChatRequest) => {
+    if (JSON.stringify(messages).length > 10_000) return tooLong
+    answered.push(starts(messages))
+    return messages.at(-1)!.content === 'read' ? callsTools(['read', {}]) : says('a'.padEnd(2_000, '.'))
+  }
+  const read = tool({ inputSchema: z.object({}), execute: () => 'log '.repeat(5_000) })
+  await using world = await agentWorld(script, () => ({ tools: { read } }))
+  await world.say('q0')
+  assert.match((await world.say(posted('log '.repeat(5_000)))).error!.message, /prompt is too long/)
+  await world.say('read')
+  assert.deepEqual(answered.at(-1), ['q0', 'a', 'read', undefined, 'The result i'])
+  for (const id of ['q1', 'q2', 'q3', 'q4']) assert.equal((await world.say(id)).error, undefined)
+  assert.deepEqual(answered.at(-1), ['q2', 'a', 'q3', 'a', 'q4'])
+})
+
+test('messages that prepareStep has compacted outlast a crash and moves of the window, in a small state', async () => {
+  const script = [...Array(30).fill(callsTools(['read', {}])), says('Done')].with(20, hangs)
+  let reads = 0
+  const read = tool({ inputSchema: z.object({}), execute: () => `${++reads}`.padEnd(8_000, '.') })
+  await using world = await agentWorld(
+    script,
+    () => ({
+      tools: { read },
+      historyTokens: 20_000,
+      stopWhen: isLoopFinished(),
+      prepareStep: ({ messages, stepNumber }) => ({
+        messages: stepNumber > 2 ? [...messages.slice(0, 5), ...messages.slice(-2)] : [...messages],
+      }),
+    }),
+    { patienceMs: 0 },
+  )
+  await world.actor.start({ prompt: 'Go' })
+  await until(() => world.server.requests[20])
+  assert.ok(JSON.stringify((await world.actor.getSnapshot())!.context).length < 150_000)
+  await world.runtime.crash()
+  await world.runtime.advance(5_000)
+  await world.actor.output()
+  assert.deepEqual(starts(world.server.prompts.at(-1)!).filter(Boolean), ['Go', '1', '2', '29'])
+})
+
+test('files of megabytes stay out of the state, keep the history in the window, and come back unchanged', async () => {
+  const photo = file('image/png', bytesOf(3 << 20))
+  const pdf = file('application/pdf', Buffer.concat([Buffer.from('%PDF /Type /Page '), bytesOf(1 << 20)]))
+  const scan = tool({
+    inputSchema: z.object({}),
+    execute: () => new Blob([bytesOf(600_000)], { type: 'image/png' }),
+  })
+  const script = [says('A cat'), callsTools(['scan', {}]), says('A bill'), says('Both')]
+  await using world = await agentWorld(script, () => ({ tools: { scan }, fileBytesMax: 4 << 20 }))
+  const messages = [posted('photo', photo), posted('pdf', pdf)]
+  for (const message of [...messages, messages[1]!]) await world.say(message)
+  await world.runtime.crash()
+  assert.ok(JSON.stringify(await world.say('And?')).length < 10_000)
+  const sent = JSON.stringify(world.server.prompts.at(-1))
+  assert.deepEqual(
+    [world.server.prompts.at(-1)!.length, sent.includes(photo.url), sent.includes(pdf.url)],
+    [7, true, true],
+  )
+  const stored = await chatMessages(world.actor)
+  assert.deepEqual([stored[0], stored[2]], messages)
+  assert.match(JSON.stringify(stored[3]), /"output":"data:image\/png;base64,/)
+  await assert.rejects(
+    world.say(posted('huge', file('image/png', Buffer.alloc(5 << 20)))),
+    /5242880 bytes.*fileBytesMax/,
+  )
+})
+
+test('a prompt takes files as bytes, Blobs and URLs, and a stopped question keeps its file', async () => {
+  const bytes = bytesOf(600_000)
+  const url = `data:image/png;base64,${bytes.toString('base64')}`
+  await using world = await agentWorld([says('Cats'), hangs, says('A cat')], undefined, { patienceMs: 0 })
+  const task = world.runtime.actor(world.definition, 'task')
+  const content = [bytes, new Blob([bytes]) as never, new URL(url)].map(data => ({
+    type: 'file' as const,
+    mediaType: 'image/png',
+    data,
+  }))
+  await task.start({ prompt: [{ role: 'user', content }] })
+  await task.output()
+  await world.say(
+    posted('look', { type: 'file', mediaType: 'image/png', url: new Blob([bytes], { type: 'image/png' }) }),
+    'model',
+  )
+  await until(() => world.server.requests[1])
+  await world.actor.ask({ type: 'STOP' }, { until: 'idle' })
+  await world.say('Well?')
+  assert.deepEqual(
+    world.server.prompts.map(one => JSON.stringify(one).split(url).length - 1),
+    [3, 1, 1],
+  )
+})
+
+test('a PDF costs by its pages, also when they are in a compressed object stream', () => {
+  const pages = (count: number) => '<</Type /Pages>>'.concat('<</Type/Page>>'.repeat(count))
+  const pdf = Buffer.concat([
+    Buffer.from(`%PDF ${pages(2)} <</Type/ObjStm>>\nstream\r\n`),
+    deflateSync(pages(30)),
+    Buffer.from('\nendstream'),
+  ])
+  const { tokens } = costOf([
+    { role: 'user', content: [{ type: 'file', mediaType: 'application/pdf', data: pdf }] },
+  ])
+  assert.equal(tokens, 32 * 1_500)
+})

@@ -1,0 +1,88 @@
+/** Settings that depend on the user: call options, the actor's key, a message's metadata, and services. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { tool } from 'ai'
+import { z } from 'zod'
+import { callsTools, modelAt, says, startModelServer } from '../../../examples/agents/model-server.js'
+import { agent, chatMessages, chatResponse, toolScope } from '../../../machines/agent/index.js'
+import { createTestRuntime } from '../../../runtime/testing/index.js'
+import { ChatPage } from '../../support/chat-page.js'
+
+test('prepareCall chooses model, instructions and tools once for each answer', async () => {
+  await using server = await startModelServer([callsTools(['who', {}]), says('Ann'), says('Hi')])
+  const log: unknown[] = []
+  const who = tool({
+    inputSchema: z.object({}),
+    execute: (_, options) => {
+      const { actor, metadata, services } = toolScope(options)
+      return [actor.key, metadata, Object(services).db]
+    },
+  })
+  const clerk = agent({
+    type: 'clerk',
+    model: modelAt(server.url),
+    tools: { who },
+    callOptionsSchema: z.object({ plan: z.enum(['free', 'premium']), tone: z.string().default('kind') }),
+    prepareCall: ({ options, actor, metadata, ...settings }) => {
+      log.push(['call', actor.key, metadata, options])
+      const { plan, tone } = options
+      return {
+        ...settings,
+        model: modelAt(server.url, plan),
+        instructions: `Be ${tone}`,
+        activeTools: plan === 'free' ? [] : ['who'],
+      }
+    },
+    prepareStep: ({ actor, metadata, stepNumber }) => void log.push([stepNumber, actor.key, metadata]),
+  })
+  await using runtime = await createTestRuntime({ actors: [clerk], services: { db: 'the db' } })
+  const chat = runtime.actor(clerk, 'ann')
+  const metadata = { language: 'no' }
+  const page = new ChatPage(request => chatResponse(chat, request, { options: { plan: 'premium' } }))
+  await page.sendMessage({ text: 'Who am I?', metadata })
+  assert.deepEqual(log, [
+    ['call', 'ann', metadata, { plan: 'premium', tone: 'kind' }],
+    [0, 'ann', metadata],
+    [1, 'ann', metadata],
+  ])
+  assert.deepEqual((await chatMessages(chat))[0]!.metadata, metadata)
+  await chat.ask(
+    { type: 'MESSAGE', message: 'Hi', options: { plan: 'free', tone: 'brief' } },
+    { until: 'idle' },
+  )
+  assert.deepEqual(
+    server.requests.map(({ body }) => [
+      body.model,
+      body.messages[0]!.content,
+      body.tools?.length,
+      body.messages.at(-1)!.content,
+    ]),
+    [
+      ['premium', 'Be kind', 1, 'Who am I?'],
+      ['premium', 'Be kind', 1, '["ann",{"language":"no"},"the db"]'],
+      ['free', 'Be brief', undefined, 'Hi'],
+    ],
+  )
+  await assert.rejects(
+    // @ts-expect-error there is no such plan
+    chat.send({ type: 'MESSAGE', message: 'Hi', options: { plan: 'gold', tone: '' } }),
+    /options: .*plan/s,
+  )
+})
+
+test('the prompt that prepareCall returns stays for the answer, and tools get it', async () => {
+  await using server = await startModelServer([callsTools(['echo', {}]), says('Done')])
+  const clerk = agent({
+    type: 'clerk',
+    model: modelAt(server.url),
+    tools: { echo: tool({ inputSchema: z.object({}), execute: (_, { messages }) => messages[0]!.content }) },
+    prepareCall: settings => ({ ...settings, prompt: `In Norwegian: ${settings.prompt}` }),
+  })
+  await using runtime = await createTestRuntime({ actors: [clerk] })
+  await runtime.actor(clerk, 'a').start({ prompt: 'Go' })
+  assert.equal((await runtime.actor(clerk, 'a').output()).finishReason, 'stop')
+  assert.deepEqual(
+    server.prompts[1]!.map(one => one.content),
+    ['In Norwegian: Go', null, 'In Norwegian: Go'],
+  )
+})
