@@ -4,7 +4,6 @@ import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { Tracer } from '@opentelemetry/api'
-import { toErrorValue } from '../actors/codec/codec.js'
 import { assertQueueSettings, type QueueSettings } from '../actors/contract/queues.js'
 import { SetupError } from '../actors/errors/errors.js'
 import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
@@ -29,7 +28,7 @@ import {
 } from './inspector/options.js'
 import type { ClusterSettings } from './member/compose-cluster.js'
 import type { EngineMetrics } from './observe/engine-metrics.js'
-import type { Tracing } from './observe/tracing.js'
+import { tracingFor } from './observe/engine-observer.js'
 import { openDataDirectory } from './shard/data-directory.js'
 import { mintCommandId } from './util/command-id.js'
 import { type HostLogger, quietLogger } from './util/default-logger.js'
@@ -286,15 +285,6 @@ async function metricsFor({ metrics, actors }: RuntimeOptions): Promise<{ metric
   if (metrics !== true) return {}
   const { EngineMetrics } = await import('./observe/engine-metrics.js')
   return { metrics: new EngineMetrics(actors.map(one => one.type)) }
-}
-
-async function tracingFor({ tracing }: RuntimeOptions, logger: HostLogger): Promise<{ tracing?: Tracing }> {
-  if (tracing === undefined || tracing === false) return {}
-  const { trace } = await import('@opentelemetry/api')
-  const { Tracing } = await import('./observe/tracing.js')
-  const onFault = (error: unknown) =>
-    logger.warn({ error: toErrorValue(error) }, 'the tracer threw an error; the span was not recorded')
-  return { tracing: new Tracing(tracing === true ? trace.getTracer('perdure') : tracing, onFault) }
 }
 
 /** Identifies this process as the holder of a directory lock. */

@@ -48,7 +48,7 @@ const CONNECT_OPTIONS = new OptionNames<ConnectOptions>(
  *
  * If the runtime or a shard's owner stops or is killed, the client waits up to `limits.remoteAwayMsMax`. It then
  * resends commands with the same ids, and resumes subscriptions after the last state received. Events that an actor
- * `emit`s meanwhile are missed.
+ * `emit`s meanwhile are missed. Commands carry the caller's active OpenTelemetry span and baggage.
  * @throws PerdureError `Unavailable` if no runtime, server or member responds, or the two sides share no version of a
  *   type; `NotFound` for a type that the runtime does not have.
  * @throws SetupError for invalid definitions, a definition whose structure differs from the runtime's under the same
@@ -60,7 +60,8 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   const bindings = new Bindings(options.actors, { builtIn: builtInDefinitions() })
   const clock = new SystemClock()
   const limits = limitsWith(options.limits, logger)
-  const deps = { bindings, clock, limits, logger, mintId: mintCommandId }
+  const { activeTrace } = await import('./observe/tracing.js')
+  const deps = { bindings, clock, limits, logger, mintId: mintCommandId, activeTrace }
   if (options.servers !== undefined) {
     // Imported lazily, so that embedded programs do not load NATS.
     const { connectToCluster } = await import('./client/cluster/connect-cluster.js')

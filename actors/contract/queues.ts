@@ -121,7 +121,7 @@ export const LeasedTask = object(
     once: boolean,
     nonRetryable: array(string),
   },
-  { lastHeartbeat: anything, traceparent: string },
+  { lastHeartbeat: anything, traceparent: string, tracestate: string, baggage: string },
 )
 export type LeasedTask = Described<typeof LeasedTask>
 

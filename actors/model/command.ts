@@ -24,7 +24,7 @@ interface Envelope {
   readonly sender?: Address
   /** When it happened, in ms since 1970, if the sender determines that (event time). */
   readonly at?: number
-  /** W3C trace context: `traceparent`, and after a space `tracestate`. Once stepped, that of its step. */
+  /** W3C trace context (trace-context.ts). Once stepped, that of its step. */
   readonly trace?: string
   /** How often a step of it was begun after a process had died. Stored before the step begins. */
   readonly attempts?: number

@@ -46,6 +46,7 @@
  *    the limits of a key to its whole activity, so they are sent at once.
  *    Journals that a restore has rebuilt (journal/rebuild/), `PublishedEvent.originalId` and `moved` in a group's `SYNC`: only in a new directory or cluster.
  *    The request `transfer` to a member, and the keys `backup` and `restore` of the bucket of shards, which older members refuse or ignore.
+ *    Baggage in trace contexts (trace-context.ts).
  */
 export const CURRENT_FORMAT = 5
 

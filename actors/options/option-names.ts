@@ -222,7 +222,8 @@ const PEER_NAMES: Readonly<Record<string, string>> = {
   concurrency:
     'parallel parallelism limit maxConcurrency maxConcurrent concurrencyLimit workerConcurrency maxConcurrentActivityTaskExecutions',
   perSecond: 'limiter rateLimit rate throttle maxActivitiesPerSecond maxTaskQueueActivitiesPerSecond',
-  limitKey: 'concurrencyKey',
+  limitKey: 'concurrencyKey fairnessKey',
+  priority: 'priorityKey',
   leaseMs: 'lockDuration visibilityTimeout ackWait',
   from: 'fromBeginning deliverPolicy startFrom offset',
   events: 'types eventTypes topics filter eventSchemas',

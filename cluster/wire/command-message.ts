@@ -8,6 +8,7 @@ import { endRequestIn } from '../../actors/contract/command-verbs.js'
 import { InvalidEventError, InvalidKeyError } from '../../actors/errors/errors.js'
 import { type Address, encodeToken, rootOf } from '../../actors/model/address.js'
 import type { Command } from '../../actors/model/command.js'
+import { splitTrace } from '../../actors/model/trace-context.js'
 import { type Names, shardOf } from '../connection/names.js'
 import { fieldsIn, HEADER, type HeaderFields, headerText, MSGPACK_TYPE } from './header.js'
 
@@ -59,7 +60,7 @@ export function encodeCommand(
   if (isBare === true) headers.push([HEADER.bare, '1'])
   if (command.kind === 'message' && command.delayMs !== undefined)
     headers.push([HEADER.delay, command.delayMs.toString()])
-  if (trace !== undefined) pushTrace(headers, trace)
+  if (trace !== undefined) headers.push(...Object.entries(splitTrace(trace)))
   headers.push([HEADER.contentType, MSGPACK_TYPE])
   return { command, repeat, headers, body: encode(bodyOf(command)) }
 }
@@ -74,12 +75,6 @@ export function singleMessage({ command, repeat, headers, body }: EncodedCommand
 /** @throws as `encodeCommand` does. */
 export function commandMessage(command: Command, names: Names, sending: Sending = {}): WireMessage {
   return singleMessage(encodeCommand(command, sending), names)
-}
-
-function pushTrace(headers: [name: string, value: string][], trace: string): void {
-  const [traceparent, tracestate] = split(trace, ' ')
-  if (isHeader(traceparent)) headers.push([HEADER.traceparent, traceparent])
-  if (isHeader(tracestate)) headers.push([HEADER.tracestate, tracestate])
 }
 
 function bodyOf(command: Command): unknown {
@@ -99,15 +94,6 @@ function messageId(target: Address, commandId: string, repeat: number): string {
   const root = rootOf(target)
   const id = `${root}/${encodeToken(commandId)}${target.slice(root.length)}`
   return repeat === 0 ? id : `${id}#${repeat}`
-}
-
-function split(text: string, at: string): [string, string] {
-  const index = text.indexOf(at)
-  return index === -1 ? [text, ''] : [text.slice(0, index), text.slice(index + 1)]
-}
-
-function isHeader(text: string): boolean {
-  return /^[ -~]+$/.test(text) && text === text.trim()
 }
 
 /** First character of the key in a batch's subject. */

@@ -30,6 +30,7 @@ export const HEADER = {
   start: 'Perdure-Start',
   traceparent: 'traceparent',
   tracestate: 'tracestate',
+  baggage: 'baggage',
 } as const
 
 export const JSON_TYPE = 'application/json'

@@ -20,6 +20,7 @@ import {
 } from '../../actors/model/address.js'
 import type { ActorEvent, Command, Operation } from '../../actors/model/command.js'
 import { COMMAND_ID_CHARS_MAX } from '../../actors/model/command.js'
+import { joinTrace } from '../../actors/model/trace-context.js'
 import { toMs } from '../../actors/options/duration.js'
 import { type HeaderFields, intendedHeader, JSON_TYPE, MSGPACK_TYPE, readBody, textOf } from './header.js'
 
@@ -98,9 +99,9 @@ function firstRefusal(...parts: readonly unknown[]): PerdureError | undefined {
   return parts.find(isRefusal)
 }
 
-function traced(command: Command, { traceparent, tracestate }: HeaderFields): Command {
-  if (traceparent === undefined) return command
-  return { trace: tracestate === undefined ? traceparent : `${traceparent} ${tracestate}`, ...command }
+function traced(command: Command, fields: HeaderFields): Command {
+  const trace = joinTrace(fields)
+  return trace === undefined ? command : { trace, ...command }
 }
 
 /** Subject: `<name>.shard.<number>.<type>.<key>`. */

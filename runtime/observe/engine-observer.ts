@@ -1,6 +1,7 @@
 /** Feeds what the engine reports into metrics, traces or both. */
 
-import type { Span } from '@opentelemetry/api'
+import type { Span, Tracer } from '@opentelemetry/api'
+import { toErrorValue } from '../../actors/codec/codec.js'
 import type { Command, Outcome } from '../../actors/model/command.js'
 import type { Commit } from '../../actors/model/commit.js'
 import type { Clock } from '../../actors/ports/clock.js'
@@ -10,6 +11,7 @@ import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
 import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import { withTrace } from '../engine/step/carried-trace.js'
+import type { HostLogger } from '../util/default-logger.js'
 import type { EngineMetrics } from './engine-metrics.js'
 import { StepCounts } from './step-counts.js'
 import type { Traced, Tracing } from './tracing.js'
@@ -18,6 +20,19 @@ export interface ObserverDeps {
   readonly clock: Clock
   readonly metrics: EngineMetrics | undefined
   readonly tracing: Tracing | undefined
+}
+
+/** Imports the tracing code lazily, to keep startup fast without it. */
+export async function tracingFor(
+  { tracing }: { readonly tracing?: boolean | Tracer },
+  logger: HostLogger,
+): Promise<{ tracing?: Tracing }> {
+  if (tracing === undefined || tracing === false) return {}
+  const { trace } = await import('@opentelemetry/api')
+  const { Tracing } = await import('./tracing.js')
+  const onFault = (error: unknown) =>
+    logger.warn({ error: toErrorValue(error) }, 'the tracer threw an error; the span was not recorded')
+  return { tracing: new Tracing(tracing === true ? trace.getTracer('perdure') : tracing, onFault) }
 }
 
 export class EngineObserver implements Observer {
@@ -45,6 +60,7 @@ export class EngineObserver implements Observer {
 }
 
 class ObservedBatch implements BatchObserver {
+  readonly isTracing: boolean
   readonly #deps: ObserverDeps
   readonly #counts = new StepCounts()
   readonly #spans = new Map<Command, Span>()
@@ -54,6 +70,7 @@ class ObservedBatch implements BatchObserver {
 
   constructor(deps: ObserverDeps) {
     this.#deps = deps
+    this.isTracing = deps.tracing !== undefined
     this.#resumedAt = deps.clock.elapsed()
   }
 
@@ -125,7 +142,7 @@ class ObservedAttempt implements AttemptObserver {
 
   within<Result>(call: () => Result): Result {
     const { tracing } = this.#deps
-    return tracing === undefined ? call() : tracing.within(this.#traced?.span, call)
+    return tracing === undefined ? call() : tracing.within(this.#traced, call)
   }
 
   ended(outcome: Outcome | 'cancelled'): void {

@@ -4,17 +4,20 @@
  *
  * The context of an `apply` is put into the command before the step, and the step passes it on to the messages, timers
  * and invocations it makes. So it is stored with them, and any process that continues them continues the trace. Only
- * commands from outside begin a new trace.
+ * commands from outside begin a new trace. Baggage travels with the context.
  *
  * The SDK and its exporter belong to the user. Invariant: if they throw, steps, commits and attempts continue without a
  * span; the first error is reported.
  */
+import { unescape as percentDecode } from 'node:querystring'
 import {
   trace as api,
+  type Baggage,
   type Context,
   context,
   createTraceState,
   isSpanContextValid,
+  propagation,
   ROOT_CONTEXT,
   type Span,
   type SpanContext,
@@ -24,8 +27,15 @@ import {
   type Tracer,
 } from '@opentelemetry/api'
 import { toErrorValue } from '../../actors/codec/codec.js'
+import type { ErrorValue } from '../../actors/errors/errors.js'
 import { idOf } from '../../actors/model/address.js'
 import type { Command, Outcome } from '../../actors/model/command.js'
+import {
+  joinTrace,
+  splitTrace,
+  TRACESTATE_CHARS_MAX,
+  withoutBaggage,
+} from '../../actors/model/trace-context.js'
 import type { AppliedCommand } from '../../actors/ports/inbox.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
@@ -35,6 +45,7 @@ import { withTrace } from '../engine/step/carried-trace.js'
 /** A span that has begun, and the context for whatever it causes. */
 export interface Traced {
   readonly span: Span
+  readonly context: Context
   readonly carried: string | undefined
 }
 
@@ -57,11 +68,11 @@ export class Tracing {
     command: Command,
     submit: (command: Command) => Promise<AppliedCommand>,
   ): Promise<AppliedCommand> {
-    const traced = this.#safely(() => {
-      const active = context.active()
-      const parent = api.getSpan(active) === undefined ? contextOf(command.trace) : undefined
-      return this.#begin(`send ${nameOf(command)}`, SpanKind.CLIENT, parent ?? active, command)
-    })
+    // A result continues the trace of its invocation, which only its step knows.
+    if (command.kind === 'result') return submit(command)
+    const traced = this.#safely(() =>
+      this.#begin(`send ${nameOf(command)}`, SpanKind.CLIENT, senderContext(command), command),
+    )
     if (traced === undefined) return submit(command)
     const { span, carried } = traced
     try {
@@ -75,7 +86,7 @@ export class Tracing {
       )
       return applied
     } catch (error) {
-      this.#safely(() => fail(span, toErrorValue(error).message))
+      this.#safely(() => fail(span, toErrorValue(error)))
       throw error
     } finally {
       this.end(span)
@@ -84,7 +95,7 @@ export class Tracing {
 
   /** The span of a step; undefined when the command has no context. */
   step(command: Command, before: ActorInstance | undefined): Traced | undefined {
-    const parent = contextOf(command.trace ?? recovered(command, before))
+    const parent = contextOf(command.trace ?? inherited(command, before))
     if (parent === undefined) return undefined
     const kind = command.sender === undefined ? SpanKind.SERVER : SpanKind.CONSUMER
     return this.#safely(() => this.#begin(`apply ${nameOf(command)}`, kind, parent, command))
@@ -103,7 +114,7 @@ export class Tracing {
   endLost(span: Span, reason: string): void {
     this.#safely(() => {
       span.setAttribute('perdure.outcome', 'lost')
-      fail(span, reason)
+      fail(span, { name: 'CommitLost', message: reason })
     })
     this.end(span)
   }
@@ -129,20 +140,20 @@ export class Tracing {
   endAttempt(span: Span, outcome: Outcome | 'cancelled'): void {
     this.#safely(() => {
       span.setAttribute('perdure.outcome', outcome === 'cancelled' ? outcome : outcome.status)
-      if (outcome !== 'cancelled' && outcome.status === 'error') fail(span, outcome.error.message)
+      if (outcome !== 'cancelled' && outcome.status === 'error') fail(span, outcome.error)
     })
     this.end(span)
   }
 
   /** Calls a function so that its spans are below the given one; without one, they are roots. */
-  within<Result>(span: Span | undefined, call: () => Result): Result {
+  within<Result>(traced: Traced | undefined, call: () => Result): Result {
     let isCalled = false
     const called = () => {
       isCalled = true
       return call()
     }
     try {
-      return context.with(span === undefined ? ROOT_CONTEXT : api.setSpan(ROOT_CONTEXT, span), called)
+      return context.with(traced?.context ?? ROOT_CONTEXT, called)
     } catch (error) {
       if (isCalled) throw error
       this.#noteFault(error)
@@ -163,7 +174,8 @@ export class Tracing {
 
   #open(name: string, options: SpanOptions, parent: Context): Traced {
     const span = this.#tracer.startSpan(name, options, parent)
-    return { span, carried: formatTrace(span.spanContext()) }
+    const own = api.setSpan(parent, span)
+    return { span, context: own, carried: formatContext(own) }
   }
 
   #safely<Result>(call: () => Result): Result | undefined {
@@ -182,13 +194,60 @@ export class Tracing {
   }
 }
 
-function contextOf(carried: string | undefined): Context | undefined {
-  const parent = carried === undefined ? undefined : parseTrace(carried)
-  return parent && api.setSpanContext(ROOT_CONTEXT, parent)
+/** The caller's active span and baggage, for a command to another process. */
+export function activeTrace(): string | undefined {
+  return formatContext(context.active())
 }
 
-/** The operation `recover` concerns everything that an actor had begun; its span is put below the oldest of that. */
-function recovered(command: Command, before: ActorInstance | undefined): string | undefined {
+/**
+ * The active context, completed by what the command brought. The span of an instrumented server is in the command's
+ * trace; an active span of another trace was only inherited from the code that opened the server.
+ */
+function senderContext({ trace }: Command): Context {
+  const active = context.active()
+  const brought = contextOf(trace)
+  if (brought === undefined) return active
+  const span = api.getSpanContext(brought)
+  if (span !== undefined && span.traceId !== api.getSpanContext(active)?.traceId) return brought
+  const baggage = propagation.getBaggage(active) ?? propagation.getBaggage(brought)
+  return baggage === undefined ? active : propagation.setBaggage(active, baggage)
+}
+
+/** Undefined if it has neither a valid span nor baggage. */
+function contextOf(carried: string | undefined): Context | undefined {
+  if (carried === undefined) return undefined
+  const parent = parseTrace(withoutBaggage(carried) ?? '')
+  const { baggage } = splitTrace(carried)
+  const traced = parent && api.setSpanContext(ROOT_CONTEXT, parent)
+  return baggage === undefined
+    ? traced
+    : propagation.setBaggage(traced ?? ROOT_CONTEXT, parseBaggage(baggage))
+}
+
+function formatContext(of: Context): string | undefined {
+  const span = api.getSpanContext(of)
+  const members = propagation.getBaggage(of)?.getAllEntries() ?? []
+  const encode = (text: string) => encodeURIComponent(String(text).toWellFormed())
+  const baggage = members.map(([name, { value }]) => `${encode(name)}=${encode(value)}`).join(',')
+  return joinTrace({ traceparent: span && formatTrace(span), baggage })
+}
+
+/** Skips invalid members, and drops the properties of the others. */
+function parseBaggage(header: string): Baggage {
+  const members = header.split(',').flatMap(member => {
+    const [, name, value = ''] = /^\s*([^=;\s]+)\s*=([^;]*)/.exec(member) ?? []
+    return name === undefined ? [] : [[percentDecode(name), { value: percentDecode(value.trim()) }] as const]
+  })
+  return propagation.createBaggage(Object.fromEntries(members))
+}
+
+/**
+ * The context for a command without one. A result from outside continues the trace of its invocation. The operation
+ * `recover` concerns everything that an actor had begun; its span is put below the oldest of that.
+ */
+function inherited(command: Command, before: ActorInstance | undefined): string | undefined {
+  if (command.kind === 'result')
+    return before?.record.invocations.find(one => one.epoch === command.token.epoch)?.trace
   if (command.kind !== 'operator' || command.order.type !== 'recover') return undefined
   const { until } = command.order
   return before?.record.invocations.find(one => one.position <= until && one.trace !== undefined)?.trace
@@ -207,20 +266,19 @@ function eventOf(command: Command): string {
 function note(span: Span, application: Application): void {
   if (application.kind !== 'applied') {
     span.setAttribute('perdure.outcome', application.kind)
-    if (application.kind === 'refused' || application.kind === 'startFailed')
-      fail(span, application.error.message)
+    if (application.kind === 'refused' || application.kind === 'startFailed') fail(span, application.error)
     return
   }
   const { outcome, seq, position, error } = application.entry
   span.setAttributes({ 'perdure.outcome': outcome, 'perdure.seq': seq, 'perdure.position': position })
-  if (error !== undefined) fail(span, error.message)
+  if (error !== undefined) fail(span, error)
 }
 
-function fail(span: Span, message: string): void {
+function fail(span: Span, { name, code, message }: Pick<ErrorValue, 'name' | 'code' | 'message'>): void {
+  span.setAttribute('error.type', code ?? name)
   span.setStatus({ code: SpanStatusCode.ERROR, message })
 }
 
-/** W3C requires that at least 512 characters of `tracestate` are passed on; longer ones are dropped. */
 const TRACE_CONTEXT = /^(?!ff)[\da-f]{2}-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})(?: ([\x20-\x7e]{1,512}))?$/
 
 /**
@@ -233,7 +291,7 @@ export function formatTrace(of: SpanContext): string | undefined {
   const flags = of.traceFlags.toString(16).padStart(2, '0')
   const parent = `00-${of.traceId}-${of.spanId}-${flags}`
   const state = of.traceState?.serialize() ?? ''
-  return state === '' || state.length > 512 ? parent : `${parent} ${state}`
+  return state === '' || state.length > TRACESTATE_CHARS_MAX ? parent : `${parent} ${state}`
 }
 
 export function parseTrace(carried: string): SpanContext | undefined {

@@ -101,7 +101,10 @@ const IDEMPOTENCY_KEY = header(
   'Idempotency-Key',
   'Identifies the command within its actor: a repeated command gets the first response. Generated when absent.',
 )
-const TRACEPARENT = header('traceparent', 'W3C trace context that the command continues.')
+const TRACEPARENT = header(
+  'traceparent',
+  'W3C trace context that the command continues, with `tracestate` and `baggage`.',
+)
 const LAST_EVENT_ID = header('Last-Event-ID', 'The id of the last event seen; the stream resumes after it.')
 
 function header(name: string, description: string): Json {

@@ -3,6 +3,7 @@
 import { type VerbName, verbOf } from '../../../actors/contract/contract.js'
 import type { Verb } from '../../../actors/contract/schema.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
+import { splitTrace } from '../../../actors/model/trace-context.js'
 import { assertTakesAddress, queryFields } from '../common/parameters.js'
 
 export interface WrittenRequest {
@@ -34,7 +35,7 @@ export function writeRequest(verbName: VerbName, input: Input): WrittenRequest {
   return {
     method: http.method,
     target: search.size === 0 ? path : `${path}?${search}`,
-    headers: typeof input.trace === 'string' ? { traceparent: input.trace } : {},
+    headers: typeof input.trace === 'string' ? (splitTrace(input.trace) as Record<string, string>) : {},
     body: bodyOf(verb, input),
   }
 }

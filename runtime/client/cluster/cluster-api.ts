@@ -36,7 +36,7 @@ import { matchesUntil } from '../../engine/step/until.js'
 import type { Tracing } from '../../observe/tracing.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { resumedEvents } from '../handle/resumed-events.js'
-import { RemoteService } from '../remote/remote-service.js'
+import { type RemoteDeps, RemoteService } from '../remote/remote-service.js'
 import { replyToCall, replyWhen } from '../remote/retrying-api.js'
 import type { RemoteApi, StatesListener } from '../remote/watching.js'
 import { workerVerbs } from './cluster-queues.js'
@@ -397,13 +397,14 @@ export function clientOf(
     readonly limits: Limits
     readonly logger: HostLogger
     readonly tracing?: Tracing
+    readonly activeTrace?: RemoteDeps['activeTrace']
     mintId(): string
   },
 ): { readonly api: ClusterApi; readonly service: RemoteService } {
-  const { bindings, clock, limits, logger, tracing } = parts
+  const { bindings, clock, limits, logger, tracing, activeTrace } = parts
   const mintId = () => parts.mintId()
   const api = apiOf(client, limits, mintId, tracing)
-  return { api, service: new RemoteService({ api, bindings, clock, limits, logger, mintId }) }
+  return { api, service: new RemoteService({ api, bindings, clock, limits, logger, mintId, activeTrace }) }
 }
 
 export function apiOf(

@@ -58,6 +58,8 @@ export interface RemoteDeps {
   readonly limits: Limits
   readonly logger: HostLogger
   mintId(): string
+  /** The caller's trace context, for its commands. */
+  readonly activeTrace?: (() => string | undefined) | undefined
 }
 
 const UPLOADS_MAX = 3
@@ -116,7 +118,10 @@ export class RemoteService implements ActorService {
     return this.#deps.mintId()
   }
 
-  submit(command: Command, until?: string): Promise<RemoteApplied> {
+  submit(given: Command, until?: string): Promise<RemoteApplied> {
+    const trace =
+      given.trace === undefined && given.kind !== 'result' ? this.#deps.activeTrace?.() : undefined
+    const command = trace === undefined ? given : { trace, ...given }
     return this.#blobGate.delays(command)
       ? this.#submitAfterBlobs(command, until)
       : this.#submitNow(command, until)

@@ -25,6 +25,7 @@ import type { Application, Applied, StepDeps } from '../step/application.js'
 import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
 import type { Bindings } from '../step/bindings.js'
+import { droppingBaggage } from '../step/carried-trace.js'
 import { implicitStartFor, replacedBy } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
@@ -284,8 +285,9 @@ export class Batch {
   }
 
   /** Notifies the observer, which may return a modified command. */
-  #announce(command: Command): Command {
-    const { observer } = this.#deps
+  #announce(given: Command): Command {
+    const { observer, format } = this.#deps
+    const command = observer?.isTracing === true && format >= 5 ? given : droppingBaggage(given)
     return observer === undefined ? command : observer.stepping(command, this.#before(command.target))
   }
 

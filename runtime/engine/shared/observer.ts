@@ -25,6 +25,8 @@ export interface Observer {
 }
 
 export interface BatchObserver {
+  /** Without tracing, the baggage of commands is not stored. */
+  readonly isTracing?: boolean
   /** A command is about to be stepped. Returns the command to step and store. */
   stepping(command: Command, before: ActorInstance | undefined): Command
   /** The result of a step. Also for an actor's creation by a message, for which `stepping` was not called. */

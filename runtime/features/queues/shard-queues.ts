@@ -12,6 +12,7 @@ import { attemptToken } from '../../../actors/model/attempt-token.js'
 import type { Command, InvocationToken } from '../../../actors/model/command.js'
 import { CURRENT_FORMAT } from '../../../actors/model/formats.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
+import { splitTrace } from '../../../actors/model/trace-context.js'
 import type { CommandOutcome } from '../../../actors/ports/inbox.js'
 import type { PollRequest, QueueHost, Queues } from '../../engine/shared/queues.js'
 import {
@@ -277,6 +278,6 @@ function leasedTask(actor: ActorWork, token: InvocationToken, lease: number): Le
     once: policy.once,
     nonRetryable: policy.nonRetryable,
     ...(task.heartbeat !== undefined && { lastHeartbeat: copyKnown(task.heartbeat) }),
-    ...(invocation.trace !== undefined && { traceparent: invocation.trace.split(' ')[0]! }),
+    ...(invocation.trace !== undefined && splitTrace(invocation.trace)),
   }
 }

@@ -1,6 +1,7 @@
 /** `createWorker`: checks the options, and connects a worker to a data directory, a cluster or a URL. */
 
 import { resolve } from 'node:path'
+import type { Tracer } from '@opentelemetry/api'
 import type { AnyActorLogic } from 'xstate'
 import { addBlobSource } from '../../../../actors/codec/blob.js'
 import type { Api } from '../../../../actors/contract/contract.js'
@@ -21,6 +22,7 @@ import { graceMsOf, type StopOptions } from '../../../engine/shared/grace.js'
 import { type ActivityHooks, hooksOf } from '../../../engine/shared/hooks.js'
 import { checkServedNames } from '../../../engine/step/activity-names.js'
 import { taskSource } from '../../../engine/step/apply-effects.js'
+import { EngineObserver, tracingFor } from '../../../observe/engine-observer.js'
 import { mintCommandId } from '../../../util/command-id.js'
 import { type HostLogger, quietLogger } from '../../../util/default-logger.js'
 import { SystemClock } from '../../../util/system-clock.js'
@@ -44,6 +46,8 @@ interface WorkerSettings extends ActivityHooks {
   readonly limits?: LimitOptions
   /** Default: JSON lines on stderr. */
   readonly logger?: HostLogger
+  /** Run attempts in OpenTelemetry spans that continue their actors' traces, with their baggage. As for `createRuntime`. */
+  readonly tracing?: boolean | Tracer
 }
 
 const WORKER_OPTIONS = new OptionNames<WorkerOptions>(
@@ -63,6 +67,7 @@ const WORKER_OPTIONS = new OptionNames<WorkerOptions>(
     logger: true,
     services: true,
     aroundActivity: true,
+    tracing: true,
   },
   { ignored: { onActorError: 'give it to createRuntime, which reports the failures of workers too' } },
 )
@@ -89,6 +94,7 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
   const graceMs = integer('graceMs', options.graceMs, 5_000, 0)
   const clock = new SystemClock()
   const limits = limitsWith(options.limits, logger)
+  const { tracing } = await tracingFor(options, logger)
   const { api, close, isCluster } = await connectionTo(options, clock, limits)
   const worker = new QueueWorker({
     api,
@@ -97,6 +103,7 @@ export async function createWorker(options: WorkerOptions): Promise<Worker> {
     limits,
     logger,
     hooks,
+    observer: tracing && new EngineObserver({ clock, metrics: undefined, tracing }),
     queue,
     activities,
     concurrency,

@@ -12,11 +12,13 @@ import { RECONNECT_INITIAL_MS, RECONNECT_MS_MAX } from '../../../../actors/limit
 import { readAttemptToken } from '../../../../actors/model/attempt-token.js'
 import type { ActorEvent, Outcome } from '../../../../actors/model/command.js'
 import type { ActivitySource } from '../../../../actors/model/logic.js'
+import { joinTrace } from '../../../../actors/model/trace-context.js'
 import type { BlobStore } from '../../../../actors/ports/blobs.js'
 import type { Clock } from '../../../../actors/ports/clock.js'
 import { admitPayload } from '../../../client/handle/admission.js'
 import { Attempt } from '../../../engine/dispatch/attempt.js'
 import type { ActivityHooks } from '../../../engine/shared/hooks.js'
+import type { Observer } from '../../../engine/shared/observer.js'
 import type { AttemptRequest } from '../../../engine/step/attempt-commands.js'
 import type { HostLogger } from '../../../util/default-logger.js'
 
@@ -27,6 +29,7 @@ export interface LeaseDeps {
   readonly limits: Limits
   readonly logger: HostLogger
   readonly hooks?: ActivityHooks
+  readonly observer?: Pick<Observer, 'attempt'> | undefined
   readonly reporter: Reporter
   readonly blobs: BlobStore
   /** Called once, when there is nothing more to report. */
@@ -46,8 +49,9 @@ export class LeasedAttempt {
   constructor(task: LeasedTask, source: ActivitySource, deps: LeaseDeps) {
     this.#task = task
     this.#deps = deps
+    const request = attemptRequestOf(task, source)
     this.attempt = new Attempt(
-      attemptRequestOf(task, source),
+      request,
       {
         clock: deps.clock,
         limits: deps.limits,
@@ -62,7 +66,7 @@ export class LeasedAttempt {
           this.#report({ type: 'handOff' })
         },
       },
-      undefined,
+      deps.observer?.attempt(request),
     )
     this.#renewed()
   }
@@ -175,7 +179,7 @@ function attemptRequestOf(task: LeasedTask, source: ActivitySource): AttemptRequ
     source: { ...source, policy: { ...source.policy, attemptMs, heartbeatMs, once, nonRetryable } },
     src: task.activity,
     deadlineAt: Number.POSITIVE_INFINITY,
-    trace: task.traceparent,
+    trace: joinTrace(task),
   }
 }
 

@@ -1,0 +1,51 @@
+/**
+ * The W3C trace context of a command, as one string: `traceparent`, after a space `tracestate`, and after a line break
+ * `baggage`. Each part may be missing. Transports carry the parts as the headers of these names.
+ */
+
+/** Baggage is stored with every entry, timer and invocation of its trace. */
+const BAGGAGE_CHARS_MAX = 2_048
+
+/** W3C requires that at least this much of `tracestate` is passed on; longer ones are dropped. */
+export const TRACESTATE_CHARS_MAX = 512
+
+export interface TraceHeaders {
+  readonly traceparent?: string | undefined
+  readonly tracestate?: string | undefined
+  readonly baggage?: string | undefined
+}
+
+/** Undefined if there is nothing to carry. Members of the baggage that do not fit are left out. */
+export function joinTrace({ traceparent = '', tracestate, baggage }: TraceHeaders): string | undefined {
+  const span = traceparent && tracestate ? `${traceparent} ${tracestate}` : traceparent
+  const kept = baggage && fitting(baggage)
+  return (kept ? `${span}\n${kept}` : span) || undefined
+}
+
+/** Has only the parts that are present and can be sent as headers. */
+export function splitTrace(trace: string): TraceHeaders {
+  const [, traceparent, tracestate, baggage] = /^([^ \n]*)(?: ([^\n]*))?(?:\n(.*))?$/s.exec(trace)!
+  return {
+    ...(isHeader(traceparent) && { traceparent }),
+    ...(isHeader(tracestate) && { tracestate }),
+    ...(isHeader(baggage) && { baggage }),
+  }
+}
+
+export function withoutBaggage(trace: string): string | undefined {
+  return trace.split('\n', 1)[0] || undefined
+}
+
+function isHeader(value: string | undefined): boolean {
+  return value !== undefined && /^[ -~]+$/.test(value) && value === value.trim()
+}
+
+function fitting(baggage: string): string {
+  if (baggage.length <= BAGGAGE_CHARS_MAX) return baggage
+  let kept = ''
+  for (const member of baggage.split(',')) {
+    const longer = kept === '' ? member.trim() : `${kept},${member.trim()}`
+    if (longer.length <= BAGGAGE_CHARS_MAX) kept = longer
+  }
+  return kept
+}
