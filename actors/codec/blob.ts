@@ -6,6 +6,7 @@
  */
 
 import { createHash } from 'node:crypto'
+import { inspect } from 'node:util'
 import { BlobNotFoundError, UnavailableError } from '../errors/errors.js'
 import { limits } from '../limits/limits.js'
 
@@ -133,11 +134,19 @@ function lazyClassOf(Native: typeof Blob | typeof File) {
       })
     }
 
+    textStream(): ReadableStream<string> {
+      return this.stream().pipeThrough(new TextDecoderStream())
+    }
+
     slice(start = 0, end = this.size, type = ''): Blob {
       const within = (at: number) =>
         Math.max(0, Math.min(this.size, Math.trunc(at < 0 ? this.size + at : at) || 0))
       const [from, size] = [within(start), Math.max(0, within(end) - within(start))]
       return lazyBlob({ size, type: type.toLowerCase() }, () => range(this.#read(), from, size))
+    }
+
+    [inspect.custom](): string {
+      return `${Native.name} ${inspect({ ...this })}`
     }
 
     override toString(): never {

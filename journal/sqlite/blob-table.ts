@@ -107,7 +107,9 @@ export class BlobTable implements BlobStore, BlobHolds {
   }
 
   pin(hash: string): () => void {
-    return this.#pins.add(hash, () => this.collectSoon())
+    return this.#pins.add(hash, () => {
+      if (!this.#isPaused && this.unheld([hash]).length > 0) this.collectSoon()
+    })
   }
 
   heldBy(...roots: readonly Address[]): string[] {

@@ -20,6 +20,7 @@ import type { AnyDefinition } from '../../machines/index.js'
 import type { Runtime } from '../client/types.js'
 import { sequentialIds, thisProcess } from '../compose.js'
 import { EmbeddedRuntime } from '../embedded/embedded-runtime.js'
+import { areBlobsInTransfer } from '../engine/shared/blobs.js'
 import { graceMsOf, type StopOptions } from '../engine/shared/grace.js'
 import { HOOK_NAMES, type Hooks, hooksOf } from '../engine/shared/hooks.js'
 import { expectedOneOf, warnOfUnusedQueues } from '../engine/step/activity-names.js'
@@ -261,7 +262,7 @@ export class VirtualTimeRuntime implements TestRuntime {
 
   /** Waits until nothing is left to step, and running activities have ended or exceeded `patienceMs`. */
   async #untilIdle(activityWaitMs = this.#activityWaitMs): Promise<void> {
-    const since = realTime.elapsed()
+    let since = realTime.elapsed()
     for (;;) {
       const { host } = this.engine.shard
       await host.whenIdle()
@@ -269,6 +270,11 @@ export class VirtualTimeRuntime implements TestRuntime {
       if (host !== this.engine.shard.host) continue
       if (host.isOver) return
       if (!host.isIdle || host.queues.isScanning || !this.engine.groups.isIdle) continue
+      if (areBlobsInTransfer()) {
+        await realTime.pause()
+        since = realTime.elapsed()
+        continue
+      }
       const running = host.runner.runningKeys().filter(key => !this.#givenUp.has(key))
       if (running.length === 0) return
       if (realTime.elapsed() - since < activityWaitMs) {

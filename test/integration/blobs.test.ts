@@ -1,4 +1,5 @@
 /** Blobs in the journal's files: stored once, in backups and compactions, and gone with their last holder. Also on workers and over HTTP. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { statSync } from 'node:fs'
@@ -6,11 +7,17 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { inspect } from 'node:util'
 import Database from 'better-sqlite3'
-import type { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
+import { limits } from '../../actors/limits/limits.js'
+import { thisProcess } from '../../runtime/compose.js'
+import { EmbeddedRuntime } from '../../runtime/embedded/embedded-runtime.js'
 import { verifyJournal } from '../../runtime/engine/verify/verify.js'
 import { activity, createRuntime, createWorker, type Runtime, workflow } from '../../runtime/index.js'
+import { openDataDirectory } from '../../runtime/shard/data-directory.js'
 import { createTestRuntime } from '../../runtime/testing/index.js'
+import { mintCommandId } from '../../runtime/util/command-id.js'
+import { SystemClock } from '../../runtime/util/system-clock.js'
 import { bytesOf, gone, report, sha256, shelf, shelfWith } from '../support/blob-actors.js'
 import { isFull } from '../support/effort.js'
 import { temporaryDirectory } from '../support/journal-files.js'
@@ -118,6 +125,66 @@ test('retention and a pruned history release blobs; the state still holds its ow
   assert.equal(await advanceUntilGone(current), 'NotFound')
 })
 
+test('virtual time waits for blobs, and reading an input counts as no silence', async () => {
+  const size = activity(async ({ input }: { input: Blob }) => input.size, {
+    heartbeatMs: 1,
+    retry: { attempts: 1 },
+  })
+  const measuring = workflow({
+    type: 'measuring',
+    version: '1',
+    actors: { size },
+    *run({ size }, item: Blob) {
+      return yield* size(item)
+    },
+  })
+  const item = new Blob([bytesOf('slow', 3 * MB)])
+  await using skipping = await createTestRuntime({ actors: [measuring], skipTime: true })
+  await skipping.actor(measuring, 'm').start(item)
+  assert.equal(await skipping.actor(measuring, 'm').output(), item.size)
+
+  await using runtime = await createTestRuntime({ actors: [shelf] })
+  const sent = runtime.actor(shelf, 'a').send({ type: 'PUT', item })
+  await runtime.advance(0)
+  assert.deepEqual((await runtime.actor(shelf, 'a').getSnapshot())?.context.log, [`${item.size} `])
+  await sent
+})
+
+test('without space a send is refused, and a result waits without another attempt', async t => {
+  const path = directory(t)
+  let attempts = 0
+  const make = activity(async () => new Blob([bytesOf(`attempt ${++attempts}`, 2 * MB)]))
+  const making = workflow({
+    type: 'making',
+    version: '1',
+    actors: { make },
+    *run({ make }) {
+      return yield* make()
+    },
+  })
+  const warnings: string[] = []
+  const logger = { warn: (_: object, message: string) => void warnings.push(message), error() {} }
+  const deps = { clock: new SystemClock(), limits, logger }
+  await using runtime = new EmbeddedRuntime({
+    ...deps,
+    actors: [shelf, making],
+    mintId: mintCommandId,
+    openJournal: () =>
+      openDataDirectory({ ...deps, path, holder: thisProcess(), ownThread: true, bytesMax: 4 * MB }),
+  })
+  const put = (key: string) => runtime.actor(shelf, key).start({ item: new Blob([bytesOf(key, 2.5 * MB)]) })
+  await put('a')
+  await assert.rejects(put('b'), { code: 'JournalFull', retryable: true })
+  await runtime.actor(making, 'm').start(undefined)
+  await until(() => warnings.find(message => /blob could not be read or stored/.test(message)))
+  await runtime.actor(shelf, 'a').erase()
+  assert.equal(
+    await sha256(await runtime.actor(making, 'm').output()),
+    await sha256(bytesOf('attempt 1', 2 * MB)),
+  )
+  assert.equal(storedBytes(path), 2 * MB)
+})
+
 test('a blob that no commit names is collected', async t => {
   const path = directory(t)
   await using runtime = await createRuntime({ actors: [report], path, limits: { blobUnusedMs: 50 } })
@@ -148,6 +215,9 @@ test('a blob of another runtime is copied, and a stored one behaves as a Blob', 
   const { snapshot } = await second.actor(shelf, 'b').start({ item: item.slice(4, 10, 'text/plain') })
   assert.equal(await snapshot.context.item!.text(), 'esslic')
   assert.throws(() => new Blob([item]), /use new Blob\(\[await blob.arrayBuffer\(\)\]\)/)
+  const file = (await second.actor(shelf, 'c').start({ item: new File(['x'], 'x.txt') })).snapshot.context
+    .item
+  assert.match(inspect(file), /^File {.*size: 1,.*name: 'x.txt'/s)
   await second.stop()
   await assert.rejects(item.text(), {
     code: 'Unavailable',

@@ -4,7 +4,15 @@ import { encode } from '../../../actors/codec/codec.js'
 import type { Address } from '../../../actors/model/address.js'
 import { letterId } from '../../common/query.js'
 import { entryHead, recordHead } from '../../segment/rows.js'
-import { entryBytesAt, entryCount, type PackedSegment, recordsIn, tailOf } from '../../segment/segment.js'
+import {
+  baseAt,
+  entryBytesAt,
+  entryCount,
+  type PackedSegment,
+  recordsIn,
+  removalsIn,
+  tailOf,
+} from '../../segment/segment.js'
 
 export interface BlobHold {
   readonly address: Address
@@ -41,10 +49,18 @@ function* inEntries({ entries, first, number }: PackedSegment): Generator<BlobHo
   }
 }
 
-/** For records that are committed without their history, as by a restore. */
-function* inRecords({ records }: PackedSegment): Generator<BlobHold> {
+/** A record is a fold of its entries, so it is searched only if it comes without them, as in a restore. */
+function* inRecords({ entries, records }: PackedSegment): Generator<BlobHold> {
   if (blobHashesIn(records).length === 0) return
-  for (const { bytes } of recordsIn(records)) {
+  const heads = Array.from({ length: entryCount(entries) }, (_, index) =>
+    entryHead(entryBytesAt(entries, index)),
+  )
+  const stepped = new Set(heads.map(({ address }) => address))
+  const stored = recordsIn(records).map(({ bytes }) => bytes)
+  const bases = (removalsIn(records, stored.length).removals?.bases ?? []).map((_, index) =>
+    baseAt(records, stored.length, index),
+  )
+  for (const bytes of [...stored.filter(one => !stepped.has(recordHead(one).address)), ...bases]) {
     const { address, seq, position } = recordHead(bytes)
     for (const hash of blobHashesIn(bytes)) yield { address, hash, letter: '', seq, position }
   }

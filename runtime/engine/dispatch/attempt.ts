@@ -108,8 +108,11 @@ export class Attempt {
   }
 
   async #runWithBlobs(): Promise<unknown> {
+    this.#cancelHeartbeat()
     const input = await this.#retried(() => withLoadedBlobs(this.request.task.input, this.#deps.blobs))
-    return this.#ended ? undefined : this.#run(input)
+    if (this.#ended) return undefined
+    this.#watchHeartbeat()
+    return this.#run(input)
   }
 
   /** Waits while the store of blobs is full or cannot be reached. That is no failure of the activity, which must not run again for it. */

@@ -54,6 +54,18 @@ export async function hashOf(blob: Blob): Promise<string> {
   return hash.digest('hex')
 }
 
+let transfers = 0
+
+/** Whether blobs are being stored or read in this process. Virtual time waits for that. */
+export function areBlobsInTransfer(): boolean {
+  return transfers > 0
+}
+
+function transfer<Result>(work: Promise<Result>): Promise<Result> {
+  transfers++
+  return work.finally(() => transfers--)
+}
+
 /** Stores the blobs of values for one actor, and keeps them pinned until `release`. */
 export class BlobUpload {
   readonly #actor: Address
@@ -78,7 +90,7 @@ export class BlobUpload {
       if (blob.size > this.#bytesMax && storedHashOf(blob) === undefined)
         throw new TooLargeError(this.#actor, 'a Blob', blob.size, this.#bytesMax, SPLIT_THE_BLOB)
     const references = new Map<Blob, Blob>()
-    for (const blob of blobs) references.set(blob, await this.#storeOne(blob))
+    for (const blob of blobs) references.set(blob, await transfer(this.#storeOne(blob)))
     return withBlobs(
       () => copyKnown(value),
       blob => references.get(blob)!,
@@ -148,7 +160,7 @@ export async function withLoadedBlobs<Value>(value: Value, store: BlobStore): Pr
     const hash = storedHashOf(blob)!
     if (contents.has(hash) || bytes + blob.size > LOADED_BYTES_MAX) continue
     bytes += blob.size
-    contents.set(hash, await contentOf(hash, store))
+    contents.set(hash, await transfer(contentOf(hash, store)))
   }
   const replace = (blob: Blob) => {
     const content = contents.get(storedHashOf(blob))

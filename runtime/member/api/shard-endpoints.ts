@@ -4,7 +4,7 @@
 
 import { decode, encode, toErrorValue } from '../../../actors/codec/codec.js'
 import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
-import { PerdureError } from '../../../actors/errors/errors.js'
+import { PerdureError, UnavailableError } from '../../../actors/errors/errors.js'
 import {
   asPublicError,
   errorBody,
@@ -162,7 +162,7 @@ class ShardVerbs {
 
   #result(verb: string, request: unknown): Promise<unknown> {
     if (verb === QUEUE_VERB) return this.#deps.queues.receive(request as QueueMessage)
-    if (verb === BLOBS_VERB) return this.#deps.blobs.handle(request as BlobRequest)
+    if (verb === BLOBS_VERB) return this.#aboutBlobs(request as BlobRequest)
     if (!isShardVerb(verb))
       throw new PerdureError(
         'InvalidEvent',
@@ -170,6 +170,14 @@ class ShardVerbs {
       )
     const call = this.#api[verb] as (request: unknown) => Promise<unknown>
     return call.call(this.#api, request)
+  }
+
+  /** A former owner does not know what its successor holds. */
+  async #aboutBlobs(request: BlobRequest): Promise<unknown> {
+    const result = await this.#deps.blobs.handle(request)
+    if (this.#deps.isStillOwned?.() === false)
+      throw new UnavailableError('another member may own the shard now')
+    return result
   }
 
   async #follow(request: FeedRequest, { subject, reply }: Requester): Promise<Uint8Array> {

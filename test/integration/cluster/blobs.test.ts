@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
+import { Wakeup } from '../../../actors/util/wakeup.js'
 import { activity, connect, createWorker, workflow } from '../../../runtime/index.js'
 import { type NatsServer, startNatsServer } from '../../../runtime/testing/nats-server/start-server.js'
 import { clientBlobsContract } from '../../contracts/client-blobs.contract.js'
@@ -84,6 +85,42 @@ test('the sweep deletes objects and chunks that no commit named, and nothing tha
   )
   await sweeping.actor(shelf, 'a').erase()
   assert.equal((await store.state()).messages, 0)
+})
+
+test('a blob is not deleted with its last holder while a command that names it waits in an inbox', async t => {
+  const admission = new Wakeup()
+  let checks = 0
+  // The first check is the sender's, the second that of the shard.
+  const validate = async (value: unknown) => {
+    if (++checks === 2) await admission.wait()
+    return { value }
+  }
+  const slow = workflow({
+    type: 'slow',
+    version: '1',
+    schemas: { input: { '~standard': { version: 1, vendor: 'test', validate } } } as never,
+    // biome-ignore lint/correctness/useYield: it only returns its input
+    *run(_, item: Blob) {
+      return item
+    },
+  })
+  const world = await RepairWorld.open(t, [shelf, slow])
+  const member = await world.start('a', {}, { leaseMs: 10_000 })
+  const store = await storeOf(t, world)
+  const { item } = (await member.actor(shelf, 'first').start({ item: new Blob(['in transit']) })).snapshot
+    .context
+  const { last_seq: stored } = await store.state()
+  const started = member.actor(slow, 's').start(item!)
+  // The shard has touched it, so only the wait for the inbox protects it.
+  await until(async () => (await store.state()).last_seq > stored || undefined)
+  const connection = await connectionTo(t, world.server.url)
+  const requests = connection.subscribe('perdure.o.0.blobs')
+  await connection.flush()
+  const erased = member.actor(shelf, 'first').erase()
+  await until(() => requests.getReceived() === 2 || undefined)
+  admission.notify()
+  await Promise.all([started, erased])
+  assert.equal(await (await member.actor(slow, 's').output()).text(), 'in transit')
 })
 
 test('a worker reads and returns blobs', async t => {

@@ -118,6 +118,12 @@ class Mixed {
     return [...formats]
   }
 
+  /** Sends a blob, which the actor ignores. */
+  async sendBlob(): Promise<void> {
+    await using client = await current.connect({ actors: [journey], servers: this.#servers })
+    await client.actor(journey, KEYS[0]!).send({ type: 'PHOTO', photo: new Blob(['photo']) } as never)
+  }
+
   /** Asserts that no step was lost or applied twice. */
   async assertWhole(): Promise<void> {
     await using client = await current.connect({ actors: [journey, inn], servers: this.#servers })
@@ -150,9 +156,14 @@ test('a cluster of the first release is upgraded, after an upgrade that was roll
   await cluster.untilOwns(share)
   await cluster.walk('old-1')
   assert.deepEqual(await cluster.formats(), [undefined])
+  await assert.rejects(cluster.sendBlob(), {
+    code: 'Unavailable',
+    message: /until all members .* are upgraded/,
+  })
   await cluster.stop('old-1')
   await cluster.walk('new-2')
   await until(async () => isDeepStrictEqual(await cluster.formats(), [2]) || undefined)
+  await cluster.sendBlob()
   await cluster.assertWhole()
 })
 
