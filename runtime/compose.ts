@@ -4,21 +4,26 @@ import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { Tracer } from '@opentelemetry/api'
-import { assertQueueSettings, type QueueSettings } from '../actors/contract/queues.js'
+import { assertQueueSettings, type QueueSettings, refuseOption } from '../actors/contract/queues.js'
 import { SetupError } from '../actors/errors/errors.js'
 import { type LimitOptions, limitsWith } from '../actors/limits/limits.js'
 import { OptionNames } from '../actors/options/option-names.js'
-import { journalFiles } from '../journal/index.js'
+import type { Journal } from '../actors/ports/journal.js'
+import { journalFiles, openJournal } from '../journal/index.js'
 import type { AnyDefinition } from '../machines/index.js'
-import { type ControlSocket, openControlSocket } from './api/control/control-socket.js'
+import { type ControlOptions, type ControlSocket, openControlSocket } from './api/control/control-socket.js'
 import { httpHandler } from './api/http/handler.js'
 import { CONNECTION_NAMES } from './client/connection-options.js'
 import type { EventTimeRuntime, Runtime } from './client/types.js'
 import { type EmbeddedOptions, EmbeddedRuntime } from './embedded/embedded-runtime.js'
 import { EventTimeEmbedded } from './embedded/event-time.js'
+import type { Owner } from './embedded/shared-runtime.js'
 import { HOOK_NAMES, type Hooks, hooksOf } from './engine/shared/hooks.js'
 import type { VerifyOptions } from './engine/shared/shard-host-options.js'
 import { warnOfUnusedQueues } from './engine/step/activity-names.js'
+import { Bindings } from './engine/step/bindings.js'
+import { assertVersioned, editedVersions } from './engine/verify/versions.js'
+import { builtInDefinitions } from './features/built-in.js'
 import type { RunningInspector } from './inspector/inspect-server.js'
 import {
   type InspectOptions,
@@ -70,6 +75,12 @@ export interface RuntimeOptions extends Hooks {
   readonly actors: readonly AnyDefinition[]
   /** The data directory, created if missing and locked exclusively. Default: `./data`. */
   readonly path?: string
+  /**
+   * What to do if another runtime holds the directory. `'take'`: it hands over and becomes a client of this one, as in a deploy or a hot
+   * reload; it must have been started with `'take'` or `'share'` itself. `'share'`: be its client, and become the owner when it ends.
+   * Default: `'fail'`, with `DirectoryHeld`.
+   */
+  readonly ifHeld?: 'fail' | 'take' | 'share'
   /** Overrides for the default limits. */
   readonly limits?: LimitOptions
   /** A pino-compatible logger for warnings, errors and the `log` of activities. Default: pino, writing JSON lines to stderr. */
@@ -111,6 +122,7 @@ export interface RuntimeOptions extends Hooks {
 const RUNTIME_OPTIONS = new OptionNames<RuntimeOptions>('createRuntime', {
   actors: true,
   path: true,
+  ifHeld: true,
   limits: true,
   logger: true,
   acceptLoss: true,
@@ -136,9 +148,10 @@ export function createRuntime(options: RuntimeOptions): Promise<Runtime>
 export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   const logger = options.logger ?? quietLogger()
   RUNTIME_OPTIONS.assertForSetup(options, logger)
-  const { cluster, time } = options
+  const { cluster, time, ifHeld = 'fail' } = options
   assertQueueSettings(options.queues)
   warnOfUnusedQueues(options.actors, options.queues, logger)
+  if (ifHeld !== 'fail') return createSharedRuntime(options, ifHeld)
   if (cluster === undefined) return createEmbeddedRuntime(options, { ownThread: true })
   if (time === undefined) return createMemberRuntime(options, cluster)
   throw new SetupError(
@@ -147,11 +160,73 @@ export async function createRuntime(options: RuntimeOptions): Promise<Runtime> {
   )
 }
 
+/** Each wait of a client has a connection, and the owner's own calls have no lower limits than in an embedded runtime. */
+const SHARED_LIMITS = {
+  remoteStreamsMax: 100_000,
+  controlConnectionsMax: 1_000_000,
+  remoteRequestsMax: 20_000,
+}
+
+async function createSharedRuntime(given: RuntimeOptions, ifHeld: 'take' | 'share'): Promise<Runtime> {
+  if (ifHeld !== 'take' && ifHeld !== 'share') refuseOption('ifHeld', "'fail', 'take' or 'share'", ifHeld)
+  if (given.control === false || given.time !== undefined) {
+    const other = given.control === false ? 'control: false' : "time: 'event'"
+    throw new SetupError(
+      'InvalidDefinition',
+      `ifHeld: '${ifHeld}' cannot be combined with ${other}: remove one of them`,
+    )
+  }
+  const { actors, cluster, logger = quietLogger() } = given
+  const path = resolve(given.path ?? DEFAULT_PATH)
+  const options = { ...given, path, logger, limits: { ...SHARED_LIMITS, ...given.limits } }
+  const bindings = new Bindings(actors, { builtIn: builtInDefinitions() })
+  if (process.env.NODE_ENV === 'production') assertVersioned(bindings)
+  const limits = limitsWith(options.limits, logger)
+  const deps = {
+    bindings,
+    clock: new SystemClock(),
+    limits,
+    logger,
+    mintId: mintCommandId,
+    ...(await tracingFor(options, logger)),
+  }
+  const { startSharedRuntime } = await import('./embedded/shared-runtime.js')
+  return startSharedRuntime({
+    ...deps,
+    ifHeld,
+    path,
+    process: `${process.pid}@${encodeURIComponent(hostname())}`,
+    open: onHandover =>
+      cluster === undefined
+        ? createEmbeddedRuntime(options, { ownThread: true }, onHandover)
+        : createMemberRuntime(options, cluster, onHandover),
+    assertAccepted: () => assertAcceptedAt(path, bindings),
+    ...(cluster && {
+      connectToCluster: async () =>
+        (await import('./client/cluster/connect-cluster.js')).clusterService({ ...deps, cluster }),
+    }),
+  })
+}
+
+/** Spares the owner a handover to code that the journal refuses. A journal that cannot be read now is checked at the start. */
+function assertAcceptedAt(path: string, bindings: Bindings): void {
+  let journal: Journal | undefined
+  try {
+    journal = openJournal({ path, readOnly: true })
+    editedVersions(bindings, journal)
+  } catch (error) {
+    if (error instanceof SetupError && error.code === 'InvalidDefinition') throw error
+  } finally {
+    journal?.close()
+  }
+}
+
 /** Without `ownThread` the runtime starts much faster, but disk writes block the calling thread. */
 export async function createEmbeddedRuntime(
   options: RuntimeOptions,
   disk: { readonly ownThread: boolean },
-): Promise<Runtime> {
+  onHandover?: ControlOptions['onHandover'],
+): Promise<Owner> {
   const { inspect } = options
   const embedded = await embeddedOptions(options, disk)
   const runtime = options.time === 'event' ? new EventTimeEmbedded(embedded) : new EmbeddedRuntime(embedded)
@@ -161,7 +236,8 @@ export async function createEmbeddedRuntime(
     const inspecting = await beginInspection(inspect, runtime, source, embedded)
     runtime.shard.host.followers.onEnd(() => inspecting.close())
   }
-  if (options.control !== false) runtime.addEndpoint(await openControl(runtime, embedded, options))
+  if (options.control !== false)
+    runtime.addEndpoint(await openControl(runtime, embedded, options, onHandover))
   return runtime
 }
 
@@ -177,7 +253,11 @@ async function continueRestore(path: string, runtime: EmbeddedRuntime): Promise<
 }
 
 /** Imports the cluster code lazily, so that embedded programs do not load NATS. */
-async function createMemberRuntime(options: RuntimeOptions, cluster: ClusterSettings): Promise<Runtime> {
+async function createMemberRuntime(
+  options: RuntimeOptions,
+  cluster: ClusterSettings,
+  onHandover?: ControlOptions['onHandover'],
+): Promise<Owner> {
   const { actors, path = DEFAULT_PATH, inspect } = options
   const { createMember } = await import('./member/compose-cluster.js')
   const clock = new SystemClock()
@@ -206,7 +286,7 @@ async function createMemberRuntime(options: RuntimeOptions, cluster: ClusterSett
     member.addEndpoint({ retire: () => {}, close: async () => inspecting.close() })
   }
   if (options.control !== false)
-    member.addEndpoint(await openControl(member, { clock, limits, logger }, options))
+    member.addEndpoint(await openControl(member, { clock, limits, logger }, options, onHandover))
   return member
 }
 
@@ -215,9 +295,10 @@ function openControl(
   runtime: Pick<EmbeddedRuntime, 'api' | 'handlerDeps'>,
   { clock, limits, logger }: Pick<EmbeddedOptions, 'clock' | 'limits' | 'logger'>,
   { path }: RuntimeOptions,
+  onHandover: ControlOptions['onHandover'],
 ): Promise<ControlSocket> {
   const handler = httpHandler(runtime.api, { ...runtime.handlerDeps, isLocal: true })
-  return openControlSocket({ directory: path ?? DEFAULT_PATH, handler, clock, limits, logger })
+  return openControlSocket({ directory: path ?? DEFAULT_PATH, handler, onHandover, clock, limits, logger })
 }
 
 /** Imports the inspector lazily. If it cannot start, the runtime is stopped. */

@@ -8,6 +8,7 @@ export interface JournalFiles {
   readonly journal: string
   readonly highWater: string
   readonly hold: string
+  readonly election: string
   /** Names the process that holds the lock, for operators and error messages. */
   readonly holder: string
   /** Commands that a restore has left for the next runtime to apply. Usually absent. */
@@ -20,6 +21,7 @@ export function journalFiles(directory: string): JournalFiles {
     journal: join(directory, 'journal.db'),
     highWater: join(directory, 'high-water'),
     hold: join(directory, 'hold.db'),
+    election: join(directory, 'election.db'),
     holder: join(directory, 'holder.json'),
     commands: join(directory, 'restored-commands'),
   }

@@ -1,13 +1,16 @@
 /**
  * The exclusive lock on a data directory, which keeps out a second writer. It is an operating system lock on `hold.db`,
  * taken through SQLite, so a killed process releases it immediately and leaves no stale lock. `holder.json` only
- * identifies the holder.
+ * identifies the holder. A lock of the same kind on `election.db` orders the runtimes that compete for the directory.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import type Database from 'better-sqlite3'
 import { SetupError } from '../../actors/errors/errors.js'
 import { openDatabase, translated } from './database.js'
 import { type JournalFiles, journalFiles, makeDirectory } from './directory.js'
+
+const STOP_IT =
+  "stop that process, or use another data directory. To share the directory, or for hot reloads, give createRuntime ifHeld: 'share' or 'take'"
 
 /** The process that holds the lock, as named in a `DirectoryHeld` error. */
 export interface Holder {
@@ -37,7 +40,8 @@ export function lockJournals(directory: string, holder: Holder): DirectoryLock {
 /** @throws SetupError `DirectoryHeld` naming the holder. */
 export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLock {
   makeDirectory(files.directory)
-  const lock = takeLock(files)
+  const lock = tryLock(files.hold)
+  if (lock === undefined) throw holderError(files, STOP_IT)
   const wasKilled = existsSync(files.holder)
   try {
     writeFileSync(files.holder, `${JSON.stringify(holder)}\n`)
@@ -56,39 +60,52 @@ export function lockDirectory(files: JournalFiles, holder: Holder): DirectoryLoc
 
 /** @throws SetupError `DirectoryHeld` if a runtime holds the lock. */
 export function assertNotHeld(directory: string): void {
-  const files = journalFiles(directory)
-  if (existsSync(files.hold)) takeLock(files).close()
+  const error = heldError(directory)
+  if (error !== undefined) throw error
 }
 
-function takeLock(files: JournalFiles): Database.Database {
+/** The error `DirectoryHeld` that names the holder; undefined if the lock is free. */
+export function heldError(directory: string, advice = STOP_IT): SetupError | undefined {
+  const files = journalFiles(directory)
+  if (!existsSync(files.hold)) return undefined
+  const lock = tryLock(files.hold)
+  lock?.close()
+  return lock === undefined ? holderError(files, advice) : undefined
+}
+
+/** Returns a function that releases the lock; undefined if another runtime has it. */
+export function tryLockElection(directory: string): (() => void) | undefined {
+  const { election } = journalFiles(directory)
+  if (!existsSync(election)) makeDirectory(directory)
+  const lock = tryLock(election)
+  return lock && (() => void lock.close())
+}
+
+function tryLock(file: string): Database.Database | undefined {
   let lock: Database.Database | undefined
   try {
-    lock = openDatabase(files.hold, { timeout: 0 })
+    lock = openDatabase(file, { timeout: 0 })
     // A rollback journal on disk would be left behind by a killed holder, for the next one to roll back.
     lock.pragma('journal_mode = MEMORY')
     lock.exec('BEGIN EXCLUSIVE')
     return lock
   } catch (error) {
     lock?.close()
-    if (/^SQLITE_(BUSY|LOCKED)/.test(String((error as { code?: unknown }).code))) throw heldError(files)
-    throw translated(error, files.hold)
+    if (/^SQLITE_(BUSY|LOCKED)/.test(String((error as { code?: unknown }).code))) return undefined
+    throw translated(error, file)
   }
 }
 
-function heldError({ directory, holder: file }: JournalFiles): SetupError {
+function holderError({ directory, holder: file }: JournalFiles, advice: string): SetupError {
   const holder = readHolder(file)
   const who =
     holder === undefined
       ? 'another process'
       : `${holder.program} (process ${holder.pid} on ${holder.host}, since ${new Date(holder.since).toISOString()})`
-  return new SetupError(
-    'DirectoryHeld',
-    `${directory} is in use by ${who}: stop that process, or use another data directory`,
-    {
-      directory,
-      holder,
-    },
-  )
+  return new SetupError('DirectoryHeld', `${directory} is in use by ${who}: ${advice}`, {
+    directory,
+    holder,
+  })
 }
 
 function readHolder(file: string): Holder | undefined {

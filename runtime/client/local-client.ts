@@ -65,6 +65,7 @@ export class LocalClient {
       limits,
       logger: this.#logger ?? quietLogger(),
       onEnd: listener => this.#service.onEnd(listener),
+      blobs: () => this.#service.blobs,
     }
   }
 

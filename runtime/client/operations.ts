@@ -7,6 +7,7 @@ import { type ErrorValue, InvalidEventError } from '../../actors/errors/errors.j
 import { readAttemptToken } from '../../actors/model/attempt-token.js'
 import { OptionNames } from '../../actors/options/option-names.js'
 import { defined } from '../../actors/util/defined.js'
+import { BlobUpload } from '../engine/shared/blobs.js'
 import { admitPayload } from './handle/admission.js'
 import type { ActorService } from './handle/service.js'
 import type { Receipt } from './handle/types.js'
@@ -70,11 +71,19 @@ export function deadLettersOf(api: Api): DeadLetters {
 }
 
 /** @throws InvalidKeyError for a malformed token */
-export function attemptOf(token: string, api: Api, { limits, logger }: ActorService): AttemptHandle {
+export function attemptOf(token: string, api: Api, service: ActorService): AttemptHandle {
   const { actor } = readAttemptToken(nonEmpty('attempt', 'a token', token))
+  const { limits, logger } = service
+  const sendWith = async (what: string, value: unknown, send: (stored: unknown) => Promise<Receipt>) => {
+    const upload = new BlobUpload(actor, service.blobs, limits)
+    try {
+      return await send(await upload.store(admitPayload(actor, what, value, limits)))
+    } finally {
+      upload.release()
+    }
+  }
   return {
-    complete: async output =>
-      api.complete({ token, output: admitPayload(actor, 'a result', output, limits) }),
+    complete: given => sendWith('a result', given, output => api.complete({ token, output })),
     async fail(thrown, options = {}) {
       FAIL_OPTIONS.assertForCall(options, actor, logger)
       const error = typeof thrown === 'string' ? { message: thrown } : toErrorValue(thrown)
@@ -82,8 +91,8 @@ export function attemptOf(token: string, api: Api, { limits, logger }: ActorServ
       const more = defined({ retry: options.retry, retryAfterMs, stack: stackOf(thrown) })
       return api.complete({ token, error: { ...error, ...more } })
     },
-    heartbeat: async details =>
-      api.beat({ token, details: admitPayload(actor, 'the details of a heartbeat', details, limits) }),
+    heartbeat: given =>
+      sendWith('the details of a heartbeat', given, details => api.beat({ token, details })),
   }
 }
 

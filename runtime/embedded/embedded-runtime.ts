@@ -135,7 +135,6 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
   override get handlerDeps(): HandlerDeps {
     return {
       ...super.handlerDeps,
-      blobs: () => this.service.blobs,
       metrics: () => this.metrics(),
       health: () => this.#health(),
       admit: request => admitBuiltIn(request, this.service, this.bindings),

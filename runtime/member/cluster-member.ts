@@ -176,7 +176,6 @@ export class ClusterMember extends RemoteClient implements Runtime {
     const { reach: _, ...deps } = super.handlerDeps
     return {
       ...deps,
-      blobs: () => this.#deps.service.blobs,
       metrics: () => this.metrics(),
       health: () => memberHealth(this, this.#deps.storage),
     }

@@ -40,7 +40,7 @@ export function clientOperationsContract(name: string, world: WorldMaker): void 
 
     test('fails an attempt by its token, retries it early and completes the next one', async () => {
       const attempts: { token: string; lastHeartbeat: unknown }[] = []
-      const sign = activity<Date, void>(
+      const sign = activity<Blob, void>(
         async ({ token, lastHeartbeat, elsewhere }) => {
           attempts.push({ token, lastHeartbeat })
           return elsewhere()
@@ -75,10 +75,29 @@ export function clientOperationsContract(name: string, world: WorldMaker): void 
         second.complete(() => {}),
         { code: 'InvalidEvent' },
       )
-      await second.complete(new Date(5))
-      assert.equal((await second.complete(new Date(5))).duplicate, true)
-      assert.deepEqual(await handle.output(), new Date(5))
+      await second.complete(new Blob(['signed']))
+      assert.equal((await second.complete(new Blob(['signed']))).duplicate, true)
+      assert.equal(await (await handle.output()).text(), 'signed')
       assert.throws(() => w.client.attempt('no token'), { code: 'InvalidEvent' })
+    })
+
+    test('ends a wait over HTTP with NotFound if its actor is erased, but not if it is terminated', async () => {
+      await using w = await world([counter])
+      const statusAfter = async (key: string, end: () => Promise<unknown>) => {
+        const init = {
+          method: 'POST',
+          headers: { 'content-type': 'application/json' },
+          body: JSON.stringify(add(1)),
+        }
+        const waiting = w.client.fetch(
+          new Request(`http://shop.test/actors/counter/${key}/ask?until=done`, init),
+        )
+        await w.client.actor(counter, key).waitFor(({ context }) => context.n === 1)
+        await end()
+        return (await waiting).status
+      }
+      assert.equal(await statusAfter('a', () => w.client.actor(counter, 'a').erase()), 404)
+      assert.equal(await statusAfter('b', () => w.client.actor(counter, 'b').terminate('by hand')), 200)
     })
 
     test('serves web requests, with waits and streams', async () => {

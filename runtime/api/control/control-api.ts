@@ -17,7 +17,14 @@ import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { RemoteApi } from '../../client/remote/watching.js'
 import { forwardingApi } from '../common/forwarding-api.js'
-import { BLOB_PATH, METRICS_PATH, MSGPACK, OCTET_STREAM } from '../http/paths.js'
+import {
+  BLOB_PATH,
+  HANDOVER_PATH,
+  METRICS_PATH,
+  MSGPACK,
+  OCTET_STREAM,
+  PROCESS_HEADER,
+} from '../http/paths.js'
 import { writeRequest } from '../http/write-request.js'
 import { ControlConnection, mayHaveArrived, type WireStream } from './connection.js'
 import { decodeReply, errorIn } from './wire-reply.js'
@@ -35,6 +42,8 @@ export interface ControlApi extends RemoteApi {
   mayHaveArrived(error: PerdureError): boolean
   /** The metrics of the runtime. @throws UnavailableError if it has none */
   metrics(): Promise<string>
+  /** Asks the runtime to release its directory. Resolves with whether it is going to. */
+  requestHandover(process: string): Promise<boolean>
 }
 
 type Input = Readonly<Record<string, unknown>> & { readonly signal?: AbortSignal }
@@ -51,6 +60,10 @@ export function controlApi({ path, clock, limits }: ControlApiOptions): ControlA
     close: () => connection.close(),
     mayHaveArrived,
     metrics: () => metrics(connection),
+    requestHandover: async process => {
+      const headers = { [PROCESS_HEADER]: process }
+      return (await connection.request({ method: 'POST', path: HANDOVER_PATH, headers })).status === 202
+    },
   }
 }
 

@@ -5,6 +5,7 @@
  * Only the process that holds the data directory calls this, so an existing socket was left by a process that is gone. A runtime works
  * without a control socket if none can be created.
  */
+
 import { chmodSync, mkdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import type { RequestListener, Server } from 'node:http'
 import { dirname, join } from 'node:path'
@@ -13,12 +14,15 @@ import type { Limits } from '../../../actors/limits/limits.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { HostLogger } from '../../util/default-logger.js'
 import { http } from '../../util/node-http.js'
+import { HANDOVER_PATH, PROCESS_HEADER } from '../http/paths.js'
 import { type ControlFiles, controlFiles, fitsSocket, makeTempDirectory, pipeOf } from './socket-path.js'
 
 export interface ControlOptions {
   /** The data directory, held by this runtime. */
   readonly directory: string
   readonly handler: RequestListener
+  /** Called when the given process asks for the directory. Absent: that route does not exist. */
+  readonly onHandover?: ((process: string) => void) | undefined
   readonly clock: Clock
   readonly limits: Limits
   readonly logger: HostLogger
@@ -54,8 +58,13 @@ export async function openControlSocket(options: ControlOptions): Promise<Contro
   return { retire: () => {}, close: async () => {} }
 }
 
-function serverOf({ handler, limits }: ControlOptions): Server {
-  const server = http.createServer({ keepAliveTimeout: limits.controlIdleMsMax }, handler)
+function serverOf({ handler, onHandover, limits }: ControlOptions): Server {
+  const server = http.createServer({ keepAliveTimeout: limits.controlIdleMsMax }, (request, response) => {
+    if (onHandover === undefined || request.method !== 'POST' || request.url !== HANDOVER_PATH)
+      return handler(request, response)
+    response.writeHead(202, { connection: 'close' }).end()
+    onHandover(String(request.headers[PROCESS_HEADER]))
+  })
   // Node's own timeout covers only the time between two requests. This one covers connections that never send any. During a request
   // it is off, since waits and streams may be silent for long.
   server.on('connection', socket => socket.setTimeout(limits.controlIdleMsMax))
@@ -109,7 +118,8 @@ async function publishSocket(server: Server, made: string, placed: string): Prom
 function listening(server: Server, path: string): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', reject)
-    server.listen(path, () => {
+    // Without `exclusive`, the primary of node:cluster would own the socket, and keep it after this worker's end.
+    server.listen({ path, exclusive: true }, () => {
       server.off('error', reject)
       resolve()
     })

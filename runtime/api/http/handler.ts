@@ -6,17 +6,21 @@
 import { toErrorValue } from '../../../actors/codec/codec.js'
 import { type Api, type VerbName, verbNames, verbOf } from '../../../actors/contract/contract.js'
 import type { Verb } from '../../../actors/contract/schema.js'
+import type { AskReply } from '../../../actors/contract/views.js'
 import {
   DeadLetterNotFoundError,
   LaterEntryError,
   NoStateError,
   type PerdureError,
+  RemovedError,
   UnavailableError,
 } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
+import { rootOf } from '../../../actors/model/address.js'
 import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import { parseEventId } from '../../client/handle/resumed-events.js'
+import { isErased } from '../../client/handle/service.js'
 import { serveBlob } from './blobs.js'
 import { assertNotForged } from './cross-origin.js'
 import type { HttpHandler, HttpRequest, HttpResponse } from './exchange.js'
@@ -126,7 +130,20 @@ async function serve(
     const idOf = (item: object) => (id === undefined ? ids.pop() : String(Reflect.get(item, id)))
     return stream(request, response, result as AsyncIterable<object>, { event, idOf, isPacked }, deps)
   }
+  if (input.until === 'done') await assertNotErased(api, (await result) as AskReply)
   return replyResult(request, response, verb, input, await result)
+}
+
+/** An erasure terminates its actor first, which ends a wait for `done`. @throws RemovedError */
+async function assertNotErased(api: Api, { snapshot: { id, status } }: AskReply): Promise<void> {
+  if (status !== 'stopped') return
+  const wasErased = await isErased(rootOf(id), {
+    getState: address => api.get({ address }).then(view => view && { seq: view.seq, snapshot: view }),
+    async *entries(address, after) {
+      yield* await api.history({ address, after, limit: 1 })
+    },
+  })
+  if (wasErased) throw new RemovedError(id)
 }
 
 function replyResult(

@@ -14,6 +14,13 @@ export const READY_PATH = '/readyz'
 export const BLOB_PATH = '/blobs/:hash'
 
 export const OCTET_STREAM = 'application/octet-stream'
+/** Only on the control socket: asks the owner for its data directory. The header identifies the process that asks. */
+export const HANDOVER_PATH = '/handover'
+export const PROCESS_HEADER = 'perdure-process'
+
+/** Names a query parameter whose value is a JSON string, because it has half a surrogate pair, which a URL cannot hold. */
+export const ESCAPED_PARAMETER = 'jsonEscaped'
+
 export const MSGPACK = 'application/msgpack'
 
 /**

@@ -33,17 +33,24 @@ export type ConnectClusterParts = Omit<RemoteDeps, 'api'> & { readonly cluster: 
  */
 export async function connectToCluster(parts: ConnectClusterParts): Promise<Client> {
   const { clock, limits, bindings } = parts
-  const access = await openCluster(parts)
-  logDenials(access.connection, parts)
+  const { api, service, close } = await clusterService(parts)
   try {
-    const { api, service } = clientOf(access.client, parts)
     // Waits for members that are starting, and for shards that are moving.
     assertCompatibleDefinitions(bindings, await new Reconnecting(clock, limits).retry(() => api.describe()))
-    return new RemoteClient(service, () => access.close())
+    return new RemoteClient(service, close)
   } catch (error) {
-    await access.close()
+    await close()
     throw error
   }
+}
+
+/** The API and the service for handles, on a connection of their own. @throws what `openCluster` throws */
+export async function clusterService(
+  parts: ConnectClusterParts,
+): Promise<ReturnType<typeof clientOf> & Pick<ClusterAccess, 'close'>> {
+  const { client, connection, close } = await openCluster(parts)
+  logDenials(connection, parts)
+  return { ...clientOf(client, parts), close }
 }
 
 export interface OpenClusterOptions {

@@ -18,6 +18,7 @@ import type { ActorEvent, Command } from '../../../actors/model/command.js'
 import type { JournalEntry } from '../../../actors/model/commit.js'
 import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
 import type { WarningLogger } from '../../../actors/options/option-names.js'
+import type { BlobStore } from '../../../actors/ports/blobs.js'
 import type { Clock } from '../../../actors/ports/clock.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
 import type { ListedActor, ListFilter, ListQuery } from '../../../actors/ports/journal.js'
@@ -71,6 +72,7 @@ export interface ActorService extends Pick<Api, 'events' | 'eventLog'> {
   readonly logger?: WarningLogger | undefined
   readonly types: readonly string[]
   readonly revisions: Revisions
+  readonly blobs: BlobStore
   /** All verbs, for operations. Absent only for a shard of a member, which has no clients of its own. */
   readonly api?: Api | undefined
   erase(request: Input<'erase'>): Promise<EraseReply>
@@ -114,7 +116,11 @@ export const ERASED = 'erased'
 /** For a root that existed: whether it is gone, or was terminated to be erased. False if that cannot be read. */
 export async function isErased(
   root: Address,
-  service: Pick<ActorService, 'getState' | 'entries'>,
+  service: Pick<ActorService, 'entries'> & {
+    getState(
+      address: Address,
+    ): Promise<{ readonly seq: number; readonly snapshot: Pick<ActorSnapshot, 'status'> } | undefined>
+  },
 ): Promise<boolean> {
   try {
     const committed = await service.getState(root)

@@ -9,6 +9,7 @@
 import { OverloadedError } from '../../../actors/errors/errors.js'
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Address } from '../../../actors/model/address.js'
+import { Wakeup } from '../../../actors/util/wakeup.js'
 
 interface ActorQueue {
   readonly address: Address
@@ -49,6 +50,7 @@ export class PerActorLimiter {
   readonly #inFlightMax: number
   readonly #waitingMax: number
   readonly #queues = new Map<Address, ActorQueue>()
+  readonly #idle = new Wakeup()
   #waiting = 0
 
   constructor({ recentCommandsMax, remoteRequestsMax }: Limits) {
@@ -69,6 +71,11 @@ export class PerActorLimiter {
     return new Promise(resolve => queue.waiting.push(() => resolve(new Slot(queue, this.#left))))
   }
 
+  /** Resolves when no command is in flight or waits. */
+  async whenIdle(): Promise<void> {
+    if (this.#queues.size > 0) await this.#idle.wait()
+  }
+
   #begun(address: Address): ActorQueue {
     const queue: ActorQueue = { address, inFlight: 0, inDoubt: 0, waiting: [] }
     this.#queues.set(address, queue)
@@ -81,6 +88,7 @@ export class PerActorLimiter {
       queue.waiting.shift()!()
     }
     if (queue.inFlight === 0) this.#queues.delete(queue.address)
+    if (this.#queues.size === 0) this.#idle.notify()
   }
 
   #hasCapacity({ inFlight, inDoubt }: ActorQueue): boolean {

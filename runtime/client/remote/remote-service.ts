@@ -467,6 +467,11 @@ export class RemoteService implements ActorService {
     }
   }
 
+  /** Resolves when no command awaits its reply. */
+  whenIdle(): Promise<void> {
+    return this.#perActorLimiter.whenIdle()
+  }
+
   /** Ends all waits and subscriptions. Nothing is requested after it. */
   end(error: PerdureError): void {
     this.#removeBlobSource()

@@ -19,6 +19,7 @@ function farFrom(rt: VirtualTimeRuntime, held: () => Promise<void>): ActorServic
     limits: service.limits,
     types: service.types,
     revisions: service.revisions,
+    blobs: service.blobs,
     erase: request => service.erase(request),
     compact: () => service.compact(),
     mintId: () => service.mintId(),

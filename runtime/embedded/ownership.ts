@@ -1,0 +1,231 @@
+/**
+ * Decides which of the runtimes with `ifHeld` on one data directory owns it. The owner holds the directory's lock; the others stand by and
+ * poll it.
+ *
+ * A runtime opens the directory only while it holds a second lock, the election lock. One that takes over holds that lock from before it
+ * asks the owner until it has started or failed, so no standby gets in between; if it fails or is killed, the former owner opens the
+ * directory again. Both are locks of the operating system, which end with their process.
+ */
+
+import { toErrorValue } from '../../actors/codec/codec.js'
+import { SetupError } from '../../actors/errors/errors.js'
+import type { Limits } from '../../actors/limits/limits.js'
+import type { Clock } from '../../actors/ports/clock.js'
+import { Wakeup } from '../../actors/util/wakeup.js'
+import { heldError, tryLockElection } from '../../journal/index.js'
+import type { ControlApi } from '../api/control/control-api.js'
+import { isAway } from '../client/remote/reconnecting.js'
+import type { Runtime } from '../client/types.js'
+import type { HostLogger } from '../util/default-logger.js'
+
+/** How often a starting runtime, and one that stands by, try the locks. */
+const START_POLL_MS = 20
+const STANDBY_POLL_MS = 100
+/** How long a runtime that was replaced leaves a free directory to those with newer code. */
+const YIELD_MS = 500
+/** The pause after a standby could not start on the directory. */
+const FAILED_PAUSE_MS = 5_000
+
+export interface OwnershipDeps<Owner> {
+  /** Absolute path of the data directory. */
+  readonly path: string
+  readonly clock: Clock
+  readonly limits: Limits
+  readonly logger: HostLogger
+  readonly control: Pick<ControlApi, 'describe' | 'requestHandover'>
+  /** Identifies this process among those that can reach the directory. */
+  readonly process: string
+  /** Starts a runtime on the directory. @param onHandover called when the given process asks for the directory */
+  open(onHandover: (process: string) => void): Promise<Owner>
+  /** Checks this code against the journal without locking it. @throws SetupError if `open` would refuse the code */
+  assertAccepted(): void
+}
+
+export class Ownership<Owner extends Pick<Runtime, 'stop'>> {
+  /** The runtime on the directory, while this process has one. */
+  owner: Owner | undefined
+  readonly #deps: OwnershipDeps<Owner>
+  /** Ends the current pause. */
+  readonly #wakeup = new Wakeup()
+  /** The handover and standby in progress. */
+  #standingBy: Promise<void> | undefined
+  /** Whether it was replaced within this process, and waits for a call. */
+  #isDormant = false
+  #isStopped = false
+
+  constructor(deps: OwnershipDeps<Owner>) {
+    this.#deps = deps
+  }
+
+  get isHandingOver(): boolean {
+    return this.owner !== undefined && this.#standingBy !== undefined
+  }
+
+  /** Becomes the owner, or a standby once the owner responds. @throws SetupError */
+  async share(): Promise<void> {
+    await this.#poll(async () => {
+      const outcome = await this.#tryOwn()
+      return outcome === 'owner' || (outcome === 'held' && (await this.#responds()))
+    })
+    if (this.owner !== undefined) return
+    this.#deps.assertAccepted()
+    this.#standingBy = this.#standBy(0)
+  }
+
+  /** Becomes the owner. @throws SetupError */
+  async take(): Promise<void> {
+    const { path, assertAccepted } = this.#deps
+    let unlock: (() => void) | undefined
+    await this.#poll(async () => {
+      unlock = tryLockElection(path)
+      return unlock !== undefined
+    })
+    try {
+      if (await this.#open()) return
+      assertAccepted()
+      await this.#poll(async () => {
+        await this.#requestHandover()
+        return this.#open()
+      })
+    } finally {
+      unlock?.()
+    }
+  }
+
+  /** To be called for each request to another owner. */
+  readonly used = (): void => {
+    if (this.#isDormant) this.#wakeup.notify()
+  }
+
+  /** Resolves when `owner` no longer changes. Stopping that runtime is left to the caller. */
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#wakeup.notify()
+    await this.#standingBy
+  }
+
+  /** Repeats the attempt for as long as an owner may need to stop or to start. @throws SetupError `DirectoryHeld` */
+  async #poll(attempt: () => Promise<boolean>): Promise<void> {
+    const { clock, limits, path } = this.#deps
+    const waitMs = limits.remoteAwayMsMax + limits.stopMsMax
+    for (const endsAt = clock.elapsed() + waitMs; !(await attempt()); await this.#pause(START_POLL_MS))
+      if (clock.elapsed() >= endsAt)
+        throw this.#held(
+          `it neither responded nor released ${path} within ${waitMs} ms. It may hang, or run with 'control: false'`,
+        )
+  }
+
+  #held(why: string): SetupError {
+    const { path } = this.#deps
+    return (
+      heldError(path, why) ??
+      new SetupError('DirectoryHeld', `${path} is in use: ${why}`, { directory: path })
+    )
+  }
+
+  async #responds(): Promise<boolean> {
+    return (await this.#deps.control.describe().catch(unlessAway)) !== undefined
+  }
+
+  /** Does nothing while the owner has no control socket, as when it starts or stops. @throws SetupError `DirectoryHeld` */
+  async #requestHandover(): Promise<void> {
+    const { control, process } = this.#deps
+    const isAccepted = await control.requestHandover(process).catch(unlessAway)
+    if (isAccepted !== false) return
+    throw this.#held(
+      "it does not hand the directory over, because it was started without ifHeld: 'take' or 'share'. Stop that process first",
+    )
+  }
+
+  /** `busy` while another runtime is opening the directory or taking it over. */
+  async #tryOwn(): Promise<'owner' | 'held' | 'busy'> {
+    const unlock = tryLockElection(this.#deps.path)
+    if (unlock === undefined) return 'busy'
+    try {
+      return (await this.#open()) ? 'owner' : 'held'
+    } finally {
+      unlock()
+    }
+  }
+
+  /** False if the directory is held. */
+  async #open(): Promise<boolean> {
+    if (heldError(this.#deps.path) !== undefined) return false
+    try {
+      this.owner = await this.#deps.open(process => this.#handOver(process))
+      this.#standingBy = undefined
+      return true
+    } catch (error) {
+      if (error instanceof SetupError && error.code === 'DirectoryHeld') return false
+      throw error
+    }
+  }
+
+  #handOver(successor: string): void {
+    const { owner } = this
+    if (owner === undefined || this.#isStopped) return
+    this.#standingBy ??= this.#resign(owner, successor)
+  }
+
+  async #resign(owner: Owner, successor: string): Promise<void> {
+    const { logger, path, process } = this.#deps
+    await owner
+      .stop()
+      .catch(error => logger.error({ error: toErrorValue(error) }, 'the runtime did not stop cleanly'))
+    this.owner = undefined
+    while (!this.#isStopped) {
+      const outcome = await this.#tryTakeOver()
+      if (outcome === 'owner')
+        return logger.warn(
+          { path, successor },
+          'the runtime that asked for the directory did not start: this one continues',
+        )
+      if (outcome === 'held') return this.#standBy(YIELD_MS, successor === process)
+      await this.#pause(STANDBY_POLL_MS)
+    }
+  }
+
+  /**
+   * @param yieldMs how long the directory must stay free
+   * @param isReloaded whether a hot reload has replaced this runtime. Then it polls only while it is used, so that it does not keep the
+   * process alive.
+   */
+  async #standBy(yieldMs: number, isReloaded = false): Promise<void> {
+    while (!this.#isStopped) {
+      this.#isDormant = isReloaded
+      if (isReloaded) await this.#wakeup.wait()
+      this.#isDormant = false
+      await this.#pause(STANDBY_POLL_MS)
+      if ((await this.#tryTakeOver(yieldMs)) === 'owner') return
+    }
+  }
+
+  /** As `#tryOwn`, but a failure is logged. */
+  async #tryTakeOver(yieldMs = 0): Promise<'owner' | 'held' | 'busy'> {
+    const { path, logger } = this.#deps
+    try {
+      if (yieldMs > 0 && heldError(path) !== undefined) return 'held'
+      if (yieldMs > 0) await this.#pause(yieldMs)
+      return this.#isStopped ? 'busy' : await this.#tryOwn()
+    } catch (error) {
+      logger.error(
+        { path, error: toErrorValue(error), retryMs: FAILED_PAUSE_MS },
+        'the data directory has no owner, and this runtime cannot start on it',
+      )
+      await this.#pause(FAILED_PAUSE_MS)
+      return 'busy'
+    }
+  }
+
+  async #pause(ms: number): Promise<void> {
+    if (this.#isStopped) return
+    const cancel = this.#deps.clock.after(ms, this.#wakeup.notify)
+    await this.#wakeup.wait()
+    cancel()
+  }
+}
+
+function unlessAway(error: unknown): undefined {
+  if (isAway(error)) return undefined
+  throw error
+}

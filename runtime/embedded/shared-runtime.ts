@@ -1,0 +1,164 @@
+/**
+ * The runtime for `ifHeld: 'take'` and `'share'`: a client of whichever runtime owns the data directory, in this process or another
+ * (ownership.ts). For its handles, waits, subscriptions and consumers a change of owner is a restart of their runtime, which they outlast.
+ */
+
+import { toErrorValue } from '../../actors/codec/codec.js'
+import { verbOf } from '../../actors/contract/contract.js'
+import type { Command } from '../../actors/model/command.js'
+import type { BlobStore } from '../../actors/ports/blobs.js'
+import { forwardingApi } from '../api/common/forwarding-api.js'
+import { type ControlApi, controlApi } from '../api/control/control-api.js'
+import type { HandlerDeps, Health } from '../api/http/handler.js'
+import type { LocalClient } from '../client/local-client.js'
+import { assertCompatibleDefinitions, RemoteClient } from '../client/remote/remote-client.js'
+import { type RemoteDeps, RemoteService } from '../client/remote/remote-service.js'
+import type { RemoteApi } from '../client/remote/watching.js'
+import type { Runtime } from '../client/types.js'
+import { graceMsOf, type StopOptions } from '../engine/shared/grace.js'
+import { within } from '../util/within.js'
+import { EmbeddedRuntime } from './embedded-runtime.js'
+import { Ownership, type OwnershipDeps } from './ownership.js'
+
+/** An embedded runtime, or a member of a cluster. */
+export type Owner = Runtime & Pick<LocalClient, 'api' | 'handlerDeps'>
+
+/** A service for handles, and what closes its connection. */
+interface Connection {
+  readonly service: RemoteService
+  close(): void | Promise<void>
+}
+
+export interface SharedDeps extends Omit<RemoteDeps, 'api'>, Omit<OwnershipDeps<Owner>, 'control'> {
+  readonly ifHeld: 'take' | 'share'
+  /** For a member: handles reach its cluster directly, whoever owns the directory. */
+  connectToCluster?(): Promise<Connection>
+}
+
+/** @throws SetupError as `createRuntime` does */
+export async function startSharedRuntime(deps: SharedDeps): Promise<Runtime> {
+  const control = controlApi(deps)
+  const ownership = new Ownership({ ...deps, control })
+  try {
+    await ownership[deps.ifHeld]()
+    const connection = (await deps.connectToCluster?.()) ?? {
+      service: new RemoteService({ ...deps, api: ownerApi(ownership, control) }),
+      close: () => {},
+    }
+    if (ownership.owner === undefined) await warnOfDifferences(control, deps)
+    return new SharedRuntime(connection, ownership, control)
+  } catch (error) {
+    await ownership.stop()
+    await ownership.owner?.stop()
+    control.close()
+    throw error
+  }
+}
+
+/** No reason to refuse the start: during a rolling restart, new code runs beside an old owner. */
+async function warnOfDifferences(control: ControlApi, { bindings, logger }: SharedDeps): Promise<void> {
+  const description = await control.describe().catch(() => undefined)
+  try {
+    if (description !== undefined) assertCompatibleDefinitions(bindings, description)
+  } catch (error) {
+    logger.warn(
+      { error: toErrorValue(error), owner: description?.pid },
+      "the owner of the data directory has other definitions; this code runs once the owner ends, or at once with ifHeld: 'take'",
+    )
+  }
+}
+
+/** The verbs of the current owner. */
+function ownerApi(ownership: Ownership<Owner>, control: ControlApi): RemoteApi {
+  const verbs = forwardingApi((name, input) => {
+    const { owner } = ownership
+    if (owner === undefined) ownership.used()
+    const api = owner?.api ?? control
+    const result = (api[name] as (input: object) => unknown).call(api, input)
+    // A local stream is established by the call.
+    if (owner !== undefined && verbOf(name).stream !== undefined) (input as { onOpen?(): void }).onOpen?.()
+    return result
+  })
+  const withBlobs = async <Result>(use: (store: BlobStore) => Promise<Result>) => {
+    const { owner } = ownership
+    if (!(owner instanceof EmbeddedRuntime)) {
+      ownership.used()
+      return use(control.blobs)
+    }
+    return use(owner.service.blobs).catch(error => Promise.reject(owner.shard.host.refusal ?? error))
+  }
+  return {
+    ...verbs,
+    blobs: {
+      size: hash => withBlobs(store => store.size(hash)),
+      write: (hash, content) => withBlobs(store => store.write(hash, content)),
+      async *read(hash) {
+        yield* await withBlobs(async store => store.read(hash))
+      },
+    },
+    mayHaveArrived: control.mayHaveArrived,
+    // The handle has checked the command against the same definitions.
+    get submit() {
+      const { owner } = ownership
+      if (!(owner instanceof EmbeddedRuntime)) return undefined
+      return async (command: Command) => ({
+        durability: 'disk' as const,
+        ...(await owner.service.submit(command)),
+      })
+    },
+  }
+}
+
+class SharedRuntime extends RemoteClient implements Runtime {
+  readonly #service: RemoteService
+  readonly #ownership: Ownership<Owner>
+  readonly #control: ControlApi
+  #stopped: Promise<void> | undefined
+
+  constructor({ service, close }: Connection, ownership: Ownership<Owner>, control: ControlApi) {
+    super(service, close)
+    this.#service = service
+    this.#ownership = ownership
+    this.#control = control
+  }
+
+  get inspectUrl(): string | undefined {
+    return this.#ownership.owner?.inspectUrl
+  }
+
+  override get handlerDeps(): HandlerDeps {
+    return { ...super.handlerDeps, metrics: () => this.metrics(), health: () => this.#health() }
+  }
+
+  #health(): Health {
+    if (this.#stopped !== undefined) return { unready: 'the runtime is stopping' }
+    const { owner, isHandingOver } = this.#ownership
+    return (isHandingOver ? undefined : owner?.handlerDeps.health?.()) ?? {}
+  }
+
+  metrics(): Promise<string> {
+    return (this.#ownership.owner ?? this.#control).metrics()
+  }
+
+  stop(options?: StopOptions): Promise<void> {
+    this.#stopped ??= this.#stop({ graceMs: graceMsOf(options, this.#service.logger) })
+    return this.#stopped
+  }
+
+  async #stop(options: StopOptions): Promise<void> {
+    const { clock, limits } = this.#service
+    await this.groups.stop()
+    await within(clock, limits.stopMsMax, () => this.#service.whenIdle())
+    await this.#ownership.stop()
+    try {
+      await this.#ownership.owner?.stop(options)
+    } finally {
+      await super.close()
+      this.#control.close()
+    }
+  }
+
+  override close(): Promise<void> {
+    return this.stop()
+  }
+}

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { activity, createRuntime, workflow } from '../../../runtime/index.js'
+import { serverFor } from '../../support/nats/nats-world.js'
+import { testLimits } from '../../support/timeouts.js'
+
+const greeterOf = (code: string) =>
+  workflow({
+    type: 'greeter',
+    version: '1',
+    types: { events: {} as { type: 'GREET' } },
+    actors: { greet: activity(async () => code) },
+    *run({ greet, receive }) {
+      yield* receive('GREET')
+      return yield* greet()
+    },
+  })
+
+test('a member hands its directory over and goes on as a client; one that shares it becomes the member', async t => {
+  const { url: servers } = await serverFor(t)
+  const path = mkdtempSync(join(tmpdir(), 'perdure-shared-member-'))
+  t.after(() => rmSync(path, { recursive: true, force: true, maxRetries: 20 }))
+  const limits = { ...testLimits, leaveMsMax: 100, leaseMs: 6_000 }
+  const start = (code: string, ifHeld: 'take' | 'share') =>
+    createRuntime({ actors: [greeterOf(code)], path, ifHeld, limits, cluster: { servers, shards: 2 } })
+  const greeter = greeterOf('none')
+
+  await using old = await start('old', 'take')
+  for (const key of ['a', 'b']) await old.actor(greeter, key).start(undefined)
+  const output = old.actor(greeter, 'a').output()
+  await using next = await start('new', 'take')
+  await old.actor(greeter, 'a').send({ type: 'GREET' })
+  assert.equal(await output, 'new')
+
+  await using standby = await start('standby', 'share')
+  await next.stop()
+  await standby.actor(greeter, 'b').send({ type: 'GREET' })
+  assert.equal(await old.actor(greeter, 'b').output(), 'standby')
+})

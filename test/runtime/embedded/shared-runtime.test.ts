@@ -1,0 +1,220 @@
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite, test } from 'node:test'
+import { setup } from 'xstate'
+import {
+  type ActivityArguments,
+  activity,
+  connect,
+  createRuntime,
+  createWorker,
+  defineActor,
+  type RuntimeOptions,
+  workflow,
+} from '../../../runtime/index.js'
+import { counterMachine } from '../../support/engine-counter.js'
+import { testLimits } from '../../support/timeouts.js'
+import { until } from '../../support/until.js'
+
+const counter = defineActor({ machine: counterMachine, version: '1', create: () => ({ from: 0 }) })
+
+/** A workflow whose output says which code ran its activity. */
+const greeterOf = (code: string) =>
+  workflow({
+    type: 'greeter',
+    version: '1',
+    actors: { greet: activity(async () => code) },
+    *run({ greet }) {
+      return yield* greet()
+    },
+  })
+const greeter = greeterOf('none')
+
+function directory() {
+  const path = mkdtempSync(join(tmpdir(), 'perdure-shared-'))
+  const started: AsyncDisposable[] = []
+  const logged: string[] = []
+  const log = (_: object, message: string) => void logged.push(message)
+  let greetings = 0
+  return {
+    path,
+    logged,
+    async start(code: string, ifHeld: RuntimeOptions['ifHeld'], more: Partial<RuntimeOptions> = {}) {
+      const actors = [counter, greeterOf(code), ...(more.actors ?? [])]
+      const common = { path, ifHeld, limits: testLimits, logger: { warn: log, error: log } }
+      const runtime = await createRuntime({ ...common, ...more, actors })
+      started.push(runtime)
+      const runningCode = async () => {
+        const handle = runtime.actor(greeter, `g-${greetings++}`)
+        await handle.start(undefined)
+        return handle.output()
+      }
+      return Object.assign(runtime, { runningCode })
+    },
+    async [Symbol.asyncDispose]() {
+      await Promise.all(started.map(runtime => runtime[Symbol.asyncDispose]()))
+      rmSync(path, { recursive: true, force: true })
+    },
+  }
+}
+
+suite("ifHeld: 'take'", () => {
+  test('runs the new code, while waits, subscriptions, consumers and workers of the old runtime go on', async () => {
+    await using data = directory()
+    const double = activity(async ({ input }: ActivityArguments<number>) => 2 * input, { queue: 'math' })
+    const job = workflow({
+      type: 'job',
+      version: '1',
+      actors: { double },
+      *run({ double }) {
+        return yield* double(21)
+      },
+    })
+    const more = { actors: [job], queues: 'elsewhere' } as const
+    const old = await data.start('old', 'take', more)
+    await using _worker = await createWorker({
+      path: data.path,
+      queue: 'math',
+      activities: { double },
+      logger: { warn() {}, error() {} },
+    })
+    assert.equal(await old.runningCode(), 'old')
+    const handle = old.actor(counter, 'c')
+    const states: number[] = []
+    const consumed = new Set<number>()
+    handle.subscribe(({ context }) => states.push(context.n))
+    ;(await old.consumerGroup('sums', counter)).consume(({ event }) => void consumed.add(event.n))
+    // More than a client of a directory may have by default.
+    const keys = Array.from({ length: 300 }, (_, n) => `waited-${n}`)
+    const outputs = Promise.all(keys.map(key => old.actor(counter, key).output()))
+    assert.equal((await handle.send({ type: 'ADD', n: 1 })).durability, 'disk')
+
+    const starting = data.start('new', 'take', more)
+    const notes = Array.from({ length: 100 }, (_, n) => String(n))
+    await Promise.all(notes.map(text => old.actor(counter, 'notes').send({ type: 'NOTE', text })))
+    const next = await starting
+    await next.actor(counter, 'c').send({ type: 'ADD', n: 2 })
+    await handle.send({ type: 'ADD', n: 3 })
+    await Promise.all(keys.map(key => next.actor(counter, key).send({ type: 'STOP' })))
+
+    assert.equal(await old.runningCode(), 'new')
+    assert.deepEqual((await old.actor(counter, 'notes').getSnapshot())?.context.notes, notes)
+    assert.equal((await outputs).length, keys.length)
+    await until(() => (consumed.size === 3 && states.at(-1) === 6) || undefined)
+    assert.deepEqual(
+      states.filter(n => n > 0),
+      [1, 3, 6],
+    )
+    await old.actor(job, 'j').start(undefined)
+    assert.equal(await old.actor(job, 'j').output(), 42)
+  })
+
+  test('leaves the directory to the old runtime if the new code is refused, or the new runtime cannot start', async () => {
+    await using data = directory()
+    const lamp = (states: object) =>
+      defineActor({
+        machine: setup({}).createMachine({ id: 'lamp', initial: 'off', states: { off: {}, ...states } }),
+        version: '1',
+      })
+    const old = await data.start('old', 'take', { actors: [lamp({})] })
+    await old.actor(lamp({}), 'l').start(undefined)
+    await assert.rejects(data.start('new', 'take', { actors: [lamp({ on: {} })] }), {
+      code: 'InvalidDefinition',
+    })
+    assert.deepEqual(data.logged, [], 'it was not interrupted')
+
+    const inspect = { actors: [{ type: 'misspelled' }], port: 0 }
+    await assert.rejects(data.start('new', 'take', { inspect }), /misspelled/)
+    await until(() => data.logged.find(line => /did not start: this one continues/.test(line)))
+    assert.equal(await old.runningCode(), 'old')
+  })
+
+  test('lets runtimes that start together take turns; a replaced one takes a free directory when it is used', async () => {
+    await using data = directory()
+    const codes = ['a', 'b', 'c']
+    const runtimes = await Promise.all(codes.map(code => data.start(code, 'take')))
+    const owners = new Set(await Promise.all(runtimes.map(runtime => runtime.runningCode())))
+    assert.equal(owners.size, 1)
+    const owner = codes.indexOf([...owners][0]!)
+    await runtimes[owner]!.stop()
+    const other = (owner + 1) % codes.length
+    assert.equal(await runtimes[other]!.runningCode(), codes[other])
+  })
+
+  test('stores and reads blobs as the owner and as a client, also over HTTP', async () => {
+    await using data = directory()
+    const echo = workflow({
+      type: 'echo',
+      version: '1',
+      *run({ sleep }, file: Blob) {
+        yield* sleep(1)
+        return file
+      },
+    })
+    const old = await data.start('old', 'take', { actors: [echo] })
+    const next = await data.start('new', 'take', { actors: [echo] })
+    for (const [key, runtime] of Object.entries({ old, next })) {
+      await runtime.actor(echo, key).start(new Blob([key]))
+      assert.equal(await (await runtime.actor(echo, key).output()).text(), key)
+      const hash = createHash('sha256').update(key).digest('hex')
+      assert.equal(await (await runtime.fetch(new Request(`http://shop.test/api/blobs/${hash}`))).text(), key)
+    }
+  })
+
+  test('is refused by a holder without ifHeld, which goes on', async () => {
+    await using data = directory()
+    const plain = await data.start('plain', undefined)
+    await assert.rejects(data.start('new', 'take'), {
+      code: 'DirectoryHeld',
+      message: /started without ifHeld/,
+    })
+    await assert.rejects(data.start('new', 'fail'), {
+      code: 'DirectoryHeld',
+      message: /ifHeld: 'share' or 'take'/,
+    })
+    assert.equal(await plain.runningCode(), 'plain')
+  })
+})
+
+suite("ifHeld: 'share'", () => {
+  test('is a client until the owner stops, and then the owner without being used', async () => {
+    await using data = directory()
+    const owner = await data.start('first', undefined, { metrics: true })
+    const standby = await data.start('second', 'share')
+    assert.equal(await standby.runningCode(), 'first')
+    assert.match(await standby.metrics(), /^perdure_/m)
+    assert.equal((await standby.fetch(new Request('http://shop.test/readyz'))).status, 200)
+    await owner.stop()
+    await using _client = await until(() => connect({ actors: [counter], path: data.path }))
+    assert.equal(await standby.runningCode(), 'second')
+  })
+
+  test('applies the commands that it has accepted before it stops, and releases the directory', async () => {
+    await using data = directory()
+    const runtime = await data.start('first', 'share')
+    const sent = Array.from({ length: 200 }, () => runtime.actor(counter, 'c').send({ type: 'ADD', n: 1 }))
+    await runtime.stop()
+    await Promise.all(sent)
+    await assert.rejects(runtime.actor(counter, 'c').getSnapshot(), { code: 'Unavailable' })
+    const next = await data.start('second', 'fail')
+    assert.equal((await next.actor(counter, 'c').getSnapshot())?.context.n, 200)
+  })
+
+  test('refuses an unknown value, and options or a holder without a control socket', async () => {
+    await using data = directory()
+    await assert.rejects(data.start('a', 'wait' as never), /expected 'fail', 'take' or 'share', found wait/)
+    await assert.rejects(
+      data.start('a', 'share', { control: false }),
+      /cannot be combined with control: false/,
+    )
+    await data.start('a', 'fail', { control: false })
+    const limits = { remoteAwayMsMax: 50, stopMsMax: 0 }
+    await assert.rejects(data.start('b', 'share', { limits }), {
+      code: 'DirectoryHeld',
+      message: /control: false/,
+    })
+  })
+})
