@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { setup } from 'xstate'
 import type { Limits } from '../../actors/limits/limits.js'
-import { type AnyDefinition, connect, defineActor, PerdureError } from '../../runtime/index.js'
+import { type AnyDefinition, type Client, connect, defineActor, PerdureError } from '../../runtime/index.js'
 import { counterMachine } from '../support/engine-counter.js'
 import { historyOf } from '../support/engine-world.js'
 import { createRuntime } from '../support/runtime-here.js'
@@ -301,4 +301,14 @@ test('the HTTP API of a client continues requests and streams when its runtime i
     if (text.includes('data:')) break
   }
   assert.match(text, /data: {"type":"ADDED","n":10}/)
+})
+
+test('ids with half a surrogate pair arrive unchanged', async () => {
+  await using w = await place([counter])
+  await using client = await w.client([counter])
+  const send = (from: Client, id: string) => from.actor(counter, 'c').send({ type: 'ADD', n: 1 }, { id })
+  for (const id of ['\ud83d', '\ud83e', '\ufffd'])
+    assert.deepEqual(await send(client, id).then(one => [one.id, one.duplicate]), [id, false])
+  assert.equal((await send(w.runtime, '\ud83e')).duplicate, true)
+  assert.equal(await client.deadLetters.get('\ud83d'), undefined)
 })

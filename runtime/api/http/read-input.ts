@@ -12,7 +12,7 @@ import { isDurationName, toMs } from '../../../actors/options/duration.js'
 import { nearMiss } from '../../../actors/util/similar-names.js'
 import { assertBodyNames, assertQueryNames, assertTakesAddress, queryFields } from '../common/parameters.js'
 import type { HttpRequest } from './exchange.js'
-import { addressIn, MSGPACK } from './paths.js'
+import { addressIn, ESCAPED_PARAMETER, MSGPACK } from './paths.js'
 import { badRequest, HttpRefusal } from './replies.js'
 
 /** The parts of a request. */
@@ -58,7 +58,9 @@ export function readInput(
 export function one(search: URLSearchParams, name: string): string | undefined {
   const values = search.getAll(name)
   if (values.length > 1) throw badRequest(`'${name}'`, 'one value', `${values.length} values`)
-  return values[0]
+  const [value] = values
+  const isEscaped = value !== undefined && search.getAll(ESCAPED_PARAMETER).includes(name)
+  return isEscaped ? String(jsonIn(`'${name}'`, value)) : value
 }
 
 function readText(what: string, given: string, schema: Schema): unknown {

@@ -5,6 +5,7 @@ import type { Verb } from '../../../actors/contract/schema.js'
 import { type Address, rootOf } from '../../../actors/model/address.js'
 import { splitTrace } from '../../../actors/model/trace-context.js'
 import { assertTakesAddress, queryFields } from '../common/parameters.js'
+import { ESCAPED_PARAMETER } from './paths.js'
 
 export interface WrittenRequest {
   readonly method: string
@@ -26,11 +27,18 @@ export function writeRequest(verbName: VerbName, input: Input): WrittenRequest {
   const root = address === undefined ? '' : rootOf(address)
   const path = (http.alias ?? http.path)
     .replace(':type/:key', () => root)
-    .replace(/:(id|type|selector)/, () => encodeURIComponent(String(input[http.id!])))
+    .replace(/:(id|type|selector)/, () =>
+      encodeURIComponent(String(input[http.id!]).replace(/\p{Surrogate}/gu, '\uFFFD')),
+    )
   const search = new URLSearchParams()
+  const set = (name: string, text: string) => {
+    const isWellFormed = !/\p{Surrogate}/u.test(text)
+    search.set(name, isWellFormed ? text : JSON.stringify(text))
+    if (!isWellFormed) search.append(ESCAPED_PARAMETER, name)
+  }
   if (address !== undefined && root !== address) search.set('child', address.slice(root.length + 1))
-  if (isCommand && input.id !== undefined) search.set('commandId', String(input.id))
-  for (const name of queryFields(verb)) if (input[name] !== undefined) search.set(name, textOf(input[name]))
+  if (isCommand && input.id !== undefined) set('commandId', String(input.id))
+  for (const name of queryFields(verb)) if (input[name] !== undefined) set(name, textOf(input[name]))
   if (verb.stream !== undefined) search.set('encoding', 'msgpack')
   return {
     method: http.method,
