@@ -189,6 +189,7 @@ async function createSharedRuntime(given: RuntimeOptions, ifHeld: 'take' | 'shar
     logger,
     mintId: mintCommandId,
     ...(await tracingFor(options, logger)),
+    activeTrace: options.tracing ? (await import('./observe/tracing.js')).activeTrace : undefined,
   }
   const { startSharedRuntime } = await import('./embedded/shared-runtime.js')
   return startSharedRuntime({

@@ -187,6 +187,10 @@ function sizeOf(file: string): number {
   return statSync(file, { throwIfNoEntry: false })?.size ?? 0
 }
 
+export const IF_BUNDLED =
+  "If the program is bundled, keep the package out of the bundle and install it beside it. Next.js: set serverExternalPackages: ['perdure', " +
+  "'xstate'] in next.config. esbuild: --external:better-sqlite3. webpack: add 'better-sqlite3' to externals"
+
 /** On older Node versions, better-sqlite3 13 and later crashes the process when a database is opened. */
 const NODE_MIN_OF_13 = 22
 
@@ -211,8 +215,8 @@ export function openDatabase(file: string, options: Database.Options): Database.
       throw error
     throw missing(
       "better-sqlite3's native module is missing or was built for another Node.js version: run its install script (npm rebuild " +
-        'better-sqlite3; pnpm approve-builds), then start again. If the program is bundled, mark the package as external ' +
-        '(esbuild: --external:better-sqlite3)',
+        'better-sqlite3; pnpm approve-builds), then start again. ' +
+        IF_BUNDLED,
       error,
     )
   }

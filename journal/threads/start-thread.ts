@@ -1,8 +1,10 @@
 /** Starts journal threads, whether the package is installed, bundled or run under Yarn PnP, and runs tasks in them. */
+
 import { createRequire } from 'node:module'
 import { Worker } from 'node:worker_threads'
 import { SetupError } from '../../actors/errors/errors.js'
 import { here } from '../../actors/util/here.js'
+import { IF_BUNDLED } from '../files/database.js'
 import { program } from './program.js'
 import { type TaskResult, unwrapResult } from './result.js'
 
@@ -37,8 +39,7 @@ function prelude(): string {
   } catch (error) {
     throw new SetupError(
       'NativeModuleMissing',
-      `cannot resolve better-sqlite3 from ${here}: if the program is bundled, mark the package as external (esbuild: ` +
-        '--external:better-sqlite3) and install it next to the bundle',
+      `cannot resolve better-sqlite3 from ${here}. ${IF_BUNDLED}`,
       { from: here },
       error,
     )

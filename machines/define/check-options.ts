@@ -211,7 +211,7 @@ function otherXstate(value: unknown): string | undefined {
   return (
     `expected a machine of the xstate that perdure uses, ${ours ?? 'in this bundle'}, found one of another copy` +
     `${other === undefined ? '' : `, ${other}`}: a program must have only one copy. To install a local folder without its own copy, run ` +
-    "'npm install --install-links <folder>'"
+    "'npm install --install-links <folder>'. In Next.js, set serverExternalPackages: ['perdure', 'xstate']"
   )
 }
 

@@ -74,7 +74,7 @@ suite('a bundled service', () => {
     const service = await bundled('whole.cjs', [])
     await assert.rejects(run(process.execPath, [service, `${service}-data`], { timeout: TIMEOUT_MS }), {
       code: 1,
-      stderr: /NativeModuleMissing.*--external:better-sqlite3/s,
+      stderr: /NativeModuleMissing.*serverExternalPackages.*--external:better-sqlite3/s,
     })
   })
 })

@@ -1,0 +1,188 @@
+/**
+ * Runs the code of the guide to web frameworks as it is written, with the packed package and the newest release of each framework:
+ * `npm run test:frameworks`. It is not part of `npm test`, because it installs some 500 MB. `PERDURE_FRAMEWORKS` names a directory
+ * in which the installation is kept for the next run.
+ *
+ * The guide's blocks that import a framework are marked `typescript`, so that the test of the manual leaves their types to this one.
+ */
+import assert from 'node:assert/strict'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { after, before, suite, type TestContext, test } from 'node:test'
+import { promisify } from 'node:util'
+import { blocksOf, readPage, root } from '../support/manual.js'
+import { until } from '../support/until.js'
+
+const run = promisify(execFile)
+const blocks = blocksOf(readPage('docs/guides/frameworks.md'))
+const { PERDURE_FRAMEWORKS: kept, NODE_TEST_CONTEXT, ...outside } = process.env
+const installed = kept ?? mkdtempSync(join(tmpdir(), 'perdure-frameworks-'))
+const env = { ...outside, ADMIN_TOKEN: 'secret', NEXT_TELEMETRY_DISABLED: '1' }
+const ADMIN = { authorization: 'Bearer secret' }
+const NEXT = join(installed, 'node_modules/next/dist/bin/next')
+
+before(async () => {
+  mkdirSync(installed, { recursive: true })
+  const { stdout } = await run('npm', ['pack', '--ignore-scripts', '--pack-destination', installed], {
+    cwd: root,
+  })
+  const packages = blocks
+    .filter(({ title }) => title === 'install')
+    .flatMap(({ code }) => code.trim().split(' ').slice(2))
+  const { devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const tools = ['xstate', 'typescript', '@types/node'].map(name => `${name}@${devDependencies[name]}`)
+  writeFileSync(join(installed, 'package.json'), '{ "private": true, "type": "module" }')
+  for (const stale of ['node_modules/perdure', 'package-lock.json'])
+    rmSync(join(installed, stale), { recursive: true, force: true })
+  const install = ['install', '--no-audit', '--no-fund', '--prefer-offline', `./${stdout.trim()}`]
+  await run('npm', [...install, ...tools, ...packages], { cwd: installed, env })
+})
+after(() => kept ?? rmSync(installed, { recursive: true, force: true, maxRetries: 20 }))
+
+/** A new project with the shared files of the guide, and those whose names match. */
+function project(name: string, files: RegExp): string {
+  const folder = join(installed, name)
+  rmSync(folder, { recursive: true, force: true })
+  for (const { title, code } of blocks.filter(
+    ({ title }) => /^(orders|auth)\.ts$/.test(title) || files.test(title),
+  )) {
+    mkdirSync(dirname(join(folder, title)), { recursive: true })
+    writeFileSync(join(folder, title), code)
+  }
+  return folder
+}
+
+async function freePort(): Promise<number> {
+  const server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const { port } = server.address() as AddressInfo
+  await once(server.close(), 'close')
+  return port
+}
+
+/** Starts a server in a process group of its own, and resolves once it accepts connections. */
+async function serve(t: TestContext, cwd: string, args: readonly string[]) {
+  const port = await freePort()
+  const child = spawn(process.execPath, args, { cwd, env: { ...env, PORT: String(port) }, detached: true })
+  let output = ''
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', chunk => {
+      output += chunk
+    })
+  const closed = once(child, 'close')
+  const isRunning = () => child.exitCode === null && child.signalCode === null
+  t.after(async () => {
+    if (isRunning()) process.kill(-child.pid!, 'SIGKILL')
+    await closed
+  })
+  const url = `http://127.0.0.1:${port}`
+  await until(async () => (isRunning() ? fetch(`${url}/perdure/healthz`) : true))
+  assert.ok(isRunning(), output)
+  const request = async (path: string, body?: object) => {
+    const headers = { ...ADMIN, 'content-type': 'application/json' }
+    const response = await fetch(url + path, {
+      headers,
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    })
+    const text = await response.text()
+    assert.ok(response.ok, `${path}: ${response.status} ${text.slice(0, 500)}\n${output}`)
+    return JSON.parse(text)
+  }
+  return {
+    url,
+    request,
+    output: () => output,
+    place: async (id: string) => (await request(`/orders/${id}`, { cents: 900 })).receipt,
+    stop: async () => {
+      child.kill('SIGTERM')
+      await closed
+    },
+  }
+}
+
+type Server = Awaited<ReturnType<typeof serve>>
+
+/** The application's route, the authentication, and commands, reads and a stream of the HTTP API. */
+async function assertServes({ url, request, place }: Server): Promise<void> {
+  assert.equal(await place('o-1'), 'charged 900 cents')
+  assert.equal((await fetch(`${url}/perdure/actors/order/o-1`)).status, 401)
+  assert.equal((await request('/perdure/actors/order/o-1')).actor.status, 'done')
+  assert.equal((await request('/perdure/')).mode, 'live')
+  const stream = await fetch(`${url}/perdure/actors/order/a%2Fb/changes?after=0`, { headers: ADMIN })
+  const started = await request('/perdure/actors/order/a%2Fb/start?until=done', { input: { cents: 5 } })
+  assert.equal(started.snapshot.output, 'charged 5 cents')
+  let events = ''
+  for await (const chunk of stream.body!.pipeThrough(new TextDecoderStream())) {
+    events += chunk
+    if (events.includes('charged 5 cents')) break
+  }
+  assert.match(events, /charged 5 cents/)
+}
+
+/** A second process takes over while the first serves, and has its actors once that has stopped. */
+async function assertDeploys(old: Server, start: () => Promise<Server>): Promise<void> {
+  const { pid } = await old.request('/perdure/')
+  const next = await start()
+  await next.place('o-2')
+  assert.notEqual((await old.request('/perdure/')).pid, pid)
+  assert.equal(await old.place('o-3'), 'charged 900 cents')
+  await old.stop()
+  assert.equal((await next.request('/perdure/actors/count?status=done&type=order')).count, 4)
+  await next.stop()
+}
+
+for (const name of ['express', 'fastify', 'hono', 'nest'])
+  test(name, async t => {
+    const folder = project(name, new RegExp(`^(runtime|${name})\\.ts$`))
+    const options = {
+      strict: true,
+      module: 'nodenext',
+      target: 'es2023',
+      types: ['node'],
+      skipLibCheck: true,
+    }
+    const compilerOptions = { ...options, experimentalDecorators: name === 'nest' }
+    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
+    await run(join(installed, 'node_modules/.bin/tsc'), ['--noEmit'], { cwd: folder })
+    const start = () => serve(t, folder, ['--import', 'tsx', `${name}.ts`])
+    const server = await start()
+    await assertServes(server)
+    await assertDeploys(server, start)
+  })
+
+suite('next', () => {
+  const NEXT_FILES = /^(next\.config|instrumentation|lib\/|app\/)/
+  const DEV = [NEXT, 'dev', '--hostname', '127.0.0.1']
+
+  test('dev runs the new code after a hot reload, on the same actors', async t => {
+    const folder = project('next-dev', NEXT_FILES)
+    const server = await serve(t, folder, DEV)
+    await assertServes(server)
+    const { pid } = await server.request('/perdure/')
+    const orders = join(folder, 'orders.ts')
+    writeFileSync(orders, readFileSync(orders, 'utf8').replace('charged', 'billed'))
+    for (let n = 0; (await server.place(`edit-${n}`)) !== 'billed 900 cents'; n++)
+      assert.ok(n < 1_000, server.output())
+    assert.equal((await server.request('/perdure/actors/order/o-1')).actor.output, 'charged 900 cents')
+    assert.equal((await server.request('/perdure/')).pid, pid)
+  })
+
+  test('build makes a server that another one takes over from', async t => {
+    const folder = project('next-build', NEXT_FILES)
+    await run(process.execPath, [NEXT, 'build'], { cwd: folder, env })
+    const start = () => serve(t, folder, [NEXT, 'start', '--hostname', '127.0.0.1'])
+    const server = await start()
+    await assertServes(server)
+    await assertDeploys(server, start)
+  })
+
+  test('without its configuration, the error names the setting', async t => {
+    const server = await serve(t, project('next-bundled', /^(lib|app)\//), DEV)
+    await assert.rejects(server.place('o-1'))
+    await until(() => server.output().includes('serverExternalPackages') || undefined, server.output)
+  })
+})
