@@ -14,7 +14,8 @@ export {
 } from './define/define-actor.js'
 export { type EachOptions, each } from './define/each.js'
 export { frozenLogic } from './define/frozen-logic.js'
-export { type ReadableState, readableState } from './define/readable-state.js'
+export { outlineChanges, stateHashOf } from './define/outline.js'
+export { endedSnapshot, type ReadableState, readableState } from './define/readable-state.js'
 export { type StateNames, stateNames } from './define/state-names.js'
 export { workflow } from './define/workflow.js'
 export { type ActivityArguments, activity, NO_SERVICES } from './invoke/activity.js'
@@ -31,7 +32,7 @@ export { type Relocated, relocateMachine } from './statechart/migration/relocate
 export type { StoreActorLogic, StoreActorSnapshot, StoreConfig } from './store/store-actor.js'
 export { storeLogic } from './store/store-logic.js'
 export { isWorkflowMistake } from './workflow/steps.js'
-export { callsIn, endingIn } from './workflow/stored-workflow.js'
+export { callsIn, endingIn, stepNamesIn } from './workflow/stored-workflow.js'
 export type {
   NoEvent,
   ReplyFrom,

@@ -249,7 +249,7 @@ export const TypeView = named(
       type: string,
       /** Older versions that this runtime has. */
       previous: array(string),
-      /** Fingerprint of the structure of each version. */
+      /** Fingerprint of each version, except those whose activities or policies have changed. */
       fingerprints: record(string),
       selectors: array(string),
     },
@@ -257,6 +257,8 @@ export const TypeView = named(
       /** The version of new actors. Without a definition `version` and `kind` are absent. */
       version: string,
       kind: oneOf('machine', 'store', 'workflow'),
+      /** For each version, a hash of the structure on which the decoding of its states depends. */
+      stateHashes: record(string),
       /** For machines: the states and tags of all versions, as `a.b` and `#tag`. */
       states: array(string),
       /** Event types, each with the states that handle it (empty if all do). Absent for workflows. */

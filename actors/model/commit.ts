@@ -10,6 +10,7 @@ import type { ErrorValue, TracedErrorValue } from '../errors/errors.js'
 import type { Address } from './address.js'
 import type { Attributes } from './attributes.js'
 import type { ActorEvent, Command } from './command.js'
+import type { Policies } from './logic.js'
 import type { ActorRecord } from './record.js'
 
 export interface Commit {
@@ -77,6 +78,10 @@ export interface JournalEntry {
   readonly format?: number
   /** Changes of its code that a workflow has adopted in this step. */
   readonly patches?: readonly string[]
+  /** The retries and deadlines that the step read, where they differ from those with which its version first ran. */
+  readonly policies?: Policies
+  /** As in the actor's record. */
+  readonly generation?: string
 }
 
 export interface RecordChange {

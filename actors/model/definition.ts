@@ -12,6 +12,8 @@ import type { StartInput } from './revision.js'
 /** The property of a public definition that holds its behavior. */
 export const behavior: unique symbol = Symbol.for('perdure.behaviour')
 
+export type Outline = string | { readonly [name: string]: Outline }
+
 export interface Behavior {
   readonly type: string
   readonly kind: 'machine' | 'store' | 'workflow'
@@ -23,6 +25,8 @@ export interface Behavior {
   readonly fingerprint: string
   /** Hash of structure and source code of the functions. */
   readonly sources: string
+  /** The structure without retries and deadlines (machines/define/outline.ts). */
+  outline(): Outline
   readonly logic: ActorLogic
   /** Stores only: the event types that the store accepts. */
   readonly storeEvents?: readonly string[]

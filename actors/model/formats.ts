@@ -47,6 +47,8 @@
  *    Journals that a restore has rebuilt (journal/rebuild/), `PublishedEvent.originalId` and `moved` in a group's `SYNC`: only in a new directory or cluster.
  *    The request `transfer` to a member, and the keys `backup` and `restore` of the bucket of shards, which older members refuse or ignore.
  *    Baggage in trace contexts (trace-context.ts).
+ *    `JournalEntry.policies`; `generation` of entries and records; outlines in the table `fingerprint` and under the keys `outline.*`
+ *    of the bucket of shards, which older members ignore.
  */
 export const CURRENT_FORMAT = 5
 

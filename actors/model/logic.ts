@@ -306,3 +306,21 @@ export type Effect =
   /** A custom action. It runs at most once, after the commit, and never in a replay. */
   | { readonly type: 'act'; readonly name: string; readonly run: () => void }
   | { readonly type: 'log'; readonly label?: string; readonly value: unknown }
+
+/** The fields of an activity's policy, and of an ask, that may change within a version. */
+export const POLICY_FIELDS = {
+  attempts: true,
+  initialMs: true,
+  factor: true,
+  maxMs: true,
+  nonRetryable: true,
+  attemptMs: true,
+  overallMs: true,
+  heartbeatMs: true,
+  timeoutMs: true,
+} as const
+
+export type PolicyField = keyof typeof POLICY_FIELDS
+export type PolicyValues = Partial<Pick<ActivityPolicy & Pick<AskSource, 'timeoutMs'>, PolicyField>>
+/** By the name of a source. */
+export type Policies = Readonly<Record<string, PolicyValues>>

@@ -16,6 +16,8 @@ export interface ActorRecord {
   readonly incarnation: number
   /** Version of the definition that it stays on. */
   readonly version: string
+  /** Names the structure that it runs, if its version has had another one before (runtime/engine/verify/version-history.ts). */
+  readonly generation?: string
   /** Number of its last entry, from 1. */
   readonly seq: number
   /** Position of its last entry in the shard. */

@@ -112,6 +112,8 @@ export interface Journal extends CommitLog {
   commits(after: number): IterableIterator<StoredCommit>
   /** The fingerprint stored for a version of a type. If there is none, `found` is stored. */
   fingerprint(type: string, version: string, found: string): string
+  /** Like `fingerprint`, but stores nothing. */
+  findFingerprint(type: string, version: string): string | undefined
   /** The published events of each kept commit that ends after a position, in order. Decodes no entries. */
   published(after: number): IterableIterator<CommitEvents>
   /** Roots of a type that have ended between two times, both included, oldest first. */

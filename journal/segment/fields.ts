@@ -93,6 +93,8 @@ export const entryFields = fields<JournalEntry>()(
   'digest',
   'format',
   'patches',
+  'policies',
+  'generation',
 )
 export const publishedFields = fields<PublishedEvent>()(
   'address',
@@ -185,6 +187,7 @@ export const recordFields = fields<ActorRecord>()(
   'attributes',
   'watchers',
   'successor',
+  'generation',
 )
 
 export const TARGET_AT = head.indexOf('target')

@@ -156,7 +156,9 @@ export function writePlainEntry(to: PlainWriter, entry: JournalEntry): boolean {
     (length <= VALUE_AT + 1 || to.item(entry.error)) &&
     (length <= VALUE_AT + 2 || to.item(entry.digest)) &&
     (length <= VALUE_AT + 3 || to.item(entry.format)) &&
-    (length <= VALUE_AT + 4 || to.item(entry.patches))
+    (length <= VALUE_AT + 4 || to.item(entry.patches)) &&
+    (length <= VALUE_AT + 5 || to.item(entry.policies)) &&
+    (length <= VALUE_AT + 6 || to.item(entry.generation))
   )
 }
 
@@ -178,11 +180,13 @@ function writePlainCommand(to: PlainWriter, entry: JournalEntry): boolean {
 }
 
 /** Equivalent to `lengthOf`, without lookups by name. */
-function entryLength({ value, error, digest, format, patches }: JournalEntry): number {
-  if (patches !== undefined) return entryFields.length
-  if (format !== undefined) return entryFields.length - 1
-  if (digest !== undefined) return entryFields.length - 2
-  if (error !== undefined) return entryFields.length - 3
+function entryLength({ value, error, digest, format, patches, policies, generation }: JournalEntry): number {
+  if (generation !== undefined) return VALUE_AT + 7
+  if (policies !== undefined) return VALUE_AT + 6
+  if (patches !== undefined) return VALUE_AT + 5
+  if (format !== undefined) return VALUE_AT + 4
+  if (digest !== undefined) return VALUE_AT + 3
+  if (error !== undefined) return VALUE_AT + 2
   return value === undefined ? VALUE_AT : VALUE_AT + 1
 }
 
@@ -220,8 +224,9 @@ export function isTargetImplied({ address, command }: JournalEntry): boolean {
 }
 
 export function writePlainRecord(to: PlainWriter, record: ActorRecord): boolean {
-  const { terminated, quarantine, link, attributes, watchers, successor } = record
-  const isUsual = (terminated ?? quarantine ?? link ?? attributes ?? watchers ?? successor) === undefined
+  const { terminated, quarantine, link, attributes, watchers, successor, generation } = record
+  const isUsual =
+    (terminated ?? quarantine ?? link ?? attributes ?? watchers ?? successor ?? generation) === undefined
   const length = isUsual ? RECENT_AT + 1 : lengthOf(recordFields, record)
   to.list(length)
   return (

@@ -340,8 +340,12 @@ export class SqliteJournal implements Journal {
     }
   }
 
+  findFingerprint(type: string, version: string): string | undefined {
+    return this.#read(() => this.#readers.fingerprints.find(type, version))
+  }
+
   fingerprint(type: string, version: string, found: string): string {
-    const before = this.#read(() => this.#readers.fingerprints.find(type, version))
+    const before = this.findFingerprint(type, version)
     if (before !== undefined || this.#writing === undefined) return before ?? found
     this.#run({ kind: 'fingerprint', type, version, fingerprint: found })
     return found

@@ -26,7 +26,12 @@ import { digest } from '../../actors/codec/digest.js'
 import { limits } from '../../actors/limits/limits.js'
 import type { DeclaredAttributes } from '../../actors/model/attributes.js'
 import type { ActorEvent } from '../../actors/model/command.js'
-import { type AttributeFunction, type Behavior, behavior } from '../../actors/model/definition.js'
+import {
+  type AttributeFunction,
+  type Behavior,
+  behavior,
+  type Outline,
+} from '../../actors/model/definition.js'
 import type { ActorLogic } from '../../actors/model/logic.js'
 import { type Duration, toMs, withMs } from '../../actors/options/duration.js'
 import { type Names, OptionNames } from '../../actors/options/option-names.js'
@@ -42,7 +47,8 @@ import type {
   SentInput,
 } from '../common/schema-types.js'
 import { checksOf, parserOf, type Schemas } from '../common/schemas.js'
-import { isMachine } from '../invoke/logic-kind.js'
+import { isMachine, kindOf } from '../invoke/logic-kind.js'
+import { activityStructure } from '../invoke/source-structure.js'
 import { sourceStructure, tagged } from '../invoke/source-tag.js'
 import { chosenLogic, referenceLogic } from '../statechart/machine-logic.js'
 import {
@@ -56,6 +62,7 @@ import { type StoreShape, storeLogic } from '../store/store-logic.js'
 import { checkMachine } from './check-machine.js'
 import { checkOptions } from './check-options.js'
 import { migrationOf, type OldSnapshot } from './migration.js'
+import { outlineOf } from './outline.js'
 import { Problems } from './problems.js'
 
 /** Options that every definition has. */
@@ -414,6 +421,7 @@ export function createDefinition(
     versioned: definition.version !== undefined,
     fingerprint: hash,
     sources: sourcesFingerprint(structure),
+    outline: lazyOutline(structure),
     ...executed,
     ...((definition.input ?? schemas?.input) !== undefined && { readsInput: true }),
     ...(create !== undefined && { create }),
@@ -461,26 +469,46 @@ function sourcesFingerprint(definition: unknown): string {
   return digest(structure(definition, new Set(), code => Function.prototype.toString.call(code)))
 }
 
+function lazyOutline(definition: unknown): () => Outline {
+  let outline: Outline | undefined
+  // So that a plain promise may be given a policy.
+  const asActivity = (value: object) => (kindOf(value) === 'promise' ? activityStructure() : undefined)
+  return () => {
+    outline ??= outlineOf(structure(definition, new Set(), () => FUNCTION, asActivity))
+    return outline
+  }
+}
+
 const FUNCTION = 'ƒ'
 
 type FormatFunction = (code: (...args: never[]) => unknown) => string
 
-function structure(value: unknown, within: ReadonlySet<unknown>, format: FormatFunction): unknown {
+function structure(
+  value: unknown,
+  within: ReadonlySet<unknown>,
+  format: FormatFunction,
+  replace?: (value: object) => object | undefined,
+): unknown {
   if (typeof value === 'symbol') return String(value)
   if ((typeof value !== 'object' && typeof value !== 'function') || value === null) return value
   if (within.has(value)) return '↺'
   const inside = new Set(within).add(value)
-  const source = sourceStructure(value)
-  if (source !== undefined) return structure(source, inside, format)
+  const source = sourceStructure(value) ?? replace?.(value)
+  if (source !== undefined) return structure(source, inside, format, replace)
   if (isMachine(value))
-    return structure({ config: value.config, implementations: value.implementations }, inside, format)
-  if (Array.isArray(value)) return value.map(item => structure(item, inside, format))
+    return structure(
+      { config: value.config, implementations: value.implementations },
+      inside,
+      format,
+      replace,
+    )
+  if (Array.isArray(value)) return value.map(item => structure(item, inside, format, replace))
   if (value instanceof Date || value instanceof RegExp) return value
   if (value instanceof Map || value instanceof Set)
-    return [value.constructor.name, structure([...value], inside, format)]
+    return [value.constructor.name, structure([...value], inside, format, replace)]
   const fields = Object.entries(value)
     .filter(([name]) => name !== 'description')
-    .map(([name, item]) => [name, structure(item, inside, format)])
+    .map(([name, item]) => [name, structure(item, inside, format, replace)])
   if (typeof value !== 'function') return Object.fromEntries(fields)
   const formatted = format(value as Parameters<FormatFunction>[0])
   return fields.length === 0 ? formatted : [formatted, Object.fromEntries(fields)]

@@ -4,7 +4,9 @@
  * Reads the stored forms of all kinds of logic: a machine's `[value, context, rest?]`, a store's `{ context, … }`, a
  * workflow's, a reducer's bare context. Runs no user code. Tags, meta and `can` need the definition and are left out.
  */
+import { matchesState, type StateValue } from 'xstate'
 import * as codec from '../../actors/codec/codec.js'
+import type { ActorSnapshot } from '../../actors/model/logic.js'
 import { defined } from '../../actors/util/defined.js'
 import type { Stored } from '../statechart/interpreter/stored-state.js'
 import { isWorkflowState, readWorkflowState, WorkflowSnapshot } from '../workflow/stored-workflow.js'
@@ -34,6 +36,22 @@ export function readableState(bytes: Uint8Array, value?: unknown): ReadableState
   }
   const context = isStoreState(stored) ? stored.context : stored
   return { value: {}, context }
+}
+
+/** The snapshot of an actor that has ended. @param indexed what is known of it besides its stored state */
+export function endedSnapshot(
+  bytes: Uint8Array,
+  indexed: Pick<ActorSnapshot, 'value' | 'status' | 'tags'>,
+): ActorSnapshot {
+  const { status, tags } = indexed
+  const workflow = isWorkflowState(bytes) ? new WorkflowSnapshot(readWorkflowState(bytes).data) : undefined
+  const { value, context, output, error } = workflow ?? readableState(bytes, indexed.value)
+  const methods = {
+    matches: (path: string) => workflow?.matches(path) ?? matchesState(path, value as StateValue),
+    hasTag: (tag: string) => tags.has(tag),
+    can: () => false,
+  }
+  return { value, context, status, output, error, tags, ...methods }
 }
 
 function readableWorkflow(bytes: Uint8Array): ReadableState {

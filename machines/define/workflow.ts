@@ -101,7 +101,7 @@ export type WorkflowOptions<
     readonly types?: { readonly events?: Event; readonly context?: Context; readonly emitted?: Emitted }
     /** Activities, `asks`, `each`, machines and other workflows. For each, `run` gets a function that makes a step. */
     readonly actors?: Actors & { readonly [Name in keyof Actors & ToolName]: 'the name of a tool of run' }
-    /** Names under `actors` that were added while workflows of this version ran. They do not count as a change of structure. */
+    /** Names under `actors` that the fingerprint leaves out. Not needed to add an activity within a version. */
     readonly addedActors?: readonly (keyof NoInfer<Actors> & string)[]
     /** Named functions of its state, for `select` and `asks`. */
     readonly selectors?: Named &

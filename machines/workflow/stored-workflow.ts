@@ -3,12 +3,14 @@
  * outcomes, then the parts that clients see. The growing part comes before the changing one, so that the journal writes
  * little for a long workflow.
  */
+
 import { decode, encode } from '../../actors/codec/codec.js'
 import type { ErrorValue } from '../../actors/errors/errors.js'
 import type { ActorEvent } from '../../actors/model/command.js'
 import type { ActorSnapshot, ActorStatus } from '../../actors/model/logic.js'
 import type { StoredCall } from './calls.js'
 import type { IndexedId, MailboxData } from './mailbox.js'
+import { RecordedSteps } from './recorded-steps.js'
 
 /** The data of a workflow that can be read without its code. */
 export interface WorkflowData extends MailboxData {
@@ -106,6 +108,16 @@ export function callsIn(state: Uint8Array): ReadonlyMap<string, StoredCall> {
     callsByState.set(state, calls)
   }
   return calls
+}
+
+/** The names of the steps that a workflow has taken or waits for. None for other states. */
+export function stepNamesIn(state: Uint8Array): readonly string[] {
+  if (!isWorkflowState(state)) return []
+  const { recorded, data } = readWorkflowState(state)
+  const taken = RecordedSteps.of(recorded)
+    .read()
+    .flatMap(({ outcomes }) => outcomes.map(({ id }) => id))
+  return [...taken, ...data.waits].map(nameOf)
 }
 
 /** The name of a step without its number: `charge` for `charge.2`. */

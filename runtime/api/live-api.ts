@@ -97,7 +97,7 @@ export class LiveApi implements Api {
       mode: 'live',
       startedAt,
       position: service.journal.position,
-      types: bindings.types.map(type => typeView(bindings.current(type))),
+      types: bindings.types.map(type => typeView(bindings, type)),
     }
   }
 

@@ -106,7 +106,7 @@ function typesIn({ journal, bindings }: OfflineDeps): TypeView[] {
   const found = new Set([...known, ...journal.counts().map(one => one.type)])
   return [...found].map(type =>
     bindings !== undefined && known.includes(type)
-      ? typeView(bindings.current(type))
+      ? typeView(bindings, type)
       : { type, version: undefined, previous: [], fingerprints: {}, selectors: [], kind: undefined },
   )
 }

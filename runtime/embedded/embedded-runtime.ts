@@ -26,7 +26,7 @@ import { StorageHealth } from '../engine/shared/storage-health.js'
 import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { AttemptRequest } from '../engine/step/attempt-commands.js'
 import { Bindings } from '../engine/step/bindings.js'
-import { assertFingerprints, assertVersioned } from '../engine/verify/versions.js'
+import { admitDefinitions, assertVersioned } from '../engine/verify/versions.js'
 import type { OwnClient } from '../features/batches/client.js'
 import { admitBuiltIn, builtInDefinitions, shardFeatures } from '../features/built-in.js'
 import type { EngineMetrics } from '../observe/engine-metrics.js'
@@ -157,7 +157,7 @@ export class EmbeddedRuntime extends LocalClient implements Runtime {
     const { clock, limits, logger, time, onCommitted, onAttempt, onFailed, verify } = this.#options
     const journal = this.#options.openJournal()
     try {
-      assertFingerprints(this.bindings, journal, logger)
+      admitDefinitions(this.bindings, journal, logger)
     } catch (error) {
       journal.close()
       throw error

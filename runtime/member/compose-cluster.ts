@@ -66,6 +66,7 @@ import { BlobCollector, checkBlobs } from './shards/cluster-blobs.js'
 import { checkCommand } from './shards/inbox.js'
 import type { ShardStreams } from './shards/member-shard.js'
 import { openShard, setAside } from './shards/shard-directory.js'
+import { shareVersions } from './shared-versions.js'
 import { fitLimitsToBatch, watchStreams } from './stream-maintenance.js'
 
 export interface ClusterSettings extends ClusterOptions, Pick<ClusterShape, 'shards' | 'replicas'> {
@@ -178,6 +179,10 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     limits,
     noSpace: () => storage.problemAt('cluster'),
   })
+  const histories = await shareVersions({ ...parts, client }).catch((error: unknown) => {
+    client.close()
+    throw error
+  })
   const { api, service } = clientOf(client, parts)
   parts.own.client = { service, api, format: () => membership.format }
   const metrics = await metricsOf(parts)
@@ -189,6 +194,7 @@ async function join(id: string, parts: ConnectedParts, release: () => void): Pro
     ...checkpointing,
     ...recovery,
     bindings,
+    histories,
     clock,
     limits,
     logger,

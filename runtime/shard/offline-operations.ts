@@ -12,14 +12,14 @@ import type { Commit, JournalEntry, RecordChange } from '../../actors/model/comm
 import { FIRST_FORMAT } from '../../actors/model/formats.js'
 import type { Clock } from '../../actors/ports/clock.js'
 import type { Journal } from '../../actors/ports/journal.js'
-import { listedActor } from '../api/common/offline-view.js'
 import { ERASED } from '../client/handle/service.js'
 import { indexOf } from '../engine/commit/record-index.js'
 import { lossesAfter } from '../engine/recovery/lost-attempts.js'
-import { type ActorInstance, type Binding, revive } from '../engine/step/actor-instance.js'
+import type { ActorInstance } from '../engine/step/actor-instance.js'
 import type { Application } from '../engine/step/application.js'
 import { applyCommand } from '../engine/step/apply-command.js'
 import type { Bindings } from '../engine/step/bindings.js'
+import { listedActor, withoutCode } from '../engine/step/without-code.js'
 import { assertErasable } from './erasure.js'
 
 interface OfflineDeps {
@@ -86,7 +86,7 @@ export async function eraseOffline(root: Address, deps: OfflineDeps): Promise<Er
 }
 
 function applyOffline(command: Command, position: number, { journal, limits }: OfflineDeps): Application {
-  const before = withoutCode(command.target, journal)
+  const before = readActor(command.target, journal)
   return applyCommand(before, command, {
     position,
     // The journal may be in event time, where the clock would move the actor past all its deadlines.
@@ -118,15 +118,10 @@ function commitOffline(fields: Partial<Commit>, { journal, clock }: OfflineDeps)
   })
 }
 
-/** The actor with a logic that leaves its state encoded, and takes its value and tags from the journal's index. */
-function withoutCode(address: Address, journal: Journal): ActorInstance {
+function readActor(address: Address, journal: Journal): ActorInstance {
   const stored = journal.read(address)
   if (stored === undefined) throw new NotStartedError(address)
   if (stored.stale !== undefined)
     throw new UnavailableError('its record is damaged: start a runtime to rebuild it', address, false)
-  const { record } = stored
-  const { value, tags } = listedActor(journal, address)!
-  const logic = { decode: (bytes: Uint8Array) => bytes, snapshot: () => ({ value, tags: new Set(tags) }) }
-  const behavior = { attributes: record.attributes && { of: () => record.attributes } }
-  return revive(record, { behavior, logic } as unknown as Binding)
+  return withoutCode(stored.record, journal)
 }

@@ -201,6 +201,7 @@ export class OwnerRevisions implements Revisions {
     this.#deps.bindings.current(typeOf(address))
     const instance = this.#deps.instance(address)
     if (instance === undefined) throw new NotStartedError(address)
+    this.#deps.bindings.assertCode(instance.record)
     return instance.record
   }
 

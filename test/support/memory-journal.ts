@@ -251,6 +251,10 @@ export class MemoryJournal implements Journal {
       if (first > after || last > after) yield normalize({ last, published })
   }
 
+  findFingerprint(type: string, version: string): string | undefined {
+    return this.#fingerprints.get(JSON.stringify([type, version]))
+  }
+
   fingerprint(type: string, version: string, found: string): string {
     const key = JSON.stringify([type, version])
     const recorded = this.#fingerprints.get(key) ?? found

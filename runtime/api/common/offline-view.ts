@@ -10,6 +10,7 @@ import { readableState } from '../../../machines/index.js'
 import { type ActorInstance, revive, snapshotOf } from '../../engine/step/actor-instance.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { foldOnto, instanceAt } from '../../engine/step/history.js'
+import { listedActor } from '../../engine/step/without-code.js'
 import { actorView, assertNotPruned, heartbeatsIn, quarantineIn, waitingView } from './views.js'
 
 export interface OfflineJournal {
@@ -87,16 +88,4 @@ function viewOf(instance: ActorInstance): ActorView {
   const more = { ...quarantineIn(record), ...heartbeatsIn(record), waiting }
   const committed = { snapshot: snapshotOf(instance), seq, version, at, state, ...more }
   return actorView(address, committed)
-}
-
-/** What the journal's index says about one actor: value and tags, which otherwise only the definition can tell. */
-export function listedActor(journal: Journal, address: Address): ListedActor | undefined {
-  const [found] = journal.list({ after: justBefore(address), limit: 1 })
-  return found?.address === address ? found : undefined
-}
-
-/** The greatest string below an address. Addresses are ASCII. */
-function justBefore(address: Address): string {
-  const last = address.length - 1
-  return `${address.slice(0, last)}${String.fromCharCode(address.charCodeAt(last) - 1)}\uffff`
 }

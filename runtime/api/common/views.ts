@@ -17,10 +17,11 @@ import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic, ActorSnapshot } from '../../../actors/model/logic.js'
 import type { ActorRecord, Invocation, Task, TaskState } from '../../../actors/model/record.js'
 import type { Journal, ListedActor, StoredDeadLetter } from '../../../actors/ports/journal.js'
-import { stateNames } from '../../../machines/index.js'
+import { stateHashOf, stateNames } from '../../../machines/index.js'
 import type { CommittedState } from '../../client/handle/service.js'
 import { queuesOf } from '../../engine/step/activity-names.js'
-import { taskSource } from '../../engine/step/apply-effects.js'
+import type { Bindings } from '../../engine/step/bindings.js'
+import { taskSource } from '../../engine/step/policies.js'
 
 /** Copies nothing, since callers encode the view at once. */
 export function actorView(id: string, committed: CommittedState): ActorView {
@@ -68,14 +69,23 @@ export function letterView({ id, command, at, position, error }: StoredDeadLette
   return { id, address: target, at, position, kind, event: commandAsEvent(command).type, command, error }
 }
 
-export function typeView(current: Behavior): TypeView {
-  const { type, version, previous, selectors, kind } = current
+export function typeView(bindings: Bindings, type: string): TypeView {
+  const current = bindings.current(type)
+  const { version, selectors, kind } = current
+  const previous = bindings.all.filter(one => one.type === type && one.version !== version)
+  // Clients of earlier releases refuse any fingerprint but their own.
+  const unchanged = [current, ...previous].filter(
+    one => bindings.stateOf(type, one.version)?.hasChanged !== true,
+  )
   const queues = queuesOf(current)
   return {
     type,
     version,
     previous: previous.map(one => one.version),
-    fingerprints: Object.fromEntries([current, ...previous].map(one => [one.version, one.fingerprint])),
+    fingerprints: Object.fromEntries(unchanged.map(one => [one.version, one.fingerprint])),
+    stateHashes: Object.fromEntries(
+      [current, ...previous].map(one => [one.version, stateHashOf(one.outline())]),
+    ),
     selectors: Object.keys(selectors),
     kind,
     ...namesIn([current, ...previous]),

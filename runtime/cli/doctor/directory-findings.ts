@@ -14,7 +14,7 @@ import { typeView } from '../../api/common/views.js'
 import { ControlConnection } from '../../api/control/connection.js'
 import { runningHolder } from '../../api/control/socket-path.js'
 import { Bindings } from '../../engine/step/bindings.js'
-import { editedVersions } from '../../engine/verify/versions.js'
+import { checkDefinitions } from '../../engine/verify/versions.js'
 import { builtInDefinitions } from '../../features/built-in.js'
 import { shardDirectory, shardsSetAside } from '../../member/shards/shard-directory.js'
 import { MEMBER_FILE, readMemberFile, shardsIn } from '../../shard/directory-mode.js'
@@ -48,7 +48,7 @@ export async function directoryFindings(path: string, actors: string | undefined
       ? undefined
       : new Bindings(await definitionsOf(actors), { builtIn: builtInDefinitions() })
   const { finding, running } = await runtimeFinding(path)
-  const types = bindings?.types.map(type => typeView(bindings.current(type))) ?? running?.types
+  const types = bindings?.types.map(type => typeView(bindings, type)) ?? running?.types
   const ofActors = (journal: Journal) => [
     ...actorFindings(journal),
     ...versionFindings(journal.counts(), types),
@@ -276,7 +276,7 @@ function versionFindings(counts: readonly ActorCount[], types: readonly TypeView
 /** What a start with these definitions would refuse. */
 function definitionFindings(bindings: Bindings, journal: Journal): Finding[] {
   try {
-    editedVersions(bindings, journal)
+    checkDefinitions(bindings, journal)
     return []
   } catch (error) {
     if (!(error instanceof SetupError) || error.code !== 'InvalidDefinition') throw error

@@ -18,6 +18,7 @@ import { offlineApi } from '../../api/offline-api.js'
 import { admitReason } from '../../client/handle/admission.js'
 import { thisProcess } from '../../compose.js'
 import { Bindings } from '../../engine/step/bindings.js'
+import { bindHistories } from '../../engine/verify/versions.js'
 import { builtInDefinitions } from '../../features/built-in.js'
 import { commitOperation, eraseOffline } from '../../shard/offline-operations.js'
 import { mintCommandId } from '../../util/command-id.js'
@@ -37,6 +38,7 @@ export async function withJournal<Result>(
       : new Bindings(await definitionsOf(actors), { builtIn: builtInDefinitions() })
   const journal = openReadOnly(path)
   try {
+    if (bindings !== undefined) bindHistories(bindings, journal)
     const perdure = packageVersion()
     const holderPid = runningHolder(path)?.pid
     const reads = offlineApi({ journal, path, clock, limits, perdure, bindings, holderPid })

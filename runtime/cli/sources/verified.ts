@@ -11,7 +11,7 @@ import { Bindings } from '../../engine/step/bindings.js'
 import { type VerifyReport, verifyJournal } from '../../engine/verify/verify.js'
 import {
   assertVersioned,
-  editedVersions,
+  checkDefinitions,
   tryUpgrades,
   type UpgradeTrial,
 } from '../../engine/verify/versions.js'
@@ -54,7 +54,7 @@ export async function verifyDirectory(path: string, module: string | undefined):
  */
 function assertStartable(bindings: Bindings, journal: Journal): readonly string[] {
   if (process.env.NODE_ENV === 'production') assertVersioned(bindings)
-  return editedVersions(bindings, journal).map(({ type, version }) => `${type}@${version}`)
+  return checkDefinitions(bindings, journal).map(({ type, version }) => `${type}@${version}`)
 }
 
 /** With definitions of other actors that have the same type names, every actor would differ. */

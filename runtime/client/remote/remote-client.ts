@@ -7,6 +7,7 @@ import {
   UnavailableError,
   UnknownTypeError,
 } from '../../../actors/errors/errors.js'
+import { stateHashOf } from '../../../machines/index.js'
 import type { HandlerDeps } from '../../api/http/handler.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import { admitBuiltIn } from '../../features/built-in.js'
@@ -75,14 +76,21 @@ export function assertCompatibleDefinitions(held: Bindings, { types, path }: Des
 }
 
 /** A state cannot be decoded, nor a predicate evaluated, with a definition of another structure. */
-function assertSameStructure(held: Bindings, { type, fingerprints }: TypeView, path: string): void {
-  for (const { version, fingerprint } of held.all.filter(one => one.type === type)) {
+function assertSameStructure(
+  held: Bindings,
+  { type, fingerprints, stateHashes }: TypeView,
+  path: string,
+): void {
+  for (const { version, fingerprint, outline } of held.all.filter(one => one.type === type)) {
     const there = fingerprints[version]
-    if (there === undefined || there === fingerprint) continue
+    if (there === fingerprint) continue
+    // Activities, retries and deadlines may differ. A runtime of an earlier release reports only fingerprints.
+    const stateHash = stateHashes?.[version]
+    if (stateHash === undefined ? there === undefined : stateHash === stateHashOf(outline())) continue
     throw new SetupError(
       'InvalidDefinition',
       `${type}@${version} has a different structure here (fingerprint ${fingerprint}) than in the runtime on ${path} ` +
-        `(${there}): give both the same definition, or give the changed one a new version`,
+        `(${there ?? stateHash}): give both the same definition, or give the changed one a new version`,
       { type, version, fingerprint, there, path },
     )
   }

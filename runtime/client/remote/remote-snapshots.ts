@@ -2,7 +2,7 @@
  * States of actors in another process, decoded with the client's definitions.
  *
  * A state is decoded when its contents are accessed; value, tags and status come beside it. If the client does not have the actor's version,
- * commands work as usual, and only access to the state fails.
+ * commands work as usual, and only access to the state of an active actor fails.
  */
 
 import type { ActorView, AskReply } from '../../../actors/contract/views.js'
@@ -10,6 +10,7 @@ import { UnavailableError } from '../../../actors/errors/errors.js'
 import { type Address, idOf } from '../../../actors/model/address.js'
 import type { ActorSnapshot } from '../../../actors/model/logic.js'
 import type { AppliedCommand } from '../../../actors/ports/inbox.js'
+import { endedSnapshot } from '../../../machines/index.js'
 import type { Bindings } from '../../engine/step/bindings.js'
 import type { CommittedState, StateOutline } from '../handle/service.js'
 
@@ -64,15 +65,21 @@ class RemoteStates implements CommittedState {
 
   #decoded(): ActorSnapshot {
     const { status } = this.outline
-    const { logic } = this.#bindings.find(idOf(this.address).type, this.version, [], this.address)
-    const snapshot = logic.snapshot(logic.decode(this.state))
-    if (snapshot.status === status) return snapshot
-    return Object.create(snapshot, { status: { value: status, enumerable: true } })
+    try {
+      const { logic } = this.#bindings.find(idOf(this.address).type, this.version, [], this.address)
+      const snapshot = logic.snapshot(logic.decode(this.state))
+      if (snapshot.status === status) return snapshot
+      return Object.create(snapshot, { status: { value: status, enumerable: true } })
+    } catch (error) {
+      if (status === 'active') throw error
+      // The client lacks its version, or the version has had another structure since the actor ended.
+      return endedSnapshot(this.state, this.#outline)
+    }
   }
 
   #assertHeld(): void {
     const { type } = idOf(this.address)
-    if (this.#bindings.hasVersion(type, this.version)) return
+    if (this.#outline.status !== 'active' || this.#bindings.hasVersion(type, this.version)) return
     throw new UnavailableError(
       `it runs ${type}@${this.version}, which this client was not given, so its state cannot be decoded ` +
         `(a command sent to it is still applied); pass that version to connect, or list it under 'previous' of '${type}'`,

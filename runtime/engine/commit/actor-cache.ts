@@ -13,6 +13,7 @@ import type { ShardHostOptions } from '../shared/shard-host-options.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Bindings } from '../step/bindings.js'
 import { foldOnto } from '../step/history.js'
+import { withoutCode } from '../step/without-code.js'
 
 interface CacheEntry {
   /** Cleared on removal, so that the old tables of a resized map do not retain the instance. */
@@ -45,7 +46,7 @@ export class ActorCache {
 
   /**
    * The actor as last committed, or undefined if it does not exist.
-   * @throws UnavailableError if its version is not registered; SetupError `JournalCorrupt` if it cannot be recovered.
+   * @throws UnavailableError if it is active and its version is not registered; SetupError `JournalCorrupt` if it cannot be recovered.
    */
   get(address: Address, now: number): ActorInstance | undefined {
     const cached = this.#entries.get(address)
@@ -139,6 +140,12 @@ export class ActorCache {
   #activate(address: Address): ActorInstance | undefined {
     const stored = this.#journal.read(address)
     if (stored === undefined) return undefined
+    if (
+      stored.record.status !== 'active' &&
+      stored.stale === undefined &&
+      !this.#bindings.hasCode(stored.record)
+    )
+      return withoutCode(stored.record, this.#journal, this.#bindings)
     const instance = revive(stored.record, this.#bindings.of(stored.record))
     if (stored.stale === undefined) return instance
     const folded = foldOnto(instance, stored.stale.seq, this.#journal, this.#bindings, this.#limits)

@@ -26,7 +26,7 @@ import { applyCommand, failCommand } from '../step/apply-command.js'
 import { awaits } from '../step/apply-result.js'
 import type { Bindings } from '../step/bindings.js'
 import { droppingBaggage } from '../step/carried-trace.js'
-import { implicitStartFor, replacedBy } from '../step/create-actor.js'
+import { implicitStartFor } from '../step/create-actor.js'
 import type { Act } from '../step/draft.js'
 import { assertKnownState, versionedChild } from '../step/until.js'
 import { unmetCondition, withoutCondition } from './conditions.js'
@@ -328,7 +328,10 @@ export class Batch {
     { started, failure }: { started?: Applied; failure?: ErrorValue } = {},
   ): Application {
     try {
-      const before = started?.instance ?? this.instances.get(command.target) ?? this.#committed(command)
+      const before =
+        started?.instance ??
+        this.instances.get(command.target) ??
+        this.#deps.cache.get(command.target, this.#deps.now)
       const known =
         before === undefined && failure === undefined && this.#deps.poisonLetters?.refusal(command)
       if (known) return { kind: 'refused', error: known, isKept: true }
@@ -338,16 +341,6 @@ export class Batch {
         : failCommand(before, command, deps, failure)
     } catch (error) {
       return refusedBy(error, command.target)
-    }
-  }
-
-  #committed(command: Command): ActorInstance | undefined {
-    try {
-      return this.#deps.cache.get(command.target, this.#deps.now)
-    } catch (error) {
-      const replaced = replacedBy(command, this.#deps.record?.(command.target), this.#stepDeps())
-      if (replaced === undefined) throw error
-      return replaced
     }
   }
 
@@ -426,10 +419,9 @@ export class Batch {
     const { instance, entry, sends, published, acts, outgoingBytes, deadLetter } = application
     // From such a snapshot, later states can be folded without the code of the version before.
     const isSuccessor = instance.record.incarnation === entry.position && entry.seq > 1
-    if (
-      isRevision(entry.command) ||
-      (isSuccessor && this.#before(entry.address)?.record.version !== instance.record.version)
-    )
+    const replaced = isSuccessor ? this.#before(entry.address)?.record : instance.record
+    const { version, generation } = instance.record
+    if (isRevision(entry.command) || replaced?.version !== version || replaced.generation !== generation)
       this.#snapshots.add(entry.address)
     this.instances.set(entry.address, instance)
     this.#bytes += instance.weight + outgoingBytes

@@ -23,7 +23,6 @@ import { NO_GRACE } from '../shared/grace.js'
 import type { Observer } from '../shared/observer.js'
 import type { PoisonLock } from '../shared/poison-lock.js'
 import type { Queues } from '../shared/queues.js'
-import { taskSource } from '../step/apply-effects.js'
 import {
   type AttemptReport,
   type AttemptRequest,
@@ -38,6 +37,7 @@ import {
   TOO_LATE,
 } from '../step/attempt-commands.js'
 import { type ActorWork, isSuspect } from '../step/lost-attempts.js'
+import { taskSource } from '../step/policies.js'
 import { Attempt, type AttemptDeps } from './attempt.js'
 import { type SlotPool, SlotPools } from './slot-pools.js'
 import { Suspects } from './suspects.js'

@@ -113,6 +113,7 @@ export class AttributeBackfill {
       const stored = journal.read(address)
       if (stored === undefined || stored.stale !== undefined) return undefined
       const { record } = stored
+      if (!bindings.hasCode(record)) return record.attributes
       const snapshot = snapshotOf(revive(record, bindings.of(record)))
       const computed = runDeterministically({ at: record.at, seed: 0 }, () =>
         behavior.attributes!.of(snapshot),

@@ -8,7 +8,7 @@
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import { type Address, parentOf, typeOf } from '../../../actors/model/address.js'
+import { type Address, parentOf } from '../../../actors/model/address.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import type { ListedActor, TimeSliced } from '../../../actors/ports/journal.js'
@@ -140,7 +140,7 @@ export class HistoryPruner {
     if (present === undefined || upTo === undefined) return
     const from = journal.recordAt(address, upTo)
     // The version that it had before an upgrade may be retired. A later entry will have a snapshot of a newer one.
-    if (from !== undefined && !bindings.hasVersion(typeOf(address), from.version)) return
+    if (from !== undefined && !bindings.hasCode(from)) return
     const refold = new VerifyingReplay(address, from && revive(from, bindings.of(from)), this.#deps)
     for (const entry of entriesOf(
       journal,

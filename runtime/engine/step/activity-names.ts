@@ -6,7 +6,7 @@ import { type Behavior, behavior, type Definition } from '../../../actors/model/
 import type { ActivitySource, ActorLogic } from '../../../actors/model/logic.js'
 import { suggestion, type WarningLogger } from '../../../actors/options/option-names.js'
 import { nearestFirst, nearMiss } from '../../../actors/util/similar-names.js'
-import { taskSource } from './apply-effects.js'
+import { taskSource } from './policies.js'
 
 type Named = readonly [name: string, activity: ActivitySource]
 

@@ -5,11 +5,13 @@
  * Invariant: `state` is what `record.state` encodes. User code could break this by changing the state in place, so a
  * state that a step keeps is compared with the record, and decoded again if it differs.
  */
+
 import { encode } from '../../../actors/codec/codec.js'
 import type { ActorEvent } from '../../../actors/model/command.js'
 import type { Behavior } from '../../../actors/model/definition.js'
 import type { ActorLogic, ActorSnapshot, Parser } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
+import type { ChangedPolicies } from './policies.js'
 
 export interface ActorInstance {
   readonly record: ActorRecord
@@ -29,6 +31,11 @@ export interface Binding {
   /** The event by which this actor is cancelled. */
   readonly cancelEvent?: ActorEvent | undefined
   readonly parser?: Parser | undefined
+  /** As in the records of its actors. */
+  readonly generation?: string | undefined
+  readonly changedPolicies?: ChangedPolicies | undefined
+  /** Set for an ended actor whose code is not registered: its logic only reads its last state. */
+  readonly hasNoCode?: true
 }
 
 /** Makes an instance from its record. Runs no user code. */

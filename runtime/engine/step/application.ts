@@ -4,6 +4,7 @@ import type { PerdureError, TracedErrorValue } from '../../../actors/errors/erro
 import type { Limits } from '../../../actors/limits/limits.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { DeadLetter, JournalEntry, PublishedEvent } from '../../../actors/model/commit.js'
+import type { Policies } from '../../../actors/model/logic.js'
 import type { RecentCommand } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
 import type { Bindings } from './bindings.js'
@@ -33,6 +34,8 @@ export interface StepDeps {
    * it asks for.
    */
   readonly patches?: readonly string[]
+  /** The changed policies that the recorded step read. Absent in a live step. */
+  readonly policies?: Policies
 }
 
 export interface Applied {

@@ -56,8 +56,8 @@ export function applyCommand(
   const of = subject(before, command, deps)
   if ('kind' in of) return of
   const at = stamp(of, command, deps)
-  const { position, limits, format, patches } = deps
-  const draft = new Draft(of, { position, at, limits, format, trace: command.trace, patches })
+  const { position, limits, format, patches, policies } = deps
+  const draft = new Draft(of, { position, at, limits, format, trace: command.trace, patches, policies })
   // The ids of an ended actor's commands stay known, so that a repeated start does not begin yet another one.
   if (command.kind === 'start' && before !== undefined && draft.mayUse(4)) draft.recent = before.record.recent
   let parsed = command
@@ -205,7 +205,11 @@ export function replay(
     digest: entry.digest !== undefined,
     isReplay: true,
     patches: entry.patches ?? [],
+    policies: entry.policies ?? {},
   }
+  const version = versionBegunBy(entry)
+  if (version !== undefined)
+    bindings.assertCode({ address: entry.address, version, generation: entry.generation })
   // The held command is stored unchanged: adding a time to it would make the record differ.
   if (entry.outcome === 'held' && before !== undefined) return holdCommand(before, entry.command, deps)
   const command = { ...entry.command, at: entry.at }
@@ -213,6 +217,12 @@ export function replay(
   if (entry.outcome === 'failed' && instance !== undefined)
     return failed(instance, command, entry.at, deps, entry.error!)
   return applyCommand(instance, command, deps)
+}
+
+/** The version that the actor has from this entry on, if the entry sets one. */
+export function versionBegunBy({ command }: JournalEntry): string | undefined {
+  if (command.kind !== 'operator') return command.kind === 'start' ? command.version : undefined
+  return 'version' in command.order ? command.order.version : undefined
 }
 
 const unlimitedBy = new WeakMap<Limits, Limits>()
@@ -262,6 +272,9 @@ function subject(
   // Refused as if there were no actor, so that the batch starts one.
   if (command.kind === 'message' && command.start !== undefined && deps.isReplay !== true)
     if (deps.isJustStarted !== true && mayReopen(before.record, deps)) return rootCreation(command, deps)
+  // A selector belongs to the actor's version.
+  if (before.binding.hasNoCode && command.kind === 'message' && command.ask !== undefined)
+    deps.bindings.assertCode(before.record)
   return isCurrent(before, command, deps)
     ? (duringQuarantine(before, command) ?? before)
     : { kind: 'dropped' }
@@ -399,6 +412,7 @@ function endingError(draft: Draft, command: Command): TracedErrorValue {
 
 /** Entries at which the record is stored always have a digest, the others by sampling. */
 function needsDigest({ address, seq, limits, binding }: Draft): boolean {
+  if (binding.hasNoCode) return false
   return seq % binding.behavior.snapshotEvery === 0 || isSampled(address, seq, limits.digestEvery)
 }
 

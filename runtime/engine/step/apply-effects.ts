@@ -14,7 +14,7 @@ import type {
   Operation,
   Outcome,
 } from '../../../actors/model/command.js'
-import type { Effect, Source, TaskSource } from '../../../actors/model/logic.js'
+import type { Effect, TaskSource } from '../../../actors/model/logic.js'
 import type { Child, Invocation, Task, Timer } from '../../../actors/model/record.js'
 import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { OptionNames } from '../../../actors/options/option-names.js'
@@ -22,6 +22,7 @@ import type { Question } from '../../../machines/index.js'
 import { carried } from './carried-trace.js'
 import type { Draft, Writable } from './draft.js'
 import { assertNames, cancelLinked, isCancelled, startLinked } from './linked-actors.js'
+import { taskSource } from './policies.js'
 
 /** @throws Error when an effect is malformed or exceeds a limit, which fails the step. */
 export function applyEffects(draft: Draft, effects: readonly Effect[]): void {
@@ -142,7 +143,7 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
     epoch,
     position: draft.position,
     startedAt: draft.at,
-    deadlineAt: draft.at + overallTimeoutMs(of),
+    deadlineAt: draft.at + overallTimeoutMs(draft.taskSource(src, DEADLINE_FIELDS)!),
     tasks: inputs.map(
       (one, index): Task => ({
         input: one,
@@ -158,6 +159,8 @@ function invoke(draft: Draft, effect: Extract<Effect, { type: 'invoke' }>): void
   for (let index = 0; index < Math.min(startable, invocation.tasks.length); index++)
     beginTask(draft, invocation, index, of)
 }
+
+const DEADLINE_FIELDS = ['overallMs', 'timeoutMs'] as const
 
 function overallTimeoutMs(source: TaskSource): number {
   // No deadline: a started actor may run for years.
@@ -397,10 +400,4 @@ export function reportTerminated(
 function plainSnapshot(snapshot: ReturnType<Draft['binding']['logic']['snapshot']>) {
   const { value, context, status, output, error } = snapshot
   return { value, context, status, output, error, tags: [...snapshot.tags] }
-}
-
-/** The source of an invocation's tasks: the source itself, or that of each item for an `each`. */
-export function taskSource(source: Source | undefined): TaskSource | undefined {
-  if (source === undefined || source.kind === 'child') return undefined
-  return source.kind === 'each' ? source.of : source
 }

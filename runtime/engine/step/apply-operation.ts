@@ -13,20 +13,14 @@ import type {
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
-import {
-  applyEffects,
-  release,
-  reportTerminated,
-  sendResult,
-  startState,
-  taskSource,
-} from './apply-effects.js'
+import { applyEffects, release, reportTerminated, sendResult, startState } from './apply-effects.js'
 import { currentTask, isStopping } from './apply-result.js'
 import { type Draft, replaceTask } from './draft.js'
 import { applyClaim, applyExternalAttempt, isClaimable } from './external-attempts.js'
 import { successorToken } from './held-commands.js'
 import { addWatcher, startLinked } from './linked-actors.js'
 import { afterLosses, isSuspect, lostTask, markInTrial, OUTCOME_UNKNOWN } from './lost-attempts.js'
+import { taskSource } from './policies.js'
 
 type AttemptRequest = Extract<Operation, { type: 'attempt' }>
 
@@ -285,7 +279,7 @@ function loseAttempts(
   invocation: Invocation,
   after: (task: Task, policy: ActivityPolicy) => Task,
 ): void {
-  const of = taskSource(draft.binding.logic.source(invocation.src))
+  const of = draft.taskSource(invocation.src, ['attempts'])
   if (of?.kind !== 'activity') return
   let now = invocation
   for (const [index, task] of invocation.tasks.entries()) {

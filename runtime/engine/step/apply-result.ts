@@ -11,9 +11,10 @@ import type { ActorRecord, Invocation, Task } from '../../../actors/model/record
 import { defined } from '../../../actors/util/defined.js'
 import { endingIn } from '../../../machines/index.js'
 import type { ActorInstance } from './actor-instance.js'
-import { beginTask, startState, taskSource } from './apply-effects.js'
+import { beginTask, startState } from './apply-effects.js'
 import { type Draft, replaceTask } from './draft.js'
 import { withoutCrashCount } from './lost-attempts.js'
+import { taskSource } from './policies.js'
 
 /** What follows from a result: a stimulus for the actor's logic, or only a change in the record. */
 export type ResultMeaning = { readonly stimulus: Stimulus } | 'bookkeeping'
@@ -73,7 +74,7 @@ export function applyResult(draft: Draft, command: ResultCommand): ResultMeaning
   const invocation = draft.invocations.find(one => one.epoch === token.epoch)!
   const source = draft.binding.logic.source(invocation.src)
   if (outcome.status === 'error' && taskSource(source)?.kind === 'activity' && !invocation.isStopping) {
-    const isRetried = outcome.retry && retry(draft, invocation, token.task, outcome, source)
+    const isRetried = outcome.retry && retry(draft, invocation, token.task, outcome)
     draft.failedAttempt = { activity: invocation.src, retry: isRetried }
     if (isRetried) return 'bookkeeping'
   }
@@ -98,14 +99,8 @@ function ended(id: string, outcome: Outcome): Stimulus {
     : { type: 'done', id, output: (outcome as { output: unknown }).output }
 }
 
-function retry(
-  draft: Draft,
-  invocation: Invocation,
-  index: number,
-  failure: Failure,
-  source: Source | undefined,
-): boolean {
-  const of = taskSource(source)
+function retry(draft: Draft, invocation: Invocation, index: number, failure: Failure): boolean {
+  const of = draft.taskSource(invocation.src, ['attempts', 'initialMs', 'factor', 'maxMs', 'nonRetryable'])
   if (of?.kind !== 'activity') return false
   const { away: _, endsAt: __, lease: ___, ...task } = withoutCrashCount(invocation.tasks[index]!)
   if (task.attempt >= of.policy.attempts || isFinal(of.policy, failure.error)) return false

@@ -27,8 +27,9 @@ import {
 import { endingIn, type Relocated, relocateMachine, runDeterministically } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, revive } from './actor-instance.js'
 import type { StepDeps } from './application.js'
-import { applyEffects, beginTask, startState, stop, taskSource } from './apply-effects.js'
+import { applyEffects, beginTask, startState, stop } from './apply-effects.js'
 import { Draft } from './draft.js'
+import { taskSource } from './policies.js'
 
 type DraftStep = ConstructorParameters<typeof Draft>[1]
 

@@ -3,14 +3,30 @@
  */
 
 import { SetupError, UnavailableError, UnknownTypeError } from '../../../actors/errors/errors.js'
-import { idOf } from '../../../actors/model/address.js'
+import { idOf, typeOf } from '../../../actors/model/address.js'
 import { type Behavior, behavior, type Definition } from '../../../actors/model/definition.js'
-import type { ActorLogic, ChildSource } from '../../../actors/model/logic.js'
+import type { ChildSource, Policies } from '../../../actors/model/logic.js'
 import type { ActorRecord } from '../../../actors/model/record.js'
 import { frozenLogic } from '../../../machines/index.js'
 import type { Binding } from './actor-instance.js'
+import { changedPolicies } from './policies.js'
+
+/** What the history of a version says about its present definition (runtime/engine/verify/version-history.ts). */
+export interface VersionState {
+  readonly generation: string | undefined
+  readonly originalPolicies: Policies | undefined
+  /** Whether this generation has also run with another fingerprint. */
+  readonly hasChanged: boolean
+}
+
+/** What decides which code an actor runs. */
+interface Pinned extends Pick<ActorRecord, 'address' | 'version'> {
+  readonly generation?: string | undefined
+}
 
 export class Bindings {
+  readonly #given: ConstructorParameters<typeof Bindings>
+  readonly #states = new Map<string, VersionState>()
   readonly #current = new Map<string, Behavior>()
   readonly #versions = new Map<string, Behavior>()
   /** Code of root actors by type and version. Nested maps avoid building a string key for each lookup. */
@@ -33,6 +49,7 @@ export class Bindings {
       builtIn = [],
     }: { readonly isFrozen?: boolean; readonly builtIn?: readonly Definition[] } = {},
   ) {
+    this.#given = [definitions, { isFrozen, builtIn }]
     this.#isFrozen = isFrozen
     if (definitions.length === 0)
       throw new SetupError('InvalidDefinition', "expected at least one definition in 'actors', found none")
@@ -73,18 +90,36 @@ export class Bindings {
   #bindRoot(type: string, version: string): Binding | undefined {
     const one = this.#versions.get(`${type}@${version}`)
     if (one?.type !== type) return undefined
-    const binding = {
-      behavior: one,
-      logic: this.#guarded(one.logic),
-      cancelEvent: one.cancelEvent,
-      parser: one.parser,
-    }
+    const binding = this.#bind(one, one, [])
     this.#roots.set(type, (this.#roots.get(type) ?? new Map<string, Binding>()).set(version, binding))
     return binding
   }
 
   get all(): readonly Behavior[] {
     return [...this.#versions.values()]
+  }
+
+  /** All versions of the types that the user defined. */
+  get defined(): readonly Behavior[] {
+    return this.all.filter(({ type }) => this.types.includes(type))
+  }
+
+  /** The same definitions, for a journal with histories of its own. */
+  copy(): Bindings {
+    return new Bindings(...this.#given)
+  }
+
+  /** Registers the version if it is not yet. To be called before its actors are loaded. */
+  setState(one: Behavior, state: VersionState): void {
+    const name = `${one.type}@${one.version}`
+    this.#versions.set(name, one)
+    this.#states.set(name, state)
+    this.#roots.clear()
+    this.#children.clear()
+  }
+
+  stateOf(type: string, version: string): VersionState | undefined {
+    return this.#states.get(`${type}@${version}`)
   }
 
   /** The definition for new actors of a type. @throws UnknownTypeError */
@@ -102,9 +137,29 @@ export class Bindings {
     return this.#versions.has(`${type}@${version}`)
   }
 
-  /** The code that a stored actor runs. @throws UnavailableError when its version is not registered. */
-  of(record: Pick<ActorRecord, 'address' | 'version' | 'child'>): Binding {
-    return this.find(idOf(record.address).type, record.version, record.child?.srcs ?? [], record.address)
+  /** Whether its version is registered, with the structure that it ran. */
+  hasCode({ address, version, generation }: Pinned): boolean {
+    const type = typeOf(address)
+    return this.hasVersion(type, version) && this.stateOf(type, version)?.generation === generation
+  }
+
+  /** @throws UnavailableError unless `hasCode` */
+  assertCode(actor: Pinned): void {
+    this.of(actor)
+  }
+
+  /** The code that a stored actor runs. @throws UnavailableError when it is not registered. */
+  of({ address, version, generation, child }: Pinned & Pick<ActorRecord, 'child'>): Binding {
+    const { type } = idOf(address)
+    const root = this.find(type, version, [], address)
+    if (root.generation === generation)
+      return child === undefined ? root : this.find(type, version, child.srcs, address)
+    throw new UnavailableError(
+      `it ran ${type}@${version} with another structure than this runtime has, so its history cannot be replayed: ` +
+        'use the definition that it ran',
+      address,
+      false,
+    )
   }
 
   find(type: string, version: string, srcs: readonly string[], address: string): Binding {
@@ -121,14 +176,25 @@ export class Bindings {
     const path = `${name}/${srcs.join('/')}`
     const known = this.#children.get(path)
     if (known !== undefined) return known
-    const { logic, cancelEvent, parser } = childSource(root, srcs, address)
-    const found = { behavior: root, logic: this.#guarded(logic), cancelEvent, parser }
+    const found = this.#bind(root, childSource(root, srcs, address), srcs)
     this.#children.set(path, found)
     return found
   }
 
-  #guarded(logic: ActorLogic): ActorLogic {
-    return this.#isFrozen ? frozenLogic(logic) : logic
+  #bind(
+    root: Behavior,
+    { logic, cancelEvent, parser }: Omit<ChildSource, 'kind'>,
+    srcs: readonly string[],
+  ): Binding {
+    const { generation, originalPolicies } = this.stateOf(root.type, root.version) ?? {}
+    return {
+      behavior: root,
+      logic: this.#isFrozen ? frozenLogic(logic) : logic,
+      cancelEvent,
+      parser,
+      generation,
+      changedPolicies: originalPolicies && changedPolicies(logic, srcs, originalPolicies),
+    }
   }
 }
 

@@ -103,24 +103,3 @@ export function mayReopen({ address, status, child }: ActorRecord, { bindings, f
   const { reopen } = bindings.current(typeOf(address))
   return reopen === 'ended' || (reopen === 'failed' && status !== 'done')
 }
-
-/**
- * An ended actor whose version is no longer registered, if the command replaces it. The instance has no state: the start of its
- * successor reads only the record.
- */
-export function replacedBy(
-  command: Command,
-  record: ActorRecord | undefined,
-  deps: StepDeps,
-): ActorInstance | undefined {
-  const { bindings } = deps
-  const type = typeOf(command.target)
-  if (record === undefined || record.status === 'active') return undefined
-  if (!bindings.has(type) || bindings.hasVersion(type, record.version)) return undefined
-  if (record.recent.some(({ commandId }) => commandId === command.commandId)) return undefined
-  const isSpawn = command.kind === 'operator' && command.order.type === 'spawn'
-  const isStart = command.kind === 'start' || (command.kind === 'message' && command.start !== undefined)
-  if (!isSpawn && !(isStart && mayReopen(record, deps))) return undefined
-  const binding = bindings.find(type, bindings.current(type).version, [], record.address)
-  return { record, state: undefined, binding, weight: 0 }
-}

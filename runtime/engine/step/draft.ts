@@ -16,9 +16,12 @@ import type {
   ActorStatus,
   Effect,
   LogLine,
+  Policies,
+  PolicyField,
   Step,
   StepContext,
   Stimulus,
+  TaskSource,
 } from '../../../actors/model/logic.js'
 import type {
   ActorRecord,
@@ -34,6 +37,7 @@ import type { TimerSortKey } from '../../../actors/model/sort-key.js'
 import { defined } from '../../../actors/util/defined.js'
 import { runDeterministically, seedWithActor } from '../../../machines/index.js'
 import { type ActorInstance, type Binding, keptState, recordBytesOf } from './actor-instance.js'
+import { pickValues, taskSource, withValues } from './policies.js'
 
 /** A custom action or a log line of a workflow, to be run or written once after the commit. */
 export type Act =
@@ -103,6 +107,8 @@ export class Draft implements FormatGate {
   #formatUsed = FIRST_FORMAT
   readonly #recordedPatches: readonly string[] | undefined
   #patches: readonly string[] = NONE
+  readonly #recordedPolicies: Policies | undefined
+  #policies: Policies | undefined
   /** Estimated size of the record in bytes; measured exactly when the estimate exceeds the limit. */
   #weight = 0
   readonly #before: ActorInstance | undefined
@@ -117,6 +123,7 @@ export class Draft implements FormatGate {
       format: number
       trace: string | undefined
       patches?: readonly string[] | undefined
+      policies?: Policies | undefined
     },
   ) {
     const before = 'record' in of ? of.record : of
@@ -130,6 +137,7 @@ export class Draft implements FormatGate {
     this.limits = step.limits
     this.#format = step.format
     this.#recordedPatches = step.patches
+    this.#recordedPolicies = step.policies
     this.trace = step.trace
     this.#before = 'record' in of ? of : undefined
     if ('record' in of) {
@@ -205,6 +213,21 @@ export class Draft implements FormatGate {
     if (this.#recordedPatches?.includes(change) === false) return false
     if (this.mayUse(2)) this.#patches = added(this.#patches, change)
     return true
+  }
+
+  /** The source of an invocation's tasks, in which `fields` have the values that are in force for this step (policies.ts). */
+  taskSource(src: string, fields: readonly PolicyField[]): TaskSource | undefined {
+    const source = taskSource(this.binding.logic.source(src))
+    const changed = this.binding.changedPolicies?.get(src)
+    if (source === undefined) return undefined
+    if (this.#recordedPolicies !== undefined)
+      return withValues(source, { ...changed?.original, ...this.#recordedPolicies[src] })
+    const read = changed && fields.filter(field => changed.fields.includes(field))
+    if (changed === undefined || !read?.length) return source
+    // Older members could not replay the new values.
+    if (!this.mayUse(5)) return withValues(source, changed.original)
+    this.#policies = { ...this.#policies, [src]: { ...this.#policies?.[src], ...pickValues(source, read) } }
+    return source
   }
 
   /** Starts the actor with the initial state of its logic. Returns the effects, which the caller applies. */
@@ -323,6 +346,7 @@ export class Draft implements FormatGate {
    */
   describe(isReplay: boolean): void {
     const { behavior, logic } = this.binding
+    if (this.binding.hasNoCode) return
     const { attributes } = behavior
     if (attributes === undefined) this.#attributes = undefined
     if (attributes === undefined || this.child !== undefined) return
@@ -347,10 +371,12 @@ export class Draft implements FormatGate {
     return { actor: this.address, incarnation: this.incarnation, id, epoch, task, attempt }
   }
 
-  /** Adds to the entry the format and the code changes that the step used, so that a replay uses the same. */
+  /** Adds to the entry the format, the code changes and the policies that the step used, so that a replay uses the same. */
   withFormat(entry: Writable<JournalEntry>): JournalEntry {
     if (this.#formatUsed > FIRST_FORMAT) entry.format = this.#formatUsed
     if (this.#patches.length > 0) entry.patches = this.#patches
+    if (this.#policies !== undefined) entry.policies = this.#policies
+    if (this.binding.generation !== undefined) entry.generation = this.binding.generation
     return entry
   }
 
@@ -371,6 +397,7 @@ export class Draft implements FormatGate {
       timer: this.timer,
       recent: this.recent,
     }
+    if (this.binding.generation !== undefined) record.generation = this.binding.generation
     if (this.child !== undefined) record.child = this.child
     if (this.terminated !== undefined) record.terminated = this.terminated
     if (this.quarantine !== undefined) record.quarantine = this.quarantine

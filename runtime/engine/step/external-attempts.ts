@@ -7,7 +7,6 @@ import type { ErrorValue } from '../../../actors/errors/errors.js'
 import type { Command, Operation } from '../../../actors/model/command.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
-import { taskSource } from './apply-effects.js'
 import { type Draft, replaceTask } from './draft.js'
 import { OUTCOME_UNKNOWN, withoutCrashCount } from './lost-attempts.js'
 
@@ -21,7 +20,7 @@ export function isHeartbeat(command: Command): boolean {
 
 export function applyExternalAttempt(draft: Draft, order: ExternalAttemptOperation): void {
   const invocation = draft.invocations.find(one => one.epoch === order.token.epoch)!
-  const of = taskSource(draft.binding.logic.source(invocation.src))
+  const of = draft.taskSource(invocation.src, ['attemptMs', 'heartbeatMs'])
   if (of?.kind !== 'activity') return
   const held = invocation.tasks[order.token.task]!
   const before = order.type === 'handOff' ? withoutLease(held) : held
@@ -47,7 +46,7 @@ export function isClaimable(task: Task | undefined, order: ClaimOperation): bool
 
 export function applyClaim(draft: Draft, order: ClaimOperation): void {
   const invocation = draft.invocations.find(one => one.epoch === order.token.epoch)!
-  const of = taskSource(draft.binding.logic.source(invocation.src))
+  const of = draft.taskSource(invocation.src, ['attemptMs', 'heartbeatMs'])
   if (of?.kind !== 'activity') return
   const { dueAt: _, endsAt: __, ...task } = withoutLease(invocation.tasks[order.token.task]!)
   let next: Task

@@ -9,7 +9,7 @@ import type { FormatGate } from '../../../actors/model/formats.js'
 import type { ActivityPolicy } from '../../../actors/model/logic.js'
 import type { Invocation, Task } from '../../../actors/model/record.js'
 import type { ActorInstance } from './actor-instance.js'
-import { taskSource } from './apply-effects.js'
+import { taskSource } from './policies.js'
 
 /** An actor with its invocations. Its state is not needed to run them. */
 export type ActorWork = Pick<ActorInstance, 'record' | 'binding'>

@@ -9,7 +9,7 @@
  */
 
 import { toErrorValue } from '../../../actors/codec/codec.js'
-import { type Address, idOf, rootOf } from '../../../actors/model/address.js'
+import { type Address, rootOf } from '../../../actors/model/address.js'
 import type { Command } from '../../../actors/model/command.js'
 import type { Commit } from '../../../actors/model/commit.js'
 import type { Difference } from '../shared/observer.js'
@@ -134,13 +134,12 @@ export class Sampler {
   #replayOf(address: Address): VerifyingReplay | undefined {
     const { journal, bindings, limits } = this.#deps
     const stored = journal.read(address)
-    if (stored === undefined || !bindings.hasVersion(idOf(address).type, stored.record.version))
-      return undefined
+    if (stored === undefined || !bindings.hasCode(stored.record)) return undefined
     const newest = journal.recordAt(address, stored.record.seq - 1)
     const older = newest && journal.recordAt(address, newest.seq - 1)
     const isNear = stored.record.seq - (older?.seq ?? 0) <= SAMPLE_ENTRIES_MAX
     const base = isNear && (older ?? stored.record).version === stored.record.version ? older : newest
-    if (base !== undefined && !bindings.hasVersion(idOf(address).type, base.version)) return undefined
+    if (base !== undefined && !bindings.hasCode(base)) return undefined
     // Without a snapshot, the replay starts at the first retained entry.
     const instance: ActorInstance | undefined = base && revive(base, bindings.of(base))
     return new VerifyingReplay(address, instance, { journal, bindings, limits })

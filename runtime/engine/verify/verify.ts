@@ -12,7 +12,7 @@ import type { Journal } from '../../../actors/ports/journal.js'
 import type { Difference } from '../shared/observer.js'
 import { type ActorInstance, revive } from '../step/actor-instance.js'
 import type { Applied } from '../step/application.js'
-import { replay } from '../step/apply-command.js'
+import { replay, versionBegunBy } from '../step/apply-command.js'
 import type { Bindings } from '../step/bindings.js'
 import { entriesOf, isStartEntry, pinned } from '../step/history.js'
 
@@ -26,17 +26,24 @@ export interface VerifyReport {
    */
   readonly effects: { readonly entries: number; readonly compared: number }
   readonly differences: readonly Difference[]
+  /** Ended actors that were not replayed, because their code is not among the definitions. Absent: none. */
+  readonly withoutCode?: number
 }
 
 /** Replays every actor of a journal. */
 export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limits): VerifyReport {
-  let [actors, entries, digests] = [0, 0, 0]
+  let [actors, entries, digests, withoutCode] = [0, 0, 0, 0]
   const effects = { entries: 0, compared: 0 }
   const differences: Difference[] = []
   let after: Address | undefined
   for (;;) {
     const page = journal.list({ limit: limits.pageRowsMax, after })
-    for (const { address } of page) {
+    for (const { address, status } of page) {
+      // With a type missing altogether, the definitions are more likely the wrong ones.
+      if (status !== 'active' && bindings.has(typeOf(address)) && isRetired(address, journal, bindings)) {
+        withoutCode++
+        continue
+      }
       const verified = verifyActor(address, journal, bindings, limits)
       actors++
       entries += verified.entries
@@ -45,8 +52,19 @@ export function verifyJournal(journal: Journal, bindings: Bindings, limits: Limi
       effects.compared += verified.effectsCompared
       if (verified.difference !== undefined) differences.push(verified.difference)
     }
-    if (page.length < limits.pageRowsMax) return { actors, entries, digests, effects, differences }
+    if (page.length < limits.pageRowsMax)
+      return { actors, entries, digests, effects, differences, ...(withoutCode > 0 && { withoutCode }) }
     after = page.at(-1)!.address
+  }
+}
+
+function isRetired(address: Address, journal: Journal, bindings: Bindings): boolean {
+  try {
+    const stored = journal.read(address)
+    return stored !== undefined && stored.stale === undefined && !bindings.hasCode(stored.record)
+  } catch {
+    // The replay reports the damage.
+    return false
   }
 }
 
@@ -135,14 +153,17 @@ export class VerifyingReplay {
   #skips(entry: JournalEntry): boolean {
     const { journal, bindings } = this.#deps
     const { address, seq } = entry
-    const isRetired = (version: string | undefined): boolean =>
-      version !== undefined &&
-      !bindings.hasVersion(typeOf(address), version) &&
-      journal.read(address)?.record.version !== version
-    let skips = isRetired(versionBegunBy(entry))
+    const isReplaced = (version: string | undefined, generation: string | undefined): boolean => {
+      if (version === undefined || bindings.hasCode({ address, version, generation })) return false
+      const now = journal.read(address)?.record
+      return now?.version !== version || now.generation !== generation
+    }
+    let skips = isReplaced(versionBegunBy(entry), entry.generation)
     if (!skips && this.#instance === undefined && !isStartEntry(entry)) {
       const base = journal.recordAt(address, seq - 1)
-      skips = isRetired(base?.version) || (this.#skippedTo !== undefined && base?.seq !== seq - 1)
+      skips =
+        isReplaced(base?.version, base?.generation) ||
+        (this.#skippedTo !== undefined && base?.seq !== seq - 1)
     } else if (this.#skippedTo !== undefined) skips = true
     if (skips) this.#instance = undefined
     this.#skippedTo = skips ? seq : undefined
@@ -184,12 +205,6 @@ function recordDifference(
   } catch (error) {
     return toErrorValue(error).message
   }
-}
-
-/** The version that the actor has from this entry on, if the entry sets one. */
-function versionBegunBy({ command }: JournalEntry): string | undefined {
-  if (command.kind !== 'operator') return command.kind === 'start' ? command.version : undefined
-  return 'version' in command.order ? command.order.version : undefined
 }
 
 function baseBefore(entry: JournalEntry, journal: Journal, bindings: Bindings): ActorInstance | undefined {

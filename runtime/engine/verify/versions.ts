@@ -16,13 +16,29 @@ import { revive } from '../step/actor-instance.js'
 import { applyCommand } from '../step/apply-command.js'
 import type { Bindings } from '../step/bindings.js'
 import { startOf } from '../step/history.js'
+import {
+  assertActorsContinue,
+  readHistory,
+  type VersionHistory,
+  versionStateOf,
+  withDefinition,
+  writeHistory,
+} from './version-history.js'
+
+/** The histories on which the members of a cluster agree, for each of a member's definitions. */
+export type SharedHistories = ReadonlyMap<Behavior, VersionHistory>
 
 /**
- * The check at startup. Also warns about versions whose functions were edited.
- * @throws SetupError as `editedVersions` does
+ * The check at startup, and when a shard is claimed. Also warns about versions whose functions were edited.
+ * @throws SetupError as `checkDefinitions` does
  */
-export function assertFingerprints(bindings: Bindings, journal: Journal, logger: HostLogger): void {
-  for (const { type, version } of editedVersions(bindings, journal))
+export function admitDefinitions(
+  bindings: Bindings,
+  journal: Journal,
+  logger: HostLogger,
+  shared?: SharedHistories,
+): void {
+  for (const { type, version } of checkDefinitions(bindings, journal, shared))
     logger.warn(
       { type, version },
       'the functions of this version have changed since it was first run, and active actors now run the changed code: give incompatible changes a new version',
@@ -30,29 +46,83 @@ export function assertFingerprints(bindings: Bindings, journal: Journal, logger:
 }
 
 /**
- * Actors are pinned to versions, so changing a version would change how their histories replay.
+ * Compares the definitions with the journal's histories of their versions, and prepares `bindings` for that journal. Adds them to
+ * the histories if all are accepted, unless the journal is opened for reading.
  * @returns the versions with the same structure but different functions
- * @throws SetupError `InvalidDefinition` if a structure differs
+ * @throws SetupError `InvalidDefinition` if active actors cannot continue with a definition
  */
-export function editedVersions(bindings: Bindings, journal: Journal): readonly Behavior[] {
-  const edited: Behavior[] = []
-  for (const one of bindings.all) {
+export function checkDefinitions(
+  bindings: Bindings,
+  journal: Journal,
+  shared?: SharedHistories,
+): readonly Behavior[] {
+  const histories = bindHistories(bindings, journal, shared)
+  for (const [one, history] of histories) assertActorsContinue(history, one, journal)
+  return [...histories].flatMap(([one, history]) => {
     const { type, version, fingerprint, sources } = one
-    const recorded = journal.fingerprint(type, version, fingerprint)
-    if (recorded !== fingerprint)
-      throw new SetupError(
-        'InvalidDefinition',
-        `${type}@${version} has another structure than the one this journal's actors started on: ` +
-          `expected fingerprint ${recorded}, found ${fingerprint}. Give the changed definition a new version ` +
-          `and list the old one under 'previous', so that active actors finish on it` +
-          (one.kind === 'workflow'
-            ? ". If you have only added to 'actors', list the new names under 'addedActors'"
-            : ''),
-        { type, version, expected: recorded, found: fingerprint },
-      )
-    if (journal.fingerprint(type, `${version} sources`, sources) !== sources) edited.push(one)
+    writeHistory(journal, one, history)
+    const key = `${version} sources${fingerprint === history[0]!.fingerprint ? '' : ` ${fingerprint}`}`
+    return journal.fingerprint(type, key, sources) === sources ? [] : [one]
+  })
+}
+
+/** Prepares `bindings` to replay the journal's entries. Returns the history of each definition, ending with it. */
+export function bindHistories(
+  bindings: Bindings,
+  journal: Journal,
+  shared?: SharedHistories,
+): SharedHistories {
+  const histories = new Map<Behavior, VersionHistory>()
+  for (const one of [...bindings.defined, ...continuedVersions(bindings, journal)]) {
+    const history = historyIn(journal, one, shared?.get(one))
+    bindings.setState(one, versionStateOf(history))
+    histories.set(one, history)
   }
-  return edited
+  return histories
+}
+
+/** The history that counts for a journal, ending with the definition. */
+export function historyIn(journal: Journal, one: Behavior, shared: VersionHistory = []): VersionHistory {
+  const own = readHistory(journal, one)
+  return withDefinition(isPrefix(own, shared) ? shared : own, one)
+}
+
+/** For a standby's journal. Versions that have never changed need no history to be replayed. */
+export function copyHistories(journal: Journal, shared: SharedHistories): void {
+  for (const [one, history] of shared)
+    if (history.length > 1 && isPrefix(readHistory(journal, one), history))
+      writeHistory(journal, one, history)
+}
+
+/** If not, the journal's own history counts: it has come from a backup, and its entries refer to it. */
+function isPrefix(own: VersionHistory, shared: VersionHistory): boolean {
+  return own.every(({ fingerprint }, index) => fingerprint === shared[index]?.fingerprint)
+}
+
+/**
+ * A definition without a version is named by its fingerprint, which changes with a policy or an added activity. It also runs the
+ * actors of the earlier fingerprints that it can continue.
+ */
+function continuedVersions(bindings: Bindings, journal: Journal): readonly Behavior[] {
+  if (bindings.defined.every(({ versioned }) => versioned)) return []
+  const versions = new Map(
+    journal.counts().map(({ type, version }) => [`${type}@${version}`, { type, version }]),
+  )
+  return [...versions.values()].flatMap(({ type, version }) => {
+    if (!bindings.has(type) || bindings.current(type).versioned || bindings.hasVersion(type, version))
+      return []
+    const one = { ...bindings.current(type), version }
+    const own = readHistory(journal, one)
+    if (own[0]?.fingerprint !== version) return []
+    const history = withDefinition(own, one)
+    try {
+      assertActorsContinue(history, one, journal)
+    } catch (error) {
+      if (error instanceof SetupError && error.code === 'InvalidDefinition') return []
+      throw error
+    }
+    return history.at(-1)!.generation === undefined ? [one] : []
+  })
 }
 
 /** In production a version must be given. @throws SetupError */

@@ -18,7 +18,8 @@ import { ShardHost } from '../../engine/shard-host.js'
 import { Followers } from '../../engine/shared/followers.js'
 import type { Grace } from '../../engine/shared/grace.js'
 import type { ShardHostOptions } from '../../engine/shared/shard-host-options.js'
-import { assertFingerprints } from '../../engine/verify/versions.js'
+import type { Bindings } from '../../engine/step/bindings.js'
+import { admitDefinitions, copyHistories, type SharedHistories } from '../../engine/verify/versions.js'
 import { shardFeatures } from '../../features/built-in.js'
 import { type Shard, ShardService } from '../../shard/shard-service.js'
 import { within } from '../../util/within.js'
@@ -119,6 +120,7 @@ type HostParts = Pick<
 export interface MemberShardDeps extends HostParts, CopyDeps {
   readonly streams: ShardStreams
   readonly blobCollector: BlobCollector
+  readonly histories?: SharedHistories
   openJournal(): Journal
   mintId(): string
   /** Whether this member owns the shard now, in that epoch. */
@@ -133,6 +135,8 @@ export interface MemberShardDeps extends HostParts, CopyDeps {
 
 interface Owned {
   readonly shard: Shard & { readonly blobs: ShardBlobs }
+  /** The member's definitions, prepared for this shard's journal. */
+  readonly bindings: Bindings
   readonly inboxes: ShardInboxes
   readonly log: SharedLog & { release(): void }
   readonly copied: ReplicatedLog
@@ -142,7 +146,7 @@ interface Owned {
   readonly stopListening: () => void
 }
 
-type Claimed = Pick<Owned, 'log' | 'inboxes'>
+type Claimed = Pick<Owned, 'log' | 'inboxes' | 'bindings'>
 
 export class MemberShard {
   readonly number: number
@@ -199,6 +203,8 @@ export class MemberShard {
     if (this.#follower !== undefined || this.#owned !== undefined) return
     this.#journal ??= this.#deps.openJournal()
     const journal = this.#journal
+    // So that the command line can replay this copy.
+    if (this.#deps.histories !== undefined) copyHistories(journal, this.#deps.histories)
     // After the log was recreated there is nothing to read from before: the journal continues in the new one.
     if (!this.isOfEarlierLog) this.#readTo ??= journal.logPosition
     const follower = this.#deps.streams.follow(this.#readTo, async ({ commit, at, epoch }) => {
@@ -290,7 +296,8 @@ export class MemberShard {
 
   /** Claims the shard in the log and opens its inboxes at the same time. If the positions of the inboxes must change, that is committed first. */
   async #claimOnce(epoch: number, end: LogEnd | undefined): Promise<Claimed | undefined> {
-    const { streams, bindings, logger } = this.#deps
+    const { streams, logger, histories } = this.#deps
+    const bindings = this.#deps.bindings.copy()
     const journal = this.#journal!
     const inboxes = streams.inboxes(error => this.#lose(error))
     const taken = journal.taken()
@@ -303,10 +310,10 @@ export class MemberShard {
     try {
       log = await streams.claim(epoch, this.#readTo, end)
       if (log !== undefined) {
-        assertFingerprints(bindings, journal, logger)
+        admitDefinitions(bindings, journal, logger, histories)
         if (recreated.length > 0) await this.#continueIn(log, journal, recreated)
         await (reading ?? inboxes.start(journal.taken()))
-        return { log, inboxes }
+        return { log, inboxes, bindings }
       }
     } catch (error) {
       await inboxes.stop()
@@ -319,10 +326,10 @@ export class MemberShard {
 
   #begin(
     journal: Journal,
-    { log, inboxes, epoch, at }: Omit<Owned, 'shard' | 'copied' | 'stopListening'>,
+    { log, inboxes, bindings, epoch, at }: Omit<Owned, 'shard' | 'copied' | 'stopListening'>,
     { wasKilled, isInOrder }: LastRelease,
   ): void {
-    const { bindings, clock, limits, logger, streams, detachedAttempts } = this.#deps
+    const { clock, limits, logger, streams, detachedAttempts } = this.#deps
     const { poisonLock, suspectsLock, commitScheduler, isHere, onAttempt, observer, verify, format } =
       this.#deps
     const send = (from: MemberSession) => (command: Command) =>
@@ -372,7 +379,7 @@ export class MemberShard {
       if (reason !== undefined) host.delayed(reason)
       inboxes.delayed(reason)
     })
-    this.#owned = { shard, inboxes, log, copied, epoch, at, stopListening }
+    this.#owned = { shard, inboxes, bindings, log, copied, epoch, at, stopListening }
     this.#service = new ShardService({
       bindings,
       clock,

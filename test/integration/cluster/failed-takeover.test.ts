@@ -35,10 +35,10 @@ for (const how of ['killed', 'stopped'] as const)
     const warn = ({ shard, error }: { shard?: number; error?: ErrorValue }) =>
       shard === undefined || failures.set(shard, error?.message ?? '')
     const logger = { warn, error: warn } as unknown as HostLogger
-    const start = async (actor: AnyDefinition) =>
+    const start = async (actor: AnyDefinition, directory = 'first') =>
       (await createRuntime({
         actors: [actor],
-        path,
+        path: join(path, directory),
         cluster,
         control: false,
         limits: testLimits,
@@ -48,12 +48,14 @@ for (const how of ['killed', 'stopped'] as const)
 
     const first = await start(good)
     await owning(first)
+    await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(key => first.actor(good, key).start(undefined)))
     if (how === 'killed') await first.membership.abandon()
     await first.stop()
 
-    const second = await start(bad)
+    // With an empty directory and no other member running, it meets the actors only when it claims their shards.
+    const second = await start(bad, 'second')
     await until(() => failures.size === SHARDS || undefined)
-    for (const message of failures.values()) assert.match(message, /expected fingerprint/)
+    for (const message of failures.values()) assert.match(message, /has another structure/)
     await second.stop()
 
     await using third = await start(good)

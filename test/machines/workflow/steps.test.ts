@@ -63,7 +63,6 @@ test('a patch calls an activity that was added to the version', async t => {
     await using runtime = await deploy(first)
     await runtime.actor(first, 'a').start()
   }
-  await assert.rejects(deploy(patchedWith([])), /addedActors/)
   const second = patchedWith(['echo'])
   await using runtime = await deploy(second)
   await runtime.actor(second, 'a').send({ type: 'GO' })

@@ -41,11 +41,12 @@ suite('versions', () => {
     defineActor({ machine, version, previous, create: () => undefined })
 
   test('a changed structure under the same version is refused, with advice', async () => {
-    await (await run(of(plusOne, '1'))).stop()
+    const first = await run(of(plusOne, '1'))
+    await first.actor(of(plusOne, '1'), 'c').send({ type: 'GO' })
+    await first.stop()
     await assert.rejects(run(of(withStates as unknown as typeof plusOne, '1')), {
       code: 'InvalidDefinition',
-      message:
-        /counter@1 has another structure.*expected fingerprint \w+, found \w+.*new version.*'previous'/,
+      message: /counter@1 has another structure.*states was added.*new version.*'previous'/,
     })
     // The refusal changed nothing: the directory is unlocked, and the original definition still starts.
     const runtime = await run(of(plusOne, '1'))

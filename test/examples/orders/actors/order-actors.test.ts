@@ -91,13 +91,13 @@ describe('a new fraud model, deployed as order@2 with orders in flight', () => {
         actors: orderActivities(done),
         delays: { reviewTerm: 1_000 },
       }),
-      version: '1',
+      version: '2',
       create: key => ({ orderId: key }),
     })
     await assert.rejects(deploy(changed), {
       code: 'InvalidDefinition',
       message:
-        /^order@1 has another structure than the one this journal's actors started on: expected fingerprint [0-9a-f]{32}, found [0-9a-f]{32}\. Give the changed definition a new version and list the old one under 'previous'/,
+        /^order@2 has another structure than the one that .*active actor.* started on: .*delays\.reviewTerm changed from \d+ to 1000\. Give the changed definition a new version and list the old one under 'previous'/,
     })
   })
 })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { behavior } from '../../../../actors/model/definition.js'
+import { stateHashOf } from '../../../../machines/index.js'
 import { codeOf, HttpWorld, parcel, strict } from '../../../support/http-world.js'
 
 const P = '/actors/parcel/p-1'
@@ -162,6 +163,7 @@ suite('the HTTP handler', () => {
         version: '2',
         previous: [],
         fingerprints: { 2: parcel[behavior].fingerprint },
+        stateHashes: { 2: stateHashOf(parcel[behavior].outline()) },
         selectors: ['by', 'odd', 'fails'],
         kind: 'machine',
         states: ['open', 'open.waiting', 'charging', 'sent', 'arrived', '#waiting', '#settled'],
@@ -172,6 +174,7 @@ suite('the HTTP handler', () => {
         version: '1',
         previous: [],
         fingerprints: { 1: strict[behavior].fingerprint },
+        stateHashes: { 1: stateHashOf(strict[behavior].outline()) },
         selectors: [],
         kind: 'machine',
         states: ['on'],

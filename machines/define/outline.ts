@@ -1,0 +1,86 @@
+/**
+ * The outline of a definition: its structure as a tree of strings, without the retries and deadlines, which may change within a
+ * version. Journals store outlines, to decide whether a changed definition can continue their actors and to name what changed.
+ */
+import { digest } from '../../actors/codec/digest.js'
+import type { Outline } from '../../actors/model/definition.js'
+import { POLICY_FIELDS } from '../../actors/model/logic.js'
+
+type Fields = Readonly<Record<string, unknown>>
+type Branch = Exclude<Outline, string>
+
+export interface OutlineChanges {
+  /** Changes with which no active actor can continue, such as `states.paid was removed`. */
+  readonly breaking: readonly string[]
+  /** Names that were removed from the `actors` of a workflow. They affect only the workflows that have used them. */
+  readonly removedActors: readonly string[]
+}
+
+/** @param structure plain data, as hashed into a fingerprint */
+export function outlineOf(structure: unknown): Outline {
+  if (typeof structure === 'string') return structure === 'ƒ' ? 'a function' : JSON.stringify(structure)
+  if (structure instanceof Date) return `Date(${structure.getTime()})`
+  if (typeof structure !== 'object' || structure === null || structure instanceof RegExp)
+    return String(structure)
+  const fields = Object.entries(withoutPolicy(structure as Fields)).filter(([, value]) => value !== undefined)
+  return Object.fromEntries(fields.map(([name, value]) => [name, outlineOf(value)]))
+}
+
+function withoutPolicy(node: Fields): Fields {
+  const structural = (fields: unknown): Fields =>
+    Object.fromEntries(Object.entries(fields ?? {}).filter(([name]) => !Object.hasOwn(POLICY_FIELDS, name)))
+  // A function with data, such as an `assign`.
+  if (Array.isArray(node) && node.length === 2 && node[0] === 'ƒ' && typeof node[1] === 'object')
+    return node[1] ?? node
+  if (node.kind === 'activity') return { kind: node.kind, ...structural(node.policy) }
+  return node.kind === 'ask' ? structural(node) : node
+}
+
+export function outlineChanges(before: Outline, after: Outline): OutlineChanges {
+  const breaking: string[] = []
+  const removedActors: string[] = []
+  const compare = (was: Outline, is: Outline, path: readonly string[], actorsOf?: 'workflow' | 'machine') => {
+    if (typeof was === 'string' || typeof is === 'string') {
+      if (was !== is) breaking.push(`${formatPath(path)} changed from ${summary(was)} to ${summary(is)}`)
+      return
+    }
+    for (const [name, part] of Object.entries(was)) {
+      const inner = [...path, name]
+      if (Object.hasOwn(is, name))
+        compare(part, is[name]!, inner, name === 'actors' ? ownerOf(was, path) : undefined)
+      else if (actorsOf === 'workflow') removedActors.push(name)
+      else breaking.push(`${formatPath(inner)} was removed`)
+    }
+    if (actorsOf !== undefined) return
+    for (const name of Object.keys(is))
+      if (!Object.hasOwn(was, name)) breaking.push(`${formatPath([...path, name])} was added`)
+  }
+  compare(before, after, [])
+  return { breaking, removedActors }
+}
+
+/** Whose `actors` the node has. */
+function ownerOf(node: Branch, path: readonly string[]): 'workflow' | 'machine' | undefined {
+  if (Object.hasOwn(node, 'workflow') && Object.hasOwn(node, 'run')) return 'workflow'
+  return path.at(-1) === 'implementations' ? 'machine' : undefined
+}
+
+/** Hash of the parts of an outline on which the decoding of an actor's own state depends: all but its `actors`. */
+export function stateHashOf(outline: Outline): string {
+  const withoutActors = (node: Outline | undefined) =>
+    typeof node === 'object' ? { ...node, actors: '' } : node
+  if (typeof outline === 'string') return digest(outline)
+  return digest({ ...outline, actors: '', implementations: withoutActors(outline.implementations) })
+}
+
+/** As the user wrote it: `setup` and `createMachine` take `implementations` and `config` without those names. */
+function formatPath(path: readonly string[]): string {
+  return path.filter(name => name !== 'config' && name !== 'implementations').join('.') || 'the definition'
+}
+
+const SUMMARY_CHARS_MAX = 60
+
+function summary(outline: Outline): string {
+  if (typeof outline !== 'string') return 'an object'
+  return outline.length > SUMMARY_CHARS_MAX ? `${outline.slice(0, SUMMARY_CHARS_MAX)}…` : outline
+}

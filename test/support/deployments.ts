@@ -1,0 +1,45 @@
+/** Members of one cluster in this process, each with the definitions that a test gives it. */
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { TestContext } from 'node:test'
+import type { Limits } from '../../actors/limits/limits.js'
+import { type AnyDefinition, createRuntime } from '../../runtime/index.js'
+import type { ClusterMember } from '../../runtime/member/cluster-member.js'
+import { serverFor } from './nats/nats-world.js'
+import { testLimits } from './timeouts.js'
+import { until } from './until.js'
+
+const SHARDS = 4
+
+/** Returns a function that starts the member of that name, on the directory of that name. */
+export async function deployments(t: TestContext, limits: Partial<Limits> = {}) {
+  const members: ClusterMember[] = []
+  const root = await mkdtemp(join(tmpdir(), 'perdure-deploy-'))
+  t.after(async () => {
+    await Promise.all(members.map(member => member.stop()))
+    await rm(root, { recursive: true, force: true, maxRetries: 20 })
+  })
+  const { url } = await serverFor(t)
+  return async (name: string, actors: readonly AnyDefinition[]) => {
+    const member = (await createRuntime({
+      actors,
+      path: join(root, name),
+      cluster: { servers: url, shards: SHARDS, member: name },
+      control: false,
+      limits: { ...testLimits, ...limits },
+      logger: { warn() {}, error() {} },
+    })) as ClusterMember
+    members.push(member)
+    return member
+  }
+}
+
+/** Resolves once each shard is owned by the member that should have it, and the newest format is written. */
+export function owningAll(...members: ClusterMember[]): Promise<unknown> {
+  const hasShards = ({ membership, owned }: ClusterMember) =>
+    membership.format >= 5 &&
+    membership.members().length === members.length &&
+    String([...membership.wanted().own]) === String(owned.toSorted((a, b) => a - b))
+  return until(() => members.every(hasShards) || undefined)
+}
